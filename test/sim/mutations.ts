@@ -67,7 +67,7 @@ async function run(mutation: Mutation, seeds: string, first?: string): Promise<O
 function simulate(
   root: string,
   seeds: string,
-  { histories, from = 0 }: Mutation,
+  { episode, histories, from = 0 }: Mutation,
   first = values.from ?? String(from),
 ): Promise<Outcome> {
   const limitMs = LIMIT_MS + (/^--(brokers|cluster)/.test(histories ?? '') ? Number(seeds) * BROKERS_SEED_MS : 0);
@@ -75,6 +75,7 @@ function simulate(
   // The seeds that the lists name were found without self-repair, whose reads and writes change a history.
   args.push('--no-self-repair');
   if (histories !== undefined) args.push(...histories.split(' '));
+  if (episode !== undefined) args.push('--episode', episode);
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], timeout: limitMs });
     let output = '';

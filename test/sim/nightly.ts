@@ -4,6 +4,8 @@
 //   --brokers                        simulates real brokers with their name server, controllers, bucket and clients
 //   --mode NAME                      replaces the set-up that the seed of --brokers chooses: controller, dledger, pair
 //                                    or single
+//   --episode WORDS                  passes over the seeds of --brokers that draw no episode with these words in its
+//                                    name. The others run as they always do
 //   --flush SYNC_FLUSH|ASYNC_FLUSH   replaces the flush mode that the seed draws
 //   --segments NAME                  chooses a kind of segments from SEGMENTS
 //   --queues NAME                    chooses a layout from QUEUE_LAYOUTS, or `switching`
@@ -22,7 +24,7 @@ import { mock } from 'node:test';
 import { parseArgs } from 'node:util';
 import { FailStop } from '../../src/common/assert.ts';
 import { runElectionsHistory } from './brokers/elections.ts';
-import { runBrokersHistory } from './brokers/history.ts';
+import { episodesOf, runBrokersHistory } from './brokers/history.ts';
 import { MODES } from './brokers/set-up.ts';
 import { runColdHistory } from './bucket/cold-history.ts';
 import { runBucketHistory } from './bucket/history.ts';
@@ -36,6 +38,7 @@ import { QUEUE_LAYOUTS } from './queue-layouts.ts';
 import { runRaftHistory } from './raft/history.ts';
 
 const PROGRESS_MS = 60_000;
+const MAX_PASSED_OVER = 1000;
 
 const { values } = parseArgs({
   options: {
@@ -45,6 +48,7 @@ const { values } = parseArgs({
     flush: { type: 'string' },
     brokers: { type: 'boolean', default: false },
     mode: { type: 'string' },
+    episode: { type: 'string' },
     bucket: { type: 'boolean', default: false },
     cluster: { type: 'boolean', default: false },
     cold: { type: 'boolean', default: false },
@@ -71,6 +75,7 @@ const segments = values.segments as SegmentsUnderTest;
 if (flush !== undefined && flush !== 'SYNC_FLUSH' && flush !== 'ASYNC_FLUSH') throw new Error(`--flush ${flush}`);
 const mode = MODES.find((name) => name === values.mode);
 if (values.mode !== undefined && mode === undefined) throw new Error(`--mode ${values.mode}`);
+if (values.episode !== undefined && !values.brokers) throw new Error('--episode needs --brokers');
 const { damage } = values;
 if (damage !== undefined && damage !== 'refuse' && damage !== 'cut' && damage !== 'skip')
   throw new Error(`--damage ${damage}`);
@@ -123,17 +128,28 @@ const runOne = async (seed: number, more: HistoryOptions): Promise<object> => {
   return values.pop ? await runPopHistory(seed, more) : await runHistory(seed, { ...more, selfRepair });
 };
 
+/** Returns the first seed from `first` on that has the wanted episode. */
+async function nextSeed(first: number): Promise<number> {
+  const { episode } = values;
+  if (episode === undefined) return first;
+  for (let seed = first; seed < first + MAX_PASSED_OVER; seed++)
+    if ((await episodesOf(seed, mode)).some((name) => name.includes(episode))) return seed;
+  throw new Error(`--episode ${episode}: none of ${MAX_PASSED_OVER} seeds draws it`);
+}
+
 if (values.seed !== undefined) {
   const report = await run(Number(values.seed), { ...options, trace: (line) => console.log(line) });
   console.log(report);
 } else {
-  const from = Number(values.from);
-  const to = from + Number(values.seeds);
+  const seeds = Number(values.seeds);
   const started = performance.now();
   const totals: Record<string, number> = {};
   let failed = 0;
   let reportedAt = started;
-  for (let seed = from; seed < to; seed++) {
+  let ran = 0;
+  for (let seed = Number(values.from); ran < seeds; seed++) {
+    seed = await nextSeed(seed);
+    ran++;
     try {
       for (const [name, n] of Object.entries(await run(seed, options)))
         totals[name] = name.startsWith('most ') ? Math.max(totals[name] ?? 0, n) : (totals[name] ?? 0) + n;
@@ -145,9 +161,9 @@ if (values.seed !== undefined) {
     }
     if (performance.now() - reportedAt < PROGRESS_MS) continue;
     reportedAt = performance.now();
-    console.error(`${seed + 1 - from} of ${to - from} seeds have run, with ${failed} failures`);
+    console.error(`${ran} of ${seeds} seeds have run, with ${failed} failures`);
   }
   console.log(totals);
-  console.log(`${to - from - failed} passed, ${failed} failed, ${Math.round((performance.now() - started) / 1000)} s`);
+  console.log(`${ran - failed} passed, ${failed} failed, ${Math.round((performance.now() - started) / 1000)} s`);
   process.exitCode = failed === 0 ? 0 : 1;
 }

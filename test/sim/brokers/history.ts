@@ -50,7 +50,7 @@ const STORM_WITHOUT_FEED: Episode = {
 export async function runBrokersHistory(
   seed: number,
   trace?: Trace,
-  mode: Mode = MODES_OF_SEEDS[seed % MODES_OF_SEEDS.length]!,
+  mode: Mode = modeOf(seed),
 ): Promise<Record<string, number>> {
   const time = new Timeline();
   return await isolated(async () => {
@@ -58,6 +58,15 @@ export async function runBrokersHistory(
     await time.run(play(stage), MAX_HISTORY_MS);
     return reportOf(stage);
   });
+}
+
+/** Returns the names of the episodes that a seed draws, without playing them. */
+export function episodesOf(seed: number, mode: Mode = modeOf(seed)): Promise<string[]> {
+  return isolated(async () => drawEpisodes(setStage(seed, mode, new Timeline(), undefined)).map(({ name }) => name));
+}
+
+function modeOf(seed: number): Mode {
+  return MODES_OF_SEEDS[seed % MODES_OF_SEEDS.length]!;
 }
 
 function setStage(seed: number, mode: Mode, time: Timeline, trace: Trace): Stage {

@@ -3,24 +3,24 @@
 
 import type { Change, Mutation } from '../mutation-list.ts';
 
-function fault(name: string, from: number, ...changes: Change[]): Mutation {
-  return { name: `network: ${name}`, histories: '--brokers --mode controller', from, changes };
+function fault(name: string, episode: string, ...changes: Change[]): Mutation {
+  return { name: `network: ${name}`, histories: '--brokers --mode controller', episode, changes };
 }
 
 export const NETWORK_MUTATIONS: readonly Mutation[] = [
-  fault('a connection that a firewall has forgotten is kept', 0, {
+  fault('a connection that a firewall has forgotten is kept', 'a firewall forgets', {
     file: 'remoting/outgoing-requests.js',
     find: 'askAgain && new LinkWatch(',
     replace: 'undefined && new LinkWatch(',
   }),
-  fault("one-way messages go to a machine's old address", 134, {
+  fault("one-way messages go to a machine's old address", 'another address', {
     file: 'remoting/link-watch.js',
     find: 'this.#lastCode = code;',
     replace: 'if (isOneway) return; this.#lastCode = code;',
   }),
   fault(
     'clients stay with a name server that is cut off',
-    67,
+    'loses its peers',
     {
       file: 'client/connection/name-servers.js',
       find: 'this.addresses.filter((address) => address !== current)',
@@ -28,7 +28,7 @@ export const NETWORK_MUTATIONS: readonly Mutation[] = [
     },
     { file: 'namesrv/cut-off.js', find: 'if ((doubt !== undefined) === this.isCutOff)', replace: 'if (true)' },
   ),
-  fault('slaves with every acknowledged message cannot be elected', 41, {
+  fault('slaves with every acknowledged message cannot be elected', 'loses only the other brokers', {
     file: 'controller/eligible.js',
     find: 'if (!isShort || ids.length === 0)',
     replace: 'if (true)',
