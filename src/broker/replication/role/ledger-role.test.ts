@@ -2,7 +2,14 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { readBrokerSettings } from '../../../common/config/index.ts';
 import { silentLogger, systemClock } from '../../../common/index.ts';
-import { RemotingServer, ResponseCode } from '../../../remoting/index.ts';
+import {
+  MASTER_ID,
+  parseJson,
+  RemotingClient,
+  RemotingServer,
+  RequestCode,
+  ResponseCode,
+} from '../../../remoting/index.ts';
 import type { Broker } from '../../broker.ts';
 import { replicationState } from '../../snapshot/replication.ts';
 import { Group, HOUR_MS, stored } from './group.test.support.ts';
@@ -44,6 +51,29 @@ test('a leader whose promotion has failed tries again', async (t) => {
   await group.until(() => brokers.some((broker) => !broker.internals.role.isSlave));
   assert.match(group.logger.texts().join(), /the role was not changed: .*the disk is busy/);
   assert.equal(await group.send(tries.at(-1)!), ResponseCode.SUCCESS);
+});
+
+test('a leader that has lost its majority withdraws its route as master', async (t) => {
+  const group = new Group(t);
+  const brokers = await startMembers(t, group, {});
+  const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+  t.after(() => client.close());
+  const routedMaster = async (): Promise<string | undefined> => {
+    const { body } = await client.invoke(
+      await group.namesrvAddr(),
+      RequestCode.GET_BROKER_CLUSTER_INFO,
+      {},
+      null,
+      30_000,
+    );
+    const { brokerAddrTable } = parseJson(body) as { brokerAddrTable: Record<string, { brokerAddrs: string[] }> };
+    return Object.values(brokerAddrTable)[0]?.brokerAddrs[MASTER_ID];
+  };
+  const leader = () => brokers.find(({ internals }) => !internals.role.isSlave);
+  await group.until(async () => leader() !== undefined && (await routedMaster()) === leader()?.internals.brokerAddress);
+  const first = leader();
+  await Promise.all(brokers.filter((broker) => broker !== first).map((broker) => broker.stop()));
+  await group.until(async () => (await routedMaster()) === undefined);
 });
 
 async function failOver(t: TestContext, inRows: boolean): Promise<void> {

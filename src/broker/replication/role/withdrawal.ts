@@ -1,6 +1,7 @@
 // Takes a master out of the routes while it can acknowledge no send and reaches no controller. The other replicas have
 // then probably elected a successor, of which this broker can't learn. A name server on its side of the partition would
 // go on sending clients here. A master that has lost only its controllers, or only its slaves, stays in the routes.
+// DLedger needs no such watch: its leader steps down under the same condition, and then registers as a slave.
 
 import { clearFinding, raiseFinding } from '../../../common/index.ts';
 import { type AutoSwitchHAService, PASSING_TROUBLE_MS } from '../../../replication/ha/index.ts';
