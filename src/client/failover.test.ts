@@ -264,6 +264,20 @@ for (const shardingKey of [undefined, 'key']) {
   });
 }
 
+test('a master whose replicas confirm nothing is looked up again, even if the route knows no replica', async (t) => {
+  const group = await Group.open(t);
+  group.cluster.addresses.set('a', { 0: group.master.address });
+  const producer = await group.start(new Producer({ ...group.cluster.options(), group: 'P' }));
+  const send = async () => (await group.done(producer.send({ topic: 'T', body: 'm' }))).status;
+  await send();
+  group.master.answer = ({ code }) =>
+    code === RequestCode.SEND_MESSAGE_V2 ? { code: ResponseCode.FLUSH_SLAVE_TIMEOUT } : undefined;
+  group.elect();
+  assert.equal(await send(), 'FLUSH_SLAVE_TIMEOUT');
+  await group.pass(2000);
+  assert.equal(await send(), 'SEND_OK');
+});
+
 test('sends that fail together each get a short error of their own', async (t) => {
   const cluster = await FakeCluster.open({ T: 1 });
   const producer = new Producer({ ...cluster.options(), group: 'P' });

@@ -25,6 +25,7 @@ import {
   RemotingClient,
   type RemotingResponse,
   RequestCode,
+  ResponseCode,
 } from '../../remoting/index.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { registerBrokerRequests, type TransactionCheckRequest } from './broker-requests.ts';
@@ -299,6 +300,14 @@ export class ClientInstance {
   async awaitMaster(queue: MessageQueue, changes: number, ms: number): Promise<void> {
     const brokerName = this.#routes?.brokerOf(queue);
     if (changes === this.#masterChanges && brokerName !== undefined) await this.#watch?.awaitMaster(brokerName, ms);
+  }
+
+  /**
+   * Sees the code of a master's answer. One that its replicas do not follow may have been replaced without knowing it, so
+   * the name servers are asked as after a failure. @internal
+   */
+  noteAnswer(address: string, code: number): void {
+    if (code === ResponseCode.FLUSH_SLAVE_TIMEOUT || code === ResponseCode.SLAVE_NOT_AVAILABLE) this.#failed(address);
   }
 
   /**

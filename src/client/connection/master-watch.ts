@@ -5,7 +5,7 @@
 // consumer that waits for messages can't tell that from a quiet topic. So the name server is asked:
 //
 //   every second         about a broker that is in use and has replicas, and about one that has dropped out of a route
-//   every half second    about a broker whose requests fail
+//   every half second    about a broker whose requests fail, or whose replicas do not confirm its sends
 //
 // The name server may be cut off together with the old master. So while requests fail, the other name servers are asked
 // every second whether they know another master.

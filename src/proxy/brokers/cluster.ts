@@ -136,7 +136,9 @@ export class Cluster {
       if (other === undefined || error.code !== 'REMOTING_CONNECT') throw error;
       return await this.#watched(target, other, send);
     }
-    if (response === undefined || !isRefusal(response)) return response;
+    if (response === undefined) return response;
+    this.client.noteAnswer(address, response.code);
+    if (!isRefusal(response)) return response;
     const other = await this.#successor(target, address);
     return other === undefined ? response : await this.#watched(target, other, send);
   }
