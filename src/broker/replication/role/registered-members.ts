@@ -1,5 +1,5 @@
 import type { JsonObject } from '../../../common/index.ts';
-import { RequestCode } from '../../../remoting/index.ts';
+import { MASTER_ID, RequestCode } from '../../../remoting/index.ts';
 import { readList, readObject, readStringMap } from '../../json-fields.ts';
 import { askNameServers, type NameServers } from '../../name-servers.ts';
 
@@ -18,6 +18,19 @@ export async function registeredMembers(
   );
   const addresses = readStringMap(readObject(body ?? {}, 'brokerMemberGroup') ?? {}, 'brokerAddrs');
   return new Map([...addresses].map(([id, address]) => [Number(id), address]));
+}
+
+/**
+ * Returns the addresses of the slaves that a starting master can ask. A registered master is left out: it is mostly this
+ * broker at an earlier address, where a request would wait in vain. @throws GantryError as `askNameServers`
+ */
+export async function registeredSlaves(
+  servers: NameServers,
+  { brokerAddress, config }: { brokerAddress: string; config: Parameters<typeof registeredMembers>[1] },
+  timeoutMs: number,
+): Promise<string[]> {
+  const members = await registeredMembers(servers, config, timeoutMs);
+  return [...members].flatMap(([id, address]) => (id === MASTER_ID || address === brokerAddress ? [] : address));
 }
 
 /**

@@ -67,6 +67,14 @@ test('a master on an empty disk waits for a registered slave whose answer times 
   await expectWhole(group, master, await group.start({ brokerId: 1 }, SLAVE, slave));
 });
 
+test('a crashed master does not wait for the address at which a master is still registered', async (t) => {
+  const group = new Group(t);
+  const former = await group.start({}, SYNC);
+  const asked = t.mock.method(PeerBroker.prototype, 'ask');
+  await group.start({}, SYNC, onDisk((former.internals.fs as MemoryFileSystem).clone()));
+  assert.deepEqual(asked.mock.calls, []);
+});
+
 test('a master on an empty disk waits for a slave that the name server only remembers', async (t) => {
   const group = new Group(t);
   const { slave } = await afterBackup(group);

@@ -13,7 +13,7 @@ import {
   Rounds,
   raiseFinding,
 } from '../../../common/index.ts';
-import { type Invoke, MASTER_ID } from '../../../remoting/index.ts';
+import type { Invoke } from '../../../remoting/index.ts';
 import type { DefaultHAService } from '../../../replication/ha/index.ts';
 import type { BrokerRole } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
@@ -22,7 +22,7 @@ import type { ConsumptionTables, PeerDependencies } from '../../dependencies.ts'
 import { readInteger, readObject, readText } from '../../json-fields.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
-import { formerMembers, registeredMembers } from '../role/registered-members.ts';
+import { formerMembers, registeredSlaves } from '../role/registered-members.ts';
 import type { Role } from '../role/role.ts';
 import { isAway } from './copy-status.ts';
 import type { PrimaryState } from './primary-state.ts';
@@ -192,23 +192,21 @@ export class CopyBack {
     const { brokerAddress, config, store } = this.#deps;
     const servers = { invoke: this.#invoke, nameServers: () => this.#registration.states().map((one) => one.address) };
     // The registration that follows reports name servers that don't answer.
-    const members = await registeredMembers(servers, config, MAX_WAIT_MS).catch(() => undefined);
+    const members = await registeredSlaves(servers, this.#deps, MAX_WAIT_MS).catch(() => undefined);
     let silent = 0;
-    const asked = [...(members ?? [])]
-      .filter(([, address]) => address !== brokerAddress)
-      .map(async ([id, address]) => {
-        const { ext } = await new PeerBroker(this.#invoke, address)
-          .ask('EXCHANGE_BROKER_HA_INFO')
-          .catch((error: unknown) => {
-            if (id !== MASTER_ID && (isAway(error) || (error as GantryError).code === 'REMOTING_TIMEOUT')) silent++;
-            throw error;
-          });
-        return {
-          address,
-          logEnd: readInteger(ext, 'gantryLogEnd') ?? 0,
-          isIncomplete: ext['gantryIncomplete'] === 'true',
-        };
-      });
+    const asked = (members ?? []).map(async (address) => {
+      const { ext } = await new PeerBroker(this.#invoke, address)
+        .ask('EXCHANGE_BROKER_HA_INFO')
+        .catch((error: unknown) => {
+          if (isAway(error) || (error as GantryError).code === 'REMOTING_TIMEOUT') silent++;
+          throw error;
+        });
+      return {
+        address,
+        logEnd: readInteger(ext, 'gantryLogEnd') ?? 0,
+        isIncomplete: ext['gantryIncomplete'] === 'true',
+      };
+    });
     const slaves = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
     this.#mostSlaves = Math.max(this.#mostSlaves, slaves.length + silent);
     const hadOthers = async (): Promise<boolean> =>

@@ -7,7 +7,7 @@ import { hasBytes } from '../../../log-history/index.ts';
 import type { Invoke } from '../../../remoting/index.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
-import { registeredMembers } from '../role/registered-members.ts';
+import { registeredSlaves } from '../role/registered-members.ts';
 import type { CopyBackDependencies as Dependencies } from './copy-back.ts';
 
 /** The start waits no longer than this for each answer. */
@@ -18,14 +18,13 @@ const MAX_WAIT_MS = 2000;
  * are repeated.
  */
 export async function takeBackProgress(deps: Dependencies, registration: NameServerRegistration): Promise<void> {
-  const { brokerAddress, config, logger, reach, role, store } = deps;
+  const { config, logger, reach, role, store } = deps;
   if (store.recovery.clean || role.isSlave || !role.isOnline || config.skipPreOnline) return;
   const invoke: Invoke = (address, code, ext, body) => reach.invoke(address, code, ext, body, MAX_WAIT_MS);
   const nameServers = (): string[] => registration.states().map(({ address }) => address);
   // The registration that follows reports name servers that don't answer.
-  const members = await registeredMembers({ invoke, nameServers }, config, MAX_WAIT_MS).catch(() => []);
-  for (const [, address] of members) {
-    if (address === brokerAddress) continue;
+  const slaves = await registeredSlaves({ invoke, nameServers }, deps, MAX_WAIT_MS).catch(() => []);
+  for (const address of slaves) {
     await takeFrom(deps, new PeerBroker(invoke, address)).then(
       () =>
         logger.info(`after the crash, this master continues from the progress that its slave ${address} has copied`),
