@@ -227,8 +227,8 @@ export function cutLinks({ all }: Servers, links: readonly Link[]): void {
 }
 
 export async function leadingController({ controllers, requests }: Servers): Promise<Server | undefined> {
-  const answers = await Promise.all(
-    controllers.map(({ addr }) => requests.ask(addr, 'CONTROLLER_GET_METADATA_INFO', null)),
-  );
+  const ask = (addr: string) => requests.ask(addr, 'CONTROLLER_GET_METADATA_INFO', null);
+  // These connections are idle between two faults, so only a request shows that a firewall has forgotten one.
+  const answers = await Promise.all(controllers.map(({ addr }) => ask(addr).catch(() => ask(addr))));
   return controllers[answers.findIndex(({ ext }) => ext['isLeader'] === 'true')];
 }
