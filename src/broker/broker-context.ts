@@ -296,7 +296,13 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     },
   });
   role.addMasterDuty(context.savedClients);
-  role.addMasterDuty({ start: () => {}, stop: () => offsets.forgetFlows() });
+  role.addMasterDuty({
+    start() {
+      offsets.forgetFlows();
+      context.beginnings.noteInherited();
+    },
+    stop: () => offsets.forgetFlows(),
+  });
   role.beforeLeading(() => context.limits.beforeLeading());
   context.lite.lifecycle.mayExpire = () => !role.isSlave || state.hasForeignMaster;
   const backup: BrokerBackup | undefined = options.createBackup?.({ ...context, role, state });

@@ -17,9 +17,13 @@ export type LossKind = (typeof LOSS_KINDS)[number];
 
 const OTHER_KINDS = [
   'reset',
+  'jumped',
+  'subscribed',
   'dead-lettered',
   'cancelled',
   'resumed',
+  'committed',
+  'rolled-back',
   'silenced',
   'change',
   'finding-began',

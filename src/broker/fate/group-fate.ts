@@ -12,7 +12,14 @@ import type { BrokerContext } from '../broker-context.ts';
 import { memberFilter, passes } from '../filter/member-filters.ts';
 import { bindTopicOf } from '../lite/lite-metadata.ts';
 import { broadcastGroup } from '../offset/broadcast-names.ts';
-import { type HistoryStep, MAX_STEPS, placeOf, type Subscription } from '../offset/group-history.ts';
+import {
+  type HistoryStep,
+  type Jump,
+  MAX_STEPS,
+  placeOf,
+  type Subscription,
+  type TopicHistory,
+} from '../offset/group-history.ts';
 import { lastPull } from '../offset/group-positions.ts';
 import type { Copy } from './copies.ts';
 import { findOpenPop, type PopContext } from './open-pop.ts';
@@ -21,6 +28,9 @@ export type GroupContext = PopContext &
   Pick<BrokerContext, 'consumers' | 'groups' | 'locks' | 'offsets' | 'quotas' | 'schedule'>;
 
 type Verdict = Partial<GroupFinding> & Pick<GroupFinding, 'state'>;
+
+const NOT_SEEN =
+  'The group is past it, but may not have got it. A client has either skipped it, or fetched it from a slave or before a restart or a failover.';
 
 export const unknown = (reason: string): { state: 'unknown'; reason: string } => ({ state: 'unknown', reason });
 
@@ -92,12 +102,32 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
   if (open === undefined && unstored)
     return { state: 'in-flight', atMs: unstored.untilMs, client: clientAt(unstored.consumer.remoteAddress) };
   if (!isCertain && pulled === undefined) return unknown('There are too many records of pops to read them all.');
-  if (open === undefined) return skip ?? { state: 'passed' };
+  if (open === undefined) return skip ?? doubtOf(context, copy, group) ?? { state: 'passed' };
   const [atMs, sinceMs] = [reviveTimeOf(open), open.popTime];
   const known = held.find(({ popTime }) => popTime === open.popTime);
   if (atMs > context.clock.now() && !known?.hasFailed)
     return { state: 'in-flight', atMs, sinceMs, client: clientAt(known?.consumer.remoteAddress) };
   return { state: 'retrying', atMs, sinceMs, retry: copy.reconsumeTimes + (open.suspend ? 0 : 1) };
+}
+
+function jumpOver({ jumps }: TopicHistory, queue: string, offset: number): Jump | undefined {
+  return jumps?.findLast(({ from, queueId, to }) => `${queueId}` === queue && from <= offset && offset < to);
+}
+
+/** Returns whether an offset lies before the one at which the group began, and no reset has gone back to it. */
+function isBeforeBeginning({ began, steps }: TopicHistory, queue: string, offset: number): boolean {
+  return offset < (began?.[queue] ?? 0) && !steps.some(({ from, offsets }) => from && offsets[queue]! <= offset);
+}
+
+/** Returns undefined if the group's offset being past the copy shows that the group got it. */
+function doubtOf({ offsets }: GroupContext, copy: Copy, group: string): Verdict | undefined {
+  const [entry, queue] = placeOf(group, copy.topic, copy.queueId);
+  const history = offsets.history.of(entry);
+  if (jumpOver(history, queue, copy.queueOffset) !== undefined) return unknown(NOT_SEEN);
+  if (isBeforeBeginning(history, queue, copy.queueOffset))
+    return unknown('The group was past it already when this broker first saw its offsets.');
+  if (copy.storeTimestamp > (history.jumpsDroppedMs ?? 0)) return undefined;
+  return unknown('Clients have moved the offsets too often since then.');
 }
 
 /** Returns why the group did not, or will not, get the copy. The result is undefined if no reason is known. */
@@ -109,7 +139,8 @@ function skipOf(
 ): Verdict | undefined {
   const { topic, queueId, queueOffset } = copy;
   const [entry, queue] = placeOf(group, topic, queueId);
-  const { steps, began, jumps = [], jumpsDroppedMs = 0 } = offsets.history.of(entry);
+  const history = offsets.history.of(entry);
+  const { steps } = history;
   const isAtOrAfter = (offset: number | undefined): boolean => offset !== undefined && queueOffset >= offset;
   // The last step that put the group at or before the copy, or that moved it past the copy, decides.
   const step = steps.findLast(
@@ -125,15 +156,11 @@ function skipOf(
       const when = `when a reset moved the group past it at ${timeText(step.atMs)}`;
       return unknown(`A consumer had fetched it and not committed it ${when}, so it may never have been handled.`);
     }
-    const jump = jumps.findLast((one) => `${one.queueId}` === queue && isAtOrAfter(one.from) && !isAtOrAfter(one.to));
-    if (jump?.isUncertain)
-      return unknown(`A client that was no member moved the group's offset past it at ${timeText(jump.atMs)}.`);
-    if (jump !== undefined)
+    const jump = jumpOver(history, queue, queueOffset);
+    if (jump !== undefined && !jump.isUncertain)
       return { state: 'skipped-by-reset', atMs: jump.atMs, reason: 'A client moved the offset without fetching it.' };
-    if (copy.storeTimestamp <= jumpsDroppedMs) return unknown('Clients have moved the offsets too often since then.');
     const startMs = offsets.starts.sinceMs(group, topic) ?? 0;
-    const isRewound = steps.some(({ from, offsets }) => from !== undefined && isAtOrAfter(offsets[queue]));
-    if (!isAtOrAfter(began?.[queue] ?? 0) && copy.storeTimestamp <= startMs && !isRewound)
+    if (isBeforeBeginning(history, queue, queueOffset) && copy.storeTimestamp <= startMs)
       return { state: 'before-start', atMs: startMs };
     if (step === undefined && steps.length === MAX_STEPS) return unknown('The group has changed too often since then.');
   }

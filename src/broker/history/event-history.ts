@@ -1,6 +1,6 @@
 // Keeps the broker's history of events (config/gantryEvents.json, docs/reference/events.md).
 //
-// Events lie on four shelves, each with its own limit, so that a finding that comes and goes can't push out a loss or a
+// Events lie on five shelves, each with its own limit, so that a finding that comes and goes can't push out a loss or a
 // change. The copies of a broker group merge their histories: a slave adds its master's events to its own, and each
 // copy drops old ones by itself. So a former master keeps what it could not hand on.
 
@@ -21,7 +21,7 @@ import { EntryTable } from '../entry-table.ts';
 import { readTable } from '../json-fields.ts';
 
 /** `open` has the losses that nobody has acknowledged, and the silences that last. */
-export const MAX_EVENTS = { open: 1000, outcomes: 500, changes: 1000, states: 500 } as const;
+export const MAX_EVENTS = { open: 1000, outcomes: 500, changes: 1000, clients: 500, states: 500 } as const;
 type Shelf = keyof typeof MAX_EVENTS;
 
 const MAX_TEXT_CHARS = 600;
@@ -38,6 +38,7 @@ export class EventHistory extends EntryTable {
     open: new Map(),
     outcomes: new Map(),
     changes: new Map(),
+    clients: new Map(),
     states: new Map(),
   };
   /** The id of the open event for each kind, topic and group. */
@@ -78,7 +79,7 @@ export class EventHistory extends EntryTable {
 
   /** Events before this time may have been dropped. It is undefined while no shelf is full. */
   get completeSinceMs(): number | undefined {
-    const full = (['outcomes', 'changes', 'states'] as const).filter(
+    const full = (['outcomes', 'changes', 'clients', 'states'] as const).filter(
       (name) => this.#shelves[name].size >= MAX_EVENTS[name],
     );
     if (full.length === 0) return undefined;
@@ -174,8 +175,8 @@ export class EventHistory extends EntryTable {
   }
 
   #find(id: string): RecordedEvent | undefined {
-    const { open, outcomes, changes, states } = this.#shelves;
-    return open.get(id) ?? outcomes.get(id) ?? changes.get(id) ?? states.get(id);
+    const { open, outcomes, changes, clients, states } = this.#shelves;
+    return open.get(id) ?? outcomes.get(id) ?? changes.get(id) ?? clients.get(id) ?? states.get(id);
   }
 
   #openOf(subject: Subject): RecordedEvent | undefined {
@@ -222,6 +223,7 @@ function shelfOf(event: RecordedEvent): Shelf {
   const { closed, kind } = event;
   if (isLoss(event) || kind === 'silenced') return closed === undefined ? 'open' : 'outcomes';
   if (kind === 'change') return 'changes';
+  if (kind === 'jumped' || kind === 'subscribed') return 'clients';
   return kind === 'finding-began' || kind === 'finding-ended' ? 'states' : 'outcomes';
 }
 

@@ -6,13 +6,14 @@
 // sees it. There, a group skips what was sent to a new queue or broker before its client noticed that queue or broker.
 
 import { type BaseDependencies, errorText, getOrCreate, SeldomWarning } from '../../common/index.ts';
-import { isLightQueue, isRetryTopic, isSystemPullGroup } from '../../protocol/index.ts';
+import { BUILT_IN_GROUP, isLightQueue, isRetryTopic, isSystemPullGroup } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { type NameServers, otherBrokers, refused, topicRoute } from '../name-servers.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
+import { isBroadcast } from './broadcast-names.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
 
 /**
@@ -55,6 +56,16 @@ export class Beginnings {
   sinceMs(group: string, topic: string): number | undefined {
     const { offsets } = this.#deps;
     return offsets.starts.sinceMs(group, topic) ?? (offsets.find(group, topic)?.committed.size ? 0 : undefined);
+  }
+
+  /** Notes how far the groups are whose offsets come from a Java broker, since nothing says how they got there. */
+  noteInherited(): void {
+    const { offsets } = this.#deps;
+    for (const { committed, group, key, topic } of offsets.entries()) {
+      if (committed.size === 0 || offsets.starts.sinceMs(group, topic) !== undefined) continue;
+      if (this.#hasBeginning(group, topic) && !BUILT_IN_GROUP.test(group) && !isBroadcast(group))
+        offsets.history.inherited(key, Object.fromEntries(committed));
+    }
   }
 
   /** Notes that a group reads a topic. This must come before its first offset is committed. */

@@ -9,21 +9,10 @@ import type { ConsumerGroupInfo } from '../client/consumer-group-info.ts';
 import { answerLater, type HeaderHandlerRegistry, type HeaderRequest } from '../requests/handler-registry.ts';
 import { isYoungQueue } from '../store-reads.ts';
 import { BEGAN_MS_AGO } from './beginnings.ts';
-import { noteForeignCommit } from './group-positions.ts';
 
 type Context = Pick<
   BrokerContext,
-  | 'beginnings'
-  | 'clock'
-  | 'config'
-  | 'consumers'
-  | 'groups'
-  | 'limits'
-  | 'logger'
-  | 'offsets'
-  | 'stats'
-  | 'store'
-  | 'topics'
+  'beginnings' | 'clock' | 'config' | 'consumers' | 'groups' | 'limits' | 'logger' | 'offsets' | 'store' | 'topics'
 >;
 
 export function registerConsumerManage(registry: HeaderHandlerRegistry, context: Context): void {
@@ -108,8 +97,7 @@ function updateConsumerOffset(context: Context, seldom: SeldomWarning, request: 
     return request.respond(ResponseCode.SUCCESS, remark, {});
   }
   context.beginnings.noteReading(group, topic);
-  noteForeignCommit(context, request.channel, { group, topic, queueId, offset: commitOffset });
-  context.offsets.commit(request.channel.remoteAddress, group, topic, queueId, commitOffset);
+  context.offsets.commitOfClient(request.channel.remoteAddress, group, topic, queueId, commitOffset);
   request.respond(ResponseCode.SUCCESS, null, {});
 }
 

@@ -19,7 +19,7 @@ import {
   PrettyTable,
   toJson,
 } from '../../common/index.ts';
-import { BUILT_IN_GROUP, isLightQueue } from '../../protocol/index.ts';
+import { isLightQueue } from '../../protocol/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { groupAt, tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -28,11 +28,12 @@ import { DataVersion } from '../data-version.ts';
 import { EntryTable } from '../entry-table.ts';
 import { mapPieces } from '../in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject } from '../json-fields.ts';
-import { QueueFlow } from '../progress/queue-flow.ts';
+import { type Holder, QueueFlow } from '../progress/queue-flow.ts';
 import type { TrafficCount } from '../traffic-stats.ts';
 import { isBroadcast } from './broadcast-names.ts';
 import { GroupHistory } from './group-history.ts';
 import { GroupStarts } from './group-starts.ts';
+import { Jumps } from './jumps.ts';
 import { Losses } from './losses.ts';
 
 type QueueEnds = Pick<MessageStore, 'maxOffsetInQueue'>;
@@ -90,6 +91,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   readonly pendingResets: EntryTable;
   readonly history: GroupHistory;
   readonly losses: Losses;
+  readonly #jumps: Jumps;
   readonly #changeListeners: Array<(offsets: GroupOffsets, isCommit: boolean) => void> = [];
   readonly #resetListeners: Array<(group: string, topic: string, queueId: number) => void> = [];
   readonly #config: BrokerConfig;
@@ -108,6 +110,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.pendingResets = new EntryTable(deps, 'gantryResets.json', { isReadOffline: true });
     this.history = new GroupHistory(deps, 'gantryGroupHistory.json');
     this.losses = new Losses(deps);
+    this.#jumps = new Jumps(config, this.history);
     this.pendingResets.whenChanged((key) => this.#mirrorResets(key));
   }
 
@@ -183,6 +186,13 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.commitTo(this.of(group, topic), clientAddress, queueId, offset);
   }
 
+  /** Does the same as `commit`, for an offset that a client has chosen and that may thus lie beyond what it was given. */
+  commitOfClient(clientAddress: string, group: string, topic: string, queueId: number, offset: number): void {
+    const offsets = this.of(group, topic);
+    this.#jumps.committing(offsets, queueId, offset);
+    this.commitTo(offsets, clientAddress, queueId, offset);
+  }
+
   /** Does the same as `commit`, for a caller that keeps the entry. */
   commitTo(offsets: GroupOffsets, clientAddress: string, queueId: number, wanted: number): void {
     // Offsets are limited to safe integers. Java's Long.MAX_VALUE or MIN_VALUE would be rounded, and the saved number
@@ -191,14 +201,9 @@ export class ConsumerOffsetManager extends ConfigManager {
     const before = offsets.committed.get(queueId);
     if (before === offset) return;
     if (before === undefined) this.#noteBeginning(offsets, queueId, offset);
-    const flow = offsets.flows?.get(queueId);
-    if (flow !== undefined) {
-      if (offset > flow.pulledTo && clientAddress !== 'pop') this.#noteJump(offsets, queueId, flow, offset);
-      flow.committed(offset, this.deps.clock.monotonic());
-    }
+    offsets.flows?.get(queueId)?.committed(offset, this.deps.clock.monotonic());
     offsets.committed.set(queueId, offset);
     if (before !== undefined && offset < before) {
-      this.history.rewound(offsets.key, queueId, offset);
       this.deps.logger.warn(
         `offset of ${offsets.key} queue ${queueId} goes back from ${before} to ${offset} (client ${clientAddress})`,
       );
@@ -211,29 +216,35 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   /** Records that the client at `address` has pulled a queue from the offset `from` up to `offset`. Returns the entry. */
-  commitPull(group: string, topic: string, queueId: number, offset: number, from = 0, address = ''): GroupOffsets {
+  commitPull(
+    group: string,
+    topic: string,
+    queueId: number,
+    offset: number,
+    from = 0,
+    address = '',
+    holder?: Holder,
+  ): GroupOffsets {
     const offsets = this.of(group, topic);
-    if (offsets.pullers?.get(queueId) !== address) {
+    const isSameClient = offsets.pullers?.get(queueId) === address;
+    if (!isSameClient) {
       this.#noteBeginning(offsets, queueId, from);
       offsets.pullers = (offsets.pullers ?? new Map()).set(queueId, address);
     }
     offsets.pulled.set(queueId, offset);
     const flow = offsets.flowOf(queueId);
-    if (from > flow.pulledTo && offset >= from) this.#noteJump(offsets, queueId, flow, from);
-    if (offset > flow.pulledTo) flow.pulledTo = offset;
+    if (flow.pulledTo < 0 && holder !== undefined && offset >= from) {
+      // After a restart or a failover, the client still holds what it has fetched and not committed, and may be stuck there.
+      const head = offsets.committed.get(queueId) ?? from;
+      if (head < from) flow.delivered(head, from, holder, this.deps.clock.monotonic());
+    }
+    this.#jumps.pulled(offsets, flow, queueId, from, offset, isSameClient);
     return offsets;
   }
 
-  /** Forgets what this broker has delivered, because another one serves the groups from now on. */
+  /** Forgets what this broker has delivered, because it ceases or begins to be the one that serves the groups. */
   forgetFlows(): void {
     for (const entry of this.entries()) entry.flows = undefined;
-  }
-
-  /** Notes that a client goes on at `offset`, beyond what it was given. Pulls from a slave would look the same. */
-  #noteJump({ committed, group, key }: GroupOffsets, queueId: number, { pulledTo }: QueueFlow, offset: number): void {
-    if (pulledTo < 0 || this.#config.slaveReadEnable || this.#config.enableSlaveActingMaster) return;
-    const from = Math.max(pulledTo, committed.get(queueId) ?? 0);
-    if (offset > from && !BUILT_IN_GROUP.test(group)) this.history.jumped(key, { queueId, from, to: offset });
   }
 
   /** Notes where a group begins in a queue, if this is its first pull or commit there. */

@@ -1,9 +1,8 @@
 // Works out how far the members of a group have been served, and notes that in the group's history (group-history.ts)
 // when their filters change or the group is reset.
 
-import { type Clock, countOf, type Logger, recordEvent, sumBy } from '../../common/index.ts';
-import { BUILT_IN_GROUP, popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
-import type { Channel } from '../../remoting/index.ts';
+import { countOf, type Logger, recordEvent, sumBy } from '../../common/index.ts';
+import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { FilterChange } from '../client/saved-clients.ts';
@@ -77,26 +76,6 @@ export function recordReset(
   const repeated = sumBy(moves, ({ from, to }) => Math.max(0, from - to));
   const text = `Group ${group} is reset in ${topic}. It skips ${countOf(count, 'message')}, and gets ${repeated} again.`;
   recordEvent(logger, { kind: 'reset', text, topic, group, by, count, ranges });
-}
-
-/** After a start, consumers commit for a while what they have fetched before it. */
-const SETTLED_MS = 120_000;
-
-/**
- * Notes a commit that moves a group forward in a queue which nobody has pulled here, and that comes from no member, as
- * that of a tool does. In a queue that was pulled, `ConsumerOffsetManager` sees any jump itself.
- */
-export function noteForeignCommit(
-  { clock, consumers, offsets, stats }: Dependencies & { clock: Clock; stats: { readonly bootMs: number } },
-  channel: Channel,
-  { group, offset: to, queueId, topic }: { group: string; topic: string; queueId: number; offset: number },
-): void {
-  const entry = offsets.find(group, topic);
-  const from = entry?.committed.get(queueId) ?? to;
-  if (to <= from || (entry!.flows?.get(queueId)?.pulledTo ?? -1) >= 0 || consumers.find(group)?.channels.has(channel))
-    return;
-  if (clock.now() - stats.bootMs >= SETTLED_MS && !BUILT_IN_GROUP.test(group))
-    offsets.history.jumped(entry!.key, { queueId, from, to, isUncertain: true });
 }
 
 export function noteFilters(

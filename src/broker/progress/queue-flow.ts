@@ -6,6 +6,8 @@
 
 import type { Channel } from '../../remoting/index.ts';
 
+export type Holder = Pick<Channel, 'isOpen' | 'remoteAddress'>;
+
 export class QueueFlow {
   /** The first message that was delivered and is not committed. There is none if it equals `deliveredTo`. */
   head = 0;
@@ -13,7 +15,7 @@ export class QueueFlow {
   /** Since when the head has stood still. All times are monotonic. */
   sinceMs = 0;
   /** The connection that has got the head, and since when. A proxy may use one for several consumers. */
-  holder: Pick<Channel, 'isOpen' | 'remoteAddress'> | undefined;
+  holder: Holder | undefined;
   heldSinceMs = 0;
   /** How often the head was delivered, and to how many consumers in turn. */
   deliveries = 0;
@@ -21,6 +23,11 @@ export class QueueFlow {
   lastDeliveryMs = 0;
   /** The furthest offset that a pull was told to go on at. It is -1 while the queue is not pulled. */
   pulledTo = -1;
+  /** Where the last pull began, and where it was told to go on. */
+  lastFrom = -1;
+  lastTo = -1;
+  /** The group's history has no jump in this queue beyond this offset. */
+  jumpsEnd = 0;
   /** The filter that came with the last pull, if it brought its own. */
   sentExpression: string | undefined;
   sentType: string | undefined;
@@ -30,7 +37,7 @@ export class QueueFlow {
   }
 
   /** Notes the delivery of the messages from `first` up to `end`. */
-  delivered(first: number, end: number, holder: NonNullable<QueueFlow['holder']>, nowMs: number): void {
+  delivered(first: number, end: number, holder: Holder, nowMs: number): void {
     if (!this.isWaiting || first < this.head) {
       this.holder = holder;
       this.#standAt(first, nowMs);

@@ -133,7 +133,7 @@ export class PullMessageProcessor {
     const { topic } = mapped.queue.detail;
     if (place === undefined || offsets.hasReset(group, topic, place.queueId)) return;
     if (this.#context.limits.atCommit(request.channel, { ...place, group, topic }) >= 0) return;
-    offsets.commit(request.channel.remoteAddress, group, topic, place.queueId, place.offset);
+    offsets.commitOfClient(request.channel.remoteAddress, group, topic, place.queueId, place.offset);
   }
 
   /** For a static topic, `mapped` is the part of the logic queue to read. */
@@ -325,7 +325,13 @@ export class PullMessageProcessor {
     // the client has committed meanwhile. After a reset, the pull's offset is outdated and is not committed at all.
     // Unlike Gantry, RocketMQ commits it even after a reset, which undoes the reset for a while.
     if (mayHold && wants.commitOffset >= 0 && reset < 0) {
-      offsets.commit(pull.channel.remoteAddress, wants.group, wants.askedTopic, wants.queueId, wants.commitOffset);
+      offsets.commitOfClient(
+        pull.channel.remoteAddress,
+        wants.group,
+        wants.askedTopic,
+        wants.queueId,
+        wants.commitOffset,
+      );
       wants.commitOffset = -1;
     }
     if (this.#context.quotas.deliveries.isOn && moved < 0 && !this.#isWithinQuota(pull)) return;
@@ -379,7 +385,7 @@ export class PullMessageProcessor {
   #notePulled({ channel, wants }: Pull, { nextBeginOffset }: GetResult): GroupOffsets {
     const { group, askedTopic, queueId, offset } = wants;
     const { offsets } = this.#context;
-    return offsets.commitPull(group, askedTopic, queueId, nextBeginOffset, offset, channel.remoteAddress);
+    return offsets.commitPull(group, askedTopic, queueId, nextBeginOffset, offset, channel.remoteAddress, channel);
   }
 
   /** Records the requested offset as the client's progress. RocketMQ calls this updateBroadcastPulledOffset. */

@@ -22,6 +22,7 @@ import { isStored, PutMessageStatus, PutRequest, PutResult } from '../../store/i
 import type { BrokerContext } from '../broker-context.ts';
 import { ConnectionAnswersPool } from '../requests/connection-answers.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
+import { senderOf } from '../requests/sender.ts';
 import { TurnAnswers } from '../requests/turn-answers.ts';
 import { type SendTopic, SendTopics } from '../send/send-topics.ts';
 import { refusalOf } from './end-outcome.ts';
@@ -110,6 +111,7 @@ export class EndTransactionProcessor {
     const commitLogOffset = header.long('commitLogOffset');
     const fromCheck = this.#isFromCheck(request);
     if (commit && !fromCheck && this.#end(request, queueOffset, commitLogOffset)) return;
+    const fromOperator = header.bool('gantryOperator', false);
     const end: End = {
       caller: this.#context.rights.callerOf(request),
       group: header.get('producerGroup'),
@@ -117,9 +119,10 @@ export class EndTransactionProcessor {
       commitLogOffset,
       commit,
       fromCheck,
-      fromOperator: header.bool('gantryOperator', false),
+      fromOperator,
+      by: fromOperator ? senderOf(request) : undefined,
     };
-    if (end.fromOperator) this.#context.state.asAdminChange((held) => this.#slow.end(held, end), request);
+    if (fromOperator) this.#context.state.asAdminChange((held) => this.#slow.end(held, end), request);
     else this.#slow.end(request, end);
   }
 

@@ -28,7 +28,11 @@ export interface Outcome {
 const DECIDERS = { producer: 'its producer', check: 'the answer to a check', operator: 'an operator' } as const;
 
 export class Outcomes {
-  /** The rollbacks by operators. They are saved, because no record of the log says who ended a transaction. */
+  /**
+   * The rollbacks by operators, which refuse later commits. They are saved, because no record of the log says who ended a
+   * transaction. Their events can't serve for that: an operator's answer waits until every copy has this table, but
+   * nothing waits for an event, and events of other kinds push it out.
+   */
   readonly rollbacks: EntryTable;
   /** The number of contradictions since the start. */
   contradictions = 0;

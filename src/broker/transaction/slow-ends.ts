@@ -2,6 +2,7 @@
 // disk if needed, decodes it, and reports problems. RocketMQ calls this EndTransactionProcessor.
 
 import type { Caller } from '../../auth/index.ts';
+import { recordEvent } from '../../common/index.ts';
 import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { type Request, type Responder, ResponseCode } from '../../remoting/index.ts';
@@ -45,6 +46,8 @@ export interface End {
   readonly fromCheck: boolean;
   /** `gantry transactions` sets this, together with `fromCheck`. */
   readonly fromOperator: boolean;
+  /** Names the operator, for the history of events. */
+  readonly by: string | undefined;
 }
 
 export class SlowEnds {
@@ -179,10 +182,17 @@ export class SlowEnds {
   }
 
   /** For an operator, the record of the end is written before that of the journal. So the next master has it. */
-  #succeed(responder: Responder, half: StoredMessage, { commit, fromOperator }: End): void {
-    const { clock, transactions } = this.#context;
+  #succeed(responder: Responder, half: StoredMessage, { by, commit, fromOperator }: End): void {
+    const { clock, logger, transactions } = this.#context;
     const respond = (): void => responder.respond(ResponseCode.SUCCESS, commit ? null : NO_REMARK_SET);
     if (!fromOperator) return respond();
+    recordEvent(logger, {
+      kind: commit ? 'committed' : 'rolled-back',
+      text: `An operator has ${commit ? 'committed' : 'rolled back'} a transaction.`,
+      topic: half.properties.get(PropertyName.REAL_TOPIC),
+      msgIds: [half.messageId],
+      by,
+    });
     // The store may be finishing its turn, in which nothing can be stored.
     clock.soon(() => {
       transactions.pending.note();

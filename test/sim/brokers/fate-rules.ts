@@ -42,6 +42,8 @@ export interface Parcel {
   isReset?: boolean;
   /** Whether the sorters were reset after its send. */
   maySortersBeReset?: boolean;
+  /** Whether a fault came after its send, so that the master may not be the broker that has delivered it. */
+  mayBeUnseen?: boolean;
   /** Whether its trace has shown that nothing more happens to it. */
   isOver?: boolean;
 }
@@ -85,6 +87,7 @@ export function checkFate(
   // after the parcel was found in it and before its dead letter is looked up.
   if (mayHaveExpired) further.push('before-start', 'passed');
   expect('of the couriers', [...courierStates(parcel, now), ...further], couriers!);
+  if (parcel.mayBeUnseen && sorters!.reason?.includes('before a restart or a failover')) further.push('unknown');
   expect('of the sorters', [...sorterStates(parcel), ...further], sorters!);
 }
 

@@ -264,6 +264,7 @@ export class Fates implements Feature {
     if (!parcel.mayBeFiltered && fate?.groups.some(({ state }) => state === 'filtered'))
       this.state.hasUnknown ||= !(await this.#areAllKnown());
     this.#excuse(this.state.filters);
+    parcel.mayBeUnseen = world.faultTimes.some(({ to }) => to >= parcel.sentAt);
     checkFate(name, parcel, fate, world.time.now, mayHaveExpired(world, parcel.sentAt));
     for (const { state } of fate === undefined ? [] : [fate, ...fate.groups]) world.count(`traces: ${state}`);
     return fate;

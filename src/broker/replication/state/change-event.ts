@@ -14,6 +14,7 @@ const DESCRIBED_BY_HANDLER: readonly number[] = [
   RequestCode.GANTRY_DEAD_LETTER_MESSAGE,
   RequestCode.GANTRY_CANCEL_MESSAGE,
   RequestCode.RESUME_CHECK_HALF_MESSAGE,
+  RequestCode.END_TRANSACTION,
 ];
 const MAX_NAMED = 5;
 
