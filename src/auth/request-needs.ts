@@ -182,6 +182,7 @@ const TABLE: ReadonlyArray<[Rule, ...Array<keyof typeof RequestCode>]> = [
   [group(UPDATE, 'group'), 'TRIGGER_LITE_DISPATCH', 'GANTRY_SILENCE_GROUP'],
   [groupAndTopic(UPDATE, 'group'), 'GANTRY_DEAD_LETTER_MESSAGE'],
   [group(SUB_OR_GET, 'group'), 'GANTRY_GET_REPLAY_TARGET'],
+  [group(['Sub'], 'group'), 'GANTRY_REPLAY_DEAD_LETTER'],
   [groupAndTopic(GET), 'GET_CONSUMER_CONNECTION_LIST', 'GET_CONSUMER_RUNNING_INFO', 'POLLING_INFO'],
   [groupAndTopic(GET, 'group'), 'INVOKE_BROKER_TO_GET_CONSUMER_STATUS', 'QUERY_CONSUME_TIME_SPAN'],
   [groupAndTopic(GET, 'group'), 'QUERY_SUBSCRIPTION_BY_CONSUMER', 'QUERY_TOPICS_BY_CONSUMER'],

@@ -15,6 +15,8 @@ export { copyIn, isRecall, Search } from './fate/copies.ts';
 export { traceOnBroker } from './fate/trace-message.ts';
 export { chooseEvents } from './history/event-query.ts';
 export { copyOf, putInternal } from './internal-put.ts';
+export { replayToPops } from './one-message/pop-replay.ts';
+export { replayTarget } from './one-message/replay-target.ts';
 export { openStore as openBrokerStore } from './open-store.ts';
 export { brokerQuotas } from './quota/quota-admin.ts';
 export type { HandoverPlan, HandoverState } from './replication/handover/types.ts';

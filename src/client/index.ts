@@ -10,8 +10,9 @@ export {
   type TopicShape,
   topicFields,
 } from './admin/admin-requests.ts';
-export { deadLetterCopy, replayDeadLetters } from './admin/dead-letters.ts';
+export { replayDeadLetters } from './admin/dead-letters.ts';
 export { askForTrace, traceWith } from './admin/message-trace.ts';
+export { deadLetterCopy } from './admin/replay-sender.ts';
 export { BrokerError } from './connection/client-errors.ts';
 export { ClientInstance } from './connection/client-instance.ts';
 export type { ClientOptions } from './connection/client-options.ts';

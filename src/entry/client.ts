@@ -8,7 +8,8 @@ export {
   type TopicSettings,
 } from '../client/admin/admin-client.ts';
 export type { ConsumerConnection, ConsumerProgress, QueueProgress, QueueStats } from '../client/admin/admin-types.ts';
-export { deadLetterCopy, type ReplayOptions, replayDeadLetters } from '../client/admin/dead-letters.ts';
+export { type ReplayOptions, replayDeadLetters } from '../client/admin/dead-letters.ts';
+export { deadLetterCopy } from '../client/admin/replay-sender.ts';
 export type { Abortable, AbortSignalLike } from '../client/connection/abort.ts';
 export { BrokerError } from '../client/connection/client-errors.ts';
 export { ClientInstance } from '../client/connection/client-instance.ts';

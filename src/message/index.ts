@@ -1,5 +1,6 @@
 export { type BatchInput, BatchMember, encodeBatch, readBatchMember } from './batch.ts';
 export { delayFault, delayProperty } from './delay-property.ts';
+export { DELIVERY_PROPERTIES } from './delivery-properties.ts';
 export { innerMessages, isInnerBatch } from './inner-batch.ts';
 export { lastErrorText, setLastError } from './last-error.ts';
 export {

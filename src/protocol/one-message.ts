@@ -24,9 +24,21 @@ export interface CancelledMessage {
   readonly wasCancelled: boolean;
 }
 
-/** The answer to GANTRY_GET_REPLAY_TARGET. With neither field, the broker does not know how the group reads. */
+/** The answer to GANTRY_REPLAY_DEAD_LETTER: where the copy is stored. */
+export interface ReplayedMessage {
+  readonly topic: string;
+  readonly queueOffset: number;
+  readonly offsetMsgId: string;
+}
+
+/** The answer to GANTRY_GET_REPLAY_TARGET. Without `topic`, `isPopped` or `refusal`, it is unknown how the group reads. */
 export interface ReplayTarget {
+  /** The retry topic that the group reads. */
   readonly topic?: string;
+  /** Whether the group pops without order, so that GANTRY_REPLAY_DEAD_LETTER reaches it. */
+  readonly isPopped?: boolean;
+  /** Whether no other group reads the message's own topic on this broker. */
+  readonly isOnlyReader?: boolean;
   /** Why no retry topic reaches the group. */
   readonly refusal?: string;
 }

@@ -374,6 +374,7 @@ export const UNKNOWN_TO_JAVA: typeof SOUND = {
   GANTRY_DEAD_LETTER_MESSAGE: broker({ group: ['t', 'BadGone'], msgId: ['t', 'k'] }),
   GANTRY_CANCEL_MESSAGE: broker({ topic: TOPIC, msgId: ['t', 'k'] }),
   GANTRY_GET_REPLAY_TARGET: broker({ group: ['t', 'BadGone'], origin: TOPIC }),
+  GANTRY_REPLAY_DEAD_LETTER: broker({ group: ['t', 'BadGone'], offset: ['l', '0'] }),
   GANTRY_ACKNOWLEDGE_LOSSES: broker(),
   GANTRY_SILENCE_GROUP: broker({ group: ['t', 'BadGone'], undo: ['t', 'true'] }),
   GANTRY_GET_STATE_CHANGES: broker(),

@@ -1,17 +1,8 @@
 // Sends a dead letter again: to its group alone, through a retry topic, or to its original topic.
 
-import { copyOf, isWriteable, putInternal, topicNames } from '../../broker/index.ts';
+import { replayTarget, replayToPops } from '../../broker/index.ts';
 import { deadLetterCopy, deadLetterTopic, type EncodedMessage, ReceivedMessage } from '../../client/index.ts';
-import {
-  createOffsetMessageId,
-  decodeOffsetMessageId,
-  normalTopicOf,
-  PropertyName,
-  parseProperties,
-  popRetryTopic,
-  type StoredMessage,
-} from '../../message/index.ts';
-import { PutMessageStatus, putStatusName } from '../../store/index.ts';
+import { decodeOffsetMessageId, normalTopicOf, PropertyName, type StoredMessage } from '../../message/index.ts';
 import type { MessageDetail, Sent } from '../api.ts';
 import type { Call } from './call.ts';
 import { logChange, sendEncoded } from './changes.ts';
@@ -38,42 +29,16 @@ export async function resend(call: Call): Promise<Sent> {
   throw new Refusal(409, 'Send de-duplication dropped the copy. Send it to the group, or try again later.');
 }
 
-function toGroup(call: Call, message: StoredMessage, group: string, topic = ''): Promise<Sent> {
-  const { config, consumers, groups, locks, offsets, topics } = call.context;
-  call.visitor.requireChange('Sub', 'Group', group);
-  const inOrder = groups.find(group)?.consumeMessageOrderly === true || locks.hasLiveLock(group);
-  const reads = (name: string): boolean =>
-    !inOrder && topics.has(name) && (offsets.find(group, name) ?? consumers.subscription(group, name)) !== undefined;
-  const retry = topicNames.retryTopic(group);
-  if (reads(retry)) return sendEncoded(call, copyFor(message, retry));
-  const popRetry = popRetryTopic(topic, group, config.enableRetryTopicV2);
-  if (reads(popRetry)) return toPopRetry(call, message, group, popRetry);
-  throw new Refusal(409, 'This group does not read a retry topic. Send the message to its topic.');
-}
-
-/** Stores the message directly, because a send would mistake %RETRY%group_topic for the retry topic of a new group. */
-function toPopRetry(call: Call, message: StoredMessage, group: string, topic: string): Promise<Sent> {
-  const { config, store, storeHost } = call.context;
-  if (!isWriteable(config.brokerPermission)) throw new Refusal(409, 'brokerPermission forbids writing.');
-  const { properties, sysFlag } = copyFor(message, topic);
-  const copy = {
-    ...copyOf(message),
-    topic,
-    queueId: 0,
-    reconsumeTimes: 0,
-    sysFlag,
-    properties: parseProperties(properties),
-  };
-  copy.properties.delete(PropertyName.CRC32);
-  // Two groups may share a retry topic, and each reads only the records that carry its own name.
-  copy.properties.set(PropertyName.ORIGIN_GROUP, group);
-  return new Promise((resolve, reject) => {
-    putInternal(store, copy, storeHost, (status, { wroteOffset }, reason) => {
-      if (status !== PutMessageStatus.PUT_OK) return reject(new Refusal(409, `${putStatusName(status)}: ${reason}`));
-      logChange(call.context.logger, call.visitor, `sent a message to ${topic}`);
-      resolve({ id: message.messageId, offsetId: createOffsetMessageId(storeHost, wroteOffset), status: 'SUCCESS' });
-    });
-  });
+async function toGroup(call: Call, message: StoredMessage, group: string, origin = ''): Promise<Sent> {
+  const { context, visitor } = call;
+  visitor.requireChange('Sub', 'Group', group);
+  const { isPopped, topic } = replayTarget(context, group, origin);
+  if (topic !== undefined) return await sendEncoded(call, copyFor(message, topic));
+  if (!isPopped) throw new Refusal(409, 'This group does not read a retry topic. Send the message to its topic.');
+  const stored = await replayToPops(context, group, message);
+  if (typeof stored === 'string') throw new Refusal(409, stored);
+  logChange(context.logger, visitor, `sent a message to ${stored.topic}`);
+  return { id: message.messageId, offsetId: stored.offsetMsgId, status: 'SUCCESS' };
 }
 
 function copyFor(message: StoredMessage, topic: string): EncodedMessage {

@@ -35,6 +35,7 @@ const { positionals, values: o } = parseArgs({
     filter: text('*'),
     sql: text(''),
     fail: text('0'),
+    poison: text('-1'),
     pause: text('false'),
     wait: text('false'),
     tls: text('false'),
@@ -180,7 +181,8 @@ async function push(): Promise<void> {
   const messageListener = {
     async consume(m: MessageView) {
       received(m);
-      return (m.deliveryAttempt ?? 1) <= failures ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
+      const isPoison = m.properties.get('index') === o.poison;
+      return isPoison || (m.deliveryAttempt ?? 1) <= failures ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
     },
   };
   const consumer = new PushConsumer({

@@ -32,6 +32,7 @@ import { metrics } from './metrics.ts';
 import { migration } from './migration.ts';
 import { mixedCluster } from './mixed-cluster.ts';
 import { mqadmin } from './mqadmin.ts';
+import { oneMessage } from './one-message.ts';
 import { packed, packedGit, packedJava } from './package.ts';
 import { pop } from './pop.ts';
 import { popKv, popKvLong } from './pop-kv.ts';
@@ -139,6 +140,7 @@ export const suites: readonly Suite[] = [
   dledger,
   dledgerLong,
   dayTwo,
+  ...oneMessage,
   rollingTags,
   helm,
   compose,

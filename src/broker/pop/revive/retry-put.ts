@@ -8,7 +8,6 @@ import {
   innerMessages,
   isInnerBatch,
   MAX_PROPERTIES_BYTES,
-  normalTopicOf,
   type PopCheckPoint,
   PropertyName,
   parseProperties,
@@ -22,7 +21,7 @@ import {
 import { isRetryTopic } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../store/index.ts';
 import { copyOf, type InternalMessage, toPutRequest } from '../../internal-put.ts';
-import { TopicConfig } from '../../topic/topic-config.ts';
+import { makeRetryTopic, missingRetryQueues } from '../retry-topics.ts';
 import type { ReviveState } from './revive-state.ts';
 
 /** A put returns this instead of an offset if the store accepts nothing at the moment. */
@@ -195,39 +194,18 @@ export class RetryPut {
 
   /** Returns whether the retry topic exists, is on disk and has the required number of queues. */
   isReady(topic: string, group: string): boolean {
-    return !this.#state.deps.topics.isUnsaved(topic) && this.#missing(topic, group) === 0;
+    return !this.#state.deps.topics.isUnsaved(topic) && missingRetryQueues(this.#state.deps, topic, group) === 0;
   }
 
-  /**
-   * Creates the retry topic or corrects its number of queues, and gives the group offsets in it. Returns false if that
-   * is not possible at the moment.
-   */
+  /** Returns false if the retry topic can't be made ready at the moment. */
   async makeReady(topic: string, group: string): Promise<boolean> {
-    const { offsets, topics } = this.#state.deps;
-    const wanted = this.#missing(topic, group);
-    for (let queueId = 0; queueId < wanted; queueId++) {
-      if (offsets.query(group, topic, queueId) < 0) offsets.commit('revive', group, topic, queueId, 0);
-    }
     try {
-      if (wanted === 0) await topics.durable(topic);
-      else {
-        const made = new TopicConfig(topic, { readQueueNums: wanted, writeQueueNums: wanted });
-        await topics.update([{ topic: made, attributes: new Map() }]);
-      }
+      await makeRetryTopic(this.#state.deps, topic, group);
     } catch (error) {
       this.#state.seldom.warn('topic', `revive waits, ${topic} cannot be made: ${errorText(error)}`);
       return false;
     }
     return true;
-  }
-
-  /** Returns the number of queues that the retry topic must get, or 0 if it is already right. */
-  #missing(topic: string, group: string): number {
-    const { config, topics } = this.#state.deps;
-    const queues = topics.select(topic)?.writeQueueNums ?? 0;
-    let wanted = 1;
-    if (config.useSeparateRetryQueue) wanted = topics.select(normalTopicOf(topic, group))?.writeQueueNums ?? 1;
-    return queues < 1 || (config.useSeparateRetryQueue && queues !== wanted) ? wanted : 0;
   }
 }
 

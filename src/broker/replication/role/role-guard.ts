@@ -61,6 +61,7 @@ const RULES: ReadonlyMap<number, Rule> = new Map([
   [RequestCode.RECALL_MESSAGE, masterOnly],
   [RequestCode.GANTRY_CANCEL_MESSAGE, masterOnly],
   [RequestCode.GANTRY_DEAD_LETTER_MESSAGE, masterOnly],
+  [RequestCode.GANTRY_REPLAY_DEAD_LETTER, masterOnly],
   [RequestCode.GANTRY_SILENCE_GROUP, masterOnly],
   [RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset],
 ]);

@@ -34,6 +34,7 @@ var (
 	filter    = flag.String("filter", "*", "a tag expression")
 	sql       = flag.String("sql", "", "an SQL92 expression")
 	fail      = flag.Int("fail", 0, "deliveries of each message to refuse")
+	poison    = flag.String("poison", "-1", "the index of a message that is always refused")
 )
 
 // The machine may be busy.
@@ -145,7 +146,7 @@ func accepts(m *rmq.MessageView) bool {
 		"index": m.GetProperties()["index"], "messageGroup": m.GetMessageGroup(),
 		"attempt": m.GetDeliveryAttempt(), "msgId": m.GetMessageId(),
 	})
-	return int(m.GetDeliveryAttempt()) > *fail
+	return int(m.GetDeliveryAttempt()) > *fail && m.GetProperties()["index"] != *poison
 }
 
 func simple(config *rmq.Config) {

@@ -40,12 +40,15 @@ class Checker(TransactionChecker):
 
 
 class Listener(MessageListener):
-    def __init__(self, failures):
+    def __init__(self, failures, poison):
         self.failures = failures
+        self.poison = poison
         self.deliveries = collections.Counter()
 
     def consume(self, message):
         received(message)
+        if message.properties.get("index") == self.poison:
+            return ConsumeResult.FAILURE
         # Messages in order come again without a new number of their attempt.
         self.deliveries[message.message_id] += 1
         return ConsumeResult.FAILURE if self.deliveries[message.message_id] <= self.failures else ConsumeResult.SUCCESS
@@ -124,7 +127,7 @@ def simple(o, config):
 
 
 def push(o, config):
-    consumer = PushConsumer(config, o.group, Listener(o.fail), {o.topic: filter_of(o)}, tls_enable=o.tls)
+    consumer = PushConsumer(config, o.group, Listener(o.fail, o.poison), {o.topic: filter_of(o)}, tls_enable=o.tls)
     consumer.startup()
     line(ready=True)
     sys.stdin.read()
@@ -147,6 +150,7 @@ p.add_argument("--check", default="COMMIT", help="what the answer to a check say
 p.add_argument("--filter", default="*")
 p.add_argument("--sql")
 p.add_argument("--fail", type=int, default=0)
+p.add_argument("--poison", default="-1", help="the index of a message that is always refused")
 p.add_argument("--pause", type=json.loads, default=False)
 p.add_argument("--wait", type=json.loads, default=False)
 p.add_argument("--tls", type=json.loads, default=False)

@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.MessageSelector;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
@@ -24,7 +25,7 @@ import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
  * messages have come.
  * With {@code --fail-first N} it refuses the first N deliveries of every message, which the broker then brings again; with
  * {@code --poison I} each delivery of the message of that index, and after {@code --max-reconsume N} of them it is a dead letter. With
- * {@code --pop} it asks the broker for its queues, and whether it is to pop them.
+ * {@code --hang I} its concurrent listener never returns from that message. With {@code --pop} it asks the broker for its queues, and whether it is to pop them.
  */
 final class Consume {
     private Consume() {
@@ -54,6 +55,7 @@ final class Consume {
         }
         int failFirst = args.number("fail-first", 0);
         String poison = args.text("poison", "");
+        String hang = args.text("hang", "");
         if (args.number("max-reconsume", -1) >= 0) {
             consumer.setMaxReconsumeTimes(args.number("max-reconsume", -1));
         }
@@ -65,9 +67,13 @@ final class Consume {
                     : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT;
             });
         } else {
-            consumer.registerMessageListener((MessageListenerConcurrently) (batch, context) ->
-                received(batch, deliveries) > failFirst && !holds(batch, poison) ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS
-                    : ConsumeConcurrentlyStatus.RECONSUME_LATER);
+            consumer.registerMessageListener((MessageListenerConcurrently) (batch, context) -> {
+                boolean isAccepted = received(batch, deliveries) > failFirst && !holds(batch, poison);
+                while (holds(batch, hang)) {
+                    LockSupport.park();
+                }
+                return isAccepted ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER;
+            });
         }
         consumer.start();
         Out.line(Out.row("started", true));

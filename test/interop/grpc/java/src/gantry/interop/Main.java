@@ -277,7 +277,8 @@ public final class Main {
             .setSubscriptionExpressions(subscription())
             .setMessageListener(m -> {
                 received(m);
-                return m.getDeliveryAttempt() <= number("fail", 0) ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
+                boolean isPoison = option("poison", "").equals(m.getProperties().get("index"));
+                return isPoison || m.getDeliveryAttempt() <= number("fail", 0) ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
             })
             .build();
         line("ready", true);

@@ -1,0 +1,139 @@
+// Sends one dead letter again, to where its group reads.
+//
+//   the group                                           the copy goes to
+//   reads its retry topic                               that topic
+//   pops without order                                  the retry topic of its pops, where the broker stores it
+//   reads no retry topic, and alone reads the topic     that topic
+//   reads no retry topic, and shares the topic          nowhere, unless the caller names a topic
+
+import { types } from 'node:util';
+import { checkArgument, GantryError, getOrCreate, is, isRecord, type Rule } from '../../common/index.ts';
+import { DELIVERY_PROPERTIES, decodeOffsetMessageId, normalTopicOf, PropertyName } from '../../message/index.ts';
+import {
+  INNER_PRODUCER_GROUP,
+  isRetryTopic,
+  type ReplayedMessage,
+  type ReplayTarget,
+  retryTopic,
+} from '../../protocol/index.ts';
+import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import type { ClientInstance } from '../connection/client-instance.ts';
+import { copyOf, deadLetterTopic, expectDurable } from '../consumer/send-back.ts';
+import type { EncodedMessage } from '../message/message-encoder.ts';
+import { RECEIVED, type ReceivedMessage, type SendResult } from '../message/message-types.ts';
+import type { MessageQueue } from '../message/queues.ts';
+import { QUEUE } from '../message/validators.ts';
+import { selectByShardingKey } from '../producer/producer.ts';
+import { SendKernel } from '../producer/send-kernel.ts';
+import { TIMEOUT_MS } from './admin-requests.ts';
+
+const DEAD = deadLetterTopic('');
+
+/** A copy made with spread syntax passes, and the JSON of a message does not. */
+const WITH_CONTENT: Rule = {
+  ...RECEIVED,
+  passes: (value) =>
+    isRecord(value) &&
+    is.bytes.passes(value['storedBody']) &&
+    types.isMap(value['properties']) &&
+    QUEUE.passes(value['queue']),
+};
+
+export class ReplaySender {
+  /** Whether a copy has gone to the group's ordinary retry topic. */
+  hasUsedRetryTopic = false;
+  readonly #client: ClientInstance;
+  readonly #group: string;
+  readonly #kernel: SendKernel;
+  /** The key is the name of a broker, and a topic. */
+  readonly #targets = new Map<string, Promise<ReplayTarget>>();
+
+  constructor(client: ClientInstance, group: string) {
+    this.#client = client;
+    this.#group = group;
+    this.#kernel = new SendKernel(client, { group: INNER_PRODUCER_GROUP });
+  }
+
+  /** @throws GantryError if the copy is not stored safely, or would reach other groups and `topic` is not given */
+  async send(message: ReceivedMessage, topic: string | undefined): Promise<SendResult> {
+    if (topic !== undefined) return await this.#sendTo(message, topic);
+    const group = this.#group;
+    const last = message.properties.get(PropertyName.RETRY_TOPIC) ?? '';
+    const origin = normalTopicOf(last, group);
+    const { isPopped, refusal, topic: retry } = await this.#targetAt(message.queue, origin);
+    if (isPopped) return await this.#storeForPops(message);
+    if (retry !== undefined) return await this.#sendTo(message, retry);
+    // If the broker can't tell, the dead letter can: that of a group that pops names the retry topic that it came from.
+    if (refusal === undefined) return await this.#sendTo(message, origin === last ? retryTopic(group) : last);
+    if (await this.#isOnlyReader(origin)) return await this.#sendTo(message, origin);
+    throw new GantryError(
+      'CLIENT_STATE',
+      `the group ${group} gets no dead letter by way of a retry topic, because ${refusal}, and other groups may read ${origin} too; to send them there for all groups, run: gantry dead-letters replay ${group} --to ${origin}`,
+    );
+  }
+
+  /** Dead letters with the same sharding key go to one queue, and so keep their order. */
+  async #sendTo(message: ReceivedMessage, topic: string): Promise<SendResult> {
+    const key = isRetryTopic(topic) ? undefined : message.properties.get(PropertyName.SHARDING_KEY);
+    const selector =
+      key === undefined ? undefined : (queues: readonly MessageQueue[]) => selectByShardingKey(queues, key);
+    const result = await this.#kernel.send(deadLetterCopy(message, topic), selector);
+    expectDurable(result);
+    if (!isRetryTopic(topic)) expectNew(result, message);
+    this.hasUsedRetryTopic ||= topic === retryTopic(this.#group);
+    return result;
+  }
+
+  async #storeForPops({ msgId, physicalOffset: offset, queue }: ReceivedMessage): Promise<SendResult> {
+    const { body, code, remark } = await this.#ask(queue, RequestCode.GANTRY_REPLAY_DEAD_LETTER, { offset });
+    if (code !== ResponseCode.SUCCESS)
+      throw new GantryError('RESPONSE', `${queue.brokerName} has not stored message ${msgId} again: ${remark}`);
+    const { offsetMsgId, queueOffset, topic }: ReplayedMessage = JSON.parse(Buffer.from(body).toString());
+    const place = { queue: { topic, brokerName: queue.brokerName, queueId: 0 }, queueOffset, offsetMsgId };
+    return { status: 'SEND_OK', msgId, ...place, transactionId: undefined, recallHandle: undefined };
+  }
+
+  /** Every broker of the topic must say so. */
+  async #isOnlyReader(topic: string): Promise<boolean> {
+    const { routes } = this.#client;
+    if (routes.get(topic) === undefined) await routes.refresh(topic);
+    const targets = await Promise.all(routes.subscribeQueues(topic).map((queue) => this.#targetAt(queue, topic)));
+    return targets.length > 0 && targets.every(({ isOnlyReader }) => isOnlyReader);
+  }
+
+  #targetAt(queue: MessageQueue, origin: string): Promise<ReplayTarget> {
+    return getOrCreate(this.#targets, `${queue.brokerName} ${origin}`, async () => {
+      const { body, code } = await this.#ask(queue, RequestCode.GANTRY_GET_REPLAY_TARGET, { origin });
+      const target: ReplayTarget = code === ResponseCode.SUCCESS ? JSON.parse(Buffer.from(body).toString()) : {};
+      if ((target.topic ?? target.isPopped ?? target.refusal) === undefined && queue.topic !== origin)
+        this.#client.logger.warn(
+          `${queue.brokerName} cannot tell whether ${this.#group} reads its retry topic; check that the dead letters of ${origin} arrive`,
+        );
+      return target;
+    });
+  }
+
+  async #ask(queue: MessageQueue, code: number, fields: ExtFields): Promise<RemotingResponse> {
+    const address = await this.#client.masterAddress(queue);
+    return await this.#client.invokeBroker(address, code, { group: this.#group, ...fields }, null, TIMEOUT_MS);
+  }
+}
+
+/** A broker that takes a copy for a repeated send answers with the original's position, before the dead letter. */
+function expectNew({ msgId, offsetMsgId, queue }: SendResult, dead: ReceivedMessage): void {
+  if (queue.brokerName === dead.queue.brokerName && decodeOffsetMessageId(offsetMsgId).offset < dead.physicalOffset)
+    throw new GantryError('RESPONSE', `send de-duplication dropped the copy of message ${msgId}; try again later`);
+}
+
+/** Encodes a dead letter so that it can be sent again, to `topic`. */
+export function deadLetterCopy(message: ReceivedMessage, topic: string): EncodedMessage {
+  checkArgument('message', message, WITH_CONTENT);
+  checkArgument('topic', topic, is.text);
+  const properties = new Map(message.properties);
+  for (const name of DELIVERY_PROPERTIES) properties.delete(name);
+  if (!isRetryTopic(topic)) properties.delete(PropertyName.RETRY_TOPIC);
+  // Two groups can have pop retry topics of the same name. The broker tells their messages apart by this property.
+  else if (message.queue.topic.startsWith(DEAD))
+    properties.set(PropertyName.ORIGIN_GROUP, message.queue.topic.slice(DEAD.length));
+  return copyOf(message, topic, properties);
+}

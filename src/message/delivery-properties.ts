@@ -1,0 +1,16 @@
+import { PropertyName } from './property-names.ts';
+
+/** These properties describe the earlier deliveries of a dead letter, so the copy that is sent again lacks them. */
+export const DELIVERY_PROPERTIES: readonly string[] = [
+  PropertyName.DELAY,
+  PropertyName.REAL_TOPIC,
+  PropertyName.REAL_QID,
+  PropertyName.RECONSUME_TIME,
+  PropertyName.LAST_ERROR,
+  PropertyName.MAX_RECONSUME_TIMES,
+  PropertyName.TRAN_MSG,
+  PropertyName.WAIT,
+  PropertyName.CONSUME_START_TIME,
+  PropertyName.MIN_OFFSET,
+  PropertyName.MAX_OFFSET,
+];
