@@ -36,6 +36,11 @@ test('each finding has one runbook in src/common/runbooks.ts, and a description 
   }
 });
 
+test('each finding has a Chinese name on the dashboard', () => {
+  const [, names = ''] = read('src/dashboard/web/chinese-events.ts').split('CHINESE_FINDINGS');
+  assert.deepEqual(captured(names, /^ {2}'?([a-z-]+)'?: /gm).sort(), findingIds());
+});
+
 test('each runbook is a section of the page that the package ships', () => {
   for (const id of findingIds()) {
     const [path, anchor] = withRunbook({ id }).runbook.split('#');

@@ -213,7 +213,12 @@ export interface EventRow {
   time: number;
   kind: string;
   address: string;
+  /** All that has happened, in English. The next four fields are its parts, for other languages. */
   text: string;
+  cause: string;
+  finding?: Maybe<string>;
+  ranges?: Maybe<ReadonlyArray<{ queueId: number; from: number; to: number }>>;
+  msgIds?: Maybe<readonly string[]>;
   topic?: Maybe<string>;
   group?: Maybe<string>;
   count?: Maybe<number>;

@@ -23,7 +23,9 @@ export async function brokerEvents({ context, input, visitor }: Call): Promise<E
     .map((event) => {
       const { address, atMs: time, by, closed, count, group, id, kind, topic } = event;
       const loss = isLoss(event) ? (closed === undefined ? 'open' : 'acknowledged') : undefined;
-      return { id, time, kind, address, topic, group, count, by, loss, text: eventText(event) };
+      const { finding, msgIds, ranges, text: cause } = event;
+      const words = { text: eventText(event), cause, finding, ranges, msgIds };
+      return { id, time, kind, address, topic, group, count, by, loss, ...words };
     });
 }
 

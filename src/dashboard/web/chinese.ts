@@ -243,6 +243,11 @@ export const CHINESE = {
   'no failure known': '未发现失败',
   'retry {0}': '第 {0} 次重试',
   'at client {0}': '客户端 {0}',
+  'A client moved the offset without fetching it.': '客户端未拉取该消息就移动了位点。',
+  'The group is past it, but may not have got it. A client has either skipped it, or fetched it from a slave or before a restart or a failover.':
+    '位点已越过该消息，但消费组未必收到了它：客户端可能跳过了它，也可能是从从节点、或在重启或主从切换之前拉取的。',
+  'The group was past it already when this broker first saw its offsets.':
+    '此 Broker 首次看到该消费组的位点时，位点已越过该消息。',
   'The group is suspended.': '该消费组已暂停。',
   'No member that subscribes to the topic is connected.': '没有订阅此主题的成员在线。',
   'The members of a broadcasting group keep their offsets themselves.': '广播消费组的成员各自保存位点。',
@@ -268,6 +273,7 @@ export const CHINESE = {
   'Lag in each minute: {0}': '每分钟的堆积量：{0}',
   'Losses, findings, failovers and changes, the newest first.': '消息丢失、诊断结果、主从切换和变更，最新的在前。',
   'Only unacknowledged losses': '仅显示未确认的丢失',
+  'Details in English': '英文详情',
   'No event found.': '没有找到事件。',
   'by {0}': '操作者 {0}',
   'To acknowledge it: {0}': '确认命令：{0}',
@@ -285,6 +291,8 @@ export const CHINESE = {
   discarded: '已丢弃',
   'possibly lost': '可能丢失',
   'offsets reset': '位点已重置',
+  'skipped by a client': '客户端跳过',
+  subscription: '订阅',
   'moved to dead letters': '已转入死信',
   cancelled: '已取消',
   'checked again': '重新回查',

@@ -10,8 +10,9 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { BrowserContextOptions, Locator, Page } from 'playwright-core';
 import { AdminClient, Producer, PushConsumer, TransactionProducer } from '../../../src/client/index.ts';
-import { silentLogger, systemClock } from '../../../src/common/index.ts';
+import { clearFinding, raiseFinding, silentLogger, systemClock } from '../../../src/common/index.ts';
 import {
+  type ApiClient,
   guardedWorld,
   PASSWORD,
   position,
@@ -19,6 +20,7 @@ import {
   world,
 } from '../../../src/dashboard/dashboard.test.support.ts';
 import type { TestBroker } from '../../../src/testing/index.ts';
+import { Gantry } from '../../monitoring/gantry.ts';
 import { launchBrowser } from '../browser.ts';
 import { Child } from '../child.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';
@@ -131,6 +133,83 @@ async function everyPage(visit: Visit): Promise<void> {
     }
     await see(page, look.includes('chinese') ? '半事务消息' : 'Half messages');
     assert.equal(await page.getAttribute('html', 'data-theme'), options.colorScheme ?? 'light');
+    await page.close();
+  }
+}
+
+/** Plants a group in each state, a quota, and events of most kinds. */
+async function plantNight(visit: Visit): Promise<ApiClient> {
+  const one = { readQueueNums: 1, writeQueueNums: 1 };
+  const storeConfig = { mappedFileSizeCommitLog: 65_536 };
+  const { mq, api } = await world(visit, { topics: { orders: one, logs: one }, storeConfig }, { clock: systemClock });
+  const own = { namesrvAddr: mq.namesrvAddress, logger: silentLogger };
+  const gantry = new Gantry(mq.namesrvAddress);
+  const { logger, store } = mq.broker.internals;
+  position(mq.broker, 'archive', 'logs', 0);
+  for (let i = 0; i < 40; i++) await mq.publish('logs', 'x'.repeat(3000));
+  await mq.advance('80h');
+  await until('old files are removed', () => {
+    store.retention.request();
+    return store.watermarks.minimum > 0;
+  });
+  let release = (): void => {};
+  const hang = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  const handlers = {
+    billing: () => Promise.reject(new Error(`card declined: ${'the gateway said no, '.repeat(8)}`)),
+    mailer: async () => {},
+    shipping: () => hang,
+  };
+  for (const [group, handler] of Object.entries(handlers)) {
+    const consumer = new PushConsumer({ ...own, group, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', handler });
+    consumer.subscribe(topic);
+    await consumer.start();
+    visit.after(() => consumer.close());
+  }
+  visit.after(release);
+  for (let i = 0; i < 8; i++) await mq.publish(topic, { body: `order ${i}`, keys: [`order-${i}`] });
+  await until('two groups have committed', () => {
+    mq.broker.answerPulls(topic);
+    return mq.lag('billing', topic) + mq.lag('mailer', topic) === 0;
+  });
+  const { msgId } = await mq.publish(topic, { body: 'reminder', delayLevel: 18 });
+  position(mq.broker, 'audit', topic, 0);
+  for (const words of [`cancel orders ${msgId} --yes`, 'reset audit orders --offset 2 --queue 0 --yes'])
+    await gantry.run(words);
+  for (const words of ['config set fileReservedTime 96', 'topics create refunds', 'groups silence audit'])
+    await gantry.run(words);
+  await mq.setQuota('Topic:orders', { sendMessages: 500 });
+  raiseFinding(logger, { id: 'not-saved', severity: 'warning', text: 'A table could not be saved.', advice: '' });
+  clearFinding(logger, 'not-saved');
+  await mq.advance('70s');
+  return api;
+}
+
+async function afterANight(visit: Visit): Promise<void> {
+  const api = await plantNight(visit);
+  const shown: Record<string, [english: RegExp, chinese: RegExp]> = {
+    groups: [/stuck/, /卡住/],
+    quotas: [/500/, /500/],
+    'message?topic=orders&queue=0&offset=0': [/last error: .*card declined/, /错误.*card declined/],
+    events: [
+      /\d+ messages of logs for group archive expired unread/,
+      /archive 在主题 logs 上有 \d+ 条消息未被消费就已过期/,
+    ],
+  };
+  for (const [look, options] of Object.entries(LOOKS)) {
+    const page = await visit.open(api.url, options);
+    const isChinese = look.includes('chinese');
+    for (const [route, texts] of Object.entries(shown)) {
+      await page.goto(`${api.url}/#/${route}`);
+      await page.getByText(texts[Number(isChinese)]!).and(page.locator(':visible')).first().waitFor();
+      await checkLayout(page, `night-${look}-${route.split('?')[0]}`);
+    }
+    const english = page
+      .locator('table')
+      .getByText(/\b(the|is|are|has|of)\b/i)
+      .and(page.locator(':visible'));
+    if (isChinese) assert.deepEqual(await english.allTextContents(), []);
     await page.close();
   }
 }
@@ -446,6 +525,7 @@ export const dashboard: Suite = {
   shared: 'none',
   scenarios: [
     inBrowser('every page on desktop and phone, light and dark, in English and Chinese', everyPage),
+    inBrowser('after a bad night: groups, quotas, the last error and events, in both languages', afterANight),
     inBrowser('from the packed tarball: log in, send and find by keyboard', packedByKeyboard),
     inBrowser('skip a message with a preview, and send a dead letter again', repairConsumer),
     inBrowser('a stalled disk turns its mark amber and says why', stalledDisk),

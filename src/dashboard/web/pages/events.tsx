@@ -1,9 +1,10 @@
 import type { EventRow } from '../../api.ts';
+import { chineseEvent } from '../event-words.ts';
 import { Card, Heading, Name, Progress } from '../parts/basics.tsx';
 import { Pager, Table } from '../parts/table.tsx';
 import { useRead } from '../requests.ts';
 import { type Query, refine } from '../route.ts';
-import { localTime, type Phrase, t, visible } from '../text.ts';
+import { isChinese, localTime, type Phrase, t, visible } from '../text.ts';
 
 const SPANS: Array<[minutes: string, label: Phrase]> = [
   ['', 'Any time'],
@@ -19,9 +20,13 @@ const KINDS: Record<string, Phrase> = {
   discarded: 'discarded',
   'possibly-lost': 'possibly lost',
   reset: 'offsets reset',
+  jumped: 'skipped by a client',
+  subscribed: 'subscription',
   'dead-lettered': 'moved to dead letters',
   cancelled: 'cancelled',
   resumed: 'checked again',
+  committed: 'committed',
+  'rolled-back': 'rolled back',
   silenced: 'silenced',
   change: 'change',
   'finding-began': 'finding began',
@@ -104,7 +109,9 @@ function Kind({ event: { kind, loss } }: { event: EventRow }) {
   return <span class={`badge ${tone}`}>{Object.hasOwn(KINDS, kind) ? t(KINDS[kind]!) : visible(kind)}</span>;
 }
 
-function Details({ event: { address, by, id, loss, text } }: { event: EventRow }) {
+function Details({ event }: { event: EventRow }) {
+  const { address, by, id, loss } = event;
+  const { isWhole, text } = isChinese() ? chineseEvent(event) : { text: event.text, isWhole: true };
   const notes = [
     address,
     by && t('by {0}', by),
@@ -114,6 +121,12 @@ function Details({ event: { address, by, id, loss, text } }: { event: EventRow }
   return (
     <>
       {visible(text)}
+      {!isWhole && (
+        <details>
+          <summary>{t('Details in English')}</summary>
+          <span lang="en">{visible(event.text)}</span>
+        </details>
+      )}
       <div class="muted">{visible(notes.filter(Boolean).join(' · '))}</div>
     </>
   );

@@ -1,5 +1,6 @@
 import type { Problem } from '../../api.ts';
 import { CHINESE_PROBLEMS } from '../chinese.ts';
+import { CHINESE_FINDINGS } from '../chinese-events.ts';
 import { bytes, count, duration, isChinese, t, visible } from '../text.ts';
 import { Name } from './basics.tsx';
 
@@ -30,7 +31,8 @@ export function wordsOf({ id, text, advice, figures, place }: Problem): string[]
     return typeof value === 'number' ? (UNITS[name] ?? count)(value) : (value ?? '');
   };
   const chinese = isChinese() && CHINESE_PROBLEMS[id]?.map((words) => words.replace(/\{(\w+)\}/g, figure));
-  const [what = text, remedy = advice] = chinese || [];
+  const title = isChinese() && CHINESE_FINDINGS[id];
+  const [what = title ? `${title}：${text}` : text, remedy = advice] = chinese || [];
   return [place === undefined ? what : `${place}: ${what}`, remedy].map(visible);
 }
 
