@@ -4,14 +4,17 @@ import {
   type Bucket,
   type BucketCheck,
   checkBucket,
+  directoryOfBucket,
   newestManifest,
   openSealed,
   readTable,
   SEALED,
 } from '../bucket/index.ts';
 import { countOf, errorText, systemRandom } from '../common/index.ts';
+import { nodeFileSystem } from '../io/index.ts';
 import { CommandFailure, facts, print, printJson, safeText } from '../terminal/index.ts';
 import { type BucketOptions, withBucket } from './backup.ts';
+import { warn } from './client-side.ts';
 import { secretsKeyOf } from './store/restore.ts';
 
 export function checkBackup(options: BucketOptions): Promise<void> {
@@ -24,6 +27,9 @@ async function printChecks(bucket: Bucket, options: BucketOptions): Promise<void
     checks.push(check);
     if (!options.json) print(safeText(`${check.result.padEnd(9)}${check.name.padEnd(13)}${check.text}`));
   };
+  const directory = directoryOfBucket(bucket);
+  if (directory !== undefined && nodeFileSystem.stat(directory) === undefined)
+    warn(`${directory} is missing, and is created now; if a backup was there, remove it again and mount its disk`);
   for await (const check of checkBucket(bucket, systemRandom)) note(check);
   const canRead = checks.some(({ name, result }) => name === 'list' && result === 'passed');
   const ofKey = canRead ? await checkSecretsKey(bucket, options) : undefined;

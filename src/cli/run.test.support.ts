@@ -25,8 +25,15 @@ export class Run {
   stderr = '';
   readonly #closed: Promise<number | null>;
 
-  constructor(args: readonly string[], environment: Record<string, string> = {}, script: string = program) {
-    this.child = spawn(process.execPath, [script, ...args], {
+  /** `launcher` is a command that runs the rest of its arguments, as `nice` does. */
+  constructor(
+    args: readonly string[],
+    environment: Record<string, string> = {},
+    script: string = program,
+    launcher: readonly string[] = [],
+  ) {
+    const [command, ...rest] = [...launcher, process.execPath, script, ...args];
+    this.child = spawn(command!, rest, {
       cwd: base,
       env: { PATH: process.env['PATH'], HOME: base, ...environment },
       timeout: 60_000,

@@ -1,96 +1,13 @@
-// Follows the runbooks for a stuck consumer, dead letters, lost messages and a parked transaction, with the commands
-// that they name, and checks what `trace` says afterwards.
+// What `trace` says of messages that a group has gone past, and the commands that act on single messages.
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import {
-  AdminClient,
-  Producer,
-  PullConsumer,
-  PushConsumer,
-  type PushConsumerOptions,
-  SimpleConsumer,
-  TransactionProducer,
-} from '../../src/client/index.ts';
-import { silentLogger } from '../../src/common/index.ts';
+import { PullConsumer, SimpleConsumer } from '../../src/client/index.ts';
+import { silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
-import { type StartBrokerOptions, startBroker } from '../../src/testing/index.ts';
-import { Gantry } from './gantry.ts';
-
-const FIRST = { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const;
-
-async function setUp(t: TestContext, options: StartBrokerOptions = {}) {
-  const server = await startBroker({ topics: { T: { readQueueNums: 1, writeQueueNums: 1 } }, ...options });
-  const own = { namesrvAddr: server.namesrvAddress, logger: silentLogger, requestTimeoutMs: 30_000 };
-  const clients: Array<{ close(): Promise<void> }> = [];
-  t.after(async () => {
-    await Promise.all(clients.map((client) => client.close()));
-    await server.stop();
-  });
-  const started = async <T extends { start(): Promise<void>; close(): Promise<void> }>(client: T): Promise<T> => {
-    clients.push(client);
-    await client.start();
-    return client;
-  };
-  const admin = await started(new AdminClient(own));
-  const producer = await started(new Producer({ ...own, group: 'PID' }));
-  const gantry = new Gantry(server.namesrvAddress);
-  return {
-    server,
-    own,
-    admin,
-    gantry,
-    started,
-    send: (body: string, more: object = {}) => producer.send({ topic: 'T', body, keys: [body], ...more }),
-    trace: async (key: string) => (await admin.traceMessage(key, 'T')).messages[0]!,
-    fate: async (key: string) => (await admin.traceMessage(key, 'T')).messages[0]!.groups[0]?.state,
-    findings: async (exitCode: number): Promise<Array<Record<'advice' | 'id' | 'text', string>>> =>
-      (await gantry.json('doctor', exitCode)).flatMap(({ findings }: { findings: unknown[] }) => findings),
-    push(more: Partial<PushConsumerOptions>) {
-      const consumer = new PushConsumer({ ...own, ...FIRST, group: 'G', ...more });
-      consumer.subscribe('T');
-      return started(consumer);
-    },
-  };
-}
-
-for (const kind of ['orderlyHandler', 'handler'] as const) {
-  test(`the command that doctor prints frees a queue that one message blocks (${kind})`, async (t) => {
-    const { fate, findings, gantry, push, send, server } = await setUp(t);
-    const [first] = [await send('first'), await send('odd'), await send('third')];
-    const handled = new Set<string>();
-    let release = (): void => {};
-    await push({
-      [kind]: async (message: { text(): string }) => {
-        if (message.text() !== 'odd') return void handled.add(message.text());
-        if (kind === 'orderlyHandler') throw new Error('poison');
-        await new Promise<void>((resolve) => {
-          release = resolve;
-        });
-      },
-    });
-    try {
-      await until(() => server.committedOffset('G', 'T') === 1);
-      await server.advance(61_000);
-      const [stuck] = await findings(1);
-      assert.match(stuck!.text, /^G has been stuck for 1 min .* at offset 1 \(message \w+\) in queue 0 of T/);
-      const command = /"gantry (dead-letters move G \w+)"/.exec(stuck!.advice)![1]!;
-      assert.match(await gantry.run(`dead-letters move G ${first.msgId} --yes`, 1), /not the first unfinished one/);
-      assert.match(await gantry.run(command), /gets 1 later message again[\s\S]*Nothing was changed/);
-      assert.equal(server.committedOffset('G', 'T'), 1);
-      await gantry.run(`${command} --yes`);
-      await until(() => handled.has('third') && server.committedOffset('G', 'T') === 3);
-    } finally {
-      release();
-    }
-    assert.deepEqual([await fate('odd'), await fate('third')], ['dead-letter', 'passed']);
-    assert.match(await gantry.run('events --group G'), /dead-lettered .* by 127.0.0.1\n +Message \w+ of T is moved/);
-    assert.deepEqual(
-      (await findings(0)).map(({ id }) => id),
-      ['dead-letters-waiting'],
-    );
-  });
-}
+import { type ExtFields, RemotingClient, RequestCode } from '../../src/remoting/index.ts';
+import type { StartBrokerOptions, TestBroker } from '../../src/testing/index.ts';
+import { FIRST, setUp } from './with-clients.ts';
 
 test('a reset or a seek over messages that no handler has finished is not traced as passed', async (t) => {
   const { admin, fate, own, send, server, started } = await setUp(t);
@@ -119,6 +36,102 @@ test('a reset or a seek over messages that no handler has finished is not traced
   assert.deepEqual([await fate('polled'), await fate('left-out')], ['passed', 'skipped-by-reset']);
 });
 
+/** Pulls and commits in queue 0 of T as a client of group G does, with nothing fetched ahead. */
+function rawClient(t: TestContext, { address }: TestBroker) {
+  const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+  t.after(() => client.close());
+  const ask = (code: number, fields: ExtFields) =>
+    client.invoke(address, code, { consumerGroup: 'G', topic: 'T', queueId: 0, ...fields }, null, 30_000);
+  const pull = { sysFlag: 4, commitOffset: 0, suspendTimeoutMillis: 0, subVersion: 0, subscription: '*' };
+  return {
+    pull: (queueOffset: number, maxMsgNums = 1) => ask(RequestCode.PULL_MESSAGE, { ...pull, queueOffset, maxMsgNums }),
+    commit: (commitOffset: number) => ask(RequestCode.UPDATE_CONSUMER_OFFSET, { commitOffset }),
+  };
+}
+
+type Raw = ReturnType<typeof rawClient>;
+
+async function withFourMessages(t: TestContext, options?: StartBrokerOptions) {
+  const all = await setUp(t, options);
+  const keys = ['m0', 'm1', 'm2', 'm3'];
+  for (const key of keys) await all.send(key);
+  await all.admin.createSubscriptionGroup('G');
+  const client = rawClient(t, all.server);
+  await client.pull(0);
+  await client.commit(1);
+  return { ...all, client, fates: () => Promise.all(keys.map(all.fate)) };
+}
+
+const JUMPS: Record<string, (client: Raw) => Promise<unknown>> = {
+  pull: (client) => client.pull(3),
+  commit: (client) => client.commit(3).then(() => client.pull(3)),
+};
+
+for (const [name, jump] of Object.entries(JUMPS)) {
+  for (const when of ['with slave reads', 'first after a restart', 'on a lone broker']) {
+    test(`messages that a ${name} jumps over ${when} are not traced as passed, until they are fetched`, async (t) => {
+      const config = { slaveReadEnable: when === 'with slave reads' };
+      const { client, fates, gantry, server } = await withFourMessages(t, { config });
+      if (when === 'first after a restart') await server.restart();
+      await jump(client);
+      await client.commit(4);
+      await until(() => fates().catch(() => undefined));
+      const state = when === 'on a lone broker' ? 'skipped-by-reset' : 'unknown';
+      assert.deepEqual(await fates(), ['passed', state, state, 'passed']);
+      if (when === 'on a lone broker')
+        assert.match(await gantry.run('events --group G'), /jumped .*\n.* past 2 messages .* offsets 1 to 2/);
+      await client.pull(2);
+      assert.deepEqual(await fates(), ['passed', state, 'passed', 'passed']);
+    });
+  }
+}
+
+test('a seek among fetched messages leaves those before it unknown, and a repeated pull does not', async (t) => {
+  const { client, fates } = await withFourMessages(t);
+  for (const from of [1, 2, 2]) await client.pull(from, from);
+  await client.commit(2);
+  await client.pull(3);
+  await client.commit(4);
+  assert.deepEqual(await fates(), ['passed', 'passed', 'unknown', 'passed']);
+});
+
+test('the message at which a listener hangs is still the one that is named after a restart of the broker', async (t) => {
+  const { gantry, push, send, server } = await setUp(t);
+  const [, odd] = [await send('first'), await send('odd'), await send('third')];
+  const handled = new Set<string>();
+  let release = (): void => {};
+  const hang = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  await push({
+    handler: async (message) => (message.text() === 'odd' ? await hang : void handled.add(message.text())),
+  });
+  try {
+    await until(() => server.committedOffset('G', 'T') === 1);
+    await server.restart();
+    await until(() => send('later').catch(() => undefined));
+    await until(() => handled.has('later') && server.broker.internals.consumers.find('G'));
+    await server.advance(61_000);
+    assert.ok((await gantry.run('doctor', 1)).includes(`gantry dead-letters move G ${odd.msgId}`));
+    assert.match(await gantry.run(`dead-letters move G ${odd.msgId} --yes`), /Done/);
+  } finally {
+    release();
+  }
+});
+
+test('what a group has passed under a broker without a history is unknown', async (t) => {
+  const { admin, fate, send, server } = await setUp(t);
+  for (const key of ['before', 'after']) await send(key);
+  await admin.createSubscriptionGroup('G');
+  server.broker.internals.offsets.commit('java', 'G', 'T', 0, 1);
+  await server.restart();
+  const client = rawClient(t, server);
+  await client.pull(1);
+  await client.commit(2);
+  await until(() => fate('after').catch(() => undefined));
+  assert.deepEqual([await fate('before'), await fate('after')], ['unknown', 'passed']);
+});
+
 test('a filter that comes only with the pulls is traced', async (t) => {
   const { fate, own, send, server, started } = await setUp(t);
   for (const tags of ['refund', 'paid']) await send(tags, { tags });
@@ -130,22 +143,52 @@ test('a filter that comes only with the pulls is traced', async (t) => {
   assert.deepEqual([await fate('refund'), await fate('paid')], ['filtered', 'passed']);
 });
 
-test('a replay goes only where its group reads, and replayed dead letters no longer count as waiting', async (t) => {
-  const { gantry, own, send, started } = await setUp(t);
-  const consumer = await started(new SimpleConsumer({ ...own, ...FIRST, group: 'G', fifo: true }));
+/** Returns a consumer of group G that has put the message "odd" among the dead letters. */
+async function withDeadLetter(t: TestContext, fifo: boolean, options: StartBrokerOptions = {}) {
+  const all = await setUp(t, options);
+  const consumer = await all.started(new SimpleConsumer({ ...all.own, ...FIRST, group: 'G', fifo }));
   await consumer.subscribe('T');
-  await send('odd');
+  await all.send('odd');
   const receive = async () => {
     for (;;) for (const message of await consumer.receive({ invisibleDurationMs: 60_000 })) return message;
   };
   await consumer.deadLetter(await receive());
+  const addReader = async (): Promise<void> => {
+    await all.admin.createSubscriptionGroup('other');
+    all.server.broker.internals.offsets.commit('test', 'other', 'T', 0, 0);
+  };
+  return { ...all, addReader, consumer, receive };
+}
+
+test('a replay to an ordered group goes to its topic, unless another group would get it too', async (t) => {
+  const { addReader, consumer, gantry, receive } = await withDeadLetter(t, true);
+  assert.match(await gantry.run('dead-letters replay G'), / {2}T \S+ queue 0 offset 1\n/);
+  await consumer.deadLetter(await receive());
+  await addReader();
   assert.match(await gantry.run('dead-letters replay G', 1), /consumes in order.* gantry dead-letters replay G --to T/);
   assert.equal((await gantry.json('dead-letters'))[0].waiting, 1);
   await gantry.run('dead-letters replay G --to T');
   assert.equal((await receive()).text(), 'odd');
   const [{ messages, waiting }] = await gantry.json('dead-letters');
-  assert.deepEqual([messages, waiting], [1, 0]);
+  assert.deepEqual([messages, waiting], [2, 0]);
 });
+
+for (const enableRetryTopicV2 of [false, true]) {
+  test(`replays reach a group that pops and has had no retries, and no other (V2: ${enableRetryTopicV2})`, async (t) => {
+    const all = await withDeadLetter(t, false, { config: { enableRetryTopicV2 } });
+    const { consumer, gantry, receive, server } = all;
+    await all.addReader();
+    await gantry.run('dead-letters replay G');
+    await consumer.deadLetter(await receive());
+    await gantry.run('dead-letters replay G');
+    const again = await receive();
+    assert.deepEqual([again.topic, again.text(), again.reconsumeTimes], ['T', 'odd', 0]);
+    await consumer.ack(again);
+    await until(async () => (await all.fate('odd')) === 'passed', { limitMs: 5000 });
+    assert.equal((await server.messages('T')).length, 1);
+    assert.doesNotMatch(await gantry.run('groups'), /G_T/);
+  });
+}
 
 test('a cancelled message is not delivered, also after a restart', async (t) => {
   const { gantry, send, server, trace } = await setUp(t);
@@ -167,51 +210,4 @@ test('a cancelled message is not delivered, also after a restart', async (t) => 
   await until(async () => (await trace('delayed').catch(() => undefined))?.state === 'recalled');
   assert.equal((await trace('timed')).state, 'recalled');
   assert.equal((await gantry.json('events --kind cancelled')).length, 2);
-});
-
-test('messages that expire unread stay a finding until they are acknowledged, or their group is silenced', async (t) => {
-  const { admin, findings, gantry, send, server } = await setUp(t, {
-    storeConfig: { mappedFileSizeCommitLog: 65_536 },
-  });
-  const { offsets, store } = server.broker.internals;
-  await admin.createSubscriptionGroup('G');
-  offsets.commit('test', 'G', 'T', 0, 0);
-  const expire = async (): Promise<void> => {
-    const { wrote } = store.watermarks;
-    for (let i = 0; i < 40; i++) await send('x', { body: 'x'.repeat(3000) });
-    await server.advance(80 * 3_600_000);
-    await until(() => {
-      store.retention.request();
-      return store.watermarks.minimum > wrote && store.figures.logFiles <= 2;
-    });
-  };
-  await expire();
-  const lost = (await findings(1)).find(({ id }) => id === 'messages-lost')!;
-  assert.match(lost.text, /^\d+ messages of T for group G expired unread\..* queue 0 offsets 0 to \d+/);
-  assert.doesNotMatch(await gantry.run('doctor --ignore-losses', 1), /expired unread/);
-  await gantry.run(/"gantry (events ack \S+)"/.exec(lost.advice)![1]!);
-  assert.match(await gantry.run('events --topic T --kind expired-unread'), /acknowledged at .* by 127.0.0.1/);
-  await gantry.run('groups silence G');
-  await expire();
-  assert.deepEqual(await findings(0), []);
-  assert.match(await gantry.run('events --kind silenced'), /It has lost \d+ messages/);
-});
-
-test('a parked transaction is a finding until it is checked again', async (t) => {
-  const config = { transactionCheckMax: 1, transactionCheckInterval: 1000, transactionTimeOut: 1000 };
-  const { findings, gantry, own, server, started, trace } = await setUp(t, { config });
-  let answer: 'COMMIT_MESSAGE' | 'UNKNOW' = 'UNKNOW';
-  const producer = await started(new TransactionProducer({ ...own, group: 'PID_pay', check: async () => answer }));
-  await producer.sendInTransaction({ topic: 'T', body: 'paid', keys: ['paid'] }, async () => 'UNKNOW');
-  const reaches = (state: string) =>
-    until(async () => {
-      await server.advance(1000);
-      return (await trace('paid')).state === state;
-    });
-  await reaches('transaction-parked');
-  assert.match((await findings(1))[0]!.text, /^1 transaction of T was parked/);
-  answer = 'COMMIT_MESSAGE';
-  await gantry.run(`transactions recheck ${(await trace('paid')).offsetMsgId}`);
-  await reaches('visible');
-  assert.deepEqual(await findings(0), []);
 });

@@ -32,9 +32,7 @@ export async function diagnoseStore(directory: string, options: StoreOptions): P
   const inspection = inspectStore(store);
   const settings = { ...defaultSettings(store.root), ...store.given };
   return [
-    ...(inspection.problems.length > 0
-      ? damageOf(inspection)
-      : await rehearseStart(store, options.configFile !== undefined)),
+    ...(await refusalsOf(store, inspection, options.configFile !== undefined)),
     ...foldersOf(store),
     ...libraryOf(inspection, 'warning'),
     ...diskOf(inspection, settings),
@@ -42,6 +40,15 @@ export async function diagnoseStore(directory: string, options: StoreOptions): P
     ...privacyFindings(store.fs, settings, allFolders(store.log.folders)),
     ...lastStopOf(inspection),
   ];
+}
+
+async function refusalsOf(store: StoreDirectory, inspection: Inspection, hasSettings: boolean): Promise<Remark[]> {
+  if (inspection.problems.length === 0) return await rehearseStart(store, hasSettings);
+  // If no file of the log has the configured size, the setting is more likely wrong than the files, and a start says so.
+  const { fileBytes, files } = store.log;
+  const isResized = files.length > 0 && files.every(({ size }) => size !== fileBytes);
+  const refusals = isResized ? await rehearseStart(store, hasSettings) : [];
+  return refusals.some(({ id }) => id === 'start-refused') ? refusals : damageOf(inspection);
 }
 
 export function damageOf({ problems }: Inspection): Remark[] {
