@@ -7,6 +7,7 @@ export interface LostBroker {
   readonly cluster: string;
   readonly brokerName: string;
   readonly address: string;
+  readonly wasSlave?: true | undefined;
 }
 
 const MAX_LOST_BROKERS = 1000;

@@ -255,7 +255,10 @@ export class NamesrvProcessor {
     if (!this.#claims.release(who, request.channel)) return succeed(request);
     const change = this.#routes.unregisterBroker(who);
     const { clusterName: cluster, brokerName, brokerAddr: address } = who;
-    this.#stopped.add({ cluster, brokerName, address }, this.#deps.clock.monotonic());
+    this.#stopped.add(
+      { cluster, brokerName, address, wasSlave: who.brokerId > 0 || undefined },
+      this.#deps.clock.monotonic(),
+    );
     this.#deps.logger.info(`${nameOf(who)} unregistered`);
     if (change !== undefined) this.#notify(change);
     succeed(request);
@@ -401,7 +404,10 @@ export class NamesrvProcessor {
 
   #brokerGone(gone: ExpiredBroker, reason: string): void {
     const { clusterName: cluster, brokerName, brokerAddr: address } = gone;
-    this.#lost.add({ cluster, brokerName, address }, this.#deps.clock.monotonic());
+    this.#lost.add(
+      { cluster, brokerName, address, wasSlave: gone.wasSlave || undefined },
+      this.#deps.clock.monotonic(),
+    );
     this.#deps.logger.warn(`broker ${gone.brokerAddr} of the cluster ${gone.clusterName} removed: ${reason}`);
     if (gone.minBrokerChange !== undefined) this.#notify(gone.minBrokerChange);
   }

@@ -85,10 +85,11 @@ export interface ExpiredBroker {
   brokerAddr: string;
   timeoutMs: number;
   channelId: number;
+  wasSlave: boolean;
   minBrokerChange: MinBrokerChange | undefined;
 }
 
-interface Live extends Omit<ExpiredBroker, 'minBrokerChange'> {
+interface Live extends Omit<ExpiredBroker, 'minBrokerChange' | 'wasSlave'> {
   lastUpdate: number;
   dataVersion: DataVersion;
   term: number | undefined;
@@ -403,7 +404,9 @@ export class RouteInfo {
 
   #expire(live: Live): ExpiredBroker {
     const { clusterName, brokerName, brokerAddr, timeoutMs, channelId } = live;
-    return { clusterName, brokerName, brokerAddr, timeoutMs, channelId, minBrokerChange: this.#removeLive(live) };
+    const wasSlave = [...(this.#groups.get(brokerName)?.addrs ?? [])].some(([id, at]) => id > 0 && at === brokerAddr);
+    const minBrokerChange = this.#removeLive(live);
+    return { clusterName, brokerName, brokerAddr, timeoutMs, channelId, wasSlave, minBrokerChange };
   }
 
   #removeLive(live: Live): MinBrokerChange | undefined {

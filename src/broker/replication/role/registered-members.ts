@@ -37,10 +37,14 @@ export async function registeredSlaves(
  * Returns the addresses of a group's brokers that were lost or stopped within the last day. Only Gantry's name server
  * remembers them. @throws GantryError as `askNameServers`
  */
-export async function formerMembers(servers: NameServers, brokerName: string, timeoutMs: number): Promise<unknown[]> {
+export async function formerMembers(
+  servers: NameServers,
+  brokerName: string,
+  timeoutMs: number,
+): Promise<Array<{ address: unknown; wasSlave: boolean }>> {
   const body = await askNameServers(servers, RequestCode.GET_BROKER_CLUSTER_INFO, { gantryLost: true }, timeoutMs);
   const gone = ['gantryLostBrokers', 'gantryStoppedBrokers'].flatMap((name) => readList(body ?? {}, name) ?? []);
   return (gone as Array<JsonObject | null>).flatMap((one) =>
-    one?.['brokerName'] === brokerName ? [one['address']] : [],
+    one?.['brokerName'] === brokerName ? [{ address: one['address'], wasSlave: one['wasSlave'] === true }] : [],
   );
 }

@@ -75,14 +75,16 @@ test('a crashed master does not wait for the address at which a master is still 
   assert.deepEqual(asked.mock.calls, []);
 });
 
-test('a master on an empty disk waits for a slave that the name server only remembers', async (t) => {
-  const group = new Group(t);
-  const { slave } = await afterBackup(group);
-  await slave.stop();
-  const master = await group.start({}, SYNC, onDisk(new MemoryFileSystem({ clock: systemClock })));
-  assert.equal(master.internals.role.isOnline, false);
-  await expectWhole(group, master, await group.start({ brokerId: 1 }, SLAVE, slave));
-});
+for (const brokerRole of ['SYNC_MASTER', 'ASYNC_MASTER'] as const) {
+  test(`a master on an empty disk waits for a slave that the name server only remembers: ${brokerRole}`, async (t) => {
+    const group = new Group(t);
+    const { slave } = await afterBackup(group);
+    await slave.stop();
+    const master = await group.start({}, { ...SYNC, brokerRole }, onDisk(new MemoryFileSystem({ clock: systemClock })));
+    assert.equal(master.internals.role.isOnline, false);
+    await expectWhole(group, master, await group.start({ brokerId: 1 }, SLAVE, slave));
+  });
+}
 
 test('a master whose copy back was interrupted waits for its slave, even if no name server lists it', async (t) => {
   const group = new Group(t);

@@ -209,14 +209,15 @@ export class CopyBack {
     });
     const slaves = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
     this.#mostSlaves = Math.max(this.#mostSlaves, slaves.length + silent);
-    const hadOthers = async (): Promise<boolean> =>
-      store.replication.standing.origin === undefined &&
-      this.#brokerRole === 'SYNC_MASTER' &&
-      (await formerMembers(servers, config.brokerName, MAX_WAIT_MS).catch(() => [])).some(
-        (one) => one !== brokerAddress,
-      );
-    const isUnknown = this.#mostSlaves === 0 && (members === undefined || (await hadOthers()));
-    this.#silent = isUnknown ? undefined : this.#mostSlaves - slaves.length;
+    const isAlone = this.#mostSlaves === 0;
+    const asksFormer = isAlone && members !== undefined && store.replication.standing.origin === undefined;
+    const former = asksFormer ? await formerMembers(servers, config.brokerName, MAX_WAIT_MS).catch(() => []) : [];
+    const others = former.filter(({ address }) => address !== brokerAddress);
+    // A slave that has left counts as a silent one. Another master may have been this one, at an earlier address.
+    const gone = Number(others.some(({ wasSlave }) => wasSlave));
+    const mayHaveSlaves = gone === 0 && others.length > 0 && this.#brokerRole === 'SYNC_MASTER';
+    const isUnknown = isAlone && (members === undefined || mayHaveSlaves);
+    this.#silent = isUnknown ? undefined : this.#mostSlaves - slaves.length + gone;
     this.#goal = Math.max(this.#goal, ...slaves.map(({ logEnd }) => logEnd));
     return slaves.sort((a, b) => b.logEnd - a.logEnd || Number(a.isIncomplete) - Number(b.isIncomplete));
   }

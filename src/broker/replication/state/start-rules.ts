@@ -18,7 +18,7 @@ export interface StartFacts {
   /** How many slaves have answered the last question. */
   readonly answering: number;
   /**
-   * How many slaves were registered and have not answered. It is undefined while none was seen, although the group may
+   * How many slaves are or were registered and have not answered. It is undefined while none was seen, although the group may
    * have some: no name server answers, or one remembers another member.
    */
   readonly silent: number | undefined;
