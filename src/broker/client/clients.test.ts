@@ -337,6 +337,22 @@ test('two members with one client id are reported, but not a client that has rec
   );
 });
 
+test('a client that leaves takes the dead connection that it has replaced with it, but not a living one with its id', () => {
+  for (const isAlive of [false, true]) {
+    const w = new World();
+    const beat = (id: string, channel?: FakeChannel) => {
+      w.clock.advance(10);
+      const client = w.client(id, channel);
+      w.consumers.register('G', client, CLUSTERING, [subscription('T')], true);
+      return client.channel;
+    };
+    const [older, , newer] = [beat('a'), beat('b'), beat('a')];
+    if (isAlive) beat('a', older);
+    w.consumers.unregister('G', newer, true);
+    assert.deepEqual(w.consumers.find('G')!.clientIds(), isAlive ? ['a', 'b'] : ['b']);
+  }
+});
+
 test('a client that has replaced a dead connection gets one share of the queues', () => {
   const w = new World();
   const clients = [w.client('a'), w.client('b'), w.client('a')];

@@ -46,6 +46,8 @@ export interface ClientChannelInfo {
   readonly isGrpc?: boolean;
   /** The monotonic time of the last heartbeat. */
   lastUpdateMs: number;
+  /** The monotonic time at which the connection joined its group. */
+  joinedMs?: number;
 }
 
 /** A subscription, with the compiled filter for pulls. */
@@ -115,6 +117,18 @@ export class ConsumerGroupInfo {
     return newest === channel ? undefined : newest;
   }
 
+  /**
+   * Returns the dead connections that the client of `channel` has replaced: those with its id, and without a heartbeat
+   * since it has joined. Members that broadcast or use several proxies share ids, and replace nothing.
+   */
+  predecessorsOf(channel: Channel): Channel[] {
+    const own = this.channels.get(channel);
+    if (own === undefined || own.isGrpc || this.isBroadcasting || this.#ids.get(own.clientId) === 1) return [];
+    return [...this.channels.values()]
+      .filter(({ clientId, lastUpdateMs }) => clientId === own.clientId && lastUpdateMs < (own.joinedMs ?? 0))
+      .map((client) => client.channel);
+  }
+
   /** Records a heartbeat. Returns true if the connection is new to the group. */
   updateChannel(client: ClientChannelInfo, behaviour: ConsumeBehaviour): boolean {
     this.behaviour = behaviour;
@@ -124,6 +138,7 @@ export class ConsumerGroupInfo {
       count(this.#ids, client.clientId, 1);
     }
     if (known === undefined) {
+      client.joinedMs = client.lastUpdateMs;
       this.channels.set(client.channel, client);
       this.#logger.info(`consumer ${client.clientId} of group ${this.groupName} is connected`, {
         address: client.channel.remoteAddress,

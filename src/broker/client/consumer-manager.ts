@@ -135,8 +135,10 @@ export class ConsumerManager {
   unregister(group: string, channel: Channel, notify: boolean): void {
     const info = this.#groups.get(group);
     if (info === undefined) return;
-    this.#channelGroups.delete(channel, group);
-    this.#remove(info, channel, 'unregistered');
+    for (const one of [...info.predecessorsOf(channel), channel]) {
+      this.#channelGroups.delete(one, group);
+      this.#remove(info, one, 'unregistered');
+    }
     if (notify && !info.isBroadcasting) this.#notify(info);
   }
 
