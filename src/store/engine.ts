@@ -32,7 +32,7 @@ import { Retention, TopicDeletion } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';
 import { openRows } from './rows/open-rows.ts';
 import { segmentAt, segmentMemory, warmFiles } from './segment/index.ts';
-import { isConfirmedByOthers } from './store-config.ts';
+import { isConfirmedByOthers, showsOnlySynced } from './store-config.ts';
 import { TimeSurvey } from './time-order/index.ts';
 
 /**
@@ -224,9 +224,11 @@ export class Engine {
     const { config, fs, report } = this.#deps;
     if (isCopiedStore(fs, config.storePathRootDir)) return this.lostEnd.note('copy');
     if (report.clean) return report.aside === undefined || this.lostEnd.note('truncation');
-    const showsOnlySynced =
-      isConfirmedByOthers(config) && config.flushDiskType === 'SYNC_FLUSH' && !config.readUnCommitted;
-    return showsOnlySynced || isSameBoot(fs, config.storePathRootDir) || this.lostEnd.note('power-failure');
+    // The slave of a fixed master gets unsynced messages, and may show them.
+    const { isCopy, origin } = this.replication.standing;
+    const hasNoOtherReaders = isConfirmedByOthers(config) || (origin === undefined && !isCopy);
+    const isSafe = hasNoOtherReaders && showsOnlySynced(config) && this.lostEnd.showedOnlySynced;
+    return isSafe || isSameBoot(fs, config.storePathRootDir) || this.lostEnd.note('power-failure');
   }
 
   /**
@@ -243,7 +245,9 @@ export class Engine {
       this.watchers.push(compaction);
     }
     // The new mark erases the evidence of a power failure.
-    if (this.#noteLostEnd()) markBoot(fs, config.storePathRootDir);
+    const isNoted = this.#noteLostEnd();
+    if (isNoted) markBoot(fs, config.storePathRootDir);
+    this.lostEnd.showsOnlySynced(isNoted && showsOnlySynced(config));
     const [dispatched, recordAt] = [() => dispatcher.dispatched, (offset: number) => this.reader.recordAt(offset)];
     this.#rows = await openRows({ ...this.#deps, log: this.log, isCleanStart: report.clean, dispatched, recordAt });
     if (this.#rows !== undefined) {

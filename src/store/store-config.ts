@@ -21,3 +21,8 @@ export function defaultStoreConfig(storePathRootDir: string): MessageStoreConfig
 export function isConfirmedByOthers(config: MessageStoreConfig): boolean {
   return config.enableControllerMode || config.enableDLegerCommitLog;
 }
+
+/** Whether consumers see a message only once it is synced, so that a power failure takes none that they have read. */
+export function showsOnlySynced(config: MessageStoreConfig): boolean {
+  return config.flushDiskType === 'SYNC_FLUSH' && !config.readUnCommitted;
+}

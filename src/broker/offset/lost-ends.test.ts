@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { systemClock } from '../../common/index.ts';
+import { MemoryFileSystem } from '../../io/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { MessageStore } from '../../store/index.ts';
 import { GROUP, HOUR_MS, offsetOf, TOPIC } from '../replication/role/group.test.support.ts';
@@ -18,6 +20,20 @@ test('after a power failure, a consumer that had read lost messages skips no new
 test('the death of the process alone moves nobody', async (t) => {
   const broker = await (await diskAfter(t, committing(t), false)).restart();
   assert.equal(await (await connect(t, broker)).nextAfter(5), 8);
+});
+
+test('a power failure of a single broker is no loss under SYNC_FLUSH, unless that is set only afterwards', async () => {
+  for (const flushDiskType of ['SYNC_FLUSH', 'ASYNC_FLUSH'] as const) {
+    const fs = new MemoryFileSystem({ clock: systemClock });
+    const config = { storePathRootDir: '/store', mappedFileSizeCommitLog: 65_536, maxHashSlotNum: 10, maxIndexNum: 40 };
+    await (await MessageStore.open({ ...config, flushDiskType }, { fs })).close();
+    fs.open('/store/abort', 'create').close();
+    fs.remove('/store/gantry/boot');
+    const store = await MessageStore.open({ ...config, flushDiskType: 'SYNC_FLUSH' }, { fs });
+    const { cause } = store.lostEnd;
+    await store.close();
+    assert.equal(cause, flushDiskType === 'SYNC_FLUSH' ? undefined : 'power-failure');
+  }
 });
 
 test('a power failure is not forgotten if the store is opened and closed before a broker leads on it', async (t) => {

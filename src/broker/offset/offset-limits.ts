@@ -304,6 +304,9 @@ export class OffsetLimits {
   tidy(): void {
     const { losses, starts } = this.#deps.offsets;
     this.#noteSaved(!starts.changed && !losses.changed);
+    const { config, lostEnd } = this.#deps.store;
+    // This setting can change while the broker runs.
+    if (config.readUnCommitted) lostEnd.showsOnlySynced(false);
     starts.forgetAbsentMembers();
     losses.forgetOld(this.#deps.clock.now());
     this.#checks.tidy();

@@ -59,6 +59,23 @@ export class LostEnd {
     return this.#attempt(() => writeLostEnd(this.#fs, this.#root, cause));
   }
 
+  /** Whether the last run has shown consumers only synced messages. The file `gantry/shows-synced` says so. */
+  get showedOnlySynced(): boolean {
+    return this.#fs.stat(`${this.#root}/gantry/shows-synced`) !== undefined;
+  }
+
+  /** Call this before consumers see a message, and when the settings change. They may differ at the next start. */
+  showsOnlySynced(isSo: boolean): void {
+    if (isSo === this.showedOnlySynced) return;
+    const path = `${this.#root}/gantry/shows-synced`;
+    this.#attempt(() => {
+      if (!isSo) return removeDurably(this.#fs, path);
+      makeDirectoryDurably(this.#fs, `${this.#root}/gantry`);
+      writeWhole(this.#fs, path, '', true);
+      this.#fs.syncDirectory(`${this.#root}/gantry`);
+    });
+  }
+
   /** Notes that a truncation has removed messages which consumers could read. */
   shortened(topic: string, queueId: number, end: number): void {
     const ends = innerMap(this.#shortened, topic);
@@ -90,7 +107,7 @@ export class LostEnd {
       return true;
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      this.#logger.warn(`${this.#root}/gantry/lost-end cannot be changed: ${errorText(error)}`);
+      this.#logger.warn(`a note in ${this.#root}/gantry cannot be changed: ${errorText(error)}`);
       return false;
     }
   }
