@@ -136,8 +136,16 @@ export class Election {
     if (granted) {
       this.ballot = { term, votedFor: from };
       this.#restartTimer();
-    }
+    } else if (this.role === 'candidate' && term === this.term) this.#metRival(from);
     return { type: 'voted', term: this.term, pre, granted };
+  }
+
+  /**
+   * The vote may be split, as it surely is if only these two are left. A whole timeout would double the outage, so both
+   * try again soon, two ticks apart. If the rival has won meanwhile, the pre-vote does no harm.
+   */
+  #metRival(id: string): void {
+    this.#timeout = Math.min(this.#timeout, this.#elapsed + (this.#host.id < id ? 2 : 4));
   }
 
   /** §5.4.1: only a candidate whose log is at least as new as ours gets our vote. */
