@@ -30,6 +30,8 @@ export interface Fault {
   readonly only?: 'elections' | 'controller' | 'apart' | 'start' | 'upgrade';
   /** Where masters are elected, another broker must take messages while the fault lasts. */
   readonly failsOver?: true;
+  /** The failover leaves three replicas in sync although the fault lasts, so `doctor` must notice it before. */
+  readonly isCuredByFailover?: true;
   /** The broker that goes on may have started again itself, and then knows only the progress that it had saved. */
   readonly restarts?: true;
 }

@@ -62,6 +62,7 @@ export const MACHINE_FAULTS: Readonly<Record<string, Fault>> = {
     strike: (s) => dropping(s.master.machine!, [`tcp dport ${s.master.ports.at(-1)}`], s.lasts),
     only: 'controller',
     failsOver: true,
+    isCuredByFailover: true,
   },
   'lose-packets': { strike: losePackets },
 };

@@ -124,8 +124,9 @@ async function runFault(servers: Servers, witness: Witness, name: string): Promi
     );
   };
   const lasts = async (): Promise<void> => {
+    const early = fault.isCuredByFailover ? expectFindings(servers, name, fromMs) : undefined;
     await Promise.all([delay(lengthMs), expectFailover()]);
-    notes.push(`doctor: ${await expectFindings(servers, name, fromMs)}`);
+    notes.push(`doctor: ${await (early ?? expectFindings(servers, name, fromMs))}`);
   };
   say(`${name}: master ${master.name}, slave ${slave.name}`);
   const episode = { name, fromMs, toMs: fromMs, hasRestart: fault.restarts === true || plan.mode === 'pair' };
