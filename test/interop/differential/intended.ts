@@ -1,11 +1,14 @@
 // The differences from RocketMQ that the differential test may meet. Each is a row of docs/reference/compatibility.md.
 
+import { SysFlag } from '../../../src/message/index.ts';
 import { ResponseCode } from '../../../src/remoting/index.ts';
 import type { Step } from './requests.ts';
 
 export interface Outcome {
   readonly code: number;
   readonly facts: unknown;
+  /** Where the queue ends after a step that may store messages. */
+  readonly end: number;
   readonly remark: string | undefined;
 }
 
@@ -18,7 +21,52 @@ export interface Intended {
   applies(steps: readonly Step[], gantry: Outcome, java: Outcome): boolean;
 }
 
+/** Returns how earlier steps have tried to end the transaction that the last step commits. */
+function endsBeforeCommit(steps: readonly Step[]): unknown[] {
+  const { fields, follows, name } = steps.at(-1)!;
+  if (name !== 'END_TRANSACTION' || fields['commitOrRollback'] !== SysFlag.TRANSACTION_COMMIT) return [];
+  const earlier = steps.slice(0, -1).filter((step) => step.follows?.step === follows!.step);
+  return earlier.map((step) => step.fields['commitOrRollback']);
+}
+
+/** Returns whether the last step's group had popped its queue in order before a certain change of the topic. */
+function wasPoppedBefore(steps: readonly Step[], isChange: (step: Step) => boolean): boolean {
+  const { consumerGroup, queueId, topic } = steps.at(-1)!.fields;
+  const ofTopic = steps.filter(({ fields }) => fields['topic'] === topic);
+  const isPop = ({ fields }: Step): boolean =>
+    fields['order'] === true && fields['consumerGroup'] === consumerGroup && fields['queueId'] === queueId;
+  return ofTopic.slice(0, Math.max(0, ofTopic.findLastIndex(isChange))).some(isPop);
+}
+
 export const INTENDED: readonly Intended[] = [
+  {
+    row: 'A transaction that is committed twice is stored once',
+    diverges: true,
+    applies: (steps, gantry, java) =>
+      endsBeforeCommit(steps).includes(SysFlag.TRANSACTION_COMMIT) && gantry.code === 0 && gantry.end === java.end - 1,
+  },
+  {
+    row: 'A commit that follows the rollback of its producer',
+    diverges: true,
+    applies: (steps, gantry, java) =>
+      endsBeforeCommit(steps).includes(SysFlag.TRANSACTION_ROLLBACK) &&
+      gantry.code !== 0 &&
+      gantry.end === java.end - 1,
+  },
+  {
+    row: 'Deleting a topic ends its ordered pops',
+    diverges: true,
+    applies: (steps) => wasPoppedBefore(steps, ({ name }) => name === 'DELETE_TOPIC_IN_BROKER'),
+  },
+  {
+    row: 'An ordered pop is forgotten within 10 s after its topic has lost the queue',
+    diverges: true,
+    applies: (steps) =>
+      wasPoppedBefore(
+        steps,
+        ({ fields }) => Number(fields['readQueueNums']) <= Number(steps.at(-1)!.fields['queueId']),
+      ),
+  },
   {
     row: 'A group that has read a deleted topic is moved',
     diverges: true,

@@ -15,21 +15,36 @@ import type { Env, Suite } from '../runner.ts';
 import { ROOT } from '../toolchain.ts';
 
 const SEEDS = 40;
-const STEPS = 120;
+const STEPS = 160;
+/** No producer is there to answer the check of a transaction. */
+const NO_CHECKS = { transactionTimeOut: 3_600_000, transactionCheckInterval: 3_600_000 };
 
-async function outcomeOf(connection: RawConnection, step: Step): Promise<Outcome> {
-  const fields = Object.fromEntries(Object.entries(step.fields).map(([name, value]) => [name, String(value)]));
-  const answer = await connection.request(RequestCode[step.name], fields, step.body);
-  if (step.stores !== undefined && answer.code === 0) await untilDispatched(connection, step, answer);
-  return { code: answer.code, facts: step.facts?.(answer), remark: answer.remark };
+/** A broker with its answers in the present sequence. */
+interface Side {
+  readonly connection: RawConnection;
+  readonly isJava: boolean;
+  readonly answers: Map<Step, Answer>;
 }
 
-/** Java builds its queues after it has answered a send. */
-async function untilDispatched(connection: RawConnection, { fields, stores }: Step, sent: Answer): Promise<void> {
-  const queue = { topic: String(fields['b']), queueId: sent.fields['queueId']! };
-  const end = Number(sent.fields['queueOffset']) + stores!;
-  const maxOffset = async () => Number((await connection.request(RequestCode.GET_MAX_OFFSET, queue)).fields['offset']);
-  await until(async () => (await maxOffset()) >= end, { what: 'the dispatch of a message', everyMs: 2 });
+function texts(fields: object): Record<string, string> {
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)]));
+}
+
+async function outcomeOf({ answers, connection, isJava }: Side, step: Step): Promise<Outcome> {
+  const { follows, isRepeat, stores = 0, storesIn } = step;
+  const fields = texts({ ...step.fields, ...follows?.fields(answers.get(follows.step)!) });
+  const queueEnd = async (): Promise<number> =>
+    storesIn ? Number((await connection.request(RequestCode.GET_MAX_OFFSET, texts(storesIn))).fields['offset']) : 0;
+  const before = await queueEnd();
+  const answer = await connection.request(RequestCode[step.name], fields, step.body);
+  answers.set(step, answer);
+  // Java builds its queues after it has answered.
+  if (answer.code === 0 && stores > 0 && (isJava || !isRepeat))
+    await until(async () => (await queueEnd()) >= before + stores, {
+      what: `the dispatch of ${step.name}`,
+      everyMs: 2,
+    });
+  return { code: answer.code, facts: step.facts?.(answer), end: await queueEnd(), remark: answer.remark };
 }
 
 /** Returns the first difference that is not intended, and how many answers were compared. */
@@ -40,20 +55,20 @@ async function compare(
 ): Promise<{ steps: number; wrong?: string }> {
   const requests = new Requests(new SeededRandom(seed), `S${seed}`);
   const sequence: Step[] = [];
+  const sides = brokers.map((connection, at): Side => ({ connection, isJava: at === 0, answers: new Map() }));
   for (let steps = 1; steps <= STEPS; steps++) {
     const step = steps === 1 ? requests.first() : requests.next();
     sequence.push(step);
-    const [java, gantry] = (await Promise.all(brokers.map((broker) => outcomeOf(broker, step)))) as [Outcome, Outcome];
+    const [java, gantry] = (await Promise.all(sides.map((side) => outcomeOf(side, step)))) as [Outcome, Outcome];
     successes.set(step.name, (successes.get(step.name) ?? 0) + Number(java.code === 0));
-    if (java.code === gantry.code && isDeepStrictEqual(java.facts, gantry.facts)) continue;
+    if (java.code === 0 && gantry.code === 0) requests.succeeded(step, sides[0]!.answers.get(step)!);
+    if (isDeepStrictEqual([java.code, java.facts, java.end], [gantry.code, gantry.facts, gantry.end])) continue;
     const intended = INTENDED.find(({ applies }) => applies(sequence, gantry, java));
     if (intended?.diverges) return { steps };
     if (intended !== undefined) continue;
     const [fields, theirs, ours] = [step.fields, java, gantry].map((part) => JSON.stringify(part));
-    return {
-      steps,
-      wrong: `seed ${seed}, step ${steps}: ${step.name} ${fields}\n  Java   ${theirs}\n  Gantry ${ours}`,
-    };
+    const wrong = `seed ${seed}, step ${steps}: ${step.name} ${fields}\n  Java   ${theirs}\n  Gantry ${ours}`;
+    return { steps, wrong };
   }
   return { steps: STEPS };
 }
@@ -61,7 +76,9 @@ async function compare(
 async function sameAnswers(env: Env): Promise<void> {
   const page = readFileSync(join(ROOT, 'docs/reference/compatibility.md'), 'utf8');
   for (const { row } of INTENDED) assert.ok(page.includes(`- ${row}`), `compatibility.md has no row "${row}"`);
-  const started = await Promise.all((['java', env.sutKind] as const).map((kind) => env.startBroker(kind, {})));
+  const started = await Promise.all(
+    (['java', env.sutKind] as const).map((kind) => env.startBroker(kind, { conf: NO_CHECKS })),
+  );
   const brokers = started.map(({ brokerAddr }) => new RawConnection(brokerAddr));
   const first = Number(process.env['GANTRY_DIFFERENTIAL_SEED'] ?? 0);
   const differences: string[] = [];
