@@ -2,6 +2,7 @@
 
 import type { AdminRequests, QueueRange } from '../client/index.ts';
 import { GantryError } from '../common/index.ts';
+import { isLightQueue } from '../protocol/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { movedTopics } from './moved-topics.ts';
 import { type Routes, servingBrokers } from './routes.ts';
@@ -31,7 +32,7 @@ export interface Move extends QueueRange {
 export async function planReset(requests: AdminRequests, address: string, spec: ResetSpec): Promise<Move[]> {
   const { group, topic } = spec;
   const queues = (await requests.queuesAt(address, topic)).filter(({ queueId }) => queueId === (spec.queue ?? queueId));
-  const isKnown = queues.length > 0 && (await requests.groups(address)).has(group);
+  const isKnown = queues.length > 0 && (await hasGroup(requests, address, group));
   const offsets = isKnown ? await requests.consumerOffsets(address, group, topic) : undefined;
   const moves: Move[] = [];
   for (const queue of queues.filter(({ queueId }) => offsets?.has(queueId) ?? true)) {
@@ -46,6 +47,11 @@ export async function planReset(requests: AdminRequests, address: string, spec: 
     'RESPONSE',
     `a queue of the static topic ${topic} has moved from ${moves[0]!.brokerName}, and a reset cannot go back to the messages there: choose a later time, or read them with a new group`,
   );
+}
+
+/** A group that is named like a light queue is in no table. */
+async function hasGroup(requests: AdminRequests, address: string, group: string): Promise<boolean> {
+  return isLightQueue(group) || (await requests.groups(address)).has(group);
 }
 
 async function targetOf(requests: AdminRequests, queue: QueueRange, { offset, to }: ResetSpec): Promise<number> {
@@ -77,7 +83,7 @@ export async function applyReset(
   // Without this setting, a broker would ignore the queue and move all of them.
   if (isOneQueue && (await requests.settings(address)).get('useServerSideResetOffset') !== 'true')
     throw new GantryError('RESPONSE', `${address} can move a single queue only with useServerSideResetOffset=true`);
-  if (!(await requests.groups(address)).has(group)) await copyGroup(requests, group, home, address);
+  if (!(await hasGroup(requests, address, group))) await copyGroup(requests, group, home, address);
   const fields = {
     group,
     topic,

@@ -89,7 +89,10 @@ function updateConsumerOffset(context: Context, seldom: SeldomWarning, request: 
     request.respond(ResponseCode.SUCCESS, 'Offset has been previously reset', {});
     return;
   }
-  const target = context.limits.atCommit(request.channel, { group, topic, queueId, offset: commitOffset });
+  // An operator means the offset as it is now, whatever the queue has lost.
+  const target = header.bool('gantryOperator', false)
+    ? -1
+    : context.limits.atCommit(request.channel, { group, topic, queueId, offset: commitOffset });
   if (target >= 0) {
     const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} may stem from messages that a restore or a failure has lost, or from a deleted topic; such commits are ignored until the group pulls from ${target}`;
     seldom.warn(group, remark);
@@ -110,7 +113,7 @@ function queryConsumerOffset(context: Context, request: HeaderRequest): void {
   const sinceMs = header.get(BEGAN_MS_AGO) === undefined ? undefined : beginnings.sinceMs(group, topic);
   const began = sinceMs === undefined ? {} : { [BEGAN_MS_AGO]: Math.max(0, clock.now() - sinceMs) };
   const offset = offsets.query(group, topic, queueId);
-  limits.offsetAsked(group, topic);
+  limits.offsetAsked(group, topic, queueId);
   if (offset >= 0) {
     request.respond(ResponseCode.SUCCESS, null, { offset, ...began });
     return;

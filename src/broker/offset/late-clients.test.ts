@@ -128,6 +128,10 @@ test("a gateway's session is named if it commits on, and not if it has asked for
   const reset = { topic: '%LMQ%room', group: '%LMQ%runs', queueId: 0, offset: 1, timestamp: 0 };
   await group.ask(broker, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset);
   assert.deepEqual(namedGroups(broker), ['%LMQ%unknown']);
+  await commit(broker, 'runs', 4);
+  assert.equal((await group.ask(broker, RequestCode.QUERY_CONSUMER_OFFSET, session('runs'))).ext['offset'], '1');
+  await commit(broker, 'runs', 2);
+  assert.equal(broker.internals.offsets.query('%LMQ%runs', '%LMQ%room', 0), 2);
 });
 
 test('groups beyond the number of findings are named in the log', () => {

@@ -73,7 +73,7 @@ export async function diskAfter(
   if (losesPower) fs.remove('/store/gantry/boot');
   /** Starts the broker again, which then gets five new messages. */
   const restart = async (): Promise<Broker> => {
-    const broker = await group.start({}, ASYNC, first);
+    const broker = await group.start({ brokerIP1: '127.0.0.1' }, ASYNC, first);
     for (let i = 0; i < 5; i++) await group.send(broker);
     return broker;
   };

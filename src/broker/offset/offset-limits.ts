@@ -205,11 +205,12 @@ export class OffsetLimits {
     this.#questions.note(channel, group, topic, queueId);
   }
 
-  /** Notes that a client has asked for its group's offset. A gateway does so when it begins a session anew. */
-  offsetAsked(group: string, topic: string): void {
+  /** A gateway asks for a session's offset when it begins that anew. It never pulls, so this also delivers a reset. */
+  offsetAsked(group: string, topic: string, queueId: number): void {
     const { offsets } = this.#deps;
-    if (onlyCommits(offsets, group, topic))
-      offsets.starts.dropLimits(group, topic, (one) => one.passedMs === undefined);
+    if (!onlyCommits(offsets, group, topic)) return;
+    offsets.takeReset(group, topic, queueId);
+    offsets.starts.dropLimits(group, topic, ({ passedMs }) => passedMs === undefined);
   }
 
   /**

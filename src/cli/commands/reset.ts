@@ -46,13 +46,14 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   if ((options.to ?? 0) > Date.now())
     quietLogger.warn(`${timeText(options.to)} is in the future, so the reset skips every message that waits now`);
   const spec = { group, topic, to: options.to, queue: options.queue, offset: options.offset };
-  const [home] = await cluster.mastersOf(group);
+  const { isLightQueue } = await import('../../protocol/index.ts');
+  const [home = ''] = isLightQueue(group) ? [] : await cluster.mastersOf(group);
   const planned = await plan(cluster, spec);
   const checked = await Promise.all(planned.map((moves) => review(cluster, moves, group, options.yes)));
   const plans = checked.map(([moves]) => moves);
   const warnings = checked.flatMap(([, ...texts]) => texts);
   for (const text of new Set(warnings)) warn(text);
-  const moves = options.yes ? await apply(cluster, plans, spec, home!) : plans.flat();
+  const moves = options.yes ? await apply(cluster, plans, spec, home) : plans.flat();
   const skipped = sumBy(moves, ({ from, to }) => Math.max(0, to - from));
   const repeated = sumBy(moves, ({ from, to }) => Math.max(0, from - to));
   if (cluster.options.json) return printJson({ written: options.yes === true, skipped, repeated, queues: moves });

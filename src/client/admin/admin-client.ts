@@ -425,6 +425,7 @@ export class AdminClient extends Closable {
       queueId: queue.queueId,
       commitOffset,
       bname: queue.brokerName,
+      gantryOperator: true,
     };
     await this.#broker(`an offset of ${group}`, address, 'UPDATE_CONSUMER_OFFSET', header);
   }
