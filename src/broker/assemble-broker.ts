@@ -20,6 +20,7 @@ import {
   budgetFor,
   type Credentials,
   clientOptionsOf,
+  MAX_TABLE_FRAME_BYTES,
   MemoryBudget,
   RemotingClient,
   RemotingServer,
@@ -48,9 +49,6 @@ import type { Replication } from './replication/role/replication.ts';
 import { withAdminChanges } from './replication/state/admin-changes.ts';
 import { takeBackProgress } from './replication/state/take-back.ts';
 import { type ProcessorServices, registerRequestProcessors } from './request-processors.ts';
-
-/** A Java master sends its slave all consumer offsets in one answer, however many there are. */
-const MAX_ANSWER_BYTES = 256 * 1024 * 1024;
 
 /** Everything that a broker consists of. */
 export interface BrokerParts {
@@ -108,7 +106,8 @@ export async function assembleBroker(
     clock: peerClock,
     logger,
     tls,
-    ...clientOptionsOf(settings, { frameLimit: MAX_ANSWER_BYTES }),
+    // A Java master sends its slave all consumer offsets in one answer, however many there are.
+    ...clientOptionsOf(settings, { frameLimit: MAX_TABLE_FRAME_BYTES }),
     credentials: innerCredentials(settings),
     network: deps.network,
   });
@@ -174,7 +173,7 @@ export async function assembleBroker(
         nameServers: registration?.states() ?? [],
         exposure,
       }),
-      traffic: () => server.traffic(),
+      traffic: () => server.eachTraffic(),
       haInfo: () => replication?.ha.runtimeInfo(),
       ledgerInfo: () => ledger?.replication,
     },

@@ -304,6 +304,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     stop: () => offsets.forgetFlows(),
   });
   role.beforeLeading(() => context.limits.beforeLeading());
+  role.beforeLeading(() => context.savedClients.prepare());
   context.lite.lifecycle.mayExpire = () => !role.isSlave || state.hasForeignMaster;
   const backup: BrokerBackup | undefined = options.createBackup?.({ ...context, role, state });
   return { ...context, access, role, state, backup };

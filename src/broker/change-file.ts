@@ -12,6 +12,8 @@ import { asIoError, type Save, type SliceDone } from './sliced-save.ts';
 
 /** Writing a shorter file costs about as much as appending to it. */
 const MIN_TABLE_BYTES = 64 * 1024;
+/** A longer line is written in its parts, which saves a copy on the event loop. */
+const MAX_COPIED_BYTES = 1024 * 1024;
 const CRC_DIGITS = 8;
 const NEWLINE = 0x0a;
 
@@ -118,17 +120,21 @@ export class ChangeFile {
     function* entries(): Generator<[string, unknown]> {
       for (const key of keys) yield [key, table.entry(key) ?? null];
     }
-    const record = lineOf(await bytesInTurns(clock, mapPieces(entries())));
+    const json = await bytesInTurns(clock, mapPieces(entries()));
     if (isCancelled()) return;
     const at = this.#length;
-    const bytes = at === 0 ? Buffer.concat([lineOf(Buffer.from(toJson(base))), record]) : record;
+    const parts = [...(at === 0 ? lineOf(Buffer.from(toJson(base))) : []), ...lineOf(json)];
+    let end = at;
     this.isUsed = true;
     await withFileAsync(fs, this.path, at === 0 ? 'create' : 'write', async (file) => {
-      await writeAt(file, bytes, at);
+      for (const part of json.length > MAX_COPIED_BYTES ? parts : [Buffer.concat(parts)]) {
+        await writeAt(file, part, end);
+        end += part.length;
+      }
       await syncFile(file);
     });
     if (at === 0) await syncFolder(fs, folder);
-    if (!isCancelled()) this.#length = at + bytes.length;
+    if (!isCancelled()) this.#length = end;
   }
 
   /** Is called before the table is read for a whole save. */
@@ -154,6 +160,6 @@ function crcText(bytes: Uint8Array): string {
   return crc32(bytes).toString(16).padStart(CRC_DIGITS, '0');
 }
 
-function lineOf(json: Buffer): Buffer {
-  return Buffer.concat([Buffer.from(`${crcText(json)} `), json, Buffer.of(NEWLINE)]);
+function lineOf(json: Buffer): Buffer[] {
+  return [Buffer.from(`${crcText(json)} `), json, Buffer.of(NEWLINE)];
 }

@@ -4,6 +4,9 @@ import { type JsonObject, type PrettyBean, type PrettyDocument, PrettyTable } fr
 import { type ConfigDependencies, ConfigManager } from './config-manager.ts';
 import { readTable } from './json-fields.ts';
 
+/** A change of more entries than this gets one line in the log, and not one for each. */
+export const MAX_LOGGED_ENTRIES = 20;
+
 /** A table that reports the key of each entry that it changes. */
 export abstract class KeyedManager extends ConfigManager {
   readonly #listeners: Array<(key: string) => void> = [];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FakeClock } from '../common/index.ts';
-import { bytesInTurns, forEachInTurns, InTurns, mapPieces } from './in-turns.ts';
+import { FakeClock, InTurns } from '../common/index.ts';
+import { bytesInTurns, forEachInTurns, mapPieces, sortedInTurns } from './in-turns.ts';
 
 function* steps(count: number, done: number[], label = 0): Generator<undefined, void> {
   for (let i = 0; i < count; i++) {
@@ -77,4 +77,11 @@ test('a long text is the same in pieces, and its longest piece is short', async 
   assert.deepEqual(JSON.parse((await work).toString()), Object.fromEntries(map));
   assert.ok(turns >= 3, 'a piece has 256 KiB at most');
   assert.equal((await bytesInTurns(clock, mapPieces([]))).toString(), '{}');
+});
+
+test('a sort in turns gives the order of a plain sort', async () => {
+  for (const count of [0, 1, 2049, 9000]) {
+    const names = Array.from({ length: count }, (_, i) => `${i % 3 === 0 ? '%' : 'Té'}${(i * 7919) % 5003}`);
+    assert.deepEqual(await sortedInTurns(new FakeClock(), names), names.toSorted());
+  }
 });

@@ -6,9 +6,8 @@
 // Others stay empty, as they do in RocketMQ: GROUP_GET_FROM_DISK_..., BROKER_GET_FROM_DISK_..., DLQ_PUT_NUMS and
 // COMMERCIAL_...
 
-import type { Clock, Timer } from '../common/index.ts';
+import { type Clock, InTurns, type Timer } from '../common/index.ts';
 import { isLightQueue, LIGHT_QUEUE_PREFIX, SCHEDULE_TOPIC } from '../protocol/index.ts';
-import { InTurns } from './in-turns.ts';
 
 /** Totals since startup. */
 export class TrafficCount {

@@ -13,7 +13,7 @@ import {
 import { silentLogger, systemClock } from '../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../message/index.ts';
 import { TOOLS_GROUP } from '../protocol/index.ts';
-import { MASTER_ID, NOT_REPLICATED } from '../remoting/index.ts';
+import { MASTER_ID, MAX_TABLE_FRAME_BYTES, NOT_REPLICATED } from '../remoting/index.ts';
 import {
   type BrokerPlace,
   PROMPT_MS,
@@ -65,13 +65,16 @@ export class Cluster extends AdminRequests {
     // A command prints its failures itself, but would not notice this remark of a success.
     const passOn = (text: string): void => (text.includes(NOT_REPLICATED) ? quietLogger.warn(text) : undefined);
     // An operator's command must see the brokers of all zones.
-    const client = new ClientInstance({
-      namesrvAddr,
-      zoneMode: false,
-      logger: { ...silentLogger, warn: passOn },
-      requestTimeoutMs: TIMEOUT_MS,
-      ...timeLimits(options),
-    });
+    const client = new ClientInstance(
+      {
+        namesrvAddr,
+        zoneMode: false,
+        logger: { ...silentLogger, warn: passOn },
+        requestTimeoutMs: TIMEOUT_MS,
+        ...timeLimits(options),
+      },
+      { frameLimit: MAX_TABLE_FRAME_BYTES },
+    );
     super(async (address, code, ext, body, timeoutMs) => {
       // Connecting has its own limit, so that a slow TLS handshake does not use up the time for the answer.
       await client.connections.get(address);

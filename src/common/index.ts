@@ -48,7 +48,7 @@ export {
 export { requireSaved, saveFailed, saveSucceeded } from './failed-saves.ts';
 export { Fifo } from './fifo.ts';
 export { clearFinding, MAX_SUBJECTS, raiseFinding, type StandingFinding, withFindings } from './findings.ts';
-export { firstFindings } from './first-findings.ts';
+export { findingsOfFirst, firstFindings } from './first-findings.ts';
 export { Histogram } from './histogram.ts';
 export { systemLookup } from './host-lookup.ts';
 export { IdTable } from './id-table.ts';
@@ -90,7 +90,7 @@ export { SharedRun, WorkQueue } from './runs.ts';
 export { firstReached, firstReachedAsync } from './search.ts';
 export { SeldomWarning } from './seldom.ts';
 export { ENCODING_BYTES, textEncoding } from './text-encoding.ts';
-export { TimeSlice } from './time-slice.ts';
+export { InTurns, TimeSlice } from './time-slice.ts';
 export { bytesText, countOf, countText, durationText, listText, percentText, rateText, timeText } from './units.ts';
 export { BUILD, type Build, buildText } from './version.ts';
 export { endsWithin, nextTurn, pause, promised, Waiter, waitFor, within } from './wait.ts';

@@ -19,6 +19,7 @@ export class TimeSlice {
   readonly #maxSteps: number;
   #endMs = 0;
   #stepsLeft = 0;
+  #next: Promise<void> | undefined;
 
   /** Begins the first slice. Work whose steps leave much to do for the end of the turn passes a lower `maxSteps`. */
   constructor(clock: Pick<Clock, 'monotonic' | 'soon'>, maxSteps: number = MAX_STEPS) {
@@ -27,20 +28,68 @@ export class TimeSlice {
     this.begin();
   }
 
-  /** Counts one step of the work. Returns true if the slice is used up. */
-  step(): boolean {
-    return --this.#stepsLeft <= 0 || this.#clock.monotonic() >= this.#endMs;
+  /** Counts steps of the work. Returns true if the slice is used up. */
+  step(count = 1): boolean {
+    this.#stepsLeft -= count;
+    return this.#stepsLeft <= 0 || this.#clock.monotonic() >= this.#endMs;
   }
 
-  /** Lets other work run, and then begins the next slice. Tables may have changed when it resolves. */
-  async next(): Promise<void> {
-    await nextTurn(this.#clock);
-    this.begin();
+  /**
+   * Lets other work run, and then begins the next slice. Tables may have changed when it resolves. Concurrent parts of one
+   * piece of work share that slice.
+   */
+  next(): Promise<void> {
+    this.#next ??= nextTurn(this.#clock).then(() => {
+      this.#next = undefined;
+      this.begin();
+    });
+    return this.#next;
   }
 
   /** Begins the next slice now, for work that has waited in another way. */
   begin(): void {
     this.#endMs = this.#clock.monotonic() + SLICE_MS;
     this.#stepsLeft = this.#maxSteps;
+  }
+}
+
+/**
+ * Runs several pieces of work one after the other, step by step. Short work is finished immediately. During long work,
+ * other code runs in between, so tables may change from one step to the next.
+ */
+export class InTurns {
+  readonly #clock: Pick<Clock, 'monotonic' | 'soon'>;
+  #works: Array<Iterator<unknown, void>> = [];
+
+  constructor(clock: Pick<Clock, 'monotonic' | 'soon'>) {
+    this.#clock = clock;
+  }
+
+  /** Whether there is unfinished work. */
+  get isBusy(): boolean {
+    return this.#works.length > 0;
+  }
+
+  /** Adds work to the end of the queue. Each step must be fast. */
+  run(work: Iterator<unknown, void>): void {
+    if (this.#works.push(work) === 1) this.#go();
+  }
+
+  /** Drops unfinished work. */
+  stop(): void {
+    this.#works = [];
+  }
+
+  #go(): void {
+    const works = this.#works;
+    for (const slice = new TimeSlice(this.#clock); works.length > 0; ) {
+      if (works[0]!.next().done === true) works.shift();
+      else if (slice.step()) {
+        this.#clock.soon(() => {
+          if (works === this.#works) this.#go();
+        });
+        return;
+      }
+    }
   }
 }

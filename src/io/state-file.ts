@@ -75,15 +75,17 @@ export class StateFile {
 
   /**
    * Works like `save` in a folder that exists, but waits for the disk in a thread. It has a temporary file of its own, so
-   * `save` may be called meanwhile. Two of these calls must not overlap.
+   * `save` may be called meanwhile. Two of these calls must not overlap. The file stays as it is if `isWanted` returns
+   * false once the new text is durable.
    */
-  async saveLater(text: string): Promise<void> {
+  async saveLater(text: string | Buffer, isWanted: () => boolean = () => true): Promise<void> {
     const [fs, fresh] = [this.#fs, `${this.path}.new`];
     await withFileAsync(fs, fresh, 'create', async (file) => {
       file.truncateSync(0);
-      await writeAt(file, Buffer.from(text), 0);
+      await writeAt(file, typeof text === 'string' ? Buffer.from(text) : text, 0);
       await syncFile(file);
     });
+    if (!isWanted()) return;
     if (this.#backupUse !== 'never' && fs.stat(this.path) !== undefined) fs.rename(this.path, `${this.path}.bak`);
     fs.rename(fresh, this.path);
     await syncFolder(fs, dirname(this.path));

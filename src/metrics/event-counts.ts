@@ -43,8 +43,13 @@ export class Tally<Value> {
     return value;
   }
 
+  /** Values may be added while this is read. */
+  *entries(): Generator<[value: Value, topic: string, key: string]> {
+    for (const [topic, values] of this.#topics) for (const [key, value] of values) yield [value, topic, key];
+  }
+
   map<T>(fn: (value: Value, topic: string, key: string) => T): T[] {
-    return [...this.#topics].flatMap(([topic, values]) => [...values].map(([key, value]) => fn(value, topic, key)));
+    return Array.from(this.entries(), ([value, topic, key]) => fn(value, topic, key));
   }
 
   forget(topic: string): void {

@@ -34,19 +34,32 @@ export const histogram: Make<Buckets> = maker('histogram');
 
 /** Adds up points that have the same labels. */
 export function summed(points: readonly Point[]): Point[] {
-  const sums = new Map<string, Point>();
-  for (const [labels, value = 0] of points) {
-    const key = JSON.stringify(labels);
-    sums.set(key, [labels, value + (sums.get(key)?.[1] ?? 0)]);
+  const sums = new Sums();
+  for (const [labels, value = 0] of points) sums.add(labels, value);
+  return sums.points;
+}
+
+/** Adds up values that have the same labels. */
+export class Sums {
+  readonly #sums = new Map<string, Point>();
+
+  get points(): Point[] {
+    return [...this.#sums.values()];
   }
-  return [...sums.values()];
+
+  add(labels: Labels, value: number): void {
+    const key = JSON.stringify(labels);
+    this.#sums.set(key, [labels, value + (this.#sums.get(key)?.[1] ?? 0)]);
+  }
 }
 
 /** Joins families of the same name, since a page may have each name only once. */
 export function merged(families: readonly Family[]): Family[] {
   const byName = new Map<string, Family>();
-  for (const family of families)
-    byName.set(family.name, { ...family, points: [...(byName.get(family.name)?.points ?? []), ...family.points] });
+  for (const family of families) {
+    const earlier = byName.get(family.name)?.points;
+    byName.set(family.name, earlier === undefined ? family : { ...family, points: earlier.concat(family.points) });
+  }
   return [...byName.values()];
 }
 

@@ -11,7 +11,7 @@ export interface Bounded {
 
 /** `maxPoints` limits each family, and `maxSeries` all together. A histogram's point has a series for each bucket. */
 export function* bounded(families: readonly Family[], maxPoints: number, maxSeries: number): Generator<Bounded> {
-  const known = families.map(({ points }) => points.filter(([, value]) => isKnown(value)));
+  const known = families.map(({ points }) => points.filter((point) => isKnown(point[1])));
   const wanted = known.map((points) => Math.min(points.length, maxPoints) * seriesOfPoint(points));
   const share = fairShare(wanted, maxSeries);
   for (const [i, family] of families.entries()) {

@@ -7,10 +7,13 @@ import { topicTypeOf } from '../message/index.ts';
 import type { EventCounts } from './event-counts.ts';
 
 /** Returns the topics that the users' groups read, without retry topics. */
-export function subscriptions(groups: readonly GroupSnapshot[]): Array<{ group: string; topic: string }> {
-  return groups
-    .filter(({ isSystem }) => !isSystem)
-    .flatMap(({ group, topics }) => topics.filter(({ isRetry }) => !isRetry).map(({ topic }) => ({ group, topic })));
+export function* subscriptions(
+  groups: readonly GroupSnapshot[],
+): Generator<{ group: string; topic: string; isPop: boolean }> {
+  for (const { group, isSystem, mode, topics } of groups) {
+    for (const { isRetry, topic } of isSystem ? [] : topics)
+      if (!isRetry) yield { group, topic, isPop: mode === 'pop' };
+  }
 }
 
 /** Makes the counters that are missing. A topic gets the counters for the message type that it declares. */
@@ -33,7 +36,9 @@ export async function startCounters(
       events.timers.of(topicName);
     } else events.sends.of(topicName, type === 'FIFO' ? 'fifo' : 'normal');
   }
-  for (const { group, topic } of subscriptions(groups)) events.deadLetters.of(topic, group);
-  for (const { group, topic } of subscriptions(groups.filter(({ mode }) => mode === 'pop')))
-    events.pops.of(topic, group);
+  for (const { group, isPop, topic } of subscriptions(groups)) {
+    if (slice.step()) await slice.next();
+    events.deadLetters.of(topic, group);
+    if (isPop) events.pops.of(topic, group);
+  }
 }

@@ -19,6 +19,13 @@ export const LONG_ANSWER_BYTES: number = 256 * 1024;
  */
 export const MAX_ANSWER_BYTES: number = 8 * 1024 * 1024;
 
+/**
+ * With the first field, a pull or pop of a proxy names the bytes of messages that the proxy has room for. If the next
+ * message is longer, the answer has no messages, and has the size of that one in the second field.
+ */
+export const ROOM_BYTES = 'gantryRoomBytes';
+export const LACKED_BYTES = 'gantryLackedBytes';
+
 /** No further long answer is begun in a turn that has begun this much. Over gRPC, each MB costs the loop milliseconds. */
 const MAX_TURN_BYTES = 6 * 1024 * 1024;
 
@@ -112,6 +119,11 @@ export class AnswerMemory extends SharedSum {
     return this.#short.size + this.#long.size;
   }
 
+  /** Whether there is far more than the limit allows, as after answers of Java brokers, which come without room. */
+  get isExhausted(): boolean {
+    return this.bytes > 3 * this.limit;
+  }
+
   /** Names the live collection of a server's connections. */
   watch(holders: Iterable<AnswerHolder>): void {
     this.#holders.add(holders);
@@ -137,6 +149,18 @@ export class AnswerMemory extends SharedSum {
       this.#resumeSoon();
     }
     return true;
+  }
+
+  /** Counts bytes as soon as there is room for them. Resolves to false if none has become free in time. */
+  take(bytes: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const resume = (): void => {
+        if (!this.hasRoom(bytes)) return this.wait({ resume, giveUp: () => resolve(false) }, bytes);
+        this.add(bytes);
+        resolve(true);
+      };
+      resume();
+    });
   }
 
   /** Lets a request wait for room, for at most `maxMs`. */

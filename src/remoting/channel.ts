@@ -8,7 +8,7 @@ import { addressText, hostBytes, plainIp } from './address.ts';
 import type { AnswerBody, AnswerMemory } from './answer-memory.ts';
 import { ChannelOutput } from './channel-output.ts';
 import { FLAG_RESPONSE, LANGUAGE_NAMES, LanguageCode } from './codes.ts';
-import { CHUNK_BYTES, type ConnectionHub } from './connection-hub.ts';
+import { CHUNK_BYTES, type ConnectionHub, DEFAULT_LIMITS } from './connection-hub.ts';
 import { keepAlive } from './dial.ts';
 import type { Diversion, FrameHandler, ServedChannel } from './dispatcher.ts';
 import { decodeFrame } from './frame.ts';
@@ -27,7 +27,8 @@ import type { ChannelMeter, ExtFields, RemotingResponse, ResponseCallback, Traff
 
 /** A peer that does not end its side after we ended ours is cut off after this long. */
 const LINGER_MS = 5_000;
-/** A request of this size may be a long list, which takes milliseconds. */
+/** The length of the turn is checked after this many requests, and after one of a size that may be a long list. */
+const CHECKED_FRAMES = 16;
 const LONG_FRAME_BYTES = 16 * 1024;
 
 export interface ChannelOptions extends RequestOptions {
@@ -165,6 +166,10 @@ export class SocketChannel implements ServedChannel, RequestChannel {
 
   get memory(): AnswerMemory | undefined {
     return this.#hub.budget?.unsent;
+  }
+
+  get answerLimit(): number {
+    return this.#hub.limits.answerLimit ?? DEFAULT_LIMITS.frameLimit;
   }
 
   get sharesBodies(): boolean {
@@ -397,7 +402,8 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     }
     header.release();
     if (this.#output.isBackedUp) this.#throttled = true;
-    if (end - start >= LONG_FRAME_BYTES && this.#hub.isTurnLong) this.#framesLeft = 0;
+    const isChecked = this.#framesLeft % CHECKED_FRAMES === 0 || end - start >= LONG_FRAME_BYTES;
+    if (isChecked && this.#hub.isTurnLong) this.#framesLeft = 0;
     return --this.#framesLeft > 0 && !this.#stopped && this.#open && !this.#discardsInput;
   }
 
@@ -651,7 +657,9 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     guarded(this.#hub.logger, () => this.#reader.abandon())();
     this.#requests.watch?.stop();
     this.#requests.pending.fail(this.#silence ?? earlyCloseText(this.#socket, this.#error));
-    for (const fn of this.#closeListeners.splice(0)) fn();
-    this.#hub.remove(this);
+    this.#hub.cleanUp(() => {
+      for (const fn of this.#closeListeners.splice(0)) fn();
+      this.#hub.remove(this);
+    });
   }
 }

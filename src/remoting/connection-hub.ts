@@ -5,7 +5,16 @@
 // there). Then each connection writes its output. Input beyond a connection's share waits for the next turn.
 // A turn with very many reads also runs the callbacks and writes the output in between.
 
-import { type Clock, errorText, type Logger, reportBroken, SeldomWarning, type Timer } from '../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  InTurns,
+  type Logger,
+  reportBroken,
+  SeldomWarning,
+  type Timer,
+  TimeSlice,
+} from '../common/index.ts';
 import { CallLimit } from './call-limit.ts';
 import { HeaderLayouts } from './header-layouts.ts';
 import { HeaderView } from './header-view.ts';
@@ -16,6 +25,8 @@ import { SlabPool } from './slab-pool.ts';
 export interface ConnectionLimits {
   /** A frame may have this many bytes, its length field included. The default is 16777216. */
   frameLimit: number;
+  /** A longer answer is replaced by an error, since its receiver would close the connection. The default is 16777216. */
+  answerLimit?: number;
   /** At most this many frames of one connection are handled in one turn. The default is 256. */
   turnMessages: number;
   /**
@@ -72,10 +83,12 @@ const MAX_LONG_READERS = 64;
  * Once a server has served this many connections in one turn, and for this long, the others wait in line for the next
  * turn. Otherwise a request from each of thousands of clients would hold up timers and replicas.
  */
-const MIN_TURN_MEMBERS = 32;
+const MIN_TURN_MEMBERS = 8;
 const MAX_TURN_MS = 25;
 /** At most this many connections are ended in one turn. Most of that work comes later in the turn. */
-const MAX_TURN_ENDINGS = 200;
+const MAX_TURN_ENDINGS = 100;
+/** Beyond this many closed connections in one turn, a server cleans up after them in time slices. */
+const MAX_TURN_CLOSES = 32;
 
 /** After input from two different connections, `sharedTurnMessages` applies for this long. */
 const SHARED_MS = 100;
@@ -147,6 +160,8 @@ export class ConnectionHub {
   #unansweredReads = 0;
   #turnMembers = 0;
   #turnEndings = 0;
+  #turnCloses = 0;
+  readonly #cleanUps = new Set<() => void>();
   /** The monotonic time at which the first member of this turn was served. */
   #servedSince = 0;
   #output: HubMember[] = [];
@@ -160,6 +175,7 @@ export class ConnectionHub {
   #scheduled = false;
   #ending = false;
   #sweeper: Timer | undefined;
+  readonly #sweeping: InTurns;
   #complaints = 0;
   #nextId = 1;
   readonly #endTurnLater = (): void => this.#endTurn();
@@ -169,6 +185,7 @@ export class ConnectionHub {
     this.frameSlabs = budget?.slabs ?? new SlabPool(FRAME_SLAB_BYTES_KEPT, MAX_FRAME_SLAB);
     this.clock = clock;
     this.logger = logger;
+    this.#sweeping = new InTurns(clock);
     this.#seldom = new SeldomWarning(clock, logger);
     this.limits = { ...DEFAULT_LIMITS, ...limits };
     this.callLimit = limits.maxCalls === undefined ? undefined : new CallLimit(clock, limits.maxCalls);
@@ -256,6 +273,24 @@ export class ConnectionHub {
     return ++this.#turnEndings <= MAX_TURN_ENDINGS;
   }
 
+  /** Runs the work for a connection that has closed: now, or in a later turn if many have closed. */
+  cleanUp(work: () => void): void {
+    if (this.budget === undefined) return work();
+    this.wake();
+    if (this.#cleanUps.size === 0 && ++this.#turnCloses <= MAX_TURN_CLOSES) work();
+    else this.#cleanUps.add(work);
+  }
+
+  #cleanUpSome(): void {
+    const slice = new TimeSlice(this.clock);
+    for (const work of this.#cleanUps) {
+      this.#cleanUps.delete(work);
+      work();
+      if (slice.step()) break;
+    }
+    if (this.#cleanUps.size > 0) this.#scheduled = true;
+  }
+
   /** Queues a member that has output. It is flushed at the end of the turn. */
   queueOutput(member: HubMember): void {
     this.#output.push(member);
@@ -313,10 +348,12 @@ export class ConnectionHub {
     this.#scheduled = false;
     this.#ending = true;
     try {
+      if (this.#cleanUps.size > 0) this.#cleanUpSome();
       this.#answer(false);
       this.turn++;
       this.#turnMembers = 0;
       this.#turnEndings = 0;
+      this.#turnCloses = 0;
       if (this.#input.length > 0 && this.#holds()) return;
       const input = this.#input;
       this.#input = [];
@@ -380,7 +417,11 @@ export class ConnectionHub {
   #sweep(): void {
     this.now = this.clock.monotonic();
     this.#tellUncounted();
-    for (const member of [...this.members]) member.sweep(this.now);
+    if (!this.#sweeping.isBusy) this.#sweeping.run(this.#sweepMembers());
+  }
+
+  *#sweepMembers(): Generator<void, void> {
+    for (const member of this.members) yield member.sweep(this.now);
     if (this.members.size === 0) this.#stopSweeping();
   }
 }

@@ -2,6 +2,7 @@
 // the next frame is read.
 
 import { errorText, GantryError, type Logger, raiseFinding, reportBroken } from '../common/index.ts';
+import { answerFault } from './answer-limit.ts';
 import { FLAG_ONEWAY, RequestCode, ResponseCode } from './codes.ts';
 import type { HubMember } from './connection-hub.ts';
 import { decodeFrame } from './frame.ts';
@@ -39,6 +40,8 @@ export type Diversion = (request: Request) => boolean;
 export interface ServedChannel extends Channel, HubMember {
   inFlight: number;
   readonly divert?: Diversion | undefined;
+  /** The longest frame that the peer takes. A channel in this process has no frames. */
+  readonly answerLimit?: number;
   /** The wall-clock time at which handling of the current input began. */
   readonly now: number;
   /** The writer of this turn. Callers must write whole frames. */
@@ -108,7 +111,7 @@ class FrameRequest implements Request {
     this.state = ANSWERED;
     if (code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#dispatcher.unsupported?.note(this);
     if (this.oneway || this.#withholder?.(code, remark)) return;
-    this.channel.respond(code, this.opaque, remark, ext, body);
+    respondWithin(this, code, remark, ext, body);
   }
 
   /**
@@ -143,7 +146,7 @@ class FrameRequest implements Request {
 
   defer(): Responder {
     this.state = LATER;
-    return new DeferredResponder(this.channel, this.opaque, this.oneway, this.#withholder);
+    return new DeferredResponder(this, this.#withholder);
   }
 
   hold(): HeldRequest {
@@ -154,7 +157,7 @@ class FrameRequest implements Request {
       this.channel instanceof LoopbackChannel
         ? frameOf(header, buffer.subarray(bodyStart, bodyEnd))
         : Buffer.from(buffer.subarray(header.start, bodyEnd));
-    return new HeldFrame(this.#dispatcher, this.channel, this.opaque, this.oneway, frame, this.#withholder);
+    return new HeldFrame(this.#dispatcher, this, frame, this.#withholder);
   }
 
   takeOver(): void {
@@ -165,6 +168,7 @@ class FrameRequest implements Request {
 
 class DeferredResponder implements Responder {
   readonly channel: ServedChannel;
+  readonly code: number;
   readonly opaque: number;
   /** Whether the peer still waits for the answer. */
   #open: boolean;
@@ -172,9 +176,10 @@ class DeferredResponder implements Responder {
   readonly #claim: Claim | undefined;
   readonly #withholder: Withholder | undefined;
 
-  constructor(channel: ServedChannel, opaque: number, oneway: boolean, withholder?: Withholder) {
+  constructor({ channel, code, oneway, opaque }: FrameRequest, withholder?: Withholder) {
     this.#withholder = withholder;
     this.channel = channel;
+    this.code = code;
     this.opaque = opaque;
     this.#open = !oneway;
     this.#claim = oneway ? undefined : channel.takeClaim?.();
@@ -184,7 +189,7 @@ class DeferredResponder implements Responder {
   respond(code: number, remark?: string | null, ext?: ExtFields | null, body?: Uint8Array | null): void {
     if (!this.#open) return;
     this.giveUp();
-    if (!this.#withholder?.(code, remark)) this.channel.respond(code, this.opaque, remark, ext, body);
+    if (!this.#withholder?.(code, remark)) respondWithin(this, code, remark, ext, body);
   }
 
   /** Stops counting the request as in flight, and frees its claim. This responder sends no answer afterwards. */
@@ -202,16 +207,9 @@ class HeldFrame extends DeferredResponder implements HeldRequest {
   readonly #frame: Buffer;
   #isWaiting = true;
 
-  constructor(
-    dispatcher: FrameDispatcher,
-    channel: ServedChannel,
-    opaque: number,
-    oneway: boolean,
-    frame: Buffer,
-    withholder?: Withholder,
-  ) {
-    super(channel, opaque, oneway, withholder);
-    channel.holdRequest();
+  constructor(dispatcher: FrameDispatcher, request: FrameRequest, frame: Buffer, withholder?: Withholder) {
+    super(request, withholder);
+    request.channel.holdRequest();
     this.#dispatcher = dispatcher;
     this.#frame = frame;
   }
@@ -325,6 +323,20 @@ export class FrameDispatcher {
     });
     request.respond(ResponseCode.SYSTEM_ERROR, errorText(error));
   }
+}
+
+/** Sends a response, or an error if the peer's frames are too short for it. */
+function respondWithin(
+  request: FrameRequest | DeferredResponder,
+  code: number,
+  remark: string | null | undefined,
+  ext: ExtFields | null | undefined,
+  body: Uint8Array | null | undefined,
+): void {
+  const { channel, opaque } = request;
+  const fault = body ? answerFault(request.code, body, channel.answerLimit ?? Number.POSITIVE_INFINITY) : undefined;
+  if (fault === undefined) channel.respond(code, opaque, remark, ext, body);
+  else channel.respond(ResponseCode.SYSTEM_ERROR, opaque, fault, null, null);
 }
 
 function notSupported(request: Request): void {

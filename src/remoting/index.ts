@@ -9,13 +9,16 @@ export {
   toJsonBytes,
 } from '../common/index.ts';
 export { addressText, hostBytes, ipBytes, plainIp, splitAddress } from './address.ts';
+export { MAX_TABLE_FRAME_BYTES } from './answer-limit.ts';
 export {
   AnswerBody,
   type AnswerHolder,
   type AnswerMemory,
   type AnswerWaiter,
+  LACKED_BYTES,
   LONG_ANSWER_BYTES,
   MAX_ANSWER_BYTES,
+  ROOM_BYTES,
 } from './answer-memory.ts';
 export { decodeBinaryHeader, encodeBinaryHeader } from './binary-header.ts';
 export { refuseBody, withBodyLimit } from './body-limit.ts';
@@ -54,7 +57,7 @@ export { Preamble } from './preamble.ts';
 export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts';
 export * from './route.ts';
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';
-export { type RequestName, ServerRequests } from './server-requests.ts';
+export { GROUP_PAGES, type PagedTable, type RequestName, ServerRequests, TOPIC_PAGES } from './server-requests.ts';
 export { type Credentials, signedFields } from './signing.ts';
 export { SlabPool } from './slab-pool.ts';
 export { clientOptionsOf, serverOptionsOf } from './socket-settings.ts';

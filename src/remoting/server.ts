@@ -116,7 +116,13 @@ export class RemotingServer {
 
   /** Returns the totals of each connected client, by its address. */
   traffic(): Map<string, Traffic> {
-    return new Map([...this.#loopbacks, ...this.#channels].map((one) => [one.remoteAddress, { ...one.traffic }]));
+    return new Map(this.eachTraffic());
+  }
+
+  /** Yields the entries of `traffic` one by one. Connections may come and go meanwhile. @internal */
+  *eachTraffic(): Generator<[address: string, Traffic]> {
+    for (const channels of [this.#loopbacks, this.#channels])
+      for (const { remoteAddress, traffic } of channels) yield [remoteAddress, { ...traffic }];
   }
 
   /** The number of requests that wait for their answer, on all connections. */

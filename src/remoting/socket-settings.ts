@@ -10,7 +10,9 @@ import { parseSocksProxies } from './socks.ts';
 
 /** Returns what the settings say about accepted connections. */
 export function serverOptionsOf(settings: Settings | undefined): Partial<RemotingServerOptions> {
+  const answerLimit = given(settings, 'gantryMaxAnswerBytes') ?? 0;
   const limits = {
+    ...(answerLimit > 0 && { answerLimit }),
     ...idleLimit(given(settings, 'serverChannelMaxIdleTimeSeconds')),
     ...waterMarks(settings),
     ...callLimit(given(settings, 'serverAsyncSemaphoreValue')),

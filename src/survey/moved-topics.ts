@@ -14,7 +14,7 @@ export async function movedTopics(
   only?: string,
 ): Promise<Map<string, number[]>> {
   const name = only === undefined ? 'GET_ALL_TOPIC_CONFIG' : 'GET_TOPIC_CONFIG';
-  const answer = await requests.json<Answer>(address, name, { topic: only, lo: true });
+  const answer = await requests.json<Answer>(address, name, { topic: only, lo: true, gantryOnlyStatic: true });
   const all = answer?.mappingDetail ? { [only!]: answer.mappingDetail } : answer?.topicQueueMappingDetailMap;
   const moved = new Map<string, number[]>();
   for (const [topic, { bname, hostedQueues = {} }] of Object.entries(all ?? {})) {

@@ -17,6 +17,7 @@ import {
 } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode, ServerRequests } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { forEachInTurns } from '../in-turns.ts';
 import { bindTopicOf, isLiteTopic } from '../lite/lite-metadata.ts';
 import { otherBrokers, topicRoute } from '../name-servers.ts';
 import { broadcastGroup } from '../offset/broadcast-names.ts';
@@ -101,7 +102,9 @@ export async function removeGroup(
   const hasRead = offsets.topicsOf(group).length > 0;
   const prefix = retryTopic(group);
   const mayBeOwn = (name: string): boolean => name.startsWith(prefix);
-  const names = [...topics.keys(), ...store.replication.queues.topics()].filter(mayBeOwn);
+  const names: string[] = [];
+  for (const all of [topics.keys(), store.replication.queues.topics()])
+    await forEachInTurns(context.clock, all, (name) => mayBeOwn(name) && names.push(name));
   const isRepeated = !groups.has(group) && offsets.starts.deletedMs(group) >= 0;
   const gone = new Set(isRepeated ? store.replication.queues.deletedTopics() : []);
   for (const name of names) gone.delete(name);
@@ -158,7 +161,7 @@ async function removeTopics(context: TopicRemovalContext, unwanted: readonly str
   offsets.starts.forgetDeleted((topic) => topics.has(topic));
   // The deletion must be on disk. Otherwise, after a crash, a group could get its old offsets back or be treated as
   // new. Either way it would skip messages that are sent to the topic from now on.
-  for (const table of [topics, offsets.starts, offsets]) await table.saved();
+  for (const table of [context.mappings, topics, offsets.starts, offsets]) await table.saved();
 }
 
 /**

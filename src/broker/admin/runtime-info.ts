@@ -5,6 +5,7 @@ import { bytesText } from '../../common/index.ts';
 import { MQ_VERSION, type Request, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { asDouble } from '../broker-stats.ts';
+import { bytesInTurns, listPieces } from '../in-turns.ts';
 import { answerLater } from '../requests/handler-registry.ts';
 import {
   type BrokerReport,
@@ -12,7 +13,7 @@ import {
   brokerSnapshot,
   busiest,
   type Durations,
-  diagnose,
+  diagnoseInTurns,
   type GroupSource,
   groupSnapshots,
   type SnapshotSource,
@@ -40,18 +41,29 @@ export function getRuntimeInfo(context: Context, request: Request): void {
   const group = request.header.get('consumerGroup');
   answerLater(request, async (responder) => {
     const broker = await brokerSnapshot(context);
-    const own = wantsGrowth ? await logGrowth(context) : wantsReport && (await report(context, broker, group));
-    const body = own ? Buffer.from(JSON.stringify(own)) : toJsonBytes({ table: runtimeTable(context, broker) });
+    let body: Uint8Array;
+    if (wantsGrowth) body = Buffer.from(JSON.stringify(await logGrowth(context)));
+    else if (wantsReport) body = await report(context, broker, group);
+    else body = toJsonBytes({ table: runtimeTable(context, broker) });
     responder.respond(ResponseCode.SUCCESS, null, null, body);
   });
 }
 
-/** A report of all groups has only the worst queue of each topic, so that it fits into a frame. */
-async function report(context: Context, broker: BrokerSnapshot, only: string | undefined): Promise<BrokerReport> {
+/** Returns the JSON of a BrokerReport. One of all groups has only the worst queue of each topic, to keep it short. */
+async function report(context: Context, broker: BrokerSnapshot, only: string | undefined): Promise<Buffer> {
   const whole = await groupSnapshots(context, only);
-  const groups =
-    only === undefined ? whole.map((group) => ({ ...group, topics: group.topics.map(withWorstQueue) })) : whole;
-  return { broker, groups, findings: diagnose(broker, whole), busiest: busiest(context) };
+  const findings = await diagnoseInTurns(context.clock, broker, whole);
+  const rest: Omit<BrokerReport, 'groups'> = { broker, findings, busiest: await busiest(context) };
+  function* groups(): Generator<BrokerReport['groups'][number]> {
+    for (const group of whole)
+      yield only === undefined ? { ...group, topics: group.topics.map(withWorstQueue) } : group;
+  }
+  function* pieces(): Generator<string> {
+    yield `${JSON.stringify(rest).slice(0, -1)},"groups":`;
+    yield* listPieces(groups());
+    yield '}';
+  }
+  return bytesInTurns(context.clock, pieces());
 }
 
 function withWorstQueue(topic: TopicLag): TopicLag {

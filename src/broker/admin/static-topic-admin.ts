@@ -29,6 +29,7 @@ function updateStaticTopic(context: Context, request: Request): void {
   // The mapping must be stored first, because the topic's registration with name servers includes it.
   if (checked !== undefined) mappings.update(checked);
   answerLater(request, async (responder) => {
+    await mappings.saved();
     await topics.update([{ topic, attributes: new Map() }]);
     responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET);
   });

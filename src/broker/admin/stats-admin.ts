@@ -1,7 +1,7 @@
 // These admin requests report the sizes of queues and the progress of groups. RocketMQ has them in
 // AdminBrokerProcessor.
 
-import { GantryError, nextTurn } from '../../common/index.ts';
+import { GantryError, TimeSlice } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -132,6 +132,7 @@ function getBrokerConsumeStats(context: Context, request: Request): void {
     const stats: Buffer[] = [];
     let totalDiff = 0;
     let totalInflightDiff = 0;
+    const slice = new TimeSlice(context.clock);
     for (const group of groups) {
       const ofGroup: object[] = [];
       for (const name of context.offsets.topicsOf(group)) {
@@ -148,9 +149,10 @@ function getBrokerConsumeStats(context: Context, request: Request): void {
         }
         const consumeTps = context.traffic.gets.tps(context.traffic.groupKey(name, group));
         ofGroup.push({ consumeTps, offsetTable });
+        if (slice.step()) await slice.next();
       }
       stats.push(Buffer.from(`${stats.length === 0 ? '' : ','}${toJson({ [group]: ofGroup })}`));
-      await nextTurn(context.clock);
+      if (slice.step()) await slice.next();
     }
     const head = `{"brokerAddr":${toJson(context.brokerAddress)},"consumeStatsList":[`;
     const end = `],"totalDiff":${totalDiff},"totalInflightDiff":${totalInflightDiff}}`;

@@ -1,30 +1,41 @@
 // These admin requests create, change, delete and show consumer groups. RocketMQ has them in AdminBrokerProcessor.
 
-import type { JsonObject } from '../../common/index.ts';
 import { groupNameFault } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject, objectsOf } from '../client/heartbeat-data.ts';
 import { bytesInTurns, mapPieces } from '../in-turns.ts';
 import { readText } from '../json-fields.ts';
 import { answerJson, answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
-import { groupFields, readGroupConfig } from '../subscription/subscription-group-config.ts';
+import {
+  groupFields,
+  readGroupConfig,
+  type SubscriptionGroupConfig,
+} from '../subscription/subscription-group-config.ts';
 import { FORBIDDEN_READ } from '../subscription/subscription-group-manager.ts';
 import { queueNumsFault } from '../topic/topic-config.ts';
+import { CreationLists, type ListRules } from './creation-lists.ts';
 import { type GroupRemovalContext as Context, removeGroup } from './removal.ts';
-import { refuseIfInvalid, requestedPage } from './topic-admin.ts';
+import { TablePages } from './table-pages.ts';
+import { refuseIfInvalid } from './topic-admin.ts';
 
-export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Context): void {
+export function registerSubscriptionAdmin(
+  registry: HandlerRegistry,
+  context: Context & Pick<BrokerContext, 'state'>,
+): void {
+  const lists = new CreationLists(context, listRules(context));
   registry.register(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, (request) => {
     if (request.bodyEnd === request.bodyStart) {
       request.respond(ResponseCode.SUCCESS);
       return;
     }
-    update(context, request, [bodyObject(request.bodyCopy())]);
+    lists.handle(request, [bodyObject(request.bodyCopy())]);
   });
   registry.register(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, (request) => {
-    update(context, request, objectsOf(bodyObject(request.bodyCopy()), 'groupConfigList'));
+    lists.handle(request, objectsOf(bodyObject(request.bodyCopy()), 'groupConfigList'));
   });
-  registry.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => getAllGroups(context, request));
+  const pages = new TablePages(context, context.groups, 'groupSeq', 'maxGroupNum');
+  registry.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => getAllGroups(context, pages, request));
   registry.register(RequestCode.DELETE_SUBSCRIPTIONGROUP, (request) => {
     // The group stays deleted. Unlike Gantry, RocketMQ looks the group up after deleting it (unless cleanOffset is
     // set), and that look-up creates the group again.
@@ -53,41 +64,40 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
   });
 }
 
-function update(context: Context, request: Request, list: readonly JsonObject[]): void {
-  const specs = list.map((json) => readGroupConfig(json, readText(json, 'groupName') ?? ''));
-  const fresh: string[] = [];
-  for (const spec of specs) {
-    // A negative retryQueueNums is allowed, and acts like 0: failed messages are dropped.
-    refuseIfInvalid(groupNameFault(spec.groupName));
-    refuseIfInvalid(context.groups.creationFault(spec.groupName, fresh));
-    if (!context.groups.has(spec.groupName)) fresh.push(spec.groupName);
-    refuseIfInvalid(queueNumsFault('retryQueueNums', Math.max(0, spec.retryQueueNums)));
-  }
-  context.groups.update(specs);
-  answerLater(request, async (responder) => {
-    await context.groups.saved();
-    responder.respond(ResponseCode.SUCCESS);
-  });
+function listRules({ groups }: Context): ListRules<SubscriptionGroupConfig> {
+  return {
+    read(json, fresh) {
+      const spec = readGroupConfig(json, readText(json, 'groupName') ?? '');
+      refuseIfInvalid(groupNameFault(spec.groupName) ?? groups.creationFault(spec.groupName, fresh));
+      if (!groups.has(spec.groupName)) fresh.push(spec.groupName);
+      // A negative retryQueueNums is allowed, and acts like 0: failed messages are dropped.
+      refuseIfInvalid(queueNumsFault('retryQueueNums', Math.max(0, spec.retryQueueNums)));
+      if (spec.attributes.size > 0) groups.altered(spec);
+      return spec;
+    },
+    store(specs) {
+      groups.update(specs);
+      return groups.saved();
+    },
+  };
 }
 
-function getAllGroups(context: Context, request: Request): void {
-  const { groups, config } = context;
-  const page = requestedPage(config, request, groups.dataVersion, 'groupSeq', 'maxGroupNum');
-  const chosen = page ? groups.page(page.start, page.count) : [...groups.all()];
-  const head = toJson({
-    dataVersion: groups.dataVersion.fields(),
-    forbiddenTable: groups.forbiddenTable(page ? new Set(chosen.map((group) => group.groupName)) : undefined),
-  });
-  function* entries(): Generator<[string, unknown]> {
-    for (const group of chosen) yield [group.groupName, groupFields(group)];
-  }
-  function* pieces(): Generator<string> {
-    yield `${head.slice(0, -1)},"subscriptionGroupTable":`;
-    yield* mapPieces(entries());
-    yield '}';
-  }
+function getAllGroups({ clock, groups }: Context, pages: TablePages, request: Request): void {
+  const page = pages.namesFor(request);
+  const dataVersion = groups.dataVersion.fields();
   const totalGroupNum = groups.size;
   answerLater(request, async (responder) => {
-    responder.respond(ResponseCode.SUCCESS, null, { totalGroupNum }, await bytesInTurns(context.clock, pieces()));
+    const names = page && (await page);
+    const chosen = names?.flatMap((name) => groups.find(name) ?? []) ?? [...groups.all()];
+    const head = toJson({ dataVersion, forbiddenTable: groups.forbiddenTable(names && new Set(names)) });
+    function* entries(): Generator<[string, unknown]> {
+      for (const group of chosen) yield [group.groupName, groupFields(group)];
+    }
+    function* pieces(): Generator<string> {
+      yield `${head.slice(0, -1)},"subscriptionGroupTable":`;
+      yield* mapPieces(entries());
+      yield '}';
+    }
+    responder.respond(ResponseCode.SUCCESS, null, { totalGroupNum }, await bytesInTurns(clock, pieces()));
   });
 }

@@ -2,24 +2,31 @@
 
 import { GantryError } from '../../common/index.ts';
 import { KEEP_ATTRIBUTE, topicNameFault } from '../../protocol/index.ts';
-import { parseJson, type Request, RequestCode, ResponseCode, toJson } from '../../remoting/index.ts';
+import { type Request, RequestCode, ResponseCode, toJson } from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject, objectsOf } from '../client/heartbeat-data.ts';
-import type { DataVersion } from '../data-version.ts';
 import { bytesInTurns, mapPieces } from '../in-turns.ts';
 import { readText } from '../json-fields.ts';
 import { answerJson, answerLater, type HandlerRegistry, NO_REMARK_SET, refuse } from '../requests/handler-registry.ts';
-import { detailFields } from '../statictopic/topic-queue-mapping.ts';
+import { detailFields, type TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { parseAttributes } from '../topic/attributes.ts';
 import { queueNumsFault, TopicConfig, type TopicConfigFields } from '../topic/topic-config.ts';
+import type { TopicSpec } from '../topic/topic-config-manager.ts';
 import { readTopicConfig, topicFields } from '../topic/topic-json.ts';
 import { keepFault } from '../topic/topic-keeping.ts';
+import { CreationLists, type ListRules } from './creation-lists.ts';
 import { type TopicRemovalContext as Context, removeTopic } from './removal.ts';
+import { TablePages } from './table-pages.ts';
 
-export function registerTopicAdmin(registry: HandlerRegistry, context: Context): void {
+export function registerTopicAdmin(registry: HandlerRegistry, context: Context & Pick<BrokerContext, 'state'>): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_TOPIC, (request) => updateTopic(context, request));
-  registry.register(RequestCode.UPDATE_AND_CREATE_TOPIC_LIST, (request) => updateTopicList(context, request));
+  const lists = new CreationLists(context, listRules(context));
+  registry.register(RequestCode.UPDATE_AND_CREATE_TOPIC_LIST, (request) => {
+    lists.handle(request, objectsOf(bodyObject(request.bodyCopy()), 'topicConfigList'));
+  });
   registry.register(RequestCode.DELETE_TOPIC_IN_BROKER, (request) => deleteTopic(context, request));
-  registry.register(RequestCode.GET_ALL_TOPIC_CONFIG, (request) => getAllTopics(context, request));
+  const pages = new TablePages(context, context.topics, 'topicSeq', 'maxTopicNum');
+  registry.register(RequestCode.GET_ALL_TOPIC_CONFIG, (request) => getAllTopics(context, pages, request));
   registry.register(RequestCode.GET_TOPIC_CONFIG, (request) => getTopic(context, request));
   registry.register(RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER, (request) => {
     const topicList = context.topics.systemTopics.names();
@@ -96,26 +103,29 @@ function updateTopic(context: Context, request: Request): void {
   });
 }
 
-function updateTopicList(context: Context, request: Request): void {
-  const specs: Array<{ topic: TopicConfig; attributes: ReadonlyMap<string, string> }> = [];
-  const names: string[] = [];
-  for (const json of objectsOf(bodyObject(request.bodyCopy()), 'topicConfigList')) {
-    const topic = readTopicConfig(json, readText(json, 'topicName') ?? '');
-    refuseIfInvalid(
-      topicFault(context, topic.topicName, names) ?? attributeFault(context, topic.attributes) ?? queuesFault(topic),
-    );
-    if (!context.topics.has(topic.topicName)) names.push(topic.topicName);
-    context.topics.entryNamed(topic.topicName);
-    // Unlike Gantry, RocketMQ reports success as soon as it meets an unchanged topic, and does not create the other
-    // topics.
-    if (context.topics.select(topic.topicName)?.equals(topic)) continue;
-    specs.push({ topic, attributes: topic.attributes });
-  }
-  answerLater(request, async (responder) => {
-    // This waits for a save of the whole table. So it also covers the unchanged topics, which may not be on disk yet.
-    await context.topics.update(specs);
-    responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET);
-  });
+function listRules(context: Context): ListRules<TopicSpec> {
+  const { topics } = context;
+  const isChanged = ({ topic }: TopicSpec): boolean => !topics.select(topic.topicName)?.equals(topic);
+  return {
+    remark: NO_REMARK_SET,
+    read(json, fresh) {
+      const topic = readTopicConfig(json, readText(json, 'topicName') ?? '');
+      const { attributes, topicName } = topic;
+      refuseIfInvalid(
+        topicFault(context, topicName, fresh) ?? attributeFault(context, attributes) ?? queuesFault(topic),
+      );
+      if (!topics.has(topicName)) fresh.push(topicName);
+      const spec = { topic, attributes };
+      if (attributes.size > 0 && isChanged(spec)) topics.altered(spec);
+      return spec;
+    },
+    store(specs) {
+      for (const { topic } of specs) topics.entryNamed(topic.topicName);
+      // Unlike Gantry, RocketMQ reports success as soon as it meets an unchanged topic, and does not create the others.
+      // The wait is for a save of the whole table, so it also covers the unchanged topics, which may not be on disk yet.
+      return topics.update(specs.filter(isChanged));
+    },
+  };
 }
 
 /** Returns why an administrator may not delete a topic of this name, or undefined. */
@@ -132,22 +142,18 @@ function deleteTopic(context: Context, request: Request): void {
   });
 }
 
-function getAllTopics(context: Context, request: Request): void {
-  const { topics, mappings, config } = context;
-  const page = requestedPage(config, request, topics.dataVersion, 'topicSeq', 'maxTopicNum');
-  const chosen = page ? topics.page(page.start, page.count) : [...topics.all()];
-  const details = (page ? chosen.map((topic) => mappings.find(topic.topicName)) : [...mappings.all()])
-    .filter((detail) => detail !== undefined)
-    .map((detail) => [detail.topic, detailFields(detail)] as const);
-  const pieces = topicPieces(
-    toJson(topics.dataVersion.fields()),
-    toJson(mappings.dataVersion.fields()),
-    chosen,
-    details,
-  );
+/** With the field `gantryOnlyStatic`, the answer has the mappings of static topics, and no topics. */
+function getAllTopics({ clock, mappings, topics }: Context, pages: TablePages, request: Request): void {
+  const page = pages.namesFor(request);
+  const isOnlyStatic = request.header.bool('gantryOnlyStatic', false);
+  const [version, mappingVersion] = [toJson(topics.dataVersion.fields()), toJson(mappings.dataVersion.fields())];
   const totalTopicNum = topics.size;
   answerLater(request, async (responder) => {
-    responder.respond(ResponseCode.SUCCESS, null, { totalTopicNum }, await bytesInTurns(context.clock, pieces));
+    const names = page && (await page);
+    const chosen = names?.flatMap((name) => topics.select(name) ?? []) ?? (isOnlyStatic ? [] : [...topics.all()]);
+    const details = names?.flatMap((name) => mappings.find(name) ?? []) ?? [...mappings.all()];
+    const body = await bytesInTurns(clock, topicPieces(version, mappingVersion, chosen, details));
+    responder.respond(ResponseCode.SUCCESS, null, { totalTopicNum }, body);
   });
 }
 
@@ -156,12 +162,12 @@ function* topicPieces(
   dataVersion: string,
   mappingVersion: string,
   topics: readonly TopicConfig[],
-  details: ReadonlyArray<readonly [string, unknown]>,
+  details: readonly TopicQueueMappingDetail[],
 ): Generator<string> {
   yield `{"dataVersion":${dataVersion},"mappingDataVersion":${mappingVersion},"topicConfigTable":`;
   yield* mapPieces(entriesOf(topics));
   yield ',"topicQueueMappingDetailMap":';
-  yield* mapPieces(details);
+  yield* mapPieces(mappingsOf(details));
   yield ',"topicQueueMappingInfoMap":{}}';
 }
 
@@ -169,28 +175,8 @@ function* entriesOf(topics: readonly TopicConfig[]): Generator<readonly [string,
   for (const topic of topics) yield [topic.topicName, topicFields(topic)];
 }
 
-/** Returns the page of a table that a request asks for, or undefined if it gets the whole table. */
-export function requestedPage(
-  { enableSplitMetadata, splitMetadataSize }: Context['config'],
-  { header }: Request,
-  current: DataVersion,
-  startField: string,
-  countField: string,
-): { start: number; count: number } | undefined {
-  const seen = header.get('dataVersion');
-  if (!enableSplitMetadata || (header.get(startField) ?? header.get(countField) ?? seen) === undefined)
-    return undefined;
-  const start = pageStart(current, header.intOr(startField, 0), seen);
-  return { start, count: Math.min(splitMetadataSize, header.intOr(countField, splitMetadataSize)) };
-}
-
-/** Returns where a page starts. Paging restarts at 0 if the table has changed since the first page. */
-function pageStart(current: DataVersion, wanted: number, seen: string | undefined): number {
-  if (wanted <= 0) return 0;
-  if (seen === undefined || seen.trim() === '') return 0;
-  const json = parseJson(seen);
-  const same = typeof json === 'object' && json !== null && current.equals(json as Partial<DataVersion>);
-  return same ? wanted : 0;
+function* mappingsOf(details: readonly TopicQueueMappingDetail[]): Generator<readonly [string, unknown]> {
+  for (const detail of details) yield [detail.topic, detailFields(detail)];
 }
 
 function getTopic(context: Context, request: Request): void {

@@ -4,7 +4,7 @@
 //
 // RocketMQ has this in ConsumerManager, DefaultConsumerIdsChangeListener and ClientHousekeepingService.
 
-import { type Clock, getOrCreate, type Logger, type Timer } from '../../common/index.ts';
+import { type Clock, getOrCreate, InTurns, type Logger, type Timer } from '../../common/index.ts';
 import type { SubscriptionData } from '../../filter/index.ts';
 import { normalTopicOf } from '../../message/index.ts';
 import type { Channel } from '../../remoting/index.ts';
@@ -36,6 +36,7 @@ export class ConsumerManager {
   readonly differences: SubscriptionDifferences;
   readonly #config: BrokerConfig;
   readonly #clock: Clock;
+  readonly #scanning: InTurns;
   readonly #logger: Logger;
   readonly #groups = new Map<string, ConsumerGroupInfo>();
   readonly #channelGroups: ChannelGroups;
@@ -48,6 +49,7 @@ export class ConsumerManager {
     this.#listener = listener;
     this.#config = config;
     this.#clock = clock;
+    this.#scanning = new InTurns(clock);
     this.#logger = logger;
     this.#notices = new MemberNotices(clock);
     this.differences = new SubscriptionDifferences(config, clock, logger);
@@ -144,14 +146,19 @@ export class ConsumerManager {
 
   /** Closes connections without a heartbeat for `channelExpiredTimeout` ms, and removes their clients. */
   scanNotActive(): void {
+    if (!this.#scanning.isBusy) this.#scanning.run(this.#closeSilent());
+  }
+
+  *#closeSilent(): Generator<void, void> {
     const now = this.#clock.monotonic();
     for (const info of this.#groups.values()) {
       for (const client of info.channels.values()) {
-        if (now - client.lastUpdateMs <= this.#config.channelExpiredTimeout) continue;
-        this.#channelGroups.close(
-          client.channel,
-          `no heartbeat of consumer ${client.clientId}, group ${info.groupName}`,
-        );
+        if (now - client.lastUpdateMs > this.#config.channelExpiredTimeout)
+          this.#channelGroups.close(
+            client.channel,
+            `no heartbeat of consumer ${client.clientId}, group ${info.groupName}`,
+          );
+        yield;
       }
     }
   }

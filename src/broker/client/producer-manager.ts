@@ -1,7 +1,7 @@
 // Keeps the connected producers, by group. Transaction checks, replies and tools find their connections here. The name
 // is RocketMQ's.
 
-import { type Clock, innerMap, type Logger, removeInner, type Timer } from '../../common/index.ts';
+import { type Clock, InTurns, innerMap, type Logger, removeInner, type Timer } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 import type { Rights } from '../rights.ts';
 import { type ChannelGroupSettings, ChannelGroups, CLIENT_SCAN_INTERVAL_MS } from './channel-groups.ts';
@@ -16,6 +16,7 @@ export class ProducerManager {
   readonly replies: ReplyOwners = new ReplyOwners();
   readonly #rights: Rights | undefined;
   readonly #clock: Clock;
+  readonly #scanning: InTurns;
   readonly #logger: Logger;
   readonly #groups = new Map<string, Map<Channel, ClientChannelInfo>>();
   readonly #channelOfClient = new Map<string, Channel>();
@@ -28,6 +29,7 @@ export class ProducerManager {
   constructor(config: ChannelGroupSettings, clock: Clock, logger: Logger, rights?: Rights) {
     this.#rights = rights;
     this.#clock = clock;
+    this.#scanning = new InTurns(clock);
     this.#logger = logger;
     this.#channelGroups = new ChannelGroups('producer', config, logger, (group, channel) =>
       this.#remove(group, channel, 'gone'),
@@ -113,11 +115,16 @@ export class ProducerManager {
 
   /** Closes connections without a heartbeat for two minutes, and removes their clients. */
   scanNotActive(): void {
+    if (!this.#scanning.isBusy) this.#scanning.run(this.#closeSilent());
+  }
+
+  *#closeSilent(): Generator<void, void> {
     const now = this.#clock.monotonic();
     for (const [group, channels] of this.#groups) {
       for (const client of channels.values()) {
-        if (now - client.lastUpdateMs <= CHANNEL_EXPIRED_TIMEOUT_MS) continue;
-        this.#channelGroups.close(client.channel, `no heartbeat of producer ${client.clientId}, group ${group}`);
+        if (now - client.lastUpdateMs > CHANNEL_EXPIRED_TIMEOUT_MS)
+          this.#channelGroups.close(client.channel, `no heartbeat of producer ${client.clientId}, group ${group}`);
+        yield;
       }
     }
   }

@@ -3,11 +3,11 @@
 // moment. It would get the locks of queues in which others still work, and skip the messages that wait for them.
 // RocketMQ saves neither.
 
-import { type Clock, errorText, type JsonObject, type Logger, type Timer } from '../../common/index.ts';
+import { type Clock, errorText, InTurns, type JsonObject, type Logger, type Timer } from '../../common/index.ts';
 import { groupAt } from '../../tables/index.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import { EntryTable } from '../entry-table.ts';
-import { InTurns } from '../in-turns.ts';
+import { forEachInTurns } from '../in-turns.ts';
 import { readInteger, readObject, readText } from '../json-fields.ts';
 import type { ConsumerManager } from './consumer-manager.ts';
 import { objects, readSubscription } from './heartbeat-data.ts';
@@ -53,6 +53,8 @@ export class SavedClients {
   /** When this broker last ceased to lead, by the monotonic clock. */
   #stoppedMs: number | undefined;
   #isTakeover = false;
+  /** The `changeCount` of the locks that `prepare` has restored. */
+  #preparedAt: number | undefined;
 
   constructor(configDeps: ConfigDependencies, deps: Dependencies) {
     this.#deps = deps;
@@ -73,33 +75,57 @@ export class SavedClients {
     deps.consumers.differences.onCompare(noteFilters);
   }
 
+  /** Does the long part of `start` ahead, between other work. Call this just before the broker becomes master. */
+  async prepare(): Promise<void> {
+    const { changeCount } = this.locks;
+    await forEachInTurns(this.#deps.peerClock, this.#restoreLocks(), () => {});
+    this.#preparedAt = changeCount;
+  }
+
   /** Is called when the broker becomes master. */
   start(): void {
-    const { consumers, locks, peerClock } = this.#deps;
-    const ageOf = (json: JsonObject, field: string): number =>
-      Math.max(0, peerClock.now() - (readInteger(json, field) ?? 0));
-    // Locks of an earlier term count only if the table still has them, since another master may have released them.
-    locks.sweep(this.#stoppedMs);
-    this.#restore(this.locks, (entry, group) => {
-      for (const lock of objects(entry, 'locks')) {
-        const [queue, clientId] = [textOf(lock, 'queue'), textOf(lock, 'clientId')];
-        locks.restore({ group, queue, clientId, ageMs: ageOf(lock, 'renewedMs') }, RENEWALS_MS);
-      }
-    });
+    const { consumers, peerClock } = this.#deps;
+    if (this.#preparedAt !== this.locks.changeCount) for (const _ of this.#restoreLocks());
+    this.#preparedAt = undefined;
     consumers.differences.renew();
-    this.#restore(this.differences, (entry) => {
+    const restoring = this.#restore(this.differences, (entry) => {
       const variants = objects(entry, 'members').map((member) => {
         const subscription = readObject(member, 'subscription');
         return { clientId: textOf(member, 'clientId'), data: subscription && readSubscription(subscription) };
       });
       const [group, topic] = [textOf(entry, 'group'), textOf(entry, 'topic')];
-      consumers.differences.restore(group, topic, ageOf(entry, 'sinceMs'), variants, RETURN_MS);
+      consumers.differences.restore(group, topic, this.#ageOf(entry, 'sinceMs'), variants, RETURN_MS);
       this.#deps.noteFilters(group, topic, { isLate: true, isTakeover: true });
     });
+    for (const _ of restoring);
     this.#timer = peerClock.every(RENEWALS_MS, () => this.#saving.isBusy || this.#saving.run(this.#saveAllLocks()));
-    this.#isTakeover = true;
-    for (const info of consumers.groups()) consumers.differences.compare(info, 0);
-    this.#isTakeover = false;
+    this.#saving.run(this.#compareAll());
+  }
+
+  *#restoreLocks(): Generator<void, void> {
+    const { locks } = this.#deps;
+    // Locks of an earlier term count only if the table still has them, since another master may have released them.
+    locks.sweep(this.#stoppedMs);
+    yield* this.#restore(this.locks, (entry, group) => {
+      for (const lock of objects(entry, 'locks')) {
+        const [queue, clientId] = [textOf(lock, 'queue'), textOf(lock, 'clientId')];
+        locks.restore({ group, queue, clientId, ageMs: this.#ageOf(lock, 'renewedMs') }, RENEWALS_MS);
+      }
+    });
+  }
+
+  *#compareAll(): Generator<void, void> {
+    const { consumers } = this.#deps;
+    for (const info of consumers.groups()) {
+      this.#isTakeover = true;
+      consumers.differences.compare(info, 0);
+      this.#isTakeover = false;
+      yield;
+    }
+  }
+
+  #ageOf(json: JsonObject, field: string): number {
+    return Math.max(0, this.#deps.peerClock.now() - (readInteger(json, field) ?? 0));
   }
 
   stop(): void {
@@ -114,14 +140,15 @@ export class SavedClients {
   }
 
   /** An invalid entry must not keep the broker from becoming master, so it is logged and removed. */
-  #restore(table: EntryTable, restore: (entry: JsonObject, key: string) => void): void {
-    for (const key of [...table.keys()]) {
+  *#restore(table: EntryTable, restore: (entry: JsonObject, key: string) => void): Generator<void, void> {
+    for (const key of table.keys()) {
       try {
         restore(table.entry(key)!, key);
       } catch (error) {
         this.#logger.warn(`the entry ${key} of ${table.path} is invalid, and is removed: ${errorText(error)}`);
         table.set(key, undefined);
       }
+      yield;
     }
   }
 

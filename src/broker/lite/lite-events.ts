@@ -11,7 +11,7 @@
 // unread messages. Each planned full dispatch has its own timer, whereas RocketMQ's LiteEventDispatcher looks for due
 // ones every liteEventCheckInterval.
 
-import type { BaseDependencies, Random, Timer } from '../../common/index.ts';
+import { type BaseDependencies, type Random, type Timer, TimeSlice } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
@@ -35,8 +35,6 @@ const LOW_WATER = 0.2;
 const MIN_DELAY_MS = 50;
 /** When a wildcard group gets a new client, its full dispatch follows after this time. */
 const NEW_WILDCARD_MS = 5000;
-/** A full dispatch for a wildcard group checks this many queues in one event-loop turn. */
-const SLICE = 2048;
 
 interface ClientEvents {
   readonly group: string;
@@ -202,11 +200,12 @@ export class LiteEvents implements SubscriptionListener {
     const queues = store.queues()[Symbol.iterator]();
     const step = (): void => {
       if (this.#stopped) return;
-      for (let i = 0; i < SLICE; i++) {
+      const slice = new TimeSlice(clock);
+      do {
         const { done, value } = queues.next();
         if (done) return;
         if (isLiteQueueOf(value.topic, parent) && !this.#giveToWildcard(group, parent, value.topic)) return;
-      }
+      } while (!slice.step());
       clock.soon(step);
     };
     step();

@@ -78,7 +78,9 @@ export class LiteLifecycle {
 
   /** Deletes all lite topics of a parent. @throws GantryError IO, DISK_FULL; the remaining ones are unchanged. */
   async deleteAll(parent: string): Promise<void> {
-    const queues = this.queuesOf(parent);
+    const { clock, store } = this.#options;
+    const queues: string[] = [];
+    await forEachInTurns(clock, store.queues(), ({ topic }) => isLiteQueueOf(topic, parent) && queues.push(topic));
     if (queues.length > 0) await this.#delete(queues);
   }
 

@@ -8,7 +8,7 @@
 
 import { errorText, reportBroken } from '../../common/index.ts';
 import { POP_ORDER_REVIVE_QUEUE } from '../../message/index.ts';
-import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { LACKED_BYTES, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GetMessageStatus, type GetResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { Polling, sentAt } from '../longpolling/waiting-request.ts';
@@ -124,6 +124,10 @@ export class PopLiteProcessor {
       return;
     }
     pop.releaseMemory();
+    if (pop.exceedsRoom(pop.lackedBytes)) {
+      const lacked = { ...fields, orderCountInfo: '', [LACKED_BYTES]: pop.lackedBytes };
+      return pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', lacked);
+    }
     if (pop.lackedBytes > 0) {
       pop.channel.memory!.wait(pop, pop.lackedBytes, pop.deadline - this.#context.peerClock.now());
       return;
@@ -192,7 +196,7 @@ export class PopLiteProcessor {
     if (maxMessages <= 0) return taken;
     const done = new Set<string>();
     let left = maxMessages;
-    let room = MAX_POP_BYTES;
+    let room = Math.min(MAX_POP_BYTES, pop.maxAnswerBytes);
     this.#context.lite.events.asked(clientId);
     for (const queue of this.#newsOf(clientId)) {
       // A second read in the same attempt would return the same messages.
@@ -258,7 +262,7 @@ export class PopLiteProcessor {
       result = await selectLater(store, queue, 0, result.nextBeginOffset, maxMessages, room);
     }
     if (result.status !== GetMessageStatus.FOUND) return undefined;
-    if (!pop.takeMemory(result.totalBytes)) {
+    if (pop.exceedsRoom(result.totalBytes) || !pop.takeMemory(result.totalBytes)) {
       pop.lackedBytes = result.totalBytes;
       lite.events.dispatch(group, queue);
       return undefined;

@@ -392,9 +392,10 @@ export class ConsumerOffsetManager extends ConfigManager {
    * Called after a start, to lower offsets that are past the end of their queue. Their messages were lost with the
    * unsynced end of the log, and new messages would be skipped. Logs each one, and returns how many.
    */
-  clampTo(store: QueueEnds): number {
+  clampTo(store: QueueEnds, entries: Iterable<GroupOffsets | undefined> = this.entries()): number {
     let lowered = 0;
-    for (const offsets of this.entries()) {
+    for (const offsets of entries) {
+      if (offsets === undefined) continue;
       for (const [queueId, offset] of offsets.committed) {
         const max = store.maxOffsetInQueue(offsets.topic, queueId, false);
         if (offset <= max) continue;

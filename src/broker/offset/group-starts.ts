@@ -177,7 +177,9 @@ export class GroupStarts extends KeyedManager {
 
   /** Returns the groups whose start in a topic is noted. */
   groupsOf(topic: string): string[] {
-    return [...this.#table].filter(([, { topics }]) => topics.has(topic)).map(([group]) => group);
+    const groups: string[] = [];
+    for (const [group, { topics }] of this.#table) if (topics.has(topic)) groups.push(group);
+    return groups;
   }
 
   /** Forgets the groups and topics that were deleted long ago and have not come back. */

@@ -1,7 +1,7 @@
 // Checks pulls and commits against the limits of their groups, and keeps those limits up to date. offset-limits.ts says
 // why limits exist, and sets them.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, InTurns } from '../../common/index.ts';
 import { isLightQueue } from '../../protocol/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 import type { MessageStore } from '../../store/index.ts';
@@ -53,11 +53,13 @@ function pulledOf(entry: GroupOffsets | undefined, queueId: number): number {
 
 export class LimitChecks {
   readonly #deps: CheckDependencies;
+  readonly #tidying: InTurns;
   /** The groups that have passed a limit, by `topic@group`. */
   readonly #named = new Map<string, [group: string, topic: string]>();
 
   constructor(deps: CheckDependencies) {
     this.#deps = deps;
+    this.#tidying = new InTurns(deps.clock);
   }
 
   /** Returns where a client must go on, or -1. `floor` is as in `OffsetLimits.atPull`. */
@@ -127,9 +129,14 @@ export class LimitChecks {
   }
 
   tidy(): void {
+    if (!this.#tidying.isBusy) this.#tidying.run(this.#tidySteps());
+  }
+
+  *#tidySteps(): Generator<void, void> {
     for (const [owner, topic] of this.#deps.offsets.starts.limited()) {
       this.forgetOver(owner, topic);
       if (!isBroadcast(owner)) this.#followPulls(owner, topic);
+      yield;
     }
     // The reset may have gone to another master.
     for (const [group, topic] of this.#named.values())

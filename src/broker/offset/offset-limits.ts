@@ -11,11 +11,12 @@
 // limit-rules.ts has the rules of a single limit, and limit-checks.ts applies them. Pops need none, because the broker
 // keeps their offsets.
 
-import { type BaseDependencies, recordEvent } from '../../common/index.ts';
+import { type BaseDependencies, recordEvent, TimeSlice } from '../../common/index.ts';
 import { isLightQueue, isRetryTopic, isSystemPullGroup, LIGHT_QUEUE_PREFIX } from '../../protocol/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 import { LOSS_CAUSES, type MessageStore, type ShortenedQueues } from '../../store/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
+import { forEachInTurns } from '../in-turns.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 import type { Beginnings } from './beginnings.ts';
 import { broadcastGroup, groupOfOwner, isBroadcast } from './broadcast-names.ts';
@@ -78,17 +79,25 @@ export class OffsetLimits {
   async beforeLeading(): Promise<void> {
     const { clock, logger, offsets, orders, store } = this.#deps;
     this.#ledFrom = store.watermarks.wrote;
-    for (const [owner, topic] of offsets.starts.limited()) this.#checks.report(owner, topic);
+    await forEachInTurns(clock, offsets.starts.limited(), ([owner, topic]) => this.#checks.report(owner, topic));
     const { cause } = store.lostEnd;
     if (cause === undefined) return store.lostEnd.clear();
-    const readers: Reader[] = [];
-    for (const reader of this.#readers()) readers.push({ ...reader, resumeAt: await this.#resumeOffsets(reader) });
-    // Nothing waits from here to the save. A commit in between could void a limit.
-    const endOf = (topic: string, queueId: number): number => store.maxOffsetInQueue(topic, queueId, false);
-    offsets.clampTo(store);
-    orders.clearBeyond(endOf);
-    for (const reader of readers) this.#limit(reader, endOf);
+    // This comes first, for a group that turns up between the slices below.
     offsets.losses.add({ atMs: Math.floor(clock.now()), position: this.#ledFrom });
+    const endOf = (topic: string, queueId: number): number => store.maxOffsetInQueue(topic, queueId, false);
+    const slice = new TimeSlice(clock);
+    for (const pair of this.#readers()) {
+      if (slice.step()) await slice.next();
+      if (pair === undefined) continue;
+      const { owner, topic } = pair;
+      const reader = { owner, topic, queueIds: this.#queueIds(owner, topic) };
+      const resumeAt = await this.#resumeOffsets(reader);
+      // Nothing waits between these two. A commit in between could void the limit.
+      offsets.clampTo(store, [offsets.find(owner, topic)]);
+      this.#limit({ owner, topic, queueIds: reader.queueIds, resumeAt }, endOf);
+    }
+    await forEachInTurns(clock, offsets.entries(), (entry) => offsets.clampTo(store, [entry]));
+    orders.clearBeyond(endOf);
     logger.warn(`queues may have lost their ends ${LOSS_CAUSES[cause]}; consumers that are beyond them are moved back`);
     if (cause === 'power-failure') this.#recordPowerFailure();
     this.#isUnsaved = true;
@@ -147,19 +156,22 @@ export class OffsetLimits {
     offsets.starts.addLimits(owner, topic, limits);
   }
 
-  /** Returns the groups that may have pulled a topic. */
-  #readers(): Reader[] {
+  /** Yields each group that may have pulled a topic once. In between it yields undefined, so that the caller can pause. */
+  *#readers(): Generator<{ owner: string; topic: string } | undefined> {
     const { offsets, topics } = this.#deps;
-    const pairs = new Map<string, [owner: string, topic: string]>();
-    for (const [owner, topic] of offsets.starts.entries()) pairs.set(`${topic}@${owner}`, [owner, topic]);
-    for (const { committed, group, key, pulled, topic, wasPulled } of offsets.entries()) {
+    const seen = new Set<string>();
+    const reader = (owner: string, topic: string) => {
+      const key = `${topic}@${owner}`;
+      if (seen.has(key) || isSystemPullGroup(owner) || !(isLightQueue(topic) || topics.has(topic))) return undefined;
+      seen.add(key);
+      return { owner, topic };
+    };
+    for (const [owner, topic] of offsets.starts.entries()) yield reader(owner, topic);
+    for (const { committed, group, pulled, topic, wasPulled } of offsets.entries()) {
       // Lite topics are popped.
       const isLite = topic.startsWith(`${LIGHT_QUEUE_PREFIX}$`);
-      if (wasPulled || pulled.size > 0 || (committed.size > 0 && !isLite)) pairs.set(key, [group, topic]);
+      yield wasPulled || pulled.size > 0 || (committed.size > 0 && !isLite) ? reader(group, topic) : undefined;
     }
-    return [...pairs.values()]
-      .filter(([owner, topic]) => !isSystemPullGroup(owner) && (isLightQueue(topic) || topics.has(topic)))
-      .map(([owner, topic]) => ({ owner, topic, queueIds: this.#queueIds(owner, topic) }));
   }
 
   #queueIds(owner: string, topic: string): number[] {
@@ -189,7 +201,7 @@ export class OffsetLimits {
 
   /** Names the groups of queues that this replica has truncated to follow a master which sets no limits. */
   #nameReaders(shortened: ShortenedQueues): void {
-    for (const { owner, topic } of this.#readers()) {
+    for (const { owner, topic } of [...this.#readers()].filter((pair) => pair !== undefined)) {
       const queues = Array.from(shortened.get(topic) ?? [], ([queueId, offset]) => ({ queueId, offset }));
       if (queues.length === 0) continue;
       const group = groupOfOwner(owner);

@@ -4,6 +4,7 @@
 
 import {
   type BaseDependencies,
+  InTurns,
   innerList,
   type Logger,
   type OffsetRange,
@@ -14,7 +15,6 @@ import {
 import { BUILT_IN_GROUP, isInternalTopic, isSystemPullGroup } from '../../protocol/index.ts';
 import type { MessageStore, Removal } from '../../store/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
-import { InTurns } from '../in-turns.ts';
 import { isBroadcast } from './broadcast-names.ts';
 import type { ConsumerOffsetManager, GroupOffsets } from './consumer-offset-manager.ts';
 

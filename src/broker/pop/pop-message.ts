@@ -13,6 +13,7 @@ import {
   AnswerBody,
   type ExtFields,
   FrameWriter,
+  LACKED_BYTES,
   type Request,
   RequestCode,
   ResponseCode,
@@ -342,6 +343,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     }
     if (pop.lackedBytes > 0) {
       this.#giveBody(pop);
+      if (pop.exceedsRoom(pop.lackedBytes)) return this.#askForRoom(pop);
       const leftMs = Math.min(pop.deadline - this.context.peerClock.now(), pop.pollTimeMs);
       pop.channel.memory!.wait(pop, pop.lackedBytes, leftMs + OVERTIME_MS);
       return;
@@ -365,6 +367,15 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     if (polling === Polling.FULL)
       pop.answer(ResponseCode.POLLING_FULL, tooManyWait(this.context.config), fieldsOf(pop));
     else pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', fieldsOf(pop));
+  }
+
+  /** Tells a proxy how much room it needs. Its client may leave meanwhile, so another pop is woken. */
+  #askForRoom(pop: Pop): void {
+    pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', {
+      ...fieldsOf(pop),
+      [LACKED_BYTES]: pop.lackedBytes,
+    });
+    this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
   }
 
   /** Answers a pop for which no memory has become free. */

@@ -1,11 +1,18 @@
 // Holds the pop state of all queues, by topic, group and queue. RocketMQ keeps this in the tables of
 // PopBufferMergeService, PopInflightMessageCounter and QueueLockManager.
 
-import { assert, type BaseDependencies, type Clock, innerList, innerMap, type Timer } from '../../common/index.ts';
+import {
+  assert,
+  type BaseDependencies,
+  type Clock,
+  InTurns,
+  innerList,
+  innerMap,
+  type Timer,
+} from '../../common/index.ts';
 import { normalTopicOf, type PopCheckPoint, type StoredMessage } from '../../message/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { ConsumptionTables } from '../dependencies.ts';
-import { InTurns } from '../in-turns.ts';
 import type { OwnLog } from '../own-log.ts';
 import type { FailingGroups } from '../progress/failing-groups.ts';
 import type { Consumer } from './open-pops.ts';

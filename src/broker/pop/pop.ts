@@ -1,7 +1,7 @@
 // One pop request: what it asks for, and what it has found so far. A pop visits queues one by one, and may wait and run
 // again.
 
-import { type AnswerWaiter, MAX_ANSWER_BYTES, type Request } from '../../remoting/index.ts';
+import type { AnswerWaiter, Request } from '../../remoting/index.ts';
 import type { TagFilter } from '../../store/index.ts';
 import type { Ration, Reader } from '../quota/delivery-limiter.ts';
 import { ReadRequest } from '../requests/read-request.ts';
@@ -157,9 +157,10 @@ export class Pop extends ReadRequest implements AnswerWaiter, Reader, WaitingPop
     this.#runner.giveUp(this);
   }
 
-  /** Returns whether the answer takes messages of this size. If not, the pop is full. The first message always fits. */
+  /** Returns whether the answer takes messages of this size. If not, the pop is full. */
   admits(bytes: number): boolean {
-    if ((this.count === 0 || this.bodyBytes + bytes <= MAX_ANSWER_BYTES) && this.takeMemory(bytes)) return true;
+    const fits = this.count === 0 ? !this.exceedsRoom(bytes) : this.bodyBytes + bytes <= this.maxAnswerBytes;
+    if (fits && this.takeMemory(bytes)) return true;
     this.lackedBytes = bytes;
     return false;
   }

@@ -224,7 +224,7 @@ export class QueueVisit {
     this.#isAgain = due !== undefined;
     request.offset = due?.offset ?? offset;
     request.maxMessages = Math.min(room, due?.count ?? room);
-    request.maxBytes = MAX_ANSWER_BYTES - pop.bodyBytes;
+    request.maxBytes = pop.maxAnswerBytes - pop.bodyBytes;
     request.filter = this.#isAgain ? MATCH_ALL : ownRetries(context, topic, group, pop.wants.filter);
     const difference = this.#isAgain ? undefined : context.consumers.differences.of(group, pop.topic);
     this.#guard = difference?.guardOf(pop.filter, (filter) => ownRetries(context, topic, group, filter));

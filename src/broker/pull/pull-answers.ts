@@ -6,6 +6,7 @@ import {
   type AnswerBody,
   type AnswerMemory,
   FrameWriter,
+  LACKED_BYTES,
   LONG_ANSWER_BYTES,
   MASTER_ID,
   ResponseCode,
@@ -257,6 +258,7 @@ export class PullAnswers {
     if (mapped !== undefined) writer.numberAfter(OFFSET_DELTA, mapped.offsetDelta);
     writer.numberAfter(SUGGESTED_BROKER, this.#suggestedBroker(pull, result));
     writer.numberAfter(TOPIC_SYS_FLAG, wants.topicSysFlag);
+    if (pull.lackedBytes > 0) writer.fields({ [LACKED_BYTES]: pull.lackedBytes });
     writer.endHeader(getStatusName(result.status));
   }
 }

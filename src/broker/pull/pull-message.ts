@@ -171,7 +171,7 @@ export class PullMessageProcessor {
     this.#context.unordered.pulled(group, target.topic);
     const commits = (sysFlag & COMMIT_OFFSET) !== 0;
     if (commits && mapped !== undefined) this.#commitLogic(request, mapped, group, commitOffset);
-    const maxBytes = Math.min(MAX_ANSWER_BYTES, Math.max(100, header.intOr('maxMsgBytes', MAX_ANSWER_BYTES)));
+    const maxBytes = Math.max(100, header.intOr('maxMsgBytes', MAX_ANSWER_BYTES));
     const canSuspend = (sysFlag & SUSPEND) !== 0;
     const waitMs = config.longPollingEnable ? suspendMs : config.shortPollingTimeMills;
     const pull = new Pull(this, request, {
@@ -200,6 +200,7 @@ export class PullMessageProcessor {
     pull.wants.topic = readTopic;
     pull.guard = this.#filters.guardOf(pull.wants, request.channel);
     pull.identify(request, this.#context);
+    pull.wants.maxBytes = Math.min(maxBytes, pull.maxAnswerBytes);
     request.takeOver();
     pull.run(true);
   }
@@ -405,12 +406,14 @@ export class PullMessageProcessor {
   }
 
   /**
-   * Tells a client to pull again, without giving it messages, if too many earlier answers still wait in its connection.
-   * Returns true if it did. This causes no busy loop, because the server reads the next request only when the client
+   * Tells a client to pull again, without giving it messages, if too many earlier answers still wait in its connection,
+   * or if it is a proxy without room for them. Returns true if it did. This causes no busy loop, because the server reads the next request only when the client
    * has caught up.
    */
   #isPutOff(pull: Pull, result: GetResult): boolean {
-    if (result.count === 0 || pull.channel.isBackedUp !== true) return false;
+    if (result.count === 0) return false;
+    if (pull.exceedsRoom(result.totalBytes)) pull.lackedBytes = result.totalBytes;
+    else if (pull.channel.isBackedUp !== true) return false;
     this.putOff(pull);
     return true;
   }

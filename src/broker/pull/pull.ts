@@ -49,6 +49,8 @@ export class Pull extends ReadRequest implements AnswerWaiter, HeldPull, ColdPul
   ration: Ration | undefined = undefined;
   /** True if the pull was already delayed because its group read too much old data. */
   hasBeenCold = false;
+  /** The size of the messages that its proxy has no room for. */
+  lackedBytes = 0;
   /** Whether its queue's first message is recent, once that has been looked up. */
   youngQueue: boolean | undefined;
   /** It is set while the members of the pull's group differ in their subscriptions. */

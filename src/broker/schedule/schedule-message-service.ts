@@ -17,7 +17,15 @@
 // timed out, lets messages overtake a refused one in asynchronous mode, and retries undeliverable messages for ever.
 // Here undeliverable messages are set aside, logged and counted.
 
-import { BackOffs, errorText, type GantryError, SeldomWarning, type Timer, viewOf } from '../../common/index.ts';
+import {
+  BackOffs,
+  errorText,
+  type GantryError,
+  SeldomWarning,
+  type Timer,
+  TimeSlice,
+  viewOf,
+} from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import { RecordOutcome, RecordView, readRecord, toMessage, Verify } from '../../message/index.ts';
 import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
@@ -38,7 +46,7 @@ import { DelayDelivery, RETRY, type ScheduleDependencies } from './delay-deliver
 import { DelayLevel, type PendingRun, RUN_MESSAGES } from './delay-level.ts';
 import { DelayOffsets } from './delay-offsets.ts';
 
-/** At most this many messages are delivered in one event-loop turn. */
+/** A time slice delivers at most this many messages, since writing and dispatching them follows in the same turn. */
 const TURN_MESSAGES = 256;
 /** At most this many deliveries of a level may wait for the disk, unless they are asynchronous. */
 const MAX_PENDING = 1024;
@@ -61,8 +69,8 @@ export class ScheduleMessageService implements RetentionFloor {
   readonly #levels: DelayLevel[] = [];
   #timers: Timer[] = [];
   #running = false;
-  /** Messages that may still be delivered in this turn. Each waiting level gets at least one run per turn. */
-  #turnLeft = 0;
+  /** The slice that the levels share, if one has begun. Each waiting level gets at least one run per turn. */
+  #slice: TimeSlice | undefined;
   /** Levels that continue in the next turn. */
   readonly #waiting: DelayLevel[] = [];
   readonly #delivery: DelayDelivery;
@@ -163,7 +171,7 @@ export class ScheduleMessageService implements RetentionFloor {
     this.stop();
     this.forget();
     // The store is still busy with the truncation, so the first run must wait for the next turn.
-    this.#turnLeft = 0;
+    this.#slice = undefined;
     this.start();
   }
 
@@ -214,7 +222,7 @@ export class ScheduleMessageService implements RetentionFloor {
     const { clock } = this.#configDeps;
     const waitMs = atMs - clock.now();
     if (waitMs <= 0) {
-      if (this.#turnLeft > 0) this.#run(level);
+      if (this.#slice?.step(0) === false) this.#run(level);
       else this.#nextTurn(level);
       return;
     }
@@ -231,7 +239,7 @@ export class ScheduleMessageService implements RetentionFloor {
     this.#waiting.push(level);
     if (this.#waiting.length > 1) return;
     this.#configDeps.clock.soon(() => {
-      this.#turnLeft = TURN_MESSAGES;
+      this.#slice = new TimeSlice(this.#configDeps.clock, TURN_MESSAGES);
       for (const one of this.#waiting.splice(0)) {
         one.busy = false;
         this.#run(one);
@@ -310,7 +318,7 @@ export class ScheduleMessageService implements RetentionFloor {
     this.#configDeps.logger.warn(
       `delay level ${level.level}: nothing can be read at ${level.offset} (${getStatusName(result.status)}); it continues at ${next}`,
     );
-    this.#turnLeft--;
+    this.#slice?.step();
     level.advance(next, 0, 0);
     this.#rest(level, this.#configDeps.clock.now());
   }
@@ -370,7 +378,7 @@ export class ScheduleMessageService implements RetentionFloor {
     }
     if (reached === next) while (first + unit < next) this.#delivery.unreadable(level.level, first + unit++);
     level.readCount = due === result.count ? Math.min(RUN_MESSAGES, level.readCount * 2) : Math.max(1, due);
-    this.#turnLeft -= Math.max(1, count);
+    this.#slice?.step(Math.max(1, count));
     const run = level.advance(reached, count, end);
     if (run !== undefined) this.#whenDurable(level, run);
     if (level.offset === reached) this.#goOn(level, until);

@@ -2,30 +2,33 @@
 
 import { getOrCreate } from '../../common/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import type { ClientChannelInfo } from '../client/consumer-group-info.ts';
+import { forEachInTurns } from '../in-turns.ts';
 import type { Busiest } from './types.ts';
 
 const MAX_ROWS = 10;
 
-export function busiest(context: Pick<BrokerContext, 'consumers' | 'producers' | 'traffic' | 'watch'>): Busiest {
-  const { consumers, producers, traffic, watch } = context;
+export async function busiest(
+  context: Pick<BrokerContext, 'clock' | 'consumers' | 'producers' | 'traffic' | 'watch'>,
+): Promise<Busiest> {
+  const { clock, consumers, producers, traffic, watch } = context;
   const topics = new Map<string, { topic: string; rateIn: number; rateOut: number }>();
   const ratesOf = (key: string) => {
     // Deliveries are counted by `topic@group`.
     const topic = key.split('@', 1)[0]!;
     return getOrCreate(topics, topic, () => ({ topic, rateIn: 0, rateOut: 0 }));
   };
-  for (const [key] of traffic.puts.entries()) ratesOf(key).rateIn += traffic.puts.tps(key);
-  for (const [key] of traffic.gets.entries()) ratesOf(key).rateOut += traffic.gets.tps(key);
-  const groups = [
-    ...[...producers.groups()].map(([, all]) => all),
-    ...[...consumers.groups()].map((one) => one.channels),
-  ];
-  const ids = new Map(
-    groups.flatMap((all) => [...all.values()].map((one) => [one.channel.remoteAddress, one.clientId])),
-  );
+  await forEachInTurns(clock, traffic.puts.entries(), ([key]) => (ratesOf(key).rateIn += traffic.puts.tps(key)));
+  await forEachInTurns(clock, traffic.gets.entries(), ([key]) => (ratesOf(key).rateOut += traffic.gets.tps(key)));
+  const ids = new Map<string, string>();
+  const noteIds = (clients: Iterable<ClientChannelInfo>): void => {
+    for (const { channel, clientId } of clients) ids.set(channel.remoteAddress, clientId);
+  };
+  await forEachInTurns(clock, producers.groups(), ([, clients]) => noteIds(clients.values()));
+  await forEachInTurns(clock, consumers.groups(), ({ channels }) => noteIds(channels.values()));
   return {
     topics: greatest([...topics.values()]),
-    clients: greatest(watch.clientRates()).map((client) => ({ ...client, clientId: ids.get(client.address) })),
+    clients: greatest(await watch.clientRates()).map((client) => ({ ...client, clientId: ids.get(client.address) })),
   };
 }
 

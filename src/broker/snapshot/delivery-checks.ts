@@ -1,8 +1,8 @@
 // Checks of messages that should have reached a consumer by now.
 
-import { countOf, durationText, firstFindings, rateText, totalLag } from '../../common/index.ts';
+import { countOf, durationText, findingsOfFirst, rateText, totalLag } from '../../common/index.ts';
 import { BEHIND_MS } from './group-state.ts';
-import { isReported, stuckQueues } from './stuck-checks.ts';
+import { isReported } from './stuck-checks.ts';
 import type { BrokerSnapshot, Finding, GroupSnapshot, TopicLag } from './types.ts';
 
 const LATE_MS = 30_000;
@@ -11,6 +11,7 @@ const MOVING_MS = 20_000;
 /** Only the groups that are furthest behind are named. */
 const MAX_GROUPS = 10;
 const MAX_NAMED_QUEUES = 8;
+const BLOCKING: readonly string[] = ['crash-loop', 'not-polled', 'unresponsive'];
 
 export function* delayLevelStuck(broker: BrokerSnapshot): Iterable<Finding> {
   for (const { level, delayMs, waiting, overdueMs: ms } of broker.delayLevels) {
@@ -67,7 +68,7 @@ export function* hangingTransactions({ transactions: { oldest, open } }: BrokerS
 
 /** Finds groups whose consumers are connected, but do not read some queues. */
 export function queuesNotRead(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
-  const findings = worst(groups, isLeftAlone).map(({ group, topic }): Finding => {
+  return findingsOfFirst(worst(groups, isLeftAlone), MAX_GROUPS, ({ group, topic }): Finding => {
     const queues = topic.queues.filter(({ isNeglected }) => isNeglected);
     const { lag, readyMs: ms } = totalLag(queues);
     const ids = queues.slice(0, MAX_NAMED_QUEUES).map(({ queueId }) => queueId);
@@ -81,26 +82,29 @@ export function queuesNotRead(_: BrokerSnapshot, groups: readonly GroupSnapshot[
         'Check that none of its consumers is paused, and that all subscribe to the same topics, have different client ids, and may read the topic.',
     };
   });
-  return firstFindings(findings, MAX_GROUPS);
 }
 
 export function queuesNotReadable(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
-  const findings = worst(groups, (_group, { unreadable = 0 }) => unreadable > 0).map(({ group, topic }): Finding => {
-    return {
-      id: 'queues-not-readable',
-      severity: 'warning',
-      figures: { group: group.group, topic: topic.topic, lag: topic.unreadable },
-      text: `${group.group} cannot get ${countOf(topic.unreadable!, 'message')} of ${topic.topic}, in queues beyond its readQueueNums.`,
-      advice: `Raise it with "gantry topics set --read-queues" until it covers all queues that "gantry lag ${group.group}" lists. Lower it only when the lag is 0.`,
-    };
-  });
-  return firstFindings(findings, MAX_GROUPS);
+  return findingsOfFirst(
+    worst(groups, (_group, { unreadable = 0 }) => unreadable > 0),
+    MAX_GROUPS,
+    ({ group, topic }): Finding => {
+      return {
+        id: 'queues-not-readable',
+        severity: 'warning',
+        figures: { group: group.group, topic: topic.topic, lag: topic.unreadable },
+        text: `${group.group} cannot get ${countOf(topic.unreadable!, 'message')} of ${topic.topic}, in queues beyond its readQueueNums.`,
+        advice: `Raise it with "gantry topics set --read-queues" until it covers all queues that "gantry lag ${group.group}" lists. Lower it only when the lag is 0.`,
+      };
+    },
+  );
 }
 
 /** A queue that waits for another member of its group is asked for, although nothing of it is in flight. */
 function isLeftAlone(group: GroupSnapshot, topic: TopicLag): boolean {
   const { difference, queues } = topic;
   const { clients, consumeEnable, silentMs } = group;
+  if (!queues.some(({ isNeglected }) => isNeglected)) return false;
   if (
     difference?.protectedMs ||
     topic.quota !== undefined ||
@@ -109,14 +113,12 @@ function isLeftAlone(group: GroupSnapshot, topic: TopicLag): boolean {
     isBlocked(group)
   )
     return false;
-  return consumeEnable && clients.length > 0 && queues.some(({ isNeglected }) => isNeglected);
+  return consumeEnable && clients.length > 0;
 }
 
 /** A consumer that is stuck as a whole asks for no other queue either. */
 function isBlocked({ topics }: GroupSnapshot): boolean {
-  return topics
-    .flatMap(stuckQueues)
-    .some(({ stuck }) => ['crash-loop', 'not-polled', 'unresponsive'].includes(stuck!.cause));
+  return topics.some(({ queues }) => queues.some(({ stuck }) => stuck !== undefined && BLOCKING.includes(stuck.cause)));
 }
 
 function isFailingIn({ topics }: GroupSnapshot, { failures, retryOf }: TopicLag): boolean {
@@ -147,7 +149,7 @@ export function consumersBehind(_: BrokerSnapshot, groups: readonly GroupSnapsho
     topic.lag !== topic.unreadable &&
     !isLeftAlone(group, topic) &&
     !isExplained(group, topic);
-  const findings = worst(groups, isBehind).map(({ group, topic }): Finding => {
+  return findingsOfFirst(worst(groups, isBehind), MAX_GROUPS, ({ group, topic }): Finding => {
     const { lag, lagMs: ms } = topic;
     const [why, remedy] = whyBehind(group, topic);
     return {
@@ -158,7 +160,6 @@ export function consumersBehind(_: BrokerSnapshot, groups: readonly GroupSnapsho
       advice: `${remedy} "gantry lag" shows the group's queues, and "gantry reset" skips messages.`,
     };
   });
-  return firstFindings(findings, MAX_GROUPS);
 }
 
 function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy: string] {

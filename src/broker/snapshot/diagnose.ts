@@ -1,5 +1,6 @@
 // Says what is wrong with a broker, from its snapshot alone.
 
+import { type Clock, TimeSlice } from '../../common/index.ts';
 import { backupBehind, withOneBucketFinding } from './bucket-checks.ts';
 import { noMaster, noSnapshot, notRegistered, openToAll, replicas, wrongAddress } from './cluster-checks.ts';
 import {
@@ -47,6 +48,15 @@ const CHECKS: readonly Check[] = [
   longRestart,
   openToAll,
 ];
+/** Each of these judges every group by itself. */
+const GROUP_CHECKS: readonly Check[] = [
+  consumersStuck,
+  messagesKeepFailing,
+  queuesNotRead,
+  queuesNotReadable,
+  consumersBehind,
+  deadLettersWaiting,
+];
 /**
  * Only a master also checks the progress of services and consumers, because a slave has just a delayed copy of that
  * progress.
@@ -56,20 +66,44 @@ const MASTER_CHECKS: readonly Check[] = [
   delayLevelStuck,
   timerBehind,
   hangingTransactions,
-  consumersStuck,
-  messagesKeepFailing,
-  queuesNotRead,
-  queuesNotReadable,
-  consumersBehind,
-  deadLettersWaiting,
+  ...GROUP_CHECKS,
   unacknowledgedLosses,
 ];
+/** One step of a time slice checks this many groups. */
+const STEP_GROUPS = 64;
 const RANK = { error: 0, warning: 1, note: 2 };
 
 /** The worst finding comes first. */
 export function diagnose(broker: BrokerSnapshot, groups: readonly GroupSnapshot[] = []): Finding[] {
-  const checks = broker.replication.role === 'SLAVE' ? CHECKS : MASTER_CHECKS;
-  const findings = checks.flatMap((check) => [...check(broker, groups)]);
+  return ranked(checksOf(broker).flatMap((check) => [...check(broker, groups)]));
+}
+
+/** Works like `diagnose`, between other work. A check of groups gets only those among which it has found something. */
+export async function diagnoseInTurns(
+  clock: Clock,
+  broker: BrokerSnapshot,
+  groups: readonly GroupSnapshot[] = [],
+): Promise<Finding[]> {
+  const slice = new TimeSlice(clock);
+  const findings: Finding[] = [];
+  for (const check of checksOf(broker)) {
+    const isDivided = GROUP_CHECKS.includes(check) && groups.length > STEP_GROUPS;
+    const suspects: GroupSnapshot[] = [];
+    for (let at = 0; isDivided && at < groups.length; at += STEP_GROUPS) {
+      const some = groups.slice(at, at + STEP_GROUPS);
+      if ([...check(broker, some)].length > 0) suspects.push(...some);
+      if (slice.step()) await slice.next();
+    }
+    findings.push(...check(broker, isDivided ? suspects : groups));
+  }
+  return ranked(findings);
+}
+
+function checksOf({ replication }: BrokerSnapshot): readonly Check[] {
+  return replication.role === 'SLAVE' ? CHECKS : MASTER_CHECKS;
+}
+
+function ranked(findings: Finding[]): Finding[] {
   return withOneBucketFinding(findings).sort((a, b) => RANK[a.severity] - RANK[b.severity]);
 }
 

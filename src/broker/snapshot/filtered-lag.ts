@@ -32,10 +32,13 @@ export class FilteredLag {
   async of(groups: readonly GroupSnapshot[]): Promise<readonly GroupSnapshot[]> {
     if (!this.#context.config.estimateAccumulation) return groups;
     const estimated: GroupSnapshot[] = [];
+    const slice = new TimeSlice(this.#context.clock);
     for (const group of groups) {
+      if (slice.step()) await slice.next();
       const topics: TopicLag[] = [];
       for (const topic of group.topics) topics.push(await this.#topicLag(group, topic));
-      estimated.push({ ...group, topics, ...totalLag(topics) });
+      const isSame = topics.every((topic, i) => topic === group.topics[i]);
+      estimated.push(isSame ? group : { ...group, topics, ...totalLag(topics) });
     }
     return estimated;
   }

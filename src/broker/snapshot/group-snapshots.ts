@@ -6,7 +6,7 @@
 //
 // A pop moves the consumer offset immediately, so for pops the messages in flight are counted separately.
 
-import { NOT_READ_MS, nextTurn, sumBy, totalLag } from '../../common/index.ts';
+import { NOT_READ_MS, nextTurn, sumBy, TimeSlice, totalLag } from '../../common/index.ts';
 import {
   dlqTopic,
   isLightQueue,
@@ -51,8 +51,8 @@ export type GroupSource = Pick<
 >;
 
 const MODES = { CONSUME_ACTIVELY: 'pull', CONSUME_PASSIVELY: 'push', CONSUME_POP: 'pop' } as const;
-/** The disk reads of this many groups run together. Then other work gets a turn. */
-const GROUPS_PER_TURN = 32;
+/** The disk reads of this many groups run together. */
+const GROUPS_AT_ONCE = 32;
 /** The search for queues that were taken away ends after this many in a row that never had a message. */
 const MAX_QUEUE_GAP = 32;
 /** A client can commit an offset for any id, so the search needs an end of its own. */
@@ -65,16 +65,14 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
   const topics = await topicsByGroup(context, configs);
   const retries = await context.watch.retries.count(context.schedule.offsets, context.timer.metrics);
   if (only === undefined) context.watch.lags.keepOnly((group) => topics.has(group));
-  const snapshots: GroupSnapshot[] = [];
-  for (let at = 0; at < configs.length; at += GROUPS_PER_TURN) {
-    if (at > 0) await nextTurn(clock);
-    const some = configs.slice(at, at + GROUPS_PER_TURN);
-    snapshots.push(
-      ...(await Promise.all(
-        some.map((config) => groupSnapshot(context, config, topics.get(config.groupName)!, retries)),
-      )),
-    );
-  }
+  const snapshots = new Array<GroupSnapshot>(configs.length);
+  const waiting = configs.entries();
+  const slice = new TimeSlice(clock);
+  const lane = async (): Promise<void> => {
+    for (const [i, config] of waiting)
+      snapshots[i] = await groupSnapshot(context, config, topics.get(config.groupName)!, retries, slice);
+  };
+  await Promise.all(configs.slice(0, GROUPS_AT_ONCE).map(lane));
   return snapshots;
 }
 
@@ -96,18 +94,18 @@ async function topicsByGroup(
     if (!groups.has(`${group}_${topic}`)) retries.push(popRetryTopicV1(topic, group));
     for (const retry of retries) if (topics.has(retry)) found.add(retry);
   });
-  for (const config of configs) {
+  await forEachInTurns(clock, configs, (config) => {
     for (const { topic } of (useStaticSubscription && config.subscriptionDataSet) || []) {
       if (topics.has(topic)) byGroup.get(config.groupName)!.add(topic);
     }
     const online = consumers.find(config.groupName);
-    if (online === undefined || online.isBroadcasting || bindTopicOf(config) !== undefined) continue;
+    if (online === undefined || online.isBroadcasting || bindTopicOf(config) !== undefined) return;
     for (const topic of online.subscriptions.keys()) {
       // Every push consumer subscribes to its retry topic, which would only clutter the lists while it is empty.
       if (topics.has(topic) && !isLightQueue(topic) && topic !== retryTopic(config.groupName))
         byGroup.get(config.groupName)!.add(topic);
     }
-  }
+  });
   return byGroup;
 }
 
@@ -116,10 +114,15 @@ async function groupSnapshot(
   config: SubscriptionGroupConfig,
   names: ReadonlySet<string>,
   retries: RetryCounts,
+  slice: TimeSlice,
 ): Promise<GroupSnapshot> {
   const { groupName: group, consumeEnable } = config;
   const topics: TopicLag[] = [];
-  for (const topic of names) topics.push(await topicLag(context, group, topic, retries));
+  if (slice.step()) await slice.next();
+  for (const topic of names) {
+    topics.push(await topicLag(context, group, topic, retries));
+    if (slice.step()) await slice.next();
+  }
   const retry = retryTopic(group);
   if (!names.has(retry) && retries.byQueue.size > 0) {
     const lag = await topicLag(context, group, retry, retries);
@@ -160,7 +163,8 @@ async function groupSnapshot(
     ...totalLag(topics),
   } satisfies GroupSnapshot;
   const lagByMinute = context.watch.lags.note(group, snapshot.lag, context.clock.monotonic());
-  return { ...snapshot, state: groupState(snapshot), ...(lagByMinute && { lagByMinute }) };
+  // A spread would give each of thousands of snapshots a hidden class of its own, which makes every reader slow.
+  return Object.assign(snapshot, { state: groupState(snapshot) }, lagByMinute && { lagByMinute });
 }
 
 async function topicLag(context: GroupSource, group: string, topic: string, retries: RetryCounts): Promise<TopicLag> {
@@ -170,7 +174,8 @@ async function topicLag(context: GroupSource, group: string, topic: string, retr
   if (context.config.enableNotifyBeforePopCalculateLag) await wakePops(context, group, topic, readQueueNums);
   for (let queueId = 0; queueId < readQueueNums; queueId++) {
     const retrying = topic === retry ? retries.byQueue.get(retryKey(topic, queueId)) : undefined;
-    queues.push({ ...(await queueLag(context, group, topic, queueId)), ...(retrying && { retrying }) });
+    const queue = await queueLag(context, group, topic, queueId);
+    queues.push(retrying ? { ...queue, retrying } : queue);
   }
   let unreadable = 0;
   for (const queueId of unreadableQueues(context, group, topic)) {

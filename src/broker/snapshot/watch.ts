@@ -6,6 +6,7 @@ import type { Traffic } from '../../remoting/index.ts';
 import type { HARuntimeInfo } from '../../replication/ha/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerStats } from '../broker-stats.ts';
+import { forEachInTurns } from '../in-turns.ts';
 import { ClientProbes } from './client-probes.ts';
 import { LagHistory } from './lag-history.ts';
 import { Patience } from './patience.ts';
@@ -43,7 +44,7 @@ class Pursuit {
 /** The broker owns its server, registration and replication, and reports their state through these functions. */
 export interface ServerState {
   network(): NetworkState;
-  traffic?(): ReadonlyMap<string, Traffic>;
+  traffic?(): Iterable<readonly [address: string, Traffic]>;
   haInfo(): HARuntimeInfo | undefined;
   /** Returns undefined unless the broker is a member of a DLedger group. */
   ledgerInfo(): Pick<ReplicationState, 'replicas' | 'needed'> | undefined;
@@ -60,7 +61,7 @@ export class Watch {
   readonly #stats: BrokerStats;
   readonly #samples: Array<{ atMs: number; totals: Totals }> = [];
   /** The last two samples of what each client has sent and got. They are `RATE_SAMPLES` apart. */
-  #clients: Array<{ atMs: number; traffic: ReadonlyMap<string, Traffic> | undefined }> = [];
+  #clients: Array<{ atMs: number; traffic: ReadonlyMap<string, Traffic> }> = [];
   #sampleCount = 0;
   readonly #pursuits = {
     flushed: new Pursuit(),
@@ -109,11 +110,11 @@ export class Watch {
   }
 
   /** Returns the bytes per second that each connected client sends and gets. */
-  clientRates(): Array<{ address: string; rateIn: number; rateOut: number }> {
+  async clientRates(): Promise<Array<{ address: string; rateIn: number; rateOut: number }>> {
     const [before] = this.#clients;
     const seconds = Math.max(SAMPLE_MS, this.#clock.monotonic() - (before?.atMs ?? 0)) / 1000;
-    return [...(this.server?.traffic?.() ?? [])].map(([address, now]) => {
-      const rate = (of: keyof Traffic) => Math.max(0, now[of] - (before?.traffic?.get(address)?.[of] ?? 0)) / seconds;
+    return Array.from(await this.#clientTraffic(), ([address, now]) => {
+      const rate = (of: keyof Traffic) => Math.max(0, now[of] - (before?.traffic.get(address)?.[of] ?? 0)) / seconds;
       return { address, rateIn: rate('bytesIn'), rateOut: rate('bytesOut') };
     });
   }
@@ -165,7 +166,18 @@ export class Watch {
     this.#samples.push({ atMs: this.#clock.monotonic(), totals: this.#totals() });
     if (this.#samples.length > MINUTE_SAMPLES) this.#samples.shift();
     if (this.#sampleCount++ % RATE_SAMPLES > 0) return;
-    this.#clients = [...this.#clients.slice(-1), { atMs: this.#clock.monotonic(), traffic: this.server?.traffic?.() }];
+    const atMs = this.#clock.monotonic();
+    void this.#clientTraffic().then((traffic) => {
+      this.#clients = [...this.#clients.slice(-1), { atMs, traffic }];
+    });
+  }
+
+  async #clientTraffic(): Promise<Map<string, Traffic>> {
+    const all = new Map<string, Traffic>();
+    await forEachInTurns(this.#clock, this.server?.traffic?.() ?? [], ([address, traffic]) =>
+      all.set(address, traffic),
+    );
+    return all;
   }
 
   #totals(): Totals {

@@ -96,16 +96,18 @@ test('the file of a Java broker is read, and written again to the letter', () =>
   assert.equal(mappings.text(), JAVA);
 });
 
-test('a mapping is durable when update returns, and what it was looked up for looks again', () => {
+test('a mapping is durable when its save has ended, and what it was looked up for looks again', async () => {
   const { fs, mappings, changes } = open();
   mappings.update(mappings.checked(mapping(5, { 0: [item(0, 'broker-a', 0)] }), false));
   assert.equal(changes(), 1);
+  await mappings.saved();
   const again = open(fs).mappings;
   again.load();
   assert.deepEqual(again.find('T1'), mappings.find('T1'));
   assert.deepEqual([...leaderQueues(again.find('T1')!)], [[0, 0]]);
   assert.equal(mappings.delete('T1'), true);
   assert.equal(mappings.delete('T1'), false);
+  await mappings.saved();
   assert.ok(!Buffer.from(readWhole(fs, PATH)!).toString().includes('T1'));
 });
 

@@ -1,5 +1,5 @@
 // Keeps the static topics of this broker (config/topicQueueMapping.json): its present and former logic queues, and
-// where their parts are stored. Every change is saved before the response, since it can't be derived from anything
+// where their parts are stored. A request waits for the save of its change, which can't be derived from anything
 // else. RocketMQ calls this TopicQueueMappingManager.
 
 import { GantryError, type JsonObject, type PrettyBean, type PrettyDocument, PrettyTable } from '../../common/index.ts';
@@ -75,10 +75,7 @@ export class TopicQueueMappingManager extends KeyedManager {
     return { ...detail, hostedQueues };
   }
 
-  /**
-   * Stores a mapping returned by `checked`, and saves before it returns.
-   * @throws GantryError IO or DISK_FULL if saving fails.
-   */
+  /** Stores a mapping returned by `checked`. It is on disk once `saved` resolves. */
   update(detail: TopicQueueMappingDetail): void {
     this.deps.logger.info(`the queues of the static topic ${detail.topic} are mapped`, {
       epoch: detail.epoch,
@@ -86,7 +83,7 @@ export class TopicQueueMappingManager extends KeyedManager {
     });
     this.#table.set(detail.topic, detail);
     this.#moveOn(detail.topic);
-    this.persist();
+    this.saveSoon();
   }
 
   /** Replaces the parts of some logic queues; undefined removes a queue. The table is saved in the background. */
@@ -103,16 +100,13 @@ export class TopicQueueMappingManager extends KeyedManager {
     this.persistInSlices();
   }
 
-  /**
-   * Removes a topic, and saves before it returns. Returns false if it was not static.
-   * @throws GantryError IO or DISK_FULL if saving fails.
-   */
+  /** Removes a topic. The change is on disk once `saved` resolves. Returns false if it was not static. */
   delete(topic: string): boolean {
     this.entryNamed(topic);
     if (!this.#table.delete(topic)) return false;
     this.deps.logger.info(`the topic ${topic} is no static one any more`);
     this.#moveOn(topic);
-    this.persist();
+    this.saveSoon();
     return true;
   }
 

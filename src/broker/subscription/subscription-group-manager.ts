@@ -8,6 +8,7 @@ import {
   clearFinding,
   innerMap,
   type JsonObject,
+  listText,
   type PrettyBean,
   type PrettyDocument,
   PrettyTable,
@@ -22,7 +23,7 @@ import { tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
-import { KeyedManager } from '../entry-table.ts';
+import { KeyedManager, MAX_LOGGED_ENTRIES } from '../entry-table.ts';
 import { readDataVersion, readInteger, readTable } from '../json-fields.ts';
 import { alterAttributes, GROUP_ATTRIBUTES } from '../topic/attributes.ts';
 import {
@@ -154,20 +155,23 @@ export class SubscriptionGroupManager extends KeyedManager {
    * @throws GantryError CONFIG_VALUE for an attribute that is not allowed; nothing is changed then
    */
   update(specs: readonly SubscriptionGroupConfig[]): void {
-    const kept = specs.filter((spec) => !this.#isLight(spec.groupName));
-    const ready = kept.map((spec) => {
-      const old = this.#table.get(spec.groupName);
-      return {
-        ...spec,
-        attributes: alterAttributes(old === undefined, GROUP_ATTRIBUTES, old?.attributes ?? new Map(), spec.attributes),
-      };
-    });
+    const ready = specs.filter((spec) => !this.#isLight(spec.groupName)).map((spec) => this.altered(spec));
+    const { logger } = this.deps;
+    if (ready.length > MAX_LOGGED_ENTRIES)
+      logger.info(`subscription groups are created or changed: ${listText(ready.map(({ groupName }) => groupName))}`);
     for (const group of ready) {
-      const old = this.#table.get(group.groupName);
-      this.deps.logger.info(`subscription group ${group.groupName} is ${old === undefined ? 'created' : 'changed'}`);
+      if (ready.length <= MAX_LOGGED_ENTRIES)
+        logger.info(`subscription group ${group.groupName} is ${this.has(group.groupName) ? 'changed' : 'created'}`);
       this.#put(group);
     }
     if (ready.length > 0) this.saveSoon();
+  }
+
+  /** Returns the group that `update` would store. @throws GantryError CONFIG_VALUE @internal */
+  altered(spec: SubscriptionGroupConfig): SubscriptionGroupConfig {
+    const old = this.#table.get(spec.groupName);
+    const before = old?.attributes ?? new Map();
+    return { ...spec, attributes: alterAttributes(old === undefined, GROUP_ATTRIBUTES, before, spec.attributes) };
   }
 
   /**
@@ -222,10 +226,18 @@ export class SubscriptionGroupManager extends KeyedManager {
     return new Map([...this.#forbidden].filter(([group]) => groups === undefined || groups.has(group)));
   }
 
-  /** Groups `[first, first + count)` in name order, for the paged request. */
+  /**
+   * Returns the groups `[first, first + count)` in name order.
+   * @deprecated It sorts all names in one turn. Use `all`.
+   */
   page(first: number, count: number): SubscriptionGroupConfig[] {
     const ordered = [...this.#table.keys()].sort();
     return ordered.slice(first, first + count).map((group) => this.#table.get(group)!);
+  }
+
+  /** @internal */
+  names(): Iterable<string> {
+    return this.#table.keys();
   }
 
   keys(): Iterable<string> {

@@ -1,7 +1,11 @@
 // Holds the units of one slot of the timer wheel, oldest first. Each unit points to one waiting message. They are kept
 // in typed arrays, one for each field, because a slot may have a million.
 
+import type { TimeSlice } from '../../common/index.ts';
 import { type TimerLog, TimerMagic, TimerSlot, TimerUnit, type TimerWheel } from '../../store/index.ts';
+
+/** A step of a time slice follows this many links of a chain. Each may need a read of the log. */
+const STEP_UNITS = 64;
 
 const FIRST_CAPACITY = 64;
 
@@ -79,12 +83,12 @@ export class DueUnits {
  * calls `broken` with the position, and searches the log from the slot's first unit on.
  * @throws GantryError IO.
  */
-export function dueUnits(
-  wheel: TimerWheel,
-  log: TimerLog,
+export async function dueUnits(
+  { log, wheel }: { readonly log: TimerLog; readonly wheel: TimerWheel },
+  slice: TimeSlice,
   timeMs: number,
   broken: (position: number) => void,
-): DueUnits {
+): Promise<DueUnits> {
   const due = new DueUnits();
   const slot = new TimerSlot();
   if (!wheel.read(timeMs, slot)) return due;
@@ -93,25 +97,22 @@ export function dueUnits(
   while (position >= log.first && position >= 0) {
     if (!log.read(position, unit) || unit.slotTime !== timeMs || unit.prevPos >= position) {
       broken(position);
-      return lookThrough(log, Math.max(log.first, slot.firstPos), timeMs);
+      return lookThrough(log, slice, Math.max(log.first, slot.firstPos), timeMs);
     }
     due.push(position, unit);
     position = unit.prevPos;
+    if (due.count % STEP_UNITS === 0 && slice.step()) await slice.next();
   }
   due.reverse();
   return due;
 }
 
-function lookThrough(log: TimerLog, from: number, timeMs: number): DueUnits {
+async function lookThrough(log: TimerLog, slice: TimeSlice, from: number, timeMs: number): Promise<DueUnits> {
   const due = new DueUnits();
-  log.scan(
-    from,
-    (position, unit) => {
-      if (unit.slotTime === timeMs) due.push(position, unit);
-      return true;
-    },
-    new TimerUnit(),
-    () => {},
-  );
+  const visit = (position: number, unit: TimerUnit): boolean => {
+    if (unit.slotTime === timeMs) due.push(position, unit);
+    return true;
+  };
+  await log.scanInTurns(from, visit, slice, () => {});
   return due;
 }

@@ -1,7 +1,7 @@
 // Reads the timer log to recount the waiting messages of each topic. RocketMQ calls this
 // TimerMessageStore#checkAndReviseMetrics.
 
-import { errorText, javaStringHash } from '../../common/index.ts';
+import { errorText, javaStringHash, TimeSlice } from '../../common/index.ts';
 import { TimerMagic, type TimerUnit } from '../../store/index.ts';
 import { messagesOfRows } from './row-rolling.ts';
 import type { TimerState } from './timer-state.ts';
@@ -38,17 +38,14 @@ export class MetricsRevision {
     const before = new Map([...metrics.topics].map((topic) => [topic, metrics.count(topic)]));
     const counts = new Map<number, number>();
     const visit = (position: number, unit: TimerUnit): boolean => {
-      if (position >= end) return false;
+      if (position >= end || !this.#state.running) return false;
       if (unit.slotTime >= readMs) {
         const count = counts.get(unit.topicHash) ?? 0;
         counts.set(unit.topicHash, count + ((unit.magic & TimerMagic.DELETE) !== 0 ? -1 : 1));
       }
       return true;
     };
-    await log.scanInTurns(log.first, visit, async () => {
-      await this.#state.turn();
-      return this.#state.running;
-    });
+    await log.scanInTurns(log.first, visit, new TimeSlice(this.#state.clock));
     for await (const { realTopic } of timeline ? messagesOfRows(this.#state, timeline, rowsMs, logEnd) : []) {
       counts.set(realTopic.hash, (counts.get(realTopic.hash) ?? 0) + 1);
     }

@@ -5,7 +5,7 @@
 // timerRollWindowSlot differs. So a slave passes an intermediate slot only when its queue has the copy for the next
 // round of each message there. Until then, a failover repeats the deliveries since that slot.
 
-import { errorText, within } from '../../common/index.ts';
+import { errorText, TimeSlice, within } from '../../common/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { rollSlot, TimerMagic, TimerSlot } from '../../store/index.ts';
@@ -80,10 +80,11 @@ export class RollCheck {
   async *#checkSlots(): AsyncGenerator<void> {
     const state = this.#state;
     const message = new TimerRecord();
+    const slice = new TimeSlice(state.clock);
     let slotMs = this.#unchecked(state.readMs, this.#master.readMs);
     for (; slotMs !== undefined && this.#isFollowing; slotMs = this.#unchecked(slotMs, this.#master.readMs)) {
       const { lastPos } = this.#slot;
-      const rolls = dueUnits(state.wheel, state.log, slotMs, () => {}).having(TimerMagic.ROLL);
+      const rolls = (await dueUnits(state, slice, slotMs, () => {})).having(TimerMagic.ROLL);
       for (let i = 0; i < rolls.count; ) {
         this.#fetch ??= new RecordFetch(state.store, state.clock);
         const batch = await this.#fetch.read(rolls, i);
@@ -92,9 +93,10 @@ export class RollCheck {
           if (missing?.isLater) return this.#warn(missing.reason);
           if (missing === undefined) yield* this.#untilRolled(message, slotMs);
         }
+        if (slice.step(batch.length)) await slice.next();
       }
       this.#checked.set(slotMs, lastPos);
-      await state.turn();
+      if (slice.step()) await slice.next();
     }
   }
 

@@ -1,6 +1,7 @@
 // A message that is due beyond the wheel's range is stored again for each round. This finds those copies in a range of
 // the timer's queue.
 
+import { TimeSlice } from '../../common/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { copyLater, selectLater } from '../store-reads.ts';
@@ -19,11 +20,13 @@ export class RolledCopies {
   to = 0;
   #from = 0;
   readonly #state: TimerState;
+  readonly #slice: TimeSlice;
   /** The queue offset of each message's newest copy. */
   readonly #copies = new Map<string, number>();
 
   constructor(state: TimerState) {
     this.#state = state;
+    this.#slice = new TimeSlice(state.clock, READ_MESSAGES);
   }
 
   /** Returns whether the range has a later copy of the message. */
@@ -60,7 +63,7 @@ export class RolledCopies {
         this.#copies.set(identityOf(copy), copy.queueOffset);
     }
     this.to = result.nextBeginOffset;
-    await this.#state.turn();
+    if (this.#slice.step(result.count)) await this.#slice.next();
     return true;
   }
 }

@@ -1,7 +1,7 @@
 // Delivers the messages of a slot whose time is over, oldest first. A message is left out if a delete order in the same
 // slot names it.
 
-import { errorText, RETRY_MS } from '../../common/index.ts';
+import { errorText, RETRY_MS, TimeSlice } from '../../common/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TimerSlot } from '../../store/index.ts';
 import { type DueUnits, dueUnits } from './due-units.ts';
@@ -54,7 +54,8 @@ export class SlotDelivery {
   async deliver(slotMs: number): Promise<boolean> {
     const { state, delivery, orders, fetch } = this.#deps;
     const { logger, clock } = state;
-    const units = dueUnits(state.wheel, state.log, slotMs, (position) => {
+    const slice = new TimeSlice(clock);
+    const units = await dueUnits(state, slice, slotMs, (position) => {
       logger.error(
         `timer: the chain of ${slotMs} is broken at ${position} of the timer log, which is looked through instead`,
       );
@@ -95,7 +96,7 @@ export class SlotDelivery {
       }
       if (from < due.rows && state.running) await this.#pace.after(batch.length);
       from += batch.length;
-      await state.turn();
+      await slice.next();
     }
     if (ordered !== undefined) this.#finishOrders(due, ordered);
     return true;

@@ -1,7 +1,7 @@
 // Tells retention which messages the timer still needs: those in the wheel, and those not read yet. They are kept even
 // while the timer is switched off, since a later start may switch it on again.
 
-import { type Clock, errorText, type SeldomWarning, sumBy } from '../../common/index.ts';
+import { type Clock, errorText, type SeldomWarning, sumBy, TimeSlice } from '../../common/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Removal, type TimerLog, TimerUnit } from '../../store/index.ts';
 
@@ -46,10 +46,9 @@ export class TimerRetention {
   async prepare({ start, end, forced }: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void> {
     if (this.#isFresh(start) && !forced) return;
     const count = this.#begin(start, end);
-    const pause = (): Promise<boolean> => new Promise((resolve) => this.#clock.soon(() => resolve(true)));
     try {
       const { log } = this.#progress;
-      count.position = await log.scanInTurns(this.#fileBefore(start), this.#visit(count), pause);
+      count.position = await log.scanInTurns(this.#fileBefore(start), this.#visit(count), new TimeSlice(this.#clock));
     } catch (error) {
       this.#failed(count, error);
     } finally {

@@ -1,6 +1,6 @@
 // What the parts of the running timer share: broker parts, the timer's files and its progress.
 
-import { type Clock, type Logger, nextTurn, pause, recordDiscarded, SeldomWarning } from '../../common/index.ts';
+import { type Clock, type Logger, pause, recordDiscarded, SeldomWarning } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -179,11 +179,6 @@ export class TimerState {
     const text = `timer message ${message.messageId} (number ${message.queueOffset}, offset ${message.physicalOffset} of the log) is set aside: ${reason}`;
     this.logger.error(text);
     recordDiscarded(this.logger, text, { msgIds: [message.messageId] });
-  }
-
-  /** Lets other work of the event loop run. */
-  turn(): Promise<void> {
-    return nextTurn(this.clock);
   }
 
   pause(ms: number): Promise<void> {

@@ -10,8 +10,10 @@
 
 import {
   type GantryError,
+  InTurns,
   innerList,
   type JsonObject,
+  listText,
   type PrettyBean,
   type PrettyDocument,
   PrettyTable,
@@ -24,7 +26,7 @@ import { tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
-import { KeyedManager } from '../entry-table.ts';
+import { KeyedManager, MAX_LOGGED_ENTRIES } from '../entry-table.ts';
 import { readDataVersion, readTable } from '../json-fields.ts';
 import { asIoError } from '../sliced-save.ts';
 import { alterAttributes, TOPIC_ATTRIBUTES } from './attributes.ts';
@@ -32,6 +34,14 @@ import { isInherited, Perm, TopicConfig } from './topic-config.ts';
 import { readTopicConfig, topicFields } from './topic-json.ts';
 
 const ONE_QUEUE = { readQueueNums: 1, writeQueueNums: 1 };
+/** After a save, this many topics are released and announced in one step. */
+const STEP_TOPICS = 1000;
+
+/** A topic with the changes of its attributes (`+name`, `-name`). */
+export interface TopicSpec {
+  topic: TopicConfig;
+  attributes: ReadonlyMap<string, string>;
+}
 
 /** Called with topics that are new or changed, so that name servers learn of them immediately. */
 export type TopicsChanged = (topics: readonly TopicConfig[]) => void;
@@ -65,11 +75,11 @@ export class TopicConfigManager extends KeyedManager {
   /** The callbacks of `afterSave`, by topic. */
   readonly #waiting = new Map<string, TopicSaved[]>();
   #saving = false;
-  /** The names in the order of `page`, which is asked once for each page. */
-  #ordered: { readonly version: number; readonly names: string[] } | undefined;
+  readonly #afterSaves: InTurns;
 
   constructor(deps: ConfigDependencies, config: BrokerConfig, changed: TopicsChanged, created?: TopicCreated) {
     super(deps, tableFileName('topics'), { name: 'topics', check: readTopics });
+    this.#afterSaves = new InTurns(deps.clock);
     this.#config = config;
     this.#changed = changed;
     this.#created = created;
@@ -233,27 +243,29 @@ export class TopicConfigManager extends KeyedManager {
   /**
    * Creates or replaces topics for an administrator. When it resolves, they are on disk and the name servers have been
    * informed.
-   * @param specs each topic with its attribute changes (`+name`, `-name`)
    * @throws GantryError CONFIG_VALUE, synchronously, for an attribute that is not allowed; nothing is changed then
    * @throws GantryError IO or DISK_FULL if saving fails; the topics exist but are unsaved, and the save is repeated
    * later
    */
-  update(specs: ReadonlyArray<{ topic: TopicConfig; attributes: ReadonlyMap<string, string> }>): Promise<void> {
-    const kept = specs.filter(({ topic }) => !this.#isLight(topic.topicName));
-    const ready = kept.map(({ topic, attributes }) => {
-      const old = this.#table.get(topic.topicName);
-      const altered = alterAttributes(old === undefined, TOPIC_ATTRIBUTES, old?.attributes ?? new Map(), attributes);
-      return topic.with({ attributes: altered });
-    });
+  update(specs: readonly TopicSpec[]): Promise<void> {
+    const ready = specs.filter(({ topic }) => !this.#isLight(topic.topicName)).map((spec) => this.altered(spec));
+    const { logger } = this.deps;
+    if (ready.length > MAX_LOGGED_ENTRIES)
+      logger.info(`topics are created or changed: ${listText(ready.map(({ topicName }) => topicName))}`);
     for (const topic of ready) {
-      const old = this.#table.get(topic.topicName);
-      this.deps.logger.info(`topic ${topic.topicName} is ${old === undefined ? 'created' : 'changed'}`, {
-        queues: topic.writeQueueNums,
-        perm: topic.perm,
-      });
+      const { perm, topicName, writeQueueNums: queues } = topic;
+      if (ready.length <= MAX_LOGGED_ENTRIES)
+        logger.info(`topic ${topicName} is ${this.#table.has(topicName) ? 'changed' : 'created'}`, { queues, perm });
       this.#put(topic);
     }
     return this.saved();
+  }
+
+  /** Returns the topic that `update` would store. @throws GantryError CONFIG_VALUE @internal */
+  altered({ attributes, topic }: TopicSpec): TopicConfig {
+    const old = this.#table.get(topic.topicName);
+    const before = old?.attributes ?? new Map();
+    return topic.with({ attributes: alterAttributes(old === undefined, TOPIC_ATTRIBUTES, before, attributes) });
   }
 
   /** Removes a topic from the table. The change is on disk once `saved` resolves. Returns false if there was none. */
@@ -281,11 +293,18 @@ export class TopicConfigManager extends KeyedManager {
     this.#changed([...this.#table.values()]);
   }
 
-  /** Topics `[first, first + count)` in name order, for the paged GET_ALL_TOPIC_CONFIG. */
+  /**
+   * Returns the topics `[first, first + count)` in name order.
+   * @deprecated It sorts all names in one turn. Use `all`.
+   */
   page(first: number, count: number): TopicConfig[] {
-    if (this.#ordered?.version !== this.version)
-      this.#ordered = { version: this.version, names: [...this.#table.keys()].sort() };
-    return this.#ordered.names.slice(first, first + count).map((topic) => this.#table.get(topic)!);
+    const names = [...this.#table.keys()].sort();
+    return names.slice(first, first + count).map((topic) => this.#table.get(topic)!);
+  }
+
+  /** @internal */
+  names(): Iterable<string> {
+    return this.#table.keys();
   }
 
   keys(): Iterable<string> {
@@ -368,10 +387,23 @@ export class TopicConfigManager extends KeyedManager {
   }
 
   protected override savedTo(change: number): void {
+    this.#afterSaves.run(this.#releaseSaved(change));
+  }
+
+  *#releaseSaved(change: number): Generator<void, void> {
+    const names: string[] = [];
+    let seen = 0;
+    for (const [name, made] of this.#unsaved) {
+      if (made <= change) names.push(name);
+      if (++seen % STEP_TOPICS === 0) yield this.#release(names.splice(0), change);
+    }
+    this.#release(names, change);
+  }
+
+  #release(names: readonly string[], change: number): void {
     const saved: TopicConfig[] = [];
     const settled: string[] = [];
-    for (const [name, made] of this.#unsaved) {
-      if (made > change) continue;
+    for (const name of names) {
       const topic = this.#table.get(name);
       if (topic !== undefined) saved.push(topic);
       if (this.#waiting.has(name)) settled.push(name);

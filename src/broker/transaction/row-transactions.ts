@@ -2,17 +2,16 @@
 // Each end is a record of its own. A check raises the count in the row, and stores no copy of the message. RocketMQ
 // calls this TransactionalMessageRocksDBService.
 
-import { errorText, nextTurn, SeldomWarning } from '../../common/index.ts';
+import { errorText, SeldomWarning, TimeSlice } from '../../common/index.ts';
 import { PropertyName, type StoredMessage, UniqueIds } from '../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { PutMessageStatus, PutResult, type TransRows } from '../../store/index.ts';
 import { copyOf, toPutRequest } from '../internal-put.ts';
 import { messageAt } from '../store-reads.ts';
 import { type OpDependencies, opMessage, REMOVE_TAG } from './op-batches.ts';
-import type { TransactionCheck } from './transaction-check.ts';
+import { SLICE_HALVES, type TransactionCheck } from './transaction-check.ts';
 
 const OP_BODY = Uint8Array.of(0);
-const HALVES_PER_TURN = 32;
 const MAX_LISTED_BYTES = 4 * 1024 * 1024;
 
 export class RowTransactions {
@@ -140,8 +139,9 @@ export class RowTransactions {
     if (!(await store.rows?.caughtUp(this.#rows.follower))) return;
     const { isEarly } = this.#check;
     const offsets = [...this.#rows.open.keys()].filter((offset) => !isEarly || offset > this.#seenUpTo);
-    for (const [i, offset] of offsets.entries()) {
-      if (i % HALVES_PER_TURN === 0) await nextTurn(clock);
+    const slice = new TimeSlice(clock, SLICE_HALVES);
+    for (const offset of offsets) {
+      if (slice.step()) await slice.next();
       if (stopped()) return;
       try {
         const half = await messageAt(store, offset);

@@ -20,7 +20,7 @@
 // The saved positions move even if a round does not reach the end of the queue. They are committed when everything
 // before them is on disk. RocketMQ calls this TransactionalMessageServiceImpl#check.
 
-import { assert, errorText, nextTurn, recordDiscarded, recordEvent } from '../../common/index.ts';
+import { assert, errorText, recordDiscarded, recordEvent, TimeSlice } from '../../common/index.ts';
 import { createOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
@@ -37,8 +37,8 @@ import type { TransactionMetrics } from './transaction-metrics.ts';
 
 const RUN_MESSAGES = 32;
 const RUN_BYTES = 1024 * 1024;
-/** At most this many ended half messages are skipped in one event-loop turn. */
-const RUN_PASSED = 4096;
+/** A time slice decides about at most this many half messages, since writing their copies follows in the same turn. */
+export const SLICE_HALVES = 32;
 /** A kept half message is copied to the end of the queue when the scan is this many messages ahead. */
 const KEPT_SPAN = 10_000;
 /** A producer is not asked if its connection has more unsent bytes than this. */
@@ -134,9 +134,11 @@ export class TransactionCheck {
 
   /** Reads all new records of ended transactions. Rejects if they can't be read. */
   async readRecords(queue: HalfQueue): Promise<void> {
-    const { store, logger } = this.#deps;
+    const { clock, store, logger } = this.#deps;
     const { queueId } = queue;
+    const slice = new TimeSlice(clock);
     while (queue.opRead < store.maxOffsetInQueue(TRANS_OP_HALF_TOPIC, queueId) && !this.#deps.stopped()) {
+      if (slice.step()) await slice.next();
       const from = queue.opRead;
       const result = await selectLater(store, TRANS_OP_HALF_TOPIC, queueId, from, RUN_MESSAGES, RUN_BYTES);
       for (const record of await messagesOf(store, result)) {
@@ -159,7 +161,9 @@ export class TransactionCheck {
 
   async #lookAtKept(queue: HalfQueue): Promise<void> {
     const { clock } = this.#deps;
+    const slice = new TimeSlice(clock);
     for (const kept of [...queue.kept.values()]) {
+      if (slice.step()) await slice.next();
       if (this.#deps.stopped()) return;
       if (queue.take(kept.offset)) continue;
       const now = clock.now();
@@ -176,20 +180,19 @@ export class TransactionCheck {
     const { clock, logger, store } = this.#deps;
     const min = store.minOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId);
     if (queue.scanned < min) this.#lost(queue, queue.scanned, min);
+    const slice = new TimeSlice(clock);
     while (queue.scanned < end && !this.#deps.stopped()) {
-      for (let passed = 0; queue.scanned < end && passed < RUN_PASSED && queue.take(queue.scanned); passed++) {
+      const from = queue.scanned;
+      if (queue.take(from)) {
         queue.scanned++;
+        if (slice.step()) await slice.next();
+        continue;
       }
-      if (queue.scanned >= end) return;
-      if (!queue.ended.has(queue.scanned)) {
-        const from = queue.scanned;
-        const halves = await this.#read(queue, from, RUN_MESSAGES);
-        if (!this.#scanRun(queue, halves, end)) return;
-        assert(queue.scanned >= from, 'half messages are scanned in the order of their offsets', logger);
-        // Nothing could be read at all; the next round tries again.
-        if (queue.scanned === from) return;
-      }
-      await nextTurn(clock);
+      if (!this.#scanRun(queue, await this.#read(queue, from, SLICE_HALVES), end)) return;
+      assert(queue.scanned >= from, 'half messages are scanned in the order of their offsets', logger);
+      // Nothing could be read at all; the next round tries again.
+      if (queue.scanned === from) return;
+      await slice.next();
     }
   }
 

@@ -9,6 +9,7 @@ import {
   parseKeep,
   SYSTEM_TOPIC_PREFIX,
 } from '../../protocol/index.ts';
+import { TOPIC_PAGES } from '../../remoting/index.ts';
 import { CommandFailure, Progress } from '../../terminal/index.ts';
 import { warn } from '../client-side.ts';
 import type { StaticTopicSpec } from '../static-topic.ts';
@@ -91,8 +92,7 @@ If the command is interrupted, run it again. Do not run two of them for one topi
 }
 
 export async function topicsAt(cluster: Cluster, address: string): Promise<string[]> {
-  const all = await cluster.json<{ topicConfigTable: object }>(address, 'GET_ALL_TOPIC_CONFIG');
-  return Object.keys(all?.topicConfigTable ?? {});
+  return Object.keys((await cluster.table(address, TOPIC_PAGES))['topicConfigTable'] ?? {});
 }
 
 /** Returns the size of each topic that `namesAt` gives for a master. The fullest comes first. */

@@ -5,6 +5,7 @@ import { getOrCreate } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
 import {
   type ExtFields,
+  GROUP_PAGES,
   type Invoke,
   type JsonObject,
   NO_MESSAGES,
@@ -132,8 +133,8 @@ export class AdminRequests extends ServerRequests {
 
   /** Returns the settings of all groups. Asking for a single unknown group would make a Java broker create it. */
   async groups(address: string): Promise<Map<string, Record<string, unknown>>> {
-    const all = await this.json<{ subscriptionGroupTable: object }>(address, 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG');
-    return new Map(Object.entries(all?.subscriptionGroupTable ?? {}));
+    const { subscriptionGroupTable = {} } = await this.table(address, GROUP_PAGES);
+    return new Map(Object.entries(subscriptionGroupTable as Record<string, JsonObject>));
   }
 
   /** Returns the settings of a broker. With another `request`, it returns those of a name server or controller. */

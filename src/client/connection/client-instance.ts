@@ -63,6 +63,8 @@ export interface InstanceDefaults {
   instanceName?: string;
   /** A server passes its own list of name servers, which is then used instead of `namesrvAddr`. @internal */
   nameServers?: NameServerSource | undefined;
+  /** A command takes longer answers than an application. @internal */
+  frameLimit?: number;
 }
 
 /**
@@ -93,6 +95,7 @@ export class ClientInstance {
   readonly transactionChecks: Map<string, (request: TransactionCheckRequest) => void> = new Map();
   #connections: Connections | undefined;
   readonly #givenList: NameServerSource | undefined;
+  readonly #frameLimit: number | undefined;
   #ownList: NameServerList | undefined;
   #nameServers: NameServers | undefined;
   #routes: RouteTable | undefined;
@@ -114,6 +117,7 @@ export class ClientInstance {
   constructor(options: ClientOptions, defaults: InstanceDefaults = {}) {
     const settings = clientSettings(options, defaults.nameServers !== undefined);
     this.#givenList = defaults.nameServers;
+    this.#frameLimit = defaults.frameLimit;
     this.settings = settings;
     this.clock = settings.clock;
     this.random = settings.random;
@@ -163,7 +167,8 @@ export class ClientInstance {
     const { settings } = this;
     this.repeated.muted = false;
     this.#keepAlive = new KeepAlive();
-    const remoting = new RemotingClient(settings);
+    const frameLimit = this.#frameLimit;
+    const remoting = new RemotingClient(frameLimit ? { ...settings, limits: { frameLimit } } : settings);
     registerBrokerRequests(remoting, this);
     this.#connections = new Connections(remoting, settings.clock, {
       connected: (address, channel) => this.#connected(address, channel),

@@ -42,6 +42,12 @@ export const SERVER_SETTINGS: SettingTable = table('listening side', JAVA_ONLY_S
     unit: 'bytes',
     text: 'Amount of unsent data at which requests are read from that connection again. It counts only together with writeBufferHighWaterMark. 0 means 4 MiB.',
   },
+  gantryMaxAnswerBytes: {
+    type: 'int',
+    default: 16_777_216,
+    unit: 'bytes',
+    text: 'Longest answer to a request for a whole table. A longer one is refused, because Java clients and slaves would close the connection. Raise it together with their com.rocketmq.remoting.frameMaxLength.',
+  },
   serverSocketBacklog: {
     type: 'int',
     default: 1024,

@@ -1,6 +1,6 @@
 // Cuts one broker's snapshot down to what a page shows and its visitor may see.
 
-import { type BrokerSnapshot, brokerSnapshot, diagnose, topicSnapshots } from '../../broker/index.ts';
+import { type BrokerSnapshot, brokerSnapshot, diagnoseInTurns, topicSnapshots } from '../../broker/index.ts';
 import { withRunbook } from '../../common/index.ts';
 import type { BucketView, LogView, Sample, TopicDetail, TopicRow } from '../api.ts';
 import type { Call } from './call.ts';
@@ -14,7 +14,7 @@ const MAX_NAMES_LENGTH = 4096;
 export async function log({ context, snapshots, visitor }: Call): Promise<LogView> {
   visitor.requireVisible('Cluster', context.config.brokerClusterName);
   const broker = await brokerSnapshot(context);
-  const problems = diagnose(broker, visibleOf(visitor, await snapshots.groups.get()));
+  const problems = await diagnoseInTurns(context.clock, broker, visibleOf(visitor, await snapshots.groups.get()));
   return {
     now: broker.atMs,
     startedAt: broker.bootMs,

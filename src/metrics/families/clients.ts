@@ -3,7 +3,7 @@
 import { type Lag, topicNames } from '../../broker/index.ts';
 import { getOrCreate, TimeSlice } from '../../common/index.ts';
 import { normalTopicOf } from '../../message/index.ts';
-import { type Buckets, counter, type Family, gauge, histogram, type Labels, type Point, summed } from '../family.ts';
+import { type Buckets, counter, type Family, gauge, histogram, type Labels, type Point, Sums } from '../family.ts';
 import { subscriptions } from '../start-counters.ts';
 import { MS, type Reading } from './reading.ts';
 
@@ -32,6 +32,11 @@ interface Traffic {
   readonly counts: { messages: number; bytes: number };
 }
 
+function retryLabels(reading: Reading, group: string, topic: string, is_retry: boolean): Labels {
+  // This is several times faster than a spread.
+  return Object.assign(groupLabels(reading, group, topic), { is_retry });
+}
+
 export async function trafficMetrics(reading: Reading): Promise<Family[]> {
   const { context, events } = reading;
   const slice = new TimeSlice(context.clock);
@@ -42,7 +47,7 @@ export async function trafficMetrics(reading: Reading): Promise<Family[]> {
     counts.bytes += bytes;
   };
   const sizes: Array<Point<Buckets>> = [];
-  for (const { counts, topic, type } of events.sends.map((counts, topic, type) => ({ counts, topic, type }))) {
+  for (const [counts, topic, type] of events.sends.entries()) {
     if (slice.step()) await slice.next();
     if (RETRY_OR_DEAD.test(topic)) continue;
     const message_type = TYPE_BY_TOPIC.get(topic) ?? type;
@@ -54,12 +59,11 @@ export async function trafficMetrics(reading: Reading): Promise<Family[]> {
     if (slice.step()) await slice.next();
     const [stored = '', group = ''] = key.split('@');
     const topic = normalTopicOf(stored, group);
-    if (!RETRY_OR_DEAD.test(topic))
-      add(outs, { ...groupLabels(reading, group, topic), is_retry: topic !== stored }, counts);
+    if (!RETRY_OR_DEAD.test(topic)) add(outs, retryLabels(reading, group, topic, topic !== stored), counts);
   }
   for (const { group, topic } of subscriptions(reading.groups)) {
     if (slice.step()) await slice.next();
-    add(outs, { ...groupLabels(reading, group, topic), is_retry: false }, NOTHING);
+    add(outs, retryLabels(reading, group, topic, false), NOTHING);
   }
   const totals = (sums: Map<string, Traffic>, of: 'messages' | 'bytes'): Point[] =>
     Array.from(sums.values(), ({ labels, counts }) => [labels, counts[of]]);
@@ -72,17 +76,25 @@ export async function trafficMetrics(reading: Reading): Promise<Family[]> {
   ];
 }
 
-export function connectionMetrics({ context, groups }: Reading): Family[] {
-  const producers = [...context.producers.groups()].flatMap(([, clients]) =>
-    [...clients.values()].map((client): Point => [clientLabels(client), 1]),
-  );
-  const consumers = groups.flatMap(({ clients, group, mode = 'pull' }) => {
-    const labels = { consumer_group: group, consume_mode: mode, is_system: topicNames.isSystemGroup(group) };
-    return clients.map((client): Point => [{ ...labels, ...clientLabels(client) }, 1]);
-  });
+export async function connectionMetrics({ context, groups }: Reading): Promise<Family[]> {
+  const slice = new TimeSlice(context.clock);
+  const [producers, consumers] = [new Sums(), new Sums()];
+  for (const [, clients] of context.producers.groups()) {
+    for (const client of clients.values()) {
+      producers.add(clientLabels(client), 1);
+      if (slice.step()) await slice.next();
+    }
+  }
+  for (const { clients, group, mode = 'pull' } of groups) {
+    for (const client of clients) {
+      const labels = { consumer_group: group, consume_mode: mode, is_system: topicNames.isSystemGroup(group) };
+      consumers.add(Object.assign(labels, clientLabels(client)), 1);
+      if (slice.step()) await slice.next();
+    }
+  }
   return [
-    gauge('rocketmq_producer_connections', 'Connected producers', summed(producers)),
-    gauge('rocketmq_consumer_connections', 'Connected consumers', summed(consumers)),
+    gauge('rocketmq_producer_connections', 'Connected producers', producers.points),
+    gauge('rocketmq_consumer_connections', 'Connected consumers', consumers.points),
   ];
 }
 
@@ -97,8 +109,8 @@ function versionName(version: number): string {
   return `v${[...digits].join('_')}${version % 2 === 0 ? '_snapshot' : ''}`;
 }
 
-export function lagMetrics(reading: Reading): Family[] {
-  const rows = lagRows(reading);
+export async function lagMetrics(reading: Reading): Promise<Family[]> {
+  const rows = await lagRows(reading);
   const of = (figure: keyof Lag): Point[] => rows.map(([labels, lag]) => [labels, lag[figure]]);
   const dead = reading.events.deadLetters.map(
     ({ count }, topic, group): Point => [groupLabels(reading, group, topic), count],
@@ -113,17 +125,19 @@ export function lagMetrics(reading: Reading): Family[] {
   ];
 }
 
-function lagRows(reading: Reading): Array<[Labels, Partial<Lag>]> {
-  const { broker, config, groups } = reading;
+async function lagRows(reading: Reading): Promise<Array<[Labels, Partial<Lag>]>> {
+  const { broker, config, context, groups } = reading;
   // A slave has its master's node_id, so a sum over both would count the lag twice.
   if (broker.replication.role === 'SLAVE') return [];
   const rows: Array<[Labels, Partial<Lag>]> = [];
+  const slice = new TimeSlice(context.clock);
   for (const { group, topics } of groups.filter(({ isSystem }) => !isSystem)) {
     for (const lag of topics) {
+      if (slice.step()) await slice.next();
       // A retry topic is labelled with its original topic. If the original has retry topics in both naming versions,
       // the second is labelled with its own name, so that the two series differ.
       const isFirstRetry = lag.retryOf !== undefined && topics.find(({ retryOf }) => retryOf === lag.retryOf) === lag;
-      const labels = { ...groupLabels(reading, group, isFirstRetry ? lag.retryOf : lag.topic), is_retry: lag.isRetry };
+      const labels = retryLabels(reading, group, isFirstRetry ? lag.retryOf : lag.topic, lag.isRetry);
       const isLite = lag.queues.length === 0;
       if (!isLite) rows.push([labels, lag]);
       if (isLite && config.liteLagCountMetricsEnable) rows.push([labels, { lag: lag.lag, ready: lag.ready }]);

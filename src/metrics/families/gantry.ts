@@ -1,12 +1,12 @@
 // Builds the metrics that RocketMQ does not have.
 
-import { diagnose } from '../../broker/index.ts';
+import { diagnoseInTurns } from '../../broker/index.ts';
 import { LOSS_KINDS } from '../../common/index.ts';
 import { counter, type Family, gauge, type Point, summed } from '../family.ts';
 import { bucketMetrics } from './bucket.ts';
 import { MS, type Reading } from './reading.ts';
 
-export function gantryMetrics({ broker, context, groups }: Reading): Family[] {
+export async function gantryMetrics({ broker, context, groups }: Reading): Promise<Family[]> {
   const { delayLevels, disk, log, replication, totals } = broker;
   const { repair } = context.store.figures;
   const refusals = { ...Object.fromEntries(context.store.refusalCounters), waitedTooLong: context.stats.putTooLate };
@@ -14,7 +14,8 @@ export function gantryMetrics({ broker, context, groups }: Reading): Family[] {
     Object.entries(values).map(([name, value]) => [{ [label]: name }, value]);
   const levels = (figure: 'waiting' | 'overdueMs'): Point[] =>
     delayLevels.map((state) => [{ level: state.level }, state[figure]]);
-  const findings = summed(diagnose(broker, groups).map(({ id, severity }) => [{ id, severity }, 1]));
+  const diagnosis = await diagnoseInTurns(context.clock, broker, groups);
+  const findings = summed(diagnosis.map(({ id, severity }) => [{ id, severity }, 1]));
   // Each kind is there from the start, so that a rule sees its first increase. Only a master reports open losses.
   const losses = (figure: 'openEvents' | 'total'): Point[] =>
     LOSS_KINDS.map((kind) => {

@@ -1,5 +1,7 @@
 // Builds RocketMQ's metrics of the broker, its store, timer, transactions and pops.
 
+import { TimeSlice } from '../../common/index.ts';
+import { isLightQueue } from '../../protocol/index.ts';
 import { type PutMessageStatus, putStatusName } from '../../store/index.ts';
 import { type Buckets, counter, type Family, gauge, histogram, type Labels, type Point } from '../family.ts';
 import { MS, type Reading } from './reading.ts';
@@ -13,12 +15,18 @@ const local = (value: number | undefined): Point[] => [[LOCAL, value]];
  * RocketMQ's rocketmq_processor_watermark is left out: it measures the queues of thread pools, which Gantry's handlers
  * don't use.
  */
-export function stateMetrics({ broker, context }: Reading): Family[] {
+export async function stateMetrics({ broker, context }: Reading): Promise<Family[]> {
+  const slice = new TimeSlice(context.clock);
+  let lightQueues = 0;
+  for (const { topic } of context.store.queues()) {
+    if (isLightQueue(topic)) lightQueues++;
+    if (slice.step()) await slice.next();
+  }
   return [
     gauge('rocketmq_broker_permission', 'Permission bits: 4 read, 2 write', [[{}, broker.permission]]),
     gauge('rocketmq_topic_number', 'Topics', [[{}, broker.topicCount]]),
     gauge('rocketmq_consumer_group_number', 'Consumer groups', [[{}, broker.groupCount]]),
-    gauge('rocketmq_lmq_number', 'Light queues', [[{}, context.lite.lifecycle.lightQueues]]),
+    gauge('rocketmq_lmq_number', 'Light queues', [[{}, lightQueues]]),
   ];
 }
 

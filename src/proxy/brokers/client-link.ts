@@ -7,6 +7,7 @@ import { type Clock, errorText, type SeldomWarning } from '../../common/index.ts
 import { decodeMessages, type StoredMessage } from '../../message/index.ts';
 import {
   type AnswerListener,
+  type MemoryBudget,
   MQ_VERSION,
   type RemotingResponse,
   RequestCode,
@@ -14,6 +15,7 @@ import {
   textsOf,
 } from '../../remoting/index.ts';
 import { expectSuccess } from '../protocol/proxy-error.ts';
+import { askWithRoom } from './answer-room.ts';
 import { briefly } from './briefly.ts';
 import type { BrokerLink, BrokerRequest, ClientIdentity, Membership } from './brokers.ts';
 import { ClientConnections } from './client-connections.ts';
@@ -28,6 +30,7 @@ import type { Topics } from './topics.ts';
 /** The links of all clients share these. At least one of `own` and `cluster` is set. */
 export interface LinkDependencies {
   readonly access: AccessControl;
+  readonly budget: MemoryBudget;
   readonly own: OwnBroker | undefined;
   readonly cluster: Cluster | undefined;
   /** Only a proxy without a broker of its own has `syncer` and `slowBrokers`. The latter needs sendLatencyEnable. */
@@ -145,7 +148,7 @@ export class ClientLink implements BrokerLink {
 
   async #askCluster(request: BrokerRequest): Promise<RemotingResponse> {
     const { body, brokerName, code, timeoutMs, waitsFor } = request;
-    const { denied, own, slowBrokers } = this.#deps;
+    const { budget, denied, own, slowBrokers } = this.#deps;
     const cluster = this.#deps.cluster!;
     const ext = textsOf(request.ext);
     if (waitsFor !== undefined) ext['gantryClientId'] = this.#client.clientId;
@@ -156,7 +159,9 @@ export class ClientLink implements BrokerLink {
       asked = address;
       // The broker of this process is a slave, and stands in for its master.
       if (address === own?.broker.address) return this.#own!.ask({ ...request, ext });
-      return cluster.client.invokeBroker(address, code, ext, body ?? null, timeoutMs);
+      return askWithRoom(budget.unsent, { code, ext }, (fields) => {
+        return cluster.client.invokeBroker(address, code, fields, body ?? null, timeoutMs);
+      });
     });
     const isWatched = slowBrokers !== undefined && code === RequestCode.SEND_MESSAGE_V2;
     const response = await (isWatched ? slowBrokers.watch(target, asking) : asking);

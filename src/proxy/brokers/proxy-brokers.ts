@@ -52,7 +52,6 @@ export interface ClusterOptions extends ClusterReach {
 }
 
 export interface RelayDependencies extends LinkDependencies {
-  readonly budget: MemoryBudget;
   readonly config: ProxyConfig;
   readonly logger: Logger;
 }
@@ -89,7 +88,7 @@ export class ProxyBrokers implements Brokers {
     const accounts = new RemoteAccounts((code, ext) => others!.tables.askAnyBroker(code, ext), clock, logger);
     this.access = own?.broker.access ?? new AccessControl(options.auth ?? authConfigOf(undefined), accounts, options);
     if (own === undefined) this.access.connections.quotas = accounts;
-    this.budget = own?.broker.server.budget ?? new MemoryBudget(clock, budgetFor(memoryLimit()));
+    this.budget = own?.broker.server.budget ?? new MemoryBudget(clock, budgetFor(memoryLimit()), logger);
     this.#tables = others?.tables;
     this.#logger = logger;
     this.#hasCredentials = Boolean(options.credentials);
@@ -105,6 +104,7 @@ export class ProxyBrokers implements Brokers {
     this.#newTopics = createsTopics && ofMembers?.autoCreateTopicEnable ? new NewTopics(cluster!, clock) : undefined;
     this.#deps = {
       access: this.access,
+      budget: this.budget,
       syncer: alone && new HeartbeatSyncer(alone),
       slowBrokers: alone && config.sendLatencyEnable ? new SlowBrokers(alone) : undefined,
       own,
@@ -183,7 +183,7 @@ export class ProxyBrokers implements Brokers {
   }
 
   openRemoting(config: ProxyConfig): Promise<RemotingService> {
-    return this.#openRelay({ ...this.#deps, budget: this.budget, config, logger: this.#logger });
+    return this.#openRelay({ ...this.#deps, config, logger: this.#logger });
   }
 
   async close(): Promise<void> {

@@ -7,6 +7,9 @@ import type { Status } from '../protocol/types.ts';
 import { WireWriter } from '../protocol/wire-writer.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 
+/** The status of a call whose messages are dropped, because answers to other clients have used up the memory. */
+export const NO_MEMORY: Status = status(Code.TOO_MANY_REQUESTS, 'the proxy has no memory for the messages now');
+
 const OUT = new WireWriter();
 const OK_TEXT = Text.of(OK.message);
 

@@ -20,7 +20,7 @@ import type {
   StatusResponse,
   UpdateOffsetRequest,
 } from '../protocol/types.ts';
-import { beginWithStatus, endAnswer } from './answers.ts';
+import { beginWithStatus, endAnswer, NO_MEMORY } from './answers.ts';
 import { reportUnreadable } from './findings.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
@@ -30,6 +30,7 @@ export async function pullMessage(deps: ProxyDependencies, caller: Caller, reque
   let pulled: RemotingResponse | undefined;
   let outcome = await pull(caller, request).then((response) => {
     if (caller.call.isBackedUp) return status(Code.TOO_MANY_REQUESTS, 'the client does not read its answers');
+    if (response.body.length > 0 && deps.brokers.budget.unsent.isExhausted) return NO_MEMORY;
     pulled = response;
     return statusOfPull(response);
   }, statusOf);

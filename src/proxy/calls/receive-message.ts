@@ -21,7 +21,7 @@ import { expectSuccess, OK, ProxyError, refusalOf, status, statusOf } from '../p
 import type { FilterExpression, ReceiveMessageRequest, Status } from '../protocol/types.ts';
 import type { WireWriter } from '../protocol/wire-writer.ts';
 import { freeBuffer } from '../transport/free-buffer.ts';
-import { beginWithStatus, endAnswer } from './answers.ts';
+import { beginWithStatus, endAnswer, NO_MEMORY } from './answers.ts';
 import { noteSubscription } from './clients.ts';
 import { reportLatePops, reportUnreadable } from './findings.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
@@ -210,10 +210,12 @@ async function receive(
   const read = asked.isLite ? poppedLiteMessages : poppedMessages;
   const wanted = read(response, brokerName).filter((one) => isWanted(deps, caller, one, asked));
   if (wanted.length === 0) return status(Code.MESSAGE_NOT_FOUND, 'no match message');
-  if (!call.isOpen || call.isBackedUp) {
-    // The client is gone or not reading. Release the messages for others, without counting an attempt.
+  const isUnread = !call.isOpen || call.isBackedUp;
+  if (isUnread || deps.brokers.budget.unsent.isExhausted) {
+    // The client is gone or not reading, or others are not. Release the messages for others, without counting an attempt.
     for (const one of wanted) giveBack(deps, caller, heldBy(asked, one));
-    return TAKES_NOTHING;
+    freeBuffer(response.body);
+    return isUnread ? TAKES_NOTHING : NO_MEMORY;
   }
   const out = beginWithStatus(OK);
   const writer = new MessageWriter(out, asked.topic);

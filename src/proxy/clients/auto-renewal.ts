@@ -5,7 +5,7 @@
 // messages of a client that was killed come back within that time. In RocketMQ, a single renewal can last up to an
 // hour.
 
-import { durationText, errorText, innerMap, SeldomWarning, type Timer } from '../../common/index.ts';
+import { durationText, errorText, InTurns, innerMap, SeldomWarning, type Timer } from '../../common/index.ts';
 import { readHandle, visibleAt } from '../messages/receipt-handles.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
 import type { ClientSession } from './client-session.ts';
@@ -44,13 +44,18 @@ export class AutoRenewal {
   readonly #deps: ClientsDependencies;
   readonly #clients = new Map<ClientSession, OfClient>();
   readonly #timer: Timer;
+  readonly #scanning: InTurns;
   readonly #warnings: SeldomWarning;
 
   constructor(deps: ClientsDependencies) {
     const { clock, config, logger } = deps;
     this.#deps = deps;
     this.#warnings = new SeldomWarning(clock, logger);
-    this.#timer = clock.every(config.renewSchedulePeriodMillis, () => this.#scan());
+    this.#scanning = new InTurns(clock);
+    this.#timer = clock.every(
+      config.renewSchedulePeriodMillis,
+      () => this.#scanning.isBusy || this.#scanning.run(this.#scan()),
+    );
   }
 
   /** Begins to renew a message that has failed `failures` times before. */
@@ -89,9 +94,10 @@ export class AutoRenewal {
 
   close(): void {
     this.#timer.cancel();
+    this.#scanning.stop();
   }
 
-  #scan(): void {
+  *#scan(): Generator<void, void> {
     const soon = this.#deps.clock.now() + this.#deps.config.renewAheadTimeMillis;
     for (const [session, messages] of this.#clients) {
       if (messages.size === 0) this.#clients.delete(session);
@@ -100,6 +106,9 @@ export class AutoRenewal {
       this.#warnIfHanging(session, messages.values().next().value);
       for (const [key, entry] of messages) {
         if (visibleAt(entry.held.handle) <= soon) entry.renewing ??= this.#renew(session, messages, key, entry);
+        yield;
+        // The client may have left meanwhile, and its messages are then being given back.
+        if (this.#clients.get(session) !== messages) break;
       }
     }
   }

@@ -1,7 +1,7 @@
 // Holds all clients by id. A client is forgotten after `channelExpiredTimeout` of silence. RocketMQ calls this
 // GrpcChannelManager.
 
-import type { Clock, Logger, Timer } from '../../common/index.ts';
+import { type Clock, InTurns, type Logger, type Timer } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
 import { Code } from '../protocol/codes.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
@@ -22,13 +22,15 @@ export class ClientSessions {
   readonly #deps: ClientsDependencies;
   readonly #sessions = new Map<string, ClientSession>();
   readonly #sweeper: Timer;
+  readonly #sweeping: InTurns;
   readonly #gone: (session: ClientSession) => unknown;
 
   /** `gone` is called for each client that has signed off or is presumed gone. */
   constructor(deps: ClientsDependencies, gone: (session: ClientSession) => unknown) {
     this.#gone = gone;
     this.#deps = deps;
-    this.#sweeper = deps.clock.every(SWEEP_MS, () => this.#sweep());
+    this.#sweeping = new InTurns(deps.clock);
+    this.#sweeper = deps.clock.every(SWEEP_MS, () => this.#sweeping.isBusy || this.#sweeping.run(this.#sweep()));
   }
 
   /**
@@ -71,17 +73,21 @@ export class ClientSessions {
     this.#sessions.clear();
   }
 
-  #sweep(): void {
-    for (const session of [...this.#sessions.values()]) {
+  *#sweep(): Generator<void, void> {
+    for (const session of this.#sessions.values()) {
       if (session.isCutOff && session.silentMs >= CUT_OFF_MS) session.link.leave();
-      if (session.silentMs < this.#deps.config.channelExpiredTimeout) continue;
-      this.#deps.logger.info(`the gRPC client ${session.clientId} is gone: nothing was heard of it`, {
-        peer: session.remoteAddress,
-      });
-      // A Java client may reopen its stream while shutting down. It then waits until we end that stream.
-      session.endStream();
-      this.end(session);
+      if (session.silentMs >= this.#deps.config.channelExpiredTimeout) this.#expire(session);
+      yield;
     }
+  }
+
+  #expire(session: ClientSession): void {
+    this.#deps.logger.info(`the gRPC client ${session.clientId} is gone: nothing was heard of it`, {
+      peer: session.remoteAddress,
+    });
+    // A Java client may reopen its stream while shutting down. It then waits until we end that stream.
+    session.endStream();
+    this.end(session);
   }
 }
 

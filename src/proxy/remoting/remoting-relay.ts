@@ -22,6 +22,7 @@ import {
   textsOf,
   toJsonBytes,
 } from '../../remoting/index.ts';
+import { askWithRoom } from '../brokers/answer-room.ts';
 import { briefly } from '../brokers/briefly.ts';
 import { answerOf } from '../brokers/brokers.ts';
 import { ClientConnections, type KeptRequest, keptRequest } from '../brokers/client-connections.ts';
@@ -193,7 +194,11 @@ export class RemotingRelay {
     if (SENDS.has(code)) await this.#checkType(topic ?? '', properties ?? '');
     const wait = FORWARDED.get(code);
     const timeoutMs = wait === undefined ? ANSWER_MS : Number(ext[wait] ?? 0) + WAITING_ANSWER_MS;
-    const answer = await this.#ask(client, request, brokerName, topic, timeoutMs);
+    const send = (fields: typeof ext): Answer =>
+      this.#ask(client, { ...request, ext: fields }, brokerName, topic, timeoutMs);
+    // A further field would break a signature of the client that the proxy does not replace.
+    const isSealed = ext['Signature'] !== undefined && !this.#deps.cluster!.client.settings.credentials;
+    const answer = await (isSealed ? send(ext) : askWithRoom(this.#deps.budget.unsent, request, send));
     if (answer !== undefined && SENDS.has(code)) {
       const { regionId, traceOn } = this.#deps.config;
       if (regionId !== '') answer.ext['MSG_REGION'] = regionId;

@@ -41,11 +41,13 @@ import {
   MAX_WINDOW,
   SETTING,
 } from './http2-protocol.ts';
+import type { InputTurns } from './input-turns.ts';
 import { InputWindows } from './input-windows.ts';
 import { HTTP1_REFUSAL, isGrpc, refuseAsText } from './not-grpc.ts';
 
 export interface ConnectionOptions extends BaseDependencies {
   readonly budget: MemoryBudget;
+  readonly turns: InputTurns;
   readonly messageLimit: number;
   readonly callLimit: number;
   readonly method: (path: string) => ((call: GrpcCall) => void) | undefined;
@@ -104,6 +106,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
   #hasBegun = false;
   #isEnding = false;
   #pong: (() => void) | undefined;
+  readonly #readOn = (): void => void this.#socket.resume();
 
   constructor(socket: Duplex, peer: GrpcPeer, options: ConnectionOptions, owner: ConnectionOwner) {
     const { budget, clock, logger } = options;
@@ -119,14 +122,16 @@ export class GrpcConnection implements CallOutput, FrameListener {
     );
     const onChunk = guarded(logger, (chunk: Buffer) => this.#onChunk(chunk));
     socket.on('data', onChunk);
-    socket.on('drain', () => socket.resume());
+    socket.on('drain', this.#readOn);
     // The socket was paused when its first bytes were inspected.
     socket.resume();
     socket.on('end', () => socket.end());
     socket.on('error', () => socket.destroy());
     socket.on('close', () => {
-      guarded(logger, () => this.#cancelAll())();
-      owner.gone();
+      options.turns.leave(() => {
+        guarded(logger, () => this.#cancelAll())();
+        owner.gone();
+      });
     });
   }
 
@@ -175,7 +180,9 @@ export class GrpcConnection implements CallOutput, FrameListener {
   // Input
 
   #onChunk(chunk: Buffer): void {
-    this.#readAt = this.#options.clock.monotonic();
+    const nowMs = this.#options.clock.monotonic();
+    if (!this.#options.turns.admits(this.#readOn, nowMs)) return void this.#socket.pause().unshift(chunk);
+    this.#readAt = nowMs;
     try {
       this.#input.read(chunk);
       this.#resetUnended();

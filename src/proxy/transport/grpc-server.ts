@@ -8,9 +8,10 @@ import { RateLimit } from '../rate-limit.ts';
 import { ConnectionWatch, SWEEP_MS, type WatchOptions } from './connection-watch.ts';
 import { type ConnectionOptions, GrpcConnection } from './grpc-connection.ts';
 import { Health } from './health.ts';
+import { InputTurns } from './input-turns.ts';
 import { Reflection } from './reflection.ts';
 
-export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions, 'budget'> {
+export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions, 'budget' | 'turns'> {
   /** To share a budget with another server in this process, pass it here. By default, the server has one of its own. */
   readonly budget?: MemoryBudget;
   /** Tells health checks whether the proxy is ready to serve. It must not reject. By default, it is always ready. */
@@ -29,7 +30,7 @@ const MAX_COMPLAINTS = 20;
 const MAX_COMPLAINTS_PER_SECOND = 1;
 
 export class GrpcServer {
-  readonly #options: GrpcServerOptions & { readonly budget: MemoryBudget };
+  readonly #options: ConnectionOptions & WatchOptions;
   readonly #health: Health;
   readonly #connections = new Map<GrpcConnection, ConnectionWatch>();
   readonly #sweeper: Timer;
@@ -43,6 +44,7 @@ export class GrpcServer {
     this.#options = {
       ...options,
       budget: options.budget ?? new MemoryBudget(options.clock),
+      turns: new InputTurns(options.clock),
       method: (path) => options.method(path) ?? standard.get(path),
     };
     this.#options.budget.unsent.watch({ [Symbol.iterator]: () => this.#connections.values() });

@@ -1,7 +1,14 @@
 // Logs the findings that `gantry doctor` derives from a broker's snapshot, and adds them to its history, when they begin
 // and when they end. The standing findings do that themselves.
 
-import { type BrokerContext, brokerSnapshot, diagnose, type Finding, groupSnapshots } from '../../broker/index.ts';
+import {
+  type BrokerContext,
+  brokerSnapshot,
+  diagnoseInTurns,
+  type Finding,
+  type GroupSnapshot,
+  groupSnapshots,
+} from '../../broker/index.ts';
 import { type Clock, guardedLogger, type Logger, Rounds, recordEvent, withFindings } from '../../common/index.ts';
 
 const DIAGNOSIS_MS = 10_000;
@@ -17,11 +24,12 @@ export function logFindings(context: BrokerContext, clock: Clock, logger: Logger
   findings?.sendEventsTo((event) => {
     if (!LOSSES.includes(event.finding!)) recordEvent(context.logger, event);
   });
-  let groups: Parameters<typeof diagnose>[1];
+  let groups: readonly GroupSnapshot[] | undefined;
   let rounds = 0;
   const renew = async (): Promise<void> => {
     if (rounds++ % GROUPS_EVERY === 0) groups = await groupSnapshots(context);
-    const derived = diagnose(await brokerSnapshot(context), groups).filter(({ figures }) => !('subject' in figures));
+    const all = await diagnoseInTurns(clock, await brokerSnapshot(context), groups);
+    const derived = all.filter(({ figures }) => !('subject' in figures));
     findings?.replace(derived.map((one) => ({ ...one, ...namesOf(one), subject: subjectOf(one) })));
   };
   const diagnoses = new Rounds({ clock, logger, failure: 'no diagnosis', work: renew, pauseMs: () => DIAGNOSIS_MS });

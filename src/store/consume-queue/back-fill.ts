@@ -10,11 +10,11 @@ import {
   errorText,
   GantryError,
   type Logger,
-  nextTurn,
   pause,
   peekI64,
   RETRY_MS,
   SeldomWarning,
+  TimeSlice,
   viewOf,
 } from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
@@ -27,8 +27,6 @@ import { CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize } from './unit
 /** These limit the units that are read ahead, for one queue and for all together. */
 const MAX_READ_UNITS = 2048;
 const ALL_READ_UNITS = 1024 * 1024;
-/** Other work gets a turn after this time. */
-const SLICE_MS = 5;
 const PROGRESS_MS = 10_000;
 
 export interface FillProgress {
@@ -159,17 +157,16 @@ export class BackFill {
   }
 
   async #copyAll(clock: Clock, logger: Logger, times: StoreTimes | undefined): Promise<void> {
-    let [turnAt, tellAt] = [Number.NEGATIVE_INFINITY, Number.NEGATIVE_INFINITY];
+    const slice = new TimeSlice(clock);
+    let tellAt = Number.NEGATIVE_INFINITY;
+    await this.#letWrite(slice);
     while (!this.isLevel) {
       let [lowest, mayGoOn] = [Number.POSITIVE_INFINITY, false];
       for (const queue of this.#behind.keys()) {
-        if (clock.monotonic() >= turnAt) {
-          await this.#letWrite(clock);
-          turnAt = clock.monotonic() + SLICE_MS;
-        }
+        if (slice.step()) await this.#letWrite(slice);
         if (this.#deps === undefined) return;
-        if (turnAt >= tellAt) {
-          tellAt = turnAt + PROGRESS_MS;
+        if (clock.monotonic() >= tellAt) {
+          tellAt = clock.monotonic() + PROGRESS_MS;
           logger.info(
             `double write: ${this.progress.unitsLeft} units of ${this.#behind.size} queues are still to be copied`,
           );
@@ -182,9 +179,9 @@ export class BackFill {
     }
   }
 
-  async #letWrite(clock: Clock): Promise<void> {
+  async #letWrite(slice: TimeSlice): Promise<void> {
     await this.#following.backlog?.();
-    do await nextTurn(clock);
+    do await slice.next();
     while (this.#deps !== undefined && this.#following.sweep());
   }
 

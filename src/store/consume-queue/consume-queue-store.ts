@@ -7,7 +7,7 @@
 // Syncing: `flush` writes every queue, then syncs all changed files and their folders, in slices. Only after that may
 // the caller save a position (I5).
 
-import { assert, Fifo, type GantryError, promised, sumBy } from '../../common/index.ts';
+import { assert, Fifo, type GantryError, promised, sumBy, TimeSlice } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import { cutSegments, type ReadCache, type Ready, SegmentFile, segmentAt } from '../segment/index.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
@@ -38,12 +38,8 @@ const BUDGET_UNITS_PER_QUEUE = 48;
 const MAX_OPEN = 256;
 /** One write takes at most this many units. */
 const WRITE_STEP_UNITS = 3200;
-/**
- * `flush` handles this many queues, or works for this many ms, before other work gets a turn. Creating a file takes 0.2
- * ms and more.
- */
-const FLUSH_SLICE = 64;
-const FLUSH_SLICE_MS = 1;
+/** A time slice of `flush` handles at most this many queues. */
+const SLICE_QUEUES = 64;
 const PAGE_BYTES = 4096;
 
 export interface ConsumeQueueStoreOptions extends DiskDependencies {
@@ -158,13 +154,13 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     const { clock } = this.#options;
     let at = 0;
     const writeSlice = (): void => {
-      const end = Math.min(at + FLUSH_SLICE, queues.length);
-      const until = clock.monotonic() + FLUSH_SLICE_MS;
+      const slice = new TimeSlice(clock, SLICE_QUEUES);
       try {
-        for (; at < end && clock.monotonic() <= until; at++) {
+        for (let isOver = false; at < queues.length && !isOver; at++) {
           const queue = queues[at]!;
           if (queue.waiting > 0) this.#write(queue);
           queue.listed = false;
+          isOver = slice.step();
         }
         this.#toWrite = queues.length - at;
       } catch (error) {

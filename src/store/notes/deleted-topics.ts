@@ -8,7 +8,7 @@
 // Invariant (I5): an end is saved only after the log is durable up to it. If a start finds the log shorter than that,
 // it has lost bytes through damage, and the start lowers the ends before anything is appended.
 
-import type { Logger } from '../../common/index.ts';
+import { type Clock, GantryError, type Logger, TimeSlice } from '../../common/index.ts';
 import { type FileSystem, StateFile } from '../../io/index.ts';
 
 interface Saved {
@@ -16,6 +16,9 @@ interface Saved {
   /** For each topic, the physical offset at which it was deleted. Earlier records belong to the deleted topic. */
   ends: Record<string, number>;
 }
+
+/** The text around the entries. An object with many keys would take several times as long to build as their text. */
+const [HEAD, TAIL] = ['{"version":1,"ends":{', '}}'];
 
 const QUEUE_FOLDERS = ['consumequeue', 'batchconsumequeue', 'consumequeue_ext'];
 
@@ -31,6 +34,8 @@ export class DeletedTopics {
   readonly #unbound: Map<string, number>;
   /** Whether the file may hold a deletion that was reported as failed. */
   #isInDoubt = false;
+  /** Whether `setInSlices` is under way, and no other save has overtaken it. */
+  #isSetting = false;
   /** The number of deletions so far. */
   deletions = 0;
   /** While the queues of a topic are built again, dispatch takes the position of its deletion from here. */
@@ -73,8 +78,7 @@ export class DeletedTopics {
    */
   set(news: ReadonlyMap<string, number>, logMinimum: number): void {
     const ends = new Map<string, number>();
-    for (const [topic, end] of this.#ends) if (end > logMinimum || this.#unbound.has(topic)) ends.set(topic, end);
-    for (const [topic, end] of news) ends.set(topic, end);
+    for (const [topic, end] of this.#endsWith(news, logMinimum)) ends.set(topic, end);
     try {
       this.#save(ends);
     } catch (error) {
@@ -82,6 +86,50 @@ export class DeletedTopics {
       throw error;
     }
     this.unbind(news.keys());
+  }
+
+  /**
+   * Works like `set`, between other work. Two of these calls must not overlap.
+   * @throws GantryError IO, DISK_FULL as `set`; STORE_CLOSED after `abandon`.
+   */
+  async setInSlices(clock: Clock, news: ReadonlyMap<string, number>, logMinimum: number): Promise<void> {
+    const ends = new Map<string, number>();
+    const parts = [Buffer.from(HEAD)];
+    const slice = new TimeSlice(clock);
+    let text = '';
+    this.#isSetting = true;
+    for (const [topic, end] of this.#endsWith(news, logMinimum)) {
+      text += `${ends.size === 0 ? '' : ','}${entryText(topic, end)}`;
+      ends.set(topic, end);
+      if (!slice.step()) continue;
+      parts.push(Buffer.from(text));
+      text = '';
+      await slice.next();
+    }
+    const content = Buffer.concat([...parts, Buffer.from(text + TAIL)]);
+    const isWanted = (): boolean => this.#isSetting;
+    const isSaved = isWanted() && (await this.#file.saveLater(content, isWanted).then(isWanted, () => false));
+    if (!isWanted()) throw new GantryError('STORE_CLOSED', 'the store was closed or its log was truncated meanwhile');
+    this.#isSetting = false;
+    // Only the save on the event loop makes a missing folder, and gets by on a full disk.
+    if (!isSaved) return this.set(news, logMinimum);
+    this.#ends = ends;
+    this.#isInDoubt = false;
+    this.unbind(news.keys());
+  }
+
+  /** Makes a `setInSlices` that is under way fail. Call it before the log is truncated or closed. */
+  abandon(): void {
+    if (this.#isSetting) this.#putBack();
+  }
+
+  /** Yields each deletion that is still needed once. */
+  *#endsWith(news: ReadonlyMap<string, number>, logMinimum: number): Generator<[string, number]> {
+    for (const entry of this.#ends) {
+      const [topic, end] = entry;
+      if (!news.has(topic) && (end > logMinimum || this.#unbound.has(topic))) yield entry;
+    }
+    yield* news;
   }
 
   /** Notes that queue-bounds.json may have the old queues of these topics until it is saved again. */
@@ -93,7 +141,7 @@ export class DeletedTopics {
   /** Called when queue-bounds.json has been saved. `deletions` is the number of deletions when the save began. */
   boundsSaved(deletions: number): void {
     for (const [topic, at] of this.#unbound) if (at <= deletions) this.#unbound.delete(topic);
-    if (this.#isInDoubt) this.#putBack();
+    if (this.#isInDoubt && !this.#isSetting) this.#putBack();
   }
 
   /**
@@ -129,12 +177,15 @@ export class DeletedTopics {
   }
 
   #save(ends: Map<string, number>): void {
-    // An object with many keys takes several times as long to build as this text.
-    const entries = Array.from(ends, ([topic, end]) => `${JSON.stringify(topic)}:${end}`);
-    this.#file.save(`{"version":1,"ends":{${entries.join()}}}`);
+    this.#isSetting = false;
+    this.#file.save(HEAD + Array.from(ends, ([topic, end]) => entryText(topic, end)).join() + TAIL);
     this.#ends = ends;
     this.#isInDoubt = false;
   }
+}
+
+function entryText(topic: string, end: number): string {
+  return `${JSON.stringify(topic)}:${end}`;
 }
 
 function parse(text: string): Map<string, number> {

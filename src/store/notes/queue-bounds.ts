@@ -13,7 +13,16 @@
 // replaced in one step, and keeps the offsets of such queues through a truncation of the log or an interrupted
 // recovery.
 
-import { type Clock, crc32, crc32On, errorText, GantryError, innerMap, type Logger } from '../../common/index.ts';
+import {
+  type Clock,
+  crc32,
+  crc32On,
+  errorText,
+  GantryError,
+  innerMap,
+  type Logger,
+  TimeSlice,
+} from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, readWhole, replaceWhole } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { AnyQueue } from '../consume-queue/index.ts';
@@ -21,9 +30,6 @@ import type { IndexProgress } from '../index-file/index.ts';
 import type { SavedTimeOrder } from '../time-order/index.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
 import type { SavedSum } from './queue-sums.ts';
-
-/** This many queues are turned into text before other work gets a turn. */
-const SLICE = 2000;
 
 interface Saved {
   version: 2;
@@ -267,12 +273,13 @@ export function saveQueueBoundsLater(
   };
   const collect = (): void => {
     const texts: string[] = [];
+    const slice = new TimeSlice(clock);
     let isOver = false;
-    while (!isOver && texts.length < SLICE) {
+    do {
       const next = rest.next();
       if (next.done) isOver = true;
       else texts.push(next.value);
-    }
+    } while (!isOver && !slice.step());
     body.add(texts);
     if (isOver) attempt(write);
     else clock.soon(collect);

@@ -55,8 +55,12 @@ export class TopicDeletion {
     return this.#inTurn(() => this.#delete(topics, shouldDelete, removed));
   }
 
-  /** Removes at once the queues that a long deletion has not reached. Call it before the log is truncated or closed. */
+  /**
+   * Removes at once the queues that a long deletion has not reached, and fails a deletion that is not saved yet. Call it
+   * before the log is truncated or closed.
+   */
   finishRemovals(): void {
+    this.#deps.deleted.abandon();
     while (this.#removals?.next().done === false);
   }
 
@@ -101,11 +105,11 @@ export class TopicDeletion {
       if (chosen.length === 0) return;
       const end = log.wrote;
       await this.#durable(end);
-      deleted.set(endsAt(chosen, end), older.minimum);
+      await deleted.setInSlices(clock, endsAt(chosen, end), older.minimum);
       // The files of the newest queues may not be made yet, and then never are.
-      await this.#removeInSlices(chosen.toReversed(), (topic, isLate) => {
-        // The broker may have become a slave since the first slice, and got records of a new topic of this name.
-        this.#removeQueues(topic, ({ maxPhysicalEnd }) => !isLate || maxPhysicalEnd <= end);
+      await this.#removeInSlices(chosen.toReversed(), (topic) => {
+        // The broker may have become a slave meanwhile, and got records of a new topic of this name.
+        this.#removeQueues(topic, ({ maxPhysicalEnd }) => maxPhysicalEnd <= end);
         deleting.delete(topic);
         removed(topic);
       });
@@ -114,12 +118,11 @@ export class TopicDeletion {
     }
   }
 
-  /** `isLate` tells `remove` that other work has run since the deletion was saved. */
-  async #removeInSlices(topics: readonly string[], remove: (topic: string, isLate: boolean) => void): Promise<void> {
+  async #removeInSlices(topics: readonly string[], remove: (topic: string) => void): Promise<void> {
     const slice = new TimeSlice(this.#deps.clock);
     let isLate = false;
     function* steps(): Generator<void, void> {
-      for (const topic of topics) yield remove(topic, isLate);
+      for (const topic of topics) yield remove(topic);
     }
     this.#removals = steps();
     for (let done = 1; this.#removals.next().done === false; done++) {
@@ -132,7 +135,7 @@ export class TopicDeletion {
   }
 
   async #adopt(wanted: ReadonlyMap<string, number>, forgetsBelow: number): Promise<void> {
-    const { deleted, kinds, log } = this.#deps;
+    const { clock, deleted, kinds, log } = this.#deps;
     const news = [...wanted].filter(([topic, end]) => end !== deleted.endOf(topic) && canBeFolder(topic));
     if (news.length === 0) return;
     const { committed } = log;
@@ -145,7 +148,7 @@ export class TopicDeletion {
     const needsLog = ([topic, end]: [string, number]): boolean =>
       end < deleted.endOf(topic) || kinds.of(topic).some((one) => one.maxPhysicalEnd > end && isOfWrongKind(one));
     const [rebuilt, others] = [new Map(news.filter(needsLog)), new Map(news.filter((one) => !needsLog(one)))];
-    if (others.size > 0) deleted.set(others, forgetsBelow);
+    if (others.size > 0) await deleted.setInSlices(clock, others, forgetsBelow);
     await this.#removeInSlices([...others.keys()], (topic) =>
       this.#removeQueues(topic, ({ maxPhysicalEnd }) => maxPhysicalEnd <= others.get(topic)!),
     );

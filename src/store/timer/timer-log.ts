@@ -4,7 +4,7 @@
 // New units stay in memory until `flush`. After a crash they are rebuilt from the timer's queue. RocketMQ calls this
 // TimerLog.
 
-import { GantryError, viewOf, writeI64 } from '../../common/index.ts';
+import { GantryError, type TimeSlice, viewOf, writeI64 } from '../../common/index.ts';
 import {
   type FileHandle,
   type FileSystem,
@@ -29,8 +29,8 @@ import {
 const ZERO_CHUNK = 64 * 1024;
 /** The block size for reading a unit. The block includes earlier units, since chains run backwards. */
 const BLOCK_BYTES = 4096;
-/** The number of units that a scan reads and visits before it yields to the event loop: about 0.3 ms. */
-const UNITS_PER_TURN = 4096;
+/** The number of units that a scan reads and visits in one step: about 0.3 ms. */
+const STEP_UNITS = 4096;
 const FIRST_TAIL_BYTES = 64 * 1024;
 
 /** Returns false to end the scan. */
@@ -164,14 +164,18 @@ export class TimerLog {
   }
 
   /**
-   * Works like `scan`, but pauses regularly. The log may grow or lose old files meanwhile. A pause that returns false
-   * ends the scan. Returns the position for `scanOn`.
+   * Works like `scan`, in time slices. The log may grow or lose old files meanwhile. Returns the position for `scanOn`.
    * @throws GantryError IO.
    */
-  async scanInTurns(from: number, visit: UnitVisitor, pause: () => Promise<boolean>): Promise<number> {
+  async scanInTurns(
+    from: number,
+    visit: UnitVisitor,
+    slice: Pick<TimeSlice, 'next' | 'step'>,
+    damaged?: (position: number) => void,
+  ): Promise<number> {
     const unit = new TimerUnit();
     for (let at = this.#fileOf(from); ; at = Math.max(at, this.#first)) {
-      let left = UNITS_PER_TURN;
+      let left = STEP_UNITS;
       let isOver = true;
       at = this.#scanFrom(
         at,
@@ -180,8 +184,10 @@ export class TimerLog {
           return isOver && visit(position, unit);
         },
         unit,
+        damaged,
       );
-      if (isOver || !(await pause())) return at;
+      if (isOver) return at;
+      if (slice.step(STEP_UNITS)) await slice.next();
     }
   }
 
@@ -199,7 +205,7 @@ export class TimerLog {
     const { fileSize } = this;
     let base = from - (from % fileSize);
     let begin = from - base;
-    const chunk = new Uint8Array(UNIT_BYTES * UNITS_PER_TURN);
+    const chunk = new Uint8Array(UNIT_BYTES * STEP_UNITS);
     const view = viewOf(chunk);
     while (base < this.end) {
       let at = begin;

@@ -4,6 +4,7 @@ import { GantryError, type JsonObject } from '../../../common/index.ts';
 import {
   type ExtFields,
   type Invoke,
+  type PagedTable,
   parseJson,
   type RemotingResponse,
   type RequestName,
@@ -12,37 +13,11 @@ import {
 } from '../../../remoting/index.ts';
 import { readDataVersion, readInteger, readObject } from '../../json-fields.ts';
 
-/** A table that is sent in pages: its request, the names of its header fields, and its maps, the main one first. */
-export interface PagedTable {
-  readonly request: RequestName;
-  readonly sequence: string;
-  readonly maxCount: string;
-  readonly total: string;
-  readonly maps: readonly [string, string];
-}
-
-export const TOPICS: PagedTable = {
-  request: 'GET_ALL_TOPIC_CONFIG',
-  sequence: 'topicSeq',
-  maxCount: 'maxTopicNum',
-  total: 'totalTopicNum',
-  maps: ['topicConfigTable', 'topicQueueMappingDetailMap'],
-};
-
-export const GROUPS: PagedTable = {
-  request: 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG',
-  sequence: 'groupSeq',
-  maxCount: 'maxGroupNum',
-  total: 'totalGroupNum',
-  maps: ['subscriptionGroupTable', 'forbiddenTable'],
-};
-
 export const NO_MASTER = 'it is no master at the moment';
 
 const TIMEOUT_MS = 5000;
 /** A large table takes longer to write and to send. */
 export const TABLE_TIMEOUT_MS = 30_000;
-const PAGE_ENTRIES = 2000;
 
 /** All methods throw GantryError REMOTING_..., RESPONSE, JSON or CONFIG_FILE. */
 export class PeerBroker {
@@ -96,26 +71,13 @@ export class PeerBroker {
   }
 
   async whole(table: PagedTable): Promise<JsonObject> {
-    const maps = Object.fromEntries(table.maps.map((name) => [name, Object.create(null) as JsonObject]));
-    let dataVersion = '';
-    for (let count = 0; ; ) {
-      const response = await this.ask(table.request, {
-        [table.sequence]: count,
-        [table.maxCount]: PAGE_ENTRIES,
-        dataVersion,
-      });
-      const page = parseJson(response.body) as JsonObject;
-      const version = JSON.stringify(readDataVersion(page));
-      const entries = Object.keys(readObject(page, table.maps[0]) ?? {}).length;
-      // After each change of the table, paging must begin again at the first page. So a table that keeps changing can
-      // only be read in one piece.
-      if (count > 0 && version !== dataVersion) return this.json(table.request, {}, TABLE_TIMEOUT_MS);
-      if (entries === 0) throw new GantryError('RESPONSE', `${table.maps[0]} is incomplete`);
-      dataVersion = version;
-      count += entries;
-      for (const name of table.maps) Object.assign(maps[name]!, readObject(page, name));
-      if (count >= Number(response.ext[table.total] ?? 0)) return { ...page, ...maps };
-    }
+    // The function is looked up for each page, so that `cancel` ends the transfer.
+    const requests = new ServerRequests((...request) => this.#invoke(...request), TABLE_TIMEOUT_MS);
+    const json = await requests.table(this.address, table);
+    // Every broker has built-in entries. Taking an empty table would delete all of ours.
+    if (Object.keys(readObject(json, table.maps[0]) ?? {}).length === 0)
+      throw new GantryError('RESPONSE', `${table.maps[0]} is incomplete`);
+    return json;
   }
 
   /** Returns what has changed since the page before this one, or undefined if the broker can only send whole tables. */

@@ -79,7 +79,8 @@ const REQUESTS: Readonly<Record<Effect, ReadonlyArray<keyof typeof RequestCode>>
 
 /**
  * These requests make all their changes before their handler returns, and no entry of theirs depends on a later one. So
- * they needn't collect the changes of others, which would cost the square of the requests that a tool sends at once.
+ * they needn't collect the changes of others, which would cost the square of the requests that a tool sends at once. A
+ * long list makes its changes later, and collects them with `partsOfChange`.
  */
 const CHANGE_AT_ONCE: ReadonlySet<number> = new Set([
   RequestCode.UPDATE_AND_CREATE_TOPIC,
@@ -93,6 +94,7 @@ const MAX_SHORT_CHANGE = 100;
 
 /** `mqadmin` sends these to every member. All others are meant for the master. */
 const FOR_EVERY_MEMBER = /^(AUTH_|UPDATE_BROKER_CONFIG|SWITCH_TIMER_ENGINE|CLEAN_UNUSED_TOPIC)|_COLD_DATA_/;
+const NOT_MASTER = 'this broker is not the master of its group now; try again';
 const ON_SLAVE = `this broker is a slave, so its master lacks the change, and ${NOT_REPLICATED}`;
 
 /** `deps` is called only once requests arrive. */
@@ -115,6 +117,37 @@ export function asAdminChange(deps: AdminChangeDependencies, handler: RequestHan
   handle(deps, { effect: 'definitions', isForMaster: true }, handler, request);
 }
 
+/**
+ * Is for a request that adds too much for one turn. The returned function makes one part of the change, all before `work`
+ * first waits, and resolves when that part is saved and replicated.
+ */
+export function partsOfChange(
+  deps: AdminChangeDependencies,
+  request: Request,
+): (work: () => Promise<void>) => Promise<void> {
+  const { journal, logger, registry } = deps;
+  const eventOf = changeEvent(request);
+  const kinds = registry.copied.filter(({ needsLog }) => !needsLog);
+  return async (work) => {
+    if (deps.slaveRole === 'elected') throw new Error(NOT_MASTER);
+    const changes = registry.watch(kinds, 'changes');
+    let saving: Promise<void>;
+    try {
+      saving = work();
+    } finally {
+      registry.unwatch(changes);
+    }
+    const event = eventOf(changes);
+    if (event !== undefined) recordEvent(logger, event);
+    const isReplicated = deps.hasReplicas();
+    await saving.catch((error: unknown) => {
+      if (isReplicated) journal.postpone(changes);
+      throw error;
+    });
+    await commit(deps, 'adds', changes, isReplicated);
+  };
+}
+
 function handle(
   deps: AdminChangeDependencies,
   { effect, isForMaster }: Rule,
@@ -123,8 +156,7 @@ function handle(
 ): void {
   const { registry, slaveRole } = deps;
   // The sender's route is from before an election. The master's next copy would undo a change that is made here.
-  if (isForMaster && slaveRole === 'elected')
-    return request.respond(ResponseCode.SYSTEM_ERROR, 'this broker is not the master of its group now; try again');
+  if (isForMaster && slaveRole === 'elected') return request.respond(ResponseCode.SYSTEM_ERROR, NOT_MASTER);
   const hadReplicas = deps.hasReplicas();
   const kinds = registry.copied.filter(({ name, needsLog }) =>
     effect === 'drains' ? name === 'drain' : !needsLog || effect === 'progress',

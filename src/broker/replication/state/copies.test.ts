@@ -2,22 +2,23 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { readBrokerSettings } from '../../../common/config/index.ts';
 import { CollectingLogger, FakeClock, GantryError, Rounds, systemClock, withFindings } from '../../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../../io/index.ts';
-import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { RequestCode, ResponseCode, TOPIC_PAGES } from '../../../remoting/index.ts';
 import { TimerLog } from '../../../store/index.ts';
 import type { Broker } from '../../broker.ts';
 import { defaultBrokerConfig } from '../../broker-config.ts';
 import { TimerSaving } from '../../timer/timer-saving.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
-import { PeerBroker, TOPICS } from '../role/peer-broker.ts';
+import { PeerBroker } from '../role/peer-broker.ts';
 import { CopyStatus } from './copy-status.ts';
 
 /** The names so long that the offsets of these groups take more than the 16 MiB of a frame. */
 const MANY = Array.from({ length: 2200 }, (_, i) => `${'g'.repeat(8000)}${i}`);
 
-async function pair(t: TestContext, slaveConfig = {}) {
-  const group = new Group(t);
+async function pair(t: TestContext, slaveConfig = {}, conf?: string) {
+  const group = new Group(t, conf === undefined ? undefined : readBrokerSettings({ file: { path: '/b.conf', text: conf } }));
   const unsaved = { flushConsumerOffsetInterval: HOUR_MS };
   const master = await group.start(unsaved);
   for (let i = 0; i < 3; i++) await group.send(master);
@@ -37,7 +38,9 @@ const AS_JAVA = { [RequestCode.GANTRY_GET_STATE_CHANGES]: ResponseCode.REQUEST_C
 
 for (const [kind, answers] of Object.entries({ Gantry: {}, Java: AS_JAVA })) {
   test(`more than 16 MiB of offsets come from a ${kind} master`, async (t) => {
-    const { group, master, slave } = await pair(t, { gantrySlaveSyncInterval: 500 });
+    // A Java master sends an answer of any length.
+    const conf = kind === 'Java' ? 'gantryMaxAnswerBytes=100000000' : undefined;
+    const { group, master, slave } = await pair(t, { gantrySlaveSyncInterval: 500 }, conf);
     refuse(master, answers);
     for (const name of MANY) master.internals.offsets.commit('test', name, TOPIC, 0, 1);
     master.internals.offsets.commit('test', GROUP, TOPIC, 0, 2);
@@ -311,7 +314,7 @@ test('a table that changes between any two of its pages is read all the same', a
     topics.dataVersion.next(clock.now());
     handle(request);
   });
-  const table = await new PeerBroker(reach.invoke, master.address).whole(TOPICS);
+  const table = await new PeerBroker(reach.invoke, master.address).whole(TOPIC_PAGES);
   assert.equal(Object.keys(table['topicConfigTable']!).length, topics.size);
 });
 

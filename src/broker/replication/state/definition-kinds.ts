@@ -2,16 +2,18 @@
 // log.
 
 import { type Clock, type JsonObject, parseJson, toJson } from '../../../common/index.ts';
+import { GROUP_PAGES, type PagedTable, TOPIC_PAGES } from '../../../remoting/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { MessageRequestModeManager } from '../../assignment/message-request-mode-manager.ts';
 import type { ConfigManager } from '../../config-manager.ts';
 import type { DataVersion } from '../../data-version.ts';
 import type { EntryTable } from '../../entry-table.ts';
+import { forEachInTurns } from '../../in-turns.ts';
 import { readDataVersion, readObject } from '../../json-fields.ts';
 import type { TopicQueueMappingManager } from '../../statictopic/topic-queue-mapping-manager.ts';
 import type { SubscriptionGroupManager } from '../../subscription/subscription-group-manager.ts';
 import type { TopicConfigManager } from '../../topic/topic-config-manager.ts';
-import { GROUPS, type PagedTable, type PeerBroker, TOPICS } from '../role/peer-broker.ts';
+import type { PeerBroker } from '../role/peer-broker.ts';
 import { adoptEntries, type KeyedTable, type Part, type StateKind, wholePart } from './kind.ts';
 import { tableKind } from './registry.ts';
 
@@ -36,21 +38,24 @@ export function definitionKinds(deps: DefinitionDependencies): StateKind[] {
       ...topicKind,
       async adopt(part, peer) {
         await topicKind.adopt!(part, peer);
+        const batchTopics: string[] = [];
+        await forEachInTurns(clock, Object.keys(part.entries), (topic) => {
+          if (topics.select(topic)?.isBatchQueue) batchTopics.push(topic);
+        });
         const isOfWrongKind = (topic: string): boolean =>
           !store.replication.hasBatchQueues(topic) && store.replication.queues.endsOf(topic).length > 0;
-        const batchTopics = Object.keys(part.entries).filter((topic) => topics.select(topic)?.isBatchQueue);
         // The offsets that were copied so far were capped at the ends of the wrong queues.
         if (batchTopics.some(isOfWrongKind)) deps.copyAgain();
         if (batchTopics.length > 0) store.replication.correctQueueKinds();
       },
-      fetch: paged(TOPICS, 'topicsVersion', (json) => [readObject(json, 'topicConfigTable'), json['dataVersion']]),
+      fetch: paged(TOPIC_PAGES, 'topicsVersion', (json) => [readObject(json, 'topicConfigTable'), json['dataVersion']]),
     },
     {
       ...versioned(clock, 'staticTopics', 'static topics', mappings),
       // RocketMQ sends them with the topics, and few brokers have any. So the topics are fetched a second time only if
       // the version of this table has changed.
       fetch: paged(
-        TOPICS,
+        TOPIC_PAGES,
         'staticTopicsVersion',
         (json) => [readObject(json, 'topicQueueMappingDetailMap'), json['mappingDataVersion']],
         'mappingDataVersion',
@@ -58,7 +63,7 @@ export function definitionKinds(deps: DefinitionDependencies): StateKind[] {
     },
     {
       ...versioned(clock, 'groups', 'groups', groups),
-      fetch: paged(GROUPS, 'groupsVersion', (json) => [groupEntries(json), json['dataVersion']]),
+      fetch: paged(GROUP_PAGES, 'groupsVersion', (json) => [groupEntries(json), json['dataVersion']]),
     },
     {
       ...tableKind(clock, 'requestModes', 'request modes', requestModes),
