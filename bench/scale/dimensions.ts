@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import { decodeMessages } from '../../src/message/index.ts';
 import { ResponseCode } from '../../src/remoting/index.ts';
-import { encoded, GrpcWire } from '../grpc-wire.ts';
+import { encoded, type GrpcWire } from '../grpc-wire.ts';
 import { each, type Peer, until } from './peer.ts';
 import type { Settings } from './servers.ts';
 
@@ -12,9 +12,9 @@ import type { Settings } from './servers.ts';
 export interface Target {
   readonly count: number;
   readonly admin: Peer;
-  readonly grpcPort: number;
   /** Opens connections, which end with the master or with `disconnect`. */
   connect(count: number): Promise<Peer[]>;
+  connectGrpc(clientId: string): Promise<GrpcWire>;
   disconnect(): void;
   scrape(): Promise<string>;
   hasRoute(topic: string): Promise<boolean>;
@@ -27,7 +27,7 @@ export interface Dimension {
   readonly settings?: Settings;
   readonly usesGrpc?: true;
   create(target: Target): Promise<unknown>;
-  /** Runs after the creation, and again after the restart and after the failover. It fails if anything is missing. */
+  /** Runs after the creation, and again with a replica after the restart, and after the failover. It fails if anything is missing. */
   use(target: Target, round: number): Promise<unknown>;
   remove(target: Target): Promise<unknown>;
 }
@@ -45,9 +45,20 @@ const groupName = (i: number): string => `GID-shop-service-${i}`;
 const range = (count: number, from = 0): number[] => Array.from({ length: count }, (_, i) => from + i);
 const uniqueKey = (i: number): string => `UNIQ_KEY\x01AC110001${i.toString(16).padStart(24, '0')}\x02`;
 
+/** The first list has a fifth of all numbers, and the others LIST_LENGTH each. */
 function inLists(count: number, create: (numbers: number[]) => Promise<unknown>): Promise<void> {
-  const lists = Math.ceil(count / LIST_LENGTH);
-  return each(lists, lists, (i) => create(range(Math.min(LIST_LENGTH, count - i * LIST_LENGTH), i * LIST_LENGTH)));
+  const lists = [range(count / 5)];
+  for (let at = count / 5; at < count; at += LIST_LENGTH) lists.push(range(Math.min(LIST_LENGTH, count - at), at));
+  return each(lists.length, lists.length, (i) => create(lists[i]!));
+}
+
+/** Asks what `mqadmin` and `gantry doctor` ask. A whole table may be refused, but the connection must stay. */
+async function inspect({ admin }: Target): Promise<void> {
+  await admin.must('GET_ALL_TOPIC_CONFIG', { topicSeq: 0, maxTopicNum: 2000 });
+  await admin.must('GET_ALL_SUBSCRIPTIONGROUP_CONFIG', { groupSeq: 0, maxGroupNum: 2000 });
+  const { body, code, remark = '' } = await admin.ask('GET_ALL_TOPIC_CONFIG');
+  assert.ok(code === ResponseCode.SUCCESS ? body.length < 2 ** 24 : remark.includes('gantryMaxAnswerBytes'), remark);
+  await admin.must('GET_BROKER_RUNTIME_INFO', { gantryReport: true });
 }
 
 function createTopics({ admin }: Target, names: string[], attributes = {}): Promise<unknown> {
@@ -100,10 +111,12 @@ const manyTopics: Dimension = {
   name: 'topics',
   count: 100_000,
   create: (target) => inLists(target.count, (numbers) => createTopics(target, numbers.map(topicName))),
-  async use({ admin, count, hasRoute, scrape }) {
+  async use(target) {
+    const { admin, count, hasRoute, scrape } = target;
     await until('the routes', () => hasRoute(topicName(count - 1)));
     await each(count / 100, 100, (i) => admin.send(topicName(i * 100), 0));
     await scrape();
+    await inspect(target);
   },
   remove: (target) => each(SAMPLE, SAMPLE, (i) => deleteTopic(target, topicName(i))),
 };
@@ -124,6 +137,7 @@ const manyGroups: Dimension = {
       return admin.must('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 0 });
     });
     assert.match(await target.scrape(), /rocketmq_consumer_lag_messages/);
+    await inspect(target);
   },
   remove: (target) => each(SAMPLE, SAMPLE, (i) => deleteGroup(target, groupName(i))),
 };
@@ -143,13 +157,39 @@ function manyClients(name: string, count: number, groupSize: number): Dimension 
       const notices = peers.reduce((sum, { told }) => sum + told, 0);
       assert.ok(notices < 100 * peers.length, `${peers.length} clients got ${notices} notifications`);
     },
-    async remove({ admin, count, disconnect }) {
-      disconnect();
-      const last = { consumerGroup: groupOf(count - 1) };
-      await until('all to leave', async () => (await admin.ask('GET_CONSUMER_LIST_BY_GROUP', last)).code !== 0);
-    },
+    remove: (target) => leaveAll(target, groupOf(target.count - 1)),
   };
 }
+
+async function leaveAll({ admin, disconnect }: Target, consumerGroup: string): Promise<void> {
+  disconnect();
+  await until(
+    'all to leave',
+    async () => (await admin.ask('GET_CONSUMER_LIST_BY_GROUP', { consumerGroup })).code !== 0,
+  );
+}
+
+/** Does the same over gRPC. The members of a group share its messages, so messages are sent until each has had one. */
+const manyGrpcClients: Dimension = {
+  name: 'grpc-clients',
+  count: 10_000,
+  usesGrpc: true,
+  create: (target) => createTopics(target, [TOPIC]),
+  async use({ admin, connectGrpc, count }, round) {
+    let waiting = count;
+    await each(count, 200, async (i) => {
+      const [wire, name] = [await connectGrpc(`client-${i}`), groupName(Math.floor(i / SAMPLE))];
+      await wire.introduce({ name }, { name: TOPIC });
+      void receive(wire, name, TOPIC).then(() => waiting--);
+    });
+    let sent = round * count;
+    await until('a message for each', async () => {
+      if (waiting > 0) await admin.send(TOPIC, 0, uniqueKey(sent++), Buffer.alloc(1000));
+      return waiting === 0;
+    });
+  },
+  remove: (target) => leaveAll(target, groupName(target.count / SAMPLE - 1)),
+};
 
 const LOCKS_PER_GROUP = 16;
 
@@ -266,7 +306,9 @@ const manyLongMessages: Dimension = {
     const body = Buffer.alloc(LONG_BYTES, 'x');
     await wakeAll(target, await target.connect(target.count), groupName, body);
     if (round > 0) return;
-    const receives = range(target.count).map((i) => receive(target, groupName(i)));
+    const receives = range(target.count).map(async (i) =>
+      receive(await target.connectGrpc(`client-${i}`), groupName(i), 'grpc'),
+    );
     await pause(3000);
     await target.admin.send('grpc', 0, uniqueKey(0), body);
     await Promise.all(receives);
@@ -274,15 +316,15 @@ const manyLongMessages: Dimension = {
   remove: (target) => deleteTopic(target),
 };
 
-async function receive({ grpcPort }: Target, name: string): Promise<void> {
-  const wire = await GrpcWire.open(`127.0.0.1:${grpcPort}`, name);
+/** Resolves when the client has got a message. */
+async function receive(wire: GrpcWire, name: string, topic: string): Promise<void> {
   const request = encoded('ReceiveMessageRequest', {
     group: { name },
-    messageQueue: { topic: { name: 'grpc' }, id: -1 },
+    messageQueue: { topic: { name: topic }, id: -1 },
     filterExpression: { type: 1, expression: '*' },
-    batchSize: 32,
+    batchSize: 1,
     invisibleDuration: { seconds: 3600 },
-    longPollingTimeout: { seconds: 5 },
+    longPollingTimeout: { seconds: 20 },
   });
   // An answer has its status and its time, and a response for each message.
   const hasMessage = (): Promise<boolean> =>
@@ -293,13 +335,14 @@ async function receive({ grpcPort }: Target, name: string): Promise<void> {
         ({ length }) => resolve(length > 2),
       ),
     );
-  await until('a message over gRPC', hasMessage).finally(() => wire.close());
+  await until('a message over gRPC', hasMessage);
 }
 
 export const DIMENSIONS: readonly Dimension[] = [
   manyTopics,
   manyGroups,
   manyClients('clients', 10_000, 10),
+  manyGrpcClients,
   manyClients('members', 2000, Number.POSITIVE_INFINITY),
   manyLocks,
   manyTimers,

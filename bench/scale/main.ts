@@ -1,5 +1,5 @@
 // `npm run bench -- scale` takes each dimension at two sizes through creation, use, restart, the copy to a new replica,
-// failover and deletion. It judges by CPU time, bytes and memory, so the machine may do other work meanwhile.
+// use with that replica, failover, the return of the old master, and deletion. It judges by CPU time, bytes and memory, so the machine may do other work meanwhile.
 
 import { errorText } from '../../src/common/index.ts';
 import { Ports } from '../../test/interop/ports.ts';
@@ -18,7 +18,7 @@ export interface ScaleOptions {
   readonly divisors: readonly number[];
 }
 
-const WIDTHS = [14, 8, 9, 8, 11, 10, 16];
+const WIDTHS = [14, 8, 10, 8, 11, 10, 16];
 
 /** Prints a line for each phase, and returns whether all is well. */
 export async function measureScale({ base, divisors, names }: ScaleOptions): Promise<boolean> {

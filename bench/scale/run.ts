@@ -1,16 +1,17 @@
 // Takes one dimension at one size through the life of a broker group: a name server with its controller, a master, and
-// later a replica that takes over.
+// later a replica that takes over, and that the first broker then follows.
 
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { Ports } from '../../test/interop/ports.ts';
+import { GrpcWire } from '../grpc-wire.ts';
 import type { Dimension, Target } from './dimensions.ts';
 import { each, Peer, until } from './peer.ts';
 import { type Cost, Server } from './servers.ts';
 
-export const PHASES = ['create', 'use', 'restart', 'copy', 'failover', 'delete'] as const;
+export const PHASES = ['create', 'use', 'restart', 'copy', 'replicated', 'failover', 'rejoin', 'delete'] as const;
 export type Phase = (typeof PHASES)[number];
 
 const LOOPBACK = '127.0.0.1';
@@ -21,7 +22,7 @@ interface Member {
   readonly grpcPort: number;
 }
 
-/** Calls `report` after each phase. The cost of `copy` is that of both brokers. */
+/** Calls `report` after each phase. While two brokers run, the cost is that of both. */
 export async function runDimension(
   dimension: Dimension,
   count: number,
@@ -68,26 +69,33 @@ export async function runDimension(
     return { server, httpPort, grpcPort };
   };
   const [first, second] = [await member('first'), await member('second')];
-  const peers: Peer[] = [];
-  const open = async (port: number): Promise<Peer> => peers[peers.push(await Peer.open(port)) - 1]!;
+  const peers: Array<Peer | GrpcWire> = [];
+  const kept = <T extends Peer | GrpcWire>(peer: T): T => peers[peers.push(peer) - 1] as T;
+  const open = async (port: number): Promise<Peer> => kept(await Peer.open(port));
 
   /** Resolves when the member leads and takes messages. */
   async function targetOf({ grpcPort, httpPort, server }: Member): Promise<Target> {
     const admin = await open(server.port);
     await until('a master', async () => (await admin.send('RMQ_SYS_BENCH', 0)).code === 0);
-    const clients: Peer[] = [];
+    const clients: Array<Peer | GrpcWire> = [];
     return {
       count,
       admin,
-      grpcPort,
       async hasRoute(topic) {
         const peer = await Peer.open(namesrvPort);
         return (await peer.ask('GET_ROUTEINFO_BY_TOPIC', { topic }).finally(() => peer.close())).code === 0;
       },
       scrape: () => ask(httpPort, '/metrics'),
       async connect(count) {
-        await each(count, 100, async () => clients.push(await open(server.port)));
-        return clients.slice(-count);
+        const opened: Peer[] = [];
+        await each(count, 100, async () => opened.push(await open(server.port)));
+        for (const peer of opened) clients.push(peer);
+        return opened;
+      },
+      async connectGrpc(clientId) {
+        const wire = kept(await GrpcWire.open(`${LOOPBACK}:${grpcPort}`, clientId));
+        clients.push(wire);
+        return wire;
       },
       disconnect() {
         for (const client of clients.splice(0)) client.close();
@@ -95,31 +103,50 @@ export async function runDimension(
     };
   }
 
+  async function follow({ httpPort, server }: Member): Promise<void> {
+    await server.start();
+    await until('the replica', async () => (await ask(httpPort, '/readyz?caughtUp')) === 'ready\n');
+  }
+  async function measure(phase: Phase): Promise<void> {
+    const costs: Cost[] = [];
+    for (const { server } of [first, second]) if (server.isRunning) costs.push(await server.cost());
+    // Under `gantry start`, the name server shares the event loop of the broker.
+    const { turn } = await nameServer.cost();
+    report(phase, costs.reduce(together, { cpuMs: 0, writtenBytes: 0, peakBytes: 0, turn }));
+  }
+
   try {
     await nameServer.start();
     await first.server.start();
     let target = await targetOf(first);
-    await first.server.cost();
+    for (const server of [first.server, nameServer]) await server.cost();
     await dimension.create(target);
-    report('create', await first.server.cost());
+    await measure('create');
     await dimension.use(target, 0);
-    report('use', await first.server.cost());
+    await measure('use');
 
-    await first.server.stop('SIGTERM');
+    const stopped = first.server.stop('SIGTERM');
+    target.disconnect();
+    await stopped;
     await first.server.start();
-    await dimension.use(await targetOf(first), 1);
-    report('restart', await first.server.cost());
+    target = await targetOf(first);
+    await measure('restart');
 
-    await second.server.start();
-    await until('the replica', async () => (await ask(second.httpPort, '/readyz?caughtUp')) === 'ready\n');
-    report('copy', together(await first.server.cost(), await second.server.cost()));
+    await follow(second);
+    await measure('copy');
+    await dimension.use(target, 1);
+    await measure('replicated');
 
-    await first.server.stop('SIGKILL');
+    const killed = first.server.stop('SIGKILL');
+    target.disconnect();
+    await killed;
     target = await targetOf(second);
     await dimension.use(target, 2);
-    report('failover', await second.server.cost());
+    await measure('failover');
+    await follow(first);
+    await measure('rejoin');
     await dimension.remove(target);
-    report('delete', await second.server.cost());
+    await measure('delete');
   } finally {
     for (const peer of peers) peer.close();
     for (const server of [first.server, second.server, nameServer]) await server.stop('SIGKILL');
