@@ -50,6 +50,8 @@ export class GrpcWire {
     this.#headers = new HeaderEncoder(clientId);
     this.#dates = setInterval(() => this.#headers.renewDate(), 1000);
     socket.setNoDelay(true);
+    // A broker that is killed resets its connections.
+    socket.on('error', () => {});
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
     this.#control(SETTINGS, 0, Buffer.from([0, INITIAL_WINDOW_SIZE, ...int32(WIDE)]));
@@ -89,6 +91,12 @@ export class GrpcWire {
       const refused = (): void => reject(new Error('the settings of a consumer were refused'));
       this.call('Telemetry', (out) => out.putText(command), refused, resolve);
     });
+  }
+
+  /** Takes no answers for a while, as a slow consumer does. */
+  pause(ms: number): void {
+    this.#socket.pause();
+    setTimeout(() => this.#socket.resume(), ms);
   }
 
   close(): void {

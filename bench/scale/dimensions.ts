@@ -1,49 +1,32 @@
 // The things that a broker can have many of, and how the scale benchmark creates, uses and deletes them.
 
 import assert from 'node:assert/strict';
-import { setTimeout as pause } from 'node:timers/promises';
 import { decodeMessages } from '../../src/message/index.ts';
 import { ResponseCode } from '../../src/remoting/index.ts';
-import { encoded, type GrpcWire } from '../grpc-wire.ts';
+import {
+  createGroups,
+  createReaders,
+  createTopics,
+  type Dimension,
+  deleteGroup,
+  deleteTopic,
+  GROUP,
+  groupName,
+  LONG_BYTES,
+  leaveAll,
+  range,
+  type Target,
+  TOPIC,
+  topicName,
+  uniqueKey,
+} from './dimension.ts';
+import { GRPC_DIMENSIONS } from './grpc-dimensions.ts';
 import { each, type Peer, until } from './peer.ts';
-import type { Settings } from './servers.ts';
 
-/** The current master, as its clients see it. */
-export interface Target {
-  readonly count: number;
-  readonly admin: Peer;
-  /** Opens connections, which end with the master or with `disconnect`. */
-  connect(count: number): Promise<Peer[]>;
-  connectGrpc(clientId: string): Promise<GrpcWire>;
-  disconnect(): void;
-  scrape(): Promise<string>;
-  hasRoute(topic: string): Promise<boolean>;
-}
-
-export interface Dimension {
-  readonly name: string;
-  /** The larger of the two sizes. */
-  readonly count: number;
-  readonly settings?: Settings;
-  readonly usesGrpc?: true;
-  create(target: Target): Promise<unknown>;
-  /** Runs after the creation, and again with a replica after the restart, and after the failover. It fails if anything is missing. */
-  use(target: Target, round: number): Promise<unknown>;
-  remove(target: Target): Promise<unknown>;
-}
-
-const TOPIC = 'orders';
-const GROUP = 'workers';
 const LIST_LENGTH = 500;
 /** This many topics or groups are deleted one by one. */
 const SAMPLE = 10;
-const LONG_BYTES = 4_000_000;
 const TRANSACTION_PREPARED = 4;
-
-const topicName = (i: number): string => `shop-orders-events-${i}`;
-const groupName = (i: number): string => `GID-shop-service-${i}`;
-const range = (count: number, from = 0): number[] => Array.from({ length: count }, (_, i) => from + i);
-const uniqueKey = (i: number): string => `UNIQ_KEY\x01AC110001${i.toString(16).padStart(24, '0')}\x02`;
 
 /** The first list has a fifth of all numbers, and the others LIST_LENGTH each. */
 function inLists(count: number, create: (numbers: number[]) => Promise<unknown>): Promise<void> {
@@ -60,21 +43,6 @@ async function inspect({ admin }: Target): Promise<void> {
   assert.ok(code === ResponseCode.SUCCESS ? body.length < 2 ** 24 : remark.includes('gantryMaxAnswerBytes'), remark);
   await admin.must('GET_BROKER_RUNTIME_INFO', { gantryReport: true });
 }
-
-function createTopics({ admin }: Target, names: string[], attributes = {}): Promise<unknown> {
-  const fields = { readQueueNums: 8, writeQueueNums: 8, perm: 6, attributes };
-  const topicConfigList = names.map((topicName) => ({ topicName, ...fields }));
-  return admin.must('UPDATE_AND_CREATE_TOPIC_LIST', {}, { topicConfigList });
-}
-
-function createGroups({ admin }: Target, names: string[]): Promise<unknown> {
-  const groupConfigList = names.map((groupName) => ({ groupName }));
-  return admin.must('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST', {}, { groupConfigList });
-}
-
-const deleteTopic = ({ admin }: Target, topic: string = TOPIC) => admin.must('DELETE_TOPIC_IN_BROKER', { topic });
-const deleteGroup = ({ admin }: Target, groupName: string) =>
-  admin.must('DELETE_SUBSCRIPTIONGROUP', { groupName, cleanOffset: true });
 
 function join(peer: Peer, id: number, groupName: string, topics: string[]): Promise<unknown> {
   const subscriptionDataSet = topics.map((topic) => ({ topic, subString: '*', expressionType: 'TAG', subVersion: id }));
@@ -160,36 +128,6 @@ function manyClients(name: string, count: number, groupSize: number): Dimension 
     remove: (target) => leaveAll(target, groupOf(target.count - 1)),
   };
 }
-
-async function leaveAll({ admin, disconnect }: Target, consumerGroup: string): Promise<void> {
-  disconnect();
-  await until(
-    'all to leave',
-    async () => (await admin.ask('GET_CONSUMER_LIST_BY_GROUP', { consumerGroup })).code !== 0,
-  );
-}
-
-/** Does the same over gRPC. The members of a group share its messages, so messages are sent until each has had one. */
-const manyGrpcClients: Dimension = {
-  name: 'grpc-clients',
-  count: 10_000,
-  usesGrpc: true,
-  create: (target) => createTopics(target, [TOPIC]),
-  async use({ admin, connectGrpc, count }, round) {
-    let waiting = count;
-    await each(count, 200, async (i) => {
-      const [wire, name] = [await connectGrpc(`client-${i}`), groupName(Math.floor(i / SAMPLE))];
-      await wire.introduce({ name }, { name: TOPIC });
-      void receive(wire, name, TOPIC).then(() => waiting--);
-    });
-    let sent = round * count;
-    await until('a message for each', async () => {
-      if (waiting > 0) await admin.send(TOPIC, 0, uniqueKey(sent++), Buffer.alloc(1000));
-      return waiting === 0;
-    });
-  },
-  remove: (target) => leaveAll(target, groupName(target.count / SAMPLE - 1)),
-};
 
 const LOCKS_PER_GROUP = 16;
 
@@ -293,56 +231,19 @@ const manyLiteTopics: Dimension = {
   remove: (target) => deleteTopic(target),
 };
 
-/** Consumers wait for one message of 4 MB: first over remoting, then over gRPC, each in a group of its own. */
+/** Consumers wait for one message of 4 MB, each in a group of its own. */
 const manyLongMessages: Dimension = {
   name: 'long-messages',
   count: 200,
-  usesGrpc: true,
-  async create(target) {
-    await createTopics(target, [TOPIC, 'grpc']);
-    await createGroups(target, range(target.count).map(groupName));
-  },
-  async use(target, round) {
-    const body = Buffer.alloc(LONG_BYTES, 'x');
-    await wakeAll(target, await target.connect(target.count), groupName, body);
-    if (round > 0) return;
-    const receives = range(target.count).map(async (i) =>
-      receive(await target.connectGrpc(`client-${i}`), groupName(i), 'grpc'),
-    );
-    await pause(3000);
-    await target.admin.send('grpc', 0, uniqueKey(0), body);
-    await Promise.all(receives);
-  },
+  create: createReaders,
+  use: async (target) => wakeAll(target, await target.connect(target.count), groupName, Buffer.alloc(LONG_BYTES, 'x')),
   remove: (target) => deleteTopic(target),
 };
-
-/** Resolves when the client has got a message. */
-async function receive(wire: GrpcWire, name: string, topic: string): Promise<void> {
-  const request = encoded('ReceiveMessageRequest', {
-    group: { name },
-    messageQueue: { topic: { name: topic }, id: -1 },
-    filterExpression: { type: 1, expression: '*' },
-    batchSize: 1,
-    invisibleDuration: { seconds: 3600 },
-    longPollingTimeout: { seconds: 20 },
-  });
-  // An answer has its status and its time, and a response for each message.
-  const hasMessage = (): Promise<boolean> =>
-    new Promise((resolve) =>
-      wire.call(
-        'ReceiveMessage',
-        (out) => out.putText(request),
-        ({ length }) => resolve(length > 2),
-      ),
-    );
-  await until('a message over gRPC', hasMessage);
-}
 
 export const DIMENSIONS: readonly Dimension[] = [
   manyTopics,
   manyGroups,
   manyClients('clients', 10_000, 10),
-  manyGrpcClients,
   manyClients('members', 2000, Number.POSITIVE_INFINITY),
   manyLocks,
   manyTimers,
@@ -350,4 +251,5 @@ export const DIMENSIONS: readonly Dimension[] = [
   manyPops,
   manyLiteTopics,
   manyLongMessages,
+  ...GRPC_DIMENSIONS,
 ];

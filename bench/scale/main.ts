@@ -18,7 +18,7 @@ export interface ScaleOptions {
   readonly divisors: readonly number[];
 }
 
-const WIDTHS = [14, 8, 10, 8, 11, 10, 16];
+const WIDTHS = [19, 8, 10, 8, 11, 10, 16];
 
 /** Prints a line for each phase, and returns whether all is well. */
 export async function measureScale({ base, divisors, names }: ScaleOptions): Promise<boolean> {

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { Ports } from '../../test/interop/ports.ts';
 import { GrpcWire } from '../grpc-wire.ts';
-import type { Dimension, Target } from './dimensions.ts';
+import type { Dimension, Target } from './dimension.ts';
 import { each, Peer, until } from './peer.ts';
 import { type Cost, Server } from './servers.ts';
 
@@ -22,7 +22,7 @@ interface Member {
   readonly grpcPort: number;
 }
 
-/** Calls `report` after each phase. While two brokers run, the cost is that of both. */
+/** Calls `report` after each phase. The cost is that of all brokers and proxies that run. */
 export async function runDimension(
   dimension: Dimension,
   count: number,
@@ -47,8 +47,8 @@ export async function runDimension(
     const [port, httpPort, grpcPort] = [await lease.take(), await lease.take(), await lease.take()];
     const proxyFile = join(folder, `${name}-proxy.json`);
     writeFileSync(proxyFile, JSON.stringify({ grpcServerPort: grpcPort, remotingListenPort: grpcPort + 1 }));
-    const proxy = dimension.usesGrpc ? ['--enable-proxy', '--proxyConfigPath', proxyFile] : [];
-    const server = new Server(['broker', ...proxy], folder, name, port, {
+    const withProxy = dimension.proxy === 'in the broker' ? ['--enable-proxy', '--proxyConfigPath', proxyFile] : [];
+    const server = new Server(['broker', ...withProxy], folder, name, port, {
       brokerName: 'broker-a',
       brokerIP1: LOOPBACK,
       bindAddress: LOOPBACK,
@@ -69,6 +69,12 @@ export async function runDimension(
     return { server, httpPort, grpcPort };
   };
   const [first, second] = [await member('first'), await member('second')];
+  const proxyPort = await lease.take();
+  const proxy = new Server(['proxy', '--host', LOOPBACK], folder, 'proxy', proxyPort, {
+    grpcServerPort: proxyPort,
+    remotingListenPort: proxyPort + 1,
+    namesrvAddr: `${LOOPBACK}:${namesrvPort}`,
+  });
   const peers: Array<Peer | GrpcWire> = [];
   const kept = <T extends Peer | GrpcWire>(peer: T): T => peers[peers.push(peer) - 1] as T;
   const open = async (port: number): Promise<Peer> => kept(await Peer.open(port));
@@ -93,7 +99,7 @@ export async function runDimension(
         return opened;
       },
       async connectGrpc(clientId) {
-        const wire = kept(await GrpcWire.open(`${LOOPBACK}:${grpcPort}`, clientId));
+        const wire = kept(await GrpcWire.open(`${LOOPBACK}:${proxy.isRunning ? proxyPort : grpcPort}`, clientId));
         clients.push(wire);
         return wire;
       },
@@ -109,7 +115,7 @@ export async function runDimension(
   }
   async function measure(phase: Phase): Promise<void> {
     const costs: Cost[] = [];
-    for (const { server } of [first, second]) if (server.isRunning) costs.push(await server.cost());
+    for (const server of [first.server, second.server, proxy]) if (server.isRunning) costs.push(await server.cost());
     // Under `gantry start`, the name server shares the event loop of the broker.
     const { turn } = await nameServer.cost();
     report(phase, costs.reduce(together, { cpuMs: 0, writtenBytes: 0, peakBytes: 0, turn }));
@@ -119,6 +125,7 @@ export async function runDimension(
     await nameServer.start();
     await first.server.start();
     let target = await targetOf(first);
+    if (dimension.proxy === 'separate') await proxy.start();
     for (const server of [first.server, nameServer]) await server.cost();
     await dimension.create(target);
     await measure('create');
@@ -149,7 +156,7 @@ export async function runDimension(
     await measure('delete');
   } finally {
     for (const peer of peers) peer.close();
-    for (const server of [first.server, second.server, nameServer]) await server.stop('SIGKILL');
+    for (const server of [proxy, first.server, second.server, nameServer]) await server.stop('SIGKILL');
     lease.release();
   }
   rmSync(folder, { recursive: true });
