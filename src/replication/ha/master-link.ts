@@ -24,6 +24,12 @@ import type { HANetwork, HAReceiver, HASocket } from './network.ts';
 
 /** While a master may be reading from its bucket, it has four times haHousekeepingInterval, but at most this long. */
 const MAX_BUCKET_SILENCE_MS = 20_000;
+/**
+ * A slave that is far behind gets megabytes in one turn of the event loop. It lets other work run whenever it has appended
+ * for this long, and looks at the time after each piece.
+ */
+const MAX_BUSY_MS = 15;
+const MAX_PIECE_BYTES = 256 * 1024;
 const NOTHING: Uint8Array = new Uint8Array(0);
 
 /** Some bytes of the master's log, with the header of their frame. A heartbeat has no bytes. */
@@ -56,6 +62,9 @@ export class MasterLink implements HAReceiver {
   readonly #socket: HASocket;
   readonly #headerInput: Gatherer;
   #unread = NOTHING;
+  /** The time spent on input since the last rest. While it rests, the socket is paused. */
+  #busyMs = 0;
+  #isResting = false;
   #header: Header | undefined;
   /** The offset of the next byte of the log. */
   #position = 0;
@@ -84,11 +93,12 @@ export class MasterLink implements HAReceiver {
     if (this.#failure !== undefined) return;
     this.readAt = this.#options.clock.monotonic();
     this.flow.add(bytes.length);
-    if (this.#sink !== undefined) {
+    if (this.#sink !== undefined && !this.#isResting) {
       this.#unread = bytes;
       return this.#drain(this.#sink);
     }
     this.#unread = Buffer.concat([this.#unread, bytes]);
+    if (this.#isResting) return;
     this.pause(true);
     this.#wake();
   }
@@ -107,7 +117,7 @@ export class MasterLink implements HAReceiver {
     if (isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
     if (isPaused) this.#socket.pause();
-    else this.#socket.resume();
+    else if (!this.#isResting) this.#socket.resume();
     this.#resumedAt = this.#options.clock.monotonic();
   }
 
@@ -165,13 +175,33 @@ export class MasterLink implements HAReceiver {
   }
 
   #drain(sink: PieceSink): void {
+    const { clock } = this.#options;
+    const beganMs = clock.monotonic() - this.#busyMs;
     try {
-      for (let piece = this.#parse(); piece !== undefined; piece = this.#parse()) sink.take(piece);
+      for (let piece = this.#parse(); piece !== undefined; piece = this.#parse()) {
+        sink.take(piece);
+        if (this.#unread.length > 0 && clock.monotonic() - beganMs > MAX_BUSY_MS) break;
+      }
       sink.endRead();
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      this.#fail(error);
+      return this.#fail(error);
     }
+    this.#busyMs = clock.monotonic() - beganMs;
+    if (this.#busyMs > MAX_BUSY_MS) this.#rest(sink);
+  }
+
+  #rest(sink: PieceSink): void {
+    this.#isResting = true;
+    this.#socket.pause();
+    // The socket's buffer is used again, and TLS delivers what it has decrypted even after a pause.
+    this.#unread = Buffer.from(this.#unread);
+    this.#options.clock.soon(() => {
+      this.#isResting = false;
+      this.#busyMs = 0;
+      if (this.#failure === undefined) this.#drain(sink);
+      if (this.#failure === undefined && !this.#isResting && !this.#isPaused) this.#socket.resume();
+    });
   }
 
   #parse(): Piece | undefined {
@@ -192,7 +222,7 @@ export class MasterLink implements HAReceiver {
       if (header.size > 0 && this.#unread.length === 0) return undefined;
     }
     const offset = this.#position;
-    const bytes = this.#unread.subarray(0, header.offset + header.size - offset);
+    const bytes = this.#unread.subarray(0, Math.min(MAX_PIECE_BYTES, header.offset + header.size - offset));
     this.#unread = this.#unread.subarray(bytes.length);
     this.#position += bytes.length;
     return { offset, bytes, header };

@@ -136,7 +136,12 @@ export class TopicDeletion {
 
   async #adopt(wanted: ReadonlyMap<string, number>, forgetsBelow: number): Promise<void> {
     const { clock, deleted, kinds, log } = this.#deps;
-    const news = [...wanted].filter(([topic, end]) => end !== deleted.endOf(topic) && canBeFolder(topic));
+    const slice = new TimeSlice(clock);
+    const news: Array<[topic: string, end: number]> = [];
+    for (const [topic, end] of wanted) {
+      if (end !== deleted.endOf(topic) && canBeFolder(topic)) news.push([topic, end]);
+      if (slice.step()) await slice.next();
+    }
     if (news.length === 0) return;
     const { committed } = log;
     await this.#durable(committed);
@@ -144,14 +149,21 @@ export class TopicDeletion {
       throw new GantryError('RESPONSE', 'it names a deletion beyond the end of this log');
     // The first record of the new topic has the queue offset 0, and has emptied its queue. So a queue with a record
     // behind the deletion is right as it is, unless the new topic has another kind of queues.
-    const isOfWrongKind = (queue: AnyQueue): boolean => queue.isBatch !== kinds.isBatch(queue.topic);
-    const needsLog = ([topic, end]: [string, number]): boolean =>
-      end < deleted.endOf(topic) || kinds.of(topic).some((one) => one.maxPhysicalEnd > end && isOfWrongKind(one));
-    const [rebuilt, others] = [new Map(news.filter(needsLog)), new Map(news.filter((one) => !needsLog(one)))];
+    const hasWrongKind = (topic: string, end: number): boolean =>
+      kinds.has(topic) &&
+      kinds.of(topic).some((one) => one.maxPhysicalEnd > end && one.isBatch !== kinds.isBatch(topic));
+    const [rebuilt, others] = [new Map<string, number>(), new Map<string, number>()];
+    for (const [topic, end] of news) {
+      (end < deleted.endOf(topic) || hasWrongKind(topic, end) ? rebuilt : others).set(topic, end);
+      if (slice.step()) await slice.next();
+    }
     if (others.size > 0) await deleted.setInSlices(clock, others, forgetsBelow);
-    await this.#removeInSlices([...others.keys()], (topic) =>
-      this.#removeQueues(topic, ({ maxPhysicalEnd }) => maxPhysicalEnd <= others.get(topic)!),
-    );
+    await this.#removeInSlices([...others.keys()], (topic) => {
+      const end = others.get(topic)!;
+      // Such a record may have arrived during the save.
+      if (hasWrongKind(topic, end)) rebuilt.set(topic, end);
+      else this.#removeQueues(topic, ({ maxPhysicalEnd }) => maxPhysicalEnd <= end);
+    });
     if (rebuilt.size > 0) await this.#rebuild(rebuilt, forgetsBelow);
   }
 

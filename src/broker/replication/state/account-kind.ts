@@ -88,6 +88,7 @@ export class AccountKind implements StateKind {
     const newVersions = new Map<string, JsonObject | undefined>();
     if (isWhole) this.#theirs.clear();
     for (const name of keysOf(part, this.entries)) {
+      if (name === undefined) continue;
       const sent = readObject(entries, name) ?? {};
       const { version: _version, base: _base, ...account } = sent;
       const entry = 'user' in account ? account : undefined;

@@ -1,7 +1,7 @@
 // Collects which entries have changed, for one reader: a connection of the change feed, or a request that will be
 // written to the journal. An entry is read only when it is sent, so one that changes often is sent once.
 
-import { getOrCreate, sumBy, toJson } from '../../../common/index.ts';
+import { sumBy, toJson } from '../../../common/index.ts';
 import type { StateKind } from './kind.ts';
 
 /** A reader that doesn't ask for its changes is given up at this many keys of one kind. */
@@ -48,8 +48,9 @@ export class Changes {
   /** Adds the changed keys of another reader, also of kinds that this one did not watch. */
   add(other: Changes): this {
     for (const [kind, { changed }] of other.#unsent) {
-      const own = getOrCreate(this.#unsent, kind, () => ({ first: undefined, changed: new Set<string>() }));
-      for (const key of changed) own.changed.add(key);
+      const own = this.#unsent.get(kind);
+      if (own === undefined) this.#unsent.set(kind, { first: undefined, changed: new Set(changed) });
+      else for (const key of changed) own.changed.add(key);
     }
     return this;
   }

@@ -11,6 +11,7 @@ import {
   parseJson,
   type Random,
   raiseFinding,
+  TimeSlice,
   WorkQueue,
 } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
@@ -123,21 +124,25 @@ export class Journal {
 
   /** Appends changes that are saved already, and waits for the disk and the replicas as a send does. */
   async write(changes: Changes): Promise<Unconfirmed | undefined> {
-    const { note, store } = this.#deps;
+    const { clock, note, store } = this.#deps;
     const { mappedFileSizeCommitLog, maxMessageSize } = store.config;
     // A character takes up to three bytes, and an entry is never split.
     const maxChars = Math.min(MAX_RECORD_CHARS, Math.min(mappedFileSizeCommitLog, maxMessageSize) / 8);
     let failure: string | undefined;
     const all = new Changes([], 'changes').add(changes);
+    const slice = new TimeSlice(clock);
+    this.applied = this.end;
     // Without a secret the log would hold passwords for anyone to read. The change feed alone copies them then.
     for (const kind of changes.kinds.filter(({ isSecret }) => !isSecret || this.#deps.secret !== undefined)) {
       while (failure === undefined && changes.has(kind)) {
         const entries = [...changes.take(kind, maxChars)].join('');
         const content = kind.isSecret ? `"sealed":"${this.#seal(entries, this.end)}"` : `"entries":${entries}`;
         failure = this.#append(`{"kind":"${kind.name}",${content}}`, all);
+        // After a pause this broker may be a slave. It then refuses the record, and has not applied its master's.
+        if (failure === undefined) this.applied = this.end;
+        if (changes.has(kind) && slice.step()) await slice.next();
       }
     }
-    this.applied = this.end;
     note.change({ journal: this.applied });
     const [unconfirmed] = await Promise.all([this.#confirmed(), note.saved()]);
     return failure === undefined ? unconfirmed : { reason: failure, isShort: false };

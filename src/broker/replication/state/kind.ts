@@ -67,14 +67,27 @@ export interface StateKind {
   files?(): Iterable<TableSource>;
 }
 
-/** Returns the keys of a part. Those of `own` that a whole part lacks come first, since they are to be removed. */
-export function* keysOf({ entries, isWhole }: Part, own: Pick<Entries, 'keys'>): Generator<string> {
-  if (isWhole) yield* [...own.keys()].filter((key) => !(key in entries));
+/**
+ * Yields the keys of a part. Those of `own` that a whole part lacks come first, since they are to be removed. For each
+ * other key of `own` it yields undefined, so that the caller can pause.
+ */
+export function* keysOf({ entries, isWhole }: Part, own: Pick<Entries, 'keys'>): Generator<string | undefined> {
+  if (isWhole) for (const key of own.keys()) yield key in entries ? undefined : key;
   yield* Object.keys(entries);
 }
 
+/** Calls `look` for each key of `keysOf`, between other work. */
+export function forEachKey(
+  clock: Clock,
+  part: Part,
+  own: Pick<Entries, 'keys'>,
+  look: (key: string) => void,
+): Promise<void> {
+  return forEachInTurns(clock, keysOf(part, own), (key) => key !== undefined && look(key));
+}
+
 export function adoptEntries(clock: Clock, part: Part, table: KeyedTable): Promise<void> {
-  return forEachInTurns(clock, keysOf(part, table), (key) => table.adoptEntry(key, readObject(part.entries, key)));
+  return forEachKey(clock, part, table, (key) => table.adoptEntry(key, readObject(part.entries, key)));
 }
 
 export function wholePart(entries: JsonObject | undefined, fields: JsonObject = {}): Part {

@@ -7,11 +7,11 @@ import { type FileSystem, readWhole } from '../../../io/index.ts';
 import { isLightQueue, type QueueEnd } from '../../../store/index.ts';
 import { QUEUE_ENDS } from '../../../tables/index.ts';
 import type { PeerDependencies } from '../../dependencies.ts';
-import { bytesInTurns, forEachInTurns, mapPieces } from '../../in-turns.ts';
+import { bytesInTurns, mapPieces } from '../../in-turns.ts';
 import { readInteger, readIntegerMap, readObject } from '../../json-fields.ts';
 import type { TopicConfigManager } from '../../topic/topic-config-manager.ts';
 import type { CopyNote } from './copy-note.ts';
-import { keysOf, type StateKind } from './kind.ts';
+import { forEachKey, type StateKind } from './kind.ts';
 
 export interface QueueKindDependencies extends PeerDependencies {
   readonly fs: FileSystem;
@@ -32,7 +32,7 @@ export function storeFile(fs: FileSystem, root: string, name: string, path?: str
   return { name, isProgress: true, read: () => readWhole(fs, path || `${root}/${name}`) };
 }
 
-function deletionKind({ beginSnapshot, fs, note, store }: QueueKindDependencies): StateKind {
+function deletionKind({ beginSnapshot, fs, note, peerClock: clock, store }: QueueKindDependencies): StateKind {
   const { queues } = store.replication;
   const own = { keys: () => queues.deletedTopics() };
   return {
@@ -47,13 +47,17 @@ function deletionKind({ beginSnapshot, fs, note, store }: QueueKindDependencies)
     async adopt(part) {
       const logStart = (part.fields && readInteger(part.fields, 'logStart')) ?? 0;
       const ends = new Map<string, number>();
-      for (const topic of keysOf(part, own)) {
+      let isUndone = false;
+      await forEachKey(clock, part, own, (topic) => {
         const at = readInteger(readObject(part.entries, topic) ?? {}, 'at') ?? 0;
+        const ownAt = store.deletedBelow(topic);
         // A master forgets a deletion once it has no record from before it.
-        if (at >= store.deletedBelow(topic) || store.deletedBelow(topic) > logStart) ends.set(topic, at);
-      }
+        if (at < ownAt && ownAt <= logStart) return;
+        ends.set(topic, at);
+        isUndone ||= at < ownAt;
+      });
       // The log can't bring back what has expired of a topic that this copy has deleted alone.
-      if (part.isWhole && [...ends].some(([topic, at]) => at < store.deletedBelow(topic))) beginSnapshot();
+      if (part.isWhole && isUndone) beginSnapshot();
       // A deletion that is adopted late removes the compaction logs of the new topic, which may have expired keys.
       const compacted = part.isWhole ? [...(store.compaction?.logs() ?? [])] : [];
       if (compacted.some(({ topic }) => ends.has(topic) && ends.get(topic) !== store.deletedBelow(topic))) {
@@ -100,7 +104,7 @@ function endKind({ logger, peerClock: clock, store, topics }: QueueKindDependenc
       if (!part.isWhole) return;
       const lacking: QueueEnd[] = [];
       const differing = new Set<string>();
-      await forEachInTurns(clock, keysOf(part, own), (topic) => {
+      await forEachKey(clock, part, own, (topic) => {
         const entry = readObject(part.entries, topic) ?? {};
         const at = readInteger(entry, 'at') ?? 0;
         const deletedAt = store.deletedBelow(topic);

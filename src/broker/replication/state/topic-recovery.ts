@@ -5,6 +5,7 @@ import { type Clock, errorText, type Logger } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage, SysFlag } from '../../../message/index.ts';
 import { isRetryOrDeadLetterTopic, isWaitingTopic } from '../../../protocol/index.ts';
 import { isLightQueue, type MessageStore } from '../../../store/index.ts';
+import { forEachInTurns } from '../../in-turns.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
 import { TopicConfig } from '../../topic/topic-config.ts';
@@ -21,6 +22,12 @@ interface Dependencies {
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
   readonly offsets: ConsumerOffsetManager;
+}
+
+interface Unlisted {
+  readonly name: string;
+  readonly queueId: number;
+  readonly lastEnd: number;
 }
 
 /** While the table doesn't change, the position is saved at most this often. */
@@ -71,7 +78,7 @@ export class TopicRecovery {
     note.change({ topicsKnownTo: undefined });
     note.persistIfChanged();
     if (knownTo === Number.POSITIVE_INFINITY) return;
-    for (const { name, queueId, lastEnd } of this.#unlisted(true)) {
+    for (const { name, queueId, lastEnd } of await this.#unlisted(true)) {
       // In doubt the topic is restored, since acknowledged messages would otherwise be out of reach.
       if (lastEnd <= knownTo || (await this.#staysDeleted(name, knownTo).catch(() => false))) continue;
       logger.warn(
@@ -113,7 +120,7 @@ export class TopicRecovery {
     const { offsets, store, topics } = this.#deps;
     const { version } = topics;
     if (version === this.#lookedAt) return;
-    for (const { name: topic, queueId, lastEnd } of [...this.#unlisted(false)]) {
+    for (const { name: topic, queueId, lastEnd } of await this.#unlisted(false)) {
       if (lastEnd > (this.#knownTo ?? lastEnd)) return;
       const { ext } = await master.ask('GET_MAX_OFFSET', { topic, queueId });
       if (ext['offset'] !== '0') continue;
@@ -123,17 +130,19 @@ export class TopicRecovery {
     this.#lookedAt = version;
   }
 
-  /** Yields the users' topics that have messages here and are not in the table, with their highest non-empty queue. */
-  *#unlisted(withUnconfirmed: boolean): Generator<{ name: string; queueId: number; lastEnd: number }> {
-    const { store, topics } = this.#deps;
-    for (const name of store.replication.queues.topics()) {
-      if (topics.has(name) || isLightQueue(name) || topics.systemTopics.isSystem(name)) continue;
+  /** Returns the users' topics that have messages here and are not in the table, with their highest non-empty queue. */
+  async #unlisted(withUnconfirmed: boolean): Promise<Unlisted[]> {
+    const { clock, store, topics } = this.#deps;
+    const found: Unlisted[] = [];
+    await forEachInTurns(clock, store.replication.queues.topics(), (name) => {
+      if (topics.has(name) || isLightQueue(name) || topics.systemTopics.isSystem(name)) return;
       const ends = store.replication.queues.endsOf(name);
       const waiting = withUnconfirmed ? store.replication.queues.awaitingDispatch(name) : [];
       const queueId = Math.max(ends.at(-1)?.queueId ?? -1, ...waiting);
       const lastEnd = waiting.length > 0 ? store.watermarks.wrote : Math.max(...ends.map((end) => end.maxPhysicalEnd));
-      if (queueId >= 0) yield { name, queueId, lastEnd };
-    }
+      if (queueId >= 0) found.push({ name, queueId, lastEnd });
+    });
+    return found;
   }
 }
 
