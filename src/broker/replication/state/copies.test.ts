@@ -18,7 +18,10 @@ import { CopyStatus } from './copy-status.ts';
 const MANY = Array.from({ length: 2200 }, (_, i) => `${'g'.repeat(8000)}${i}`);
 
 async function pair(t: TestContext, slaveConfig = {}, conf?: string) {
-  const group = new Group(t, conf === undefined ? undefined : readBrokerSettings({ file: { path: '/b.conf', text: conf } }));
+  const group = new Group(
+    t,
+    conf === undefined ? undefined : readBrokerSettings({ file: { path: '/b.conf', text: conf } }),
+  );
   const unsaved = { flushConsumerOffsetInterval: HOUR_MS };
   const master = await group.start(unsaved);
   for (let i = 0; i < 3; i++) await group.send(master);
