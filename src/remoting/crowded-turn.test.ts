@@ -19,8 +19,20 @@ test('input from a crowd of connections is spread over turns, in the order of it
     continueInput();
   }
   for (let before = 0; served.length < 200; assert.ok(clock.runSoon())) {
-    assert.equal(served.length - before, 32);
+    assert.equal(served.length - before, 26);
     before = served.length;
   }
   assert.deepEqual(served, [...Array(200).keys()]);
+});
+
+test('after a crowd of connections has closed, the cleaning up is spread over turns', () => {
+  const clock = new FakeClock(0, { manual: true });
+  const hub = new ConnectionHub(clock, silentLogger, {}, new MemoryBudget(clock));
+  const cleaned: number[] = [];
+  for (let i = 0; i < 100; i++) hub.cleanUp(() => cleaned.push(i) > 32 && clock.advance(1));
+  assert.equal(cleaned.length, 32);
+  assert.ok(clock.runSoon());
+  assert.equal(cleaned.length, 34);
+  while (clock.runSoon());
+  assert.deepEqual(cleaned, [...Array(100).keys()]);
 });

@@ -15,6 +15,7 @@ import {
   type GantryError,
   innerMap,
   type JsonObject,
+  listText,
   type PrettyDocument,
   PrettyTable,
   toJson,
@@ -358,11 +359,11 @@ export class ConsumerOffsetManager extends ConfigManager {
   /** Removes all offsets of a topic. */
   removeTopic(topic: string): void {
     this.history.remove((name) => name === topic);
-    for (const offsets of this.#inTopic(topic)) {
-      this.#remove(offsets);
-      this.deps.logger.info(`offsets of ${offsets.key} are removed`);
-      this.#changedTable();
-    }
+    const chosen = this.#inTopic(topic);
+    if (chosen.length === 0) return;
+    for (const offsets of chosen) this.#remove(offsets);
+    this.deps.logger.info(`offsets of ${listText(chosen.map(({ key }) => key))} are removed`);
+    this.#changedTable();
   }
 
   /** Works like `removeTopic` for a light queue that only the given groups can have read. It costs no more than they. */
