@@ -221,7 +221,9 @@ export class GrpcProxy {
   async #load(): Promise<Service> {
     const { clock, logger, pushPollMs = Infinity, random } = this.#options;
     const config = this.#config;
-    const [{ startService }, brokers] = await Promise.all([import('./service.ts'), this.#brokers()]);
+    // Parsing the protobuf definitions is most of the loading, so it gets a turn of the event loop to itself.
+    const service = import('./protocol/schema.ts').then(() => import('./service.ts'));
+    const [{ startService }, brokers] = await Promise.all([service, this.#brokers()]);
     return startService({ config, clock, logger, random, brokers, pushPollMs });
   }
 }

@@ -10,8 +10,9 @@ import { MessageWatches } from './clients/message-watches.ts';
 import { MessagingService } from './messaging-service.ts';
 import { RateLimit } from './rate-limit.ts';
 import { GrpcServer } from './transport/grpc-server.ts';
+import { InputTurns } from './transport/input-turns.ts';
 
-export type ServiceDependencies = Omit<ProxyDependencies, 'liteAdds' | 'renewal' | 'sessions' | 'watches'>;
+export type ServiceDependencies = Omit<ProxyDependencies, 'liteAdds' | 'renewal' | 'sessions' | 'turns' | 'watches'>;
 
 /** The parts that exist from the first connection on. */
 export interface Service {
@@ -29,11 +30,20 @@ export function startService(deps: ServiceDependencies): Service {
   const renewal = new AutoRenewal(deps);
   const sessions = new ClientSessions(deps, (session) => renewal.release(session));
   const liteAdds = new RateLimit(clock, config.maxSyncLiteSubscriptionRate);
-  const service = new MessagingService({ ...deps, liteAdds, renewal, sessions, watches: new MessageWatches(clock) });
+  const turns = new InputTurns(clock);
+  const service = new MessagingService({
+    ...deps,
+    liteAdds,
+    renewal,
+    sessions,
+    turns,
+    watches: new MessageWatches(clock),
+  });
   const server = new GrpcServer({
     clock,
     logger,
     budget: brokers.budget,
+    turns,
     canServe: () => brokers.hasBroker(),
     messageLimit: config.grpcMaxInboundMessageSize,
     callLimit: config.grpcMaxConcurrentCallsPerConnection,

@@ -40,7 +40,7 @@ test('an answer that is longer than the limit gets room when little else is held
 
 test('long answers are spread over turns, although there is memory for all', () => {
   const { clock, memory, events, wait } = setUp();
-  assert.deepEqual([memory.hasRoom(4 * MIB), memory.hasRoom(4 * MIB), memory.hasRoom(4 * MIB)], [true, true, false]);
+  assert.deepEqual([memory.hasRoom(3 * MIB), memory.hasRoom(3 * MIB), memory.hasRoom(MIB)], [true, true, false]);
   wait('third', 4 * MIB);
   clock.runSoon();
   assert.deepEqual(events, ['third has room']);

@@ -26,7 +26,7 @@ export const MAX_ANSWER_BYTES: number = 8 * 1024 * 1024;
 export const ROOM_BYTES = 'gantryRoomBytes';
 export const LACKED_BYTES = 'gantryLackedBytes';
 
-/** No further long answer is begun in a turn that has begun this much. Over gRPC, each MB costs the loop milliseconds. */
+/** One turn begins long answers of at most this size together, or a single one. Over gRPC, each MB costs milliseconds. */
 const MAX_TURN_BYTES = 6 * 1024 * 1024;
 
 /** A request waits at most this long. That is less than the 3 s after which clients give up by default. */
@@ -176,7 +176,7 @@ export class AnswerMemory extends SharedSum {
 
   #fits(bytes: number): boolean {
     if (bytes <= LONG_ANSWER_BYTES) return this.bytes <= 2 * this.limit;
-    if (this.#turnBytes >= MAX_TURN_BYTES) return false;
+    if (this.#turnBytes > 0 && this.#turnBytes + bytes > MAX_TURN_BYTES) return false;
     // An answer that is longer than the limit gets its turn too.
     return this.bytes + Math.min(2 * bytes, (3 * this.limit) / 4) <= this.limit;
   }

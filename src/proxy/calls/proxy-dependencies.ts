@@ -9,6 +9,7 @@ import type { MessageWatches } from '../clients/message-watches.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
 import type { RateLimit } from '../rate-limit.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
+import type { InputTurns } from '../transport/input-turns.ts';
 
 export interface ProxyDependencies extends BaseDependencies {
   readonly config: ProxyConfig;
@@ -17,6 +18,7 @@ export interface ProxyDependencies extends BaseDependencies {
   /** See `ProxyOptions.pushPollMs`. */
   readonly pushPollMs: number;
   readonly sessions: ClientSessions;
+  readonly turns: InputTurns;
   readonly renewal: AutoRenewal;
   readonly watches: MessageWatches;
   /** Limits the calls that add lite subscriptions, for all clients together. */

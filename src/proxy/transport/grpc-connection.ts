@@ -128,7 +128,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     socket.on('end', () => socket.end());
     socket.on('error', () => socket.destroy());
     socket.on('close', () => {
-      options.turns.leave(() => {
+      options.turns.spread(() => {
         guarded(logger, () => this.#cancelAll())();
         owner.gone();
       });
@@ -181,10 +181,11 @@ export class GrpcConnection implements CallOutput, FrameListener {
 
   #onChunk(chunk: Buffer): void {
     const nowMs = this.#options.clock.monotonic();
-    if (!this.#options.turns.admits(this.#readOn, nowMs)) return void this.#socket.pause().unshift(chunk);
+    if (!this.#options.turns.admits(this.#readOn, nowMs)) return this.#putOff(chunk);
     this.#readAt = nowMs;
     try {
-      this.#input.read(chunk);
+      const rest = this.#input.read(chunk, this.#options.turns);
+      if (rest !== undefined) this.#putOff(rest);
       this.#resetUnended();
     } catch (error) {
       if (error instanceof Http1Request) this.#socket.write(HTTP1_REFUSAL);
@@ -200,6 +201,11 @@ export class GrpcConnection implements CallOutput, FrameListener {
     const isFull = this.#output.unsentBytes > this.#options.budget.unsent.share(MAX_UNSENT_BYTES);
     // Reading resumes at 'drain', which a socket emits only after a write has returned false.
     if (isFull && this.#socket.writableNeedDrain) this.#socket.pause();
+  }
+
+  #putOff(bytes: Buffer): void {
+    this.#socket.pause().unshift(bytes);
+    this.#options.turns.wait(this.#readOn);
   }
 
   onPreface(): void {

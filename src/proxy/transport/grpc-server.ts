@@ -14,6 +14,8 @@ import { Reflection } from './reflection.ts';
 export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions, 'budget' | 'turns'> {
   /** To share a budget with another server in this process, pass it here. By default, the server has one of its own. */
   readonly budget?: MemoryBudget;
+  /** To share the line of waiting input with the handlers, pass it here. */
+  readonly turns?: InputTurns;
   /** Tells health checks whether the proxy is ready to serve. It must not reject. By default, it is always ready. */
   readonly canServe?: () => Promise<boolean>;
 }
@@ -44,7 +46,7 @@ export class GrpcServer {
     this.#options = {
       ...options,
       budget: options.budget ?? new MemoryBudget(options.clock),
-      turns: new InputTurns(options.clock),
+      turns: options.turns ?? new InputTurns(options.clock),
       method: (path) => options.method(path) ?? standard.get(path),
     };
     this.#options.budget.unsent.watch({ [Symbol.iterator]: () => this.#connections.values() });

@@ -39,6 +39,8 @@ const HTTP1_START = /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /;
 const MAX_HEADER_FRAMES = 128;
 /** A shorter frame is likely to hold one whole message, which is read fastest in one piece. */
 const MIN_STREAMED_BYTES = 16 * 1024;
+/** The length of the turn is checked after this many frames. A usual call has two. */
+const CHECKED_FRAMES = 128;
 const PRIORITY_BYTES = 5;
 const SETTING_BYTES = 6;
 const STREAM_BITS = 0x7fff_ffff;
@@ -76,11 +78,16 @@ export class Http2Input {
     this.#listener = listener;
   }
 
-  /** Hands each frame that is now whole to the listener. @throws ConnectionFault or Http1Request */
-  read(chunk: Buffer): void {
+  /**
+   * Hands each frame that is now whole to the listener. If the turn is used up before that, it returns the bytes that must
+   * be passed again. @throws ConnectionFault or Http1Request
+   */
+  read(chunk: Buffer, turn?: { readonly isUsedUp: boolean }): Buffer | undefined {
     const bytes = this.#rest === undefined ? chunk : Buffer.concat([this.#rest, chunk]);
     let at = this.#hasPreface ? this.#continueData(bytes) : this.#preface(bytes);
-    while (this.#hasPreface && at + FRAME_HEAD <= bytes.length) {
+    this.#rest = undefined;
+    for (let frames = 1; this.#hasPreface && at + FRAME_HEAD <= bytes.length; frames++) {
+      if (frames % CHECKED_FRAMES === 0 && turn?.isUsedUp) return bytes.subarray(at);
       const length = bytes.readUIntBE(at, 3);
       if (length > MAX_FRAME_BYTES) throw sizeFault(`a frame of ${length} bytes; the limit is ${MAX_FRAME_BYTES}`);
       const start = at + FRAME_HEAD;
@@ -98,7 +105,8 @@ export class Http2Input {
       this.#frame(type, 0, id, bytes, start, bytes.length);
       at = bytes.length;
     }
-    this.#rest = at < bytes.length ? bytes.subarray(at) : undefined;
+    if (at < bytes.length) this.#rest = bytes.subarray(at);
+    return undefined;
   }
 
   /** Hands on the bytes that belong to an unfinished DATA frame. Returns where the next frame begins. */

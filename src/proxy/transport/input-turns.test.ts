@@ -19,6 +19,7 @@ test('reads that come late in a turn go on in later turns, in their order and be
   const read = (id: number, nowMs: number): void => {
     const reader = (): void => void (turns.admits(reader, 0) && served.push(id));
     if (turns.admits(reader, nowMs)) served.push(id);
+    else turns.wait(reader);
   };
   for (let id = 0; id < 50; id++) read(id, id < 2 ? 0 : 26);
   assert.deepEqual(served, [0, 1]);
@@ -32,7 +33,7 @@ test('reads that come late in a turn go on in later turns, in their order and be
 test('of many connections that close together, each turn cleans up after some', () => {
   const [turns, nextTurn] = open();
   let left = 0;
-  for (let i = 0; i < 70; i++) turns.leave(() => left++);
+  for (let i = 0; i < 70; i++) turns.spread(() => left++);
   const counts = [left];
   for (let turn = 0; turn < 2; turn++) {
     nextTurn();

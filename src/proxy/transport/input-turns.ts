@@ -18,31 +18,42 @@ export class InputTurns {
   readonly #called = new WeakSet<Reader>();
   /** The monotonic time of the first read of this turn, if there was one. */
   #beganMs: number | undefined;
-  #endings = 0;
+  #works = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Returns whether input may be handled now. If not, `reader` is called in a later turn, and asks again. */
+  /** Returns whether input may be handled now. */
   admits(reader: Reader, nowMs: number): boolean {
     if (this.#beganMs === undefined) this.#begin(nowMs);
     const isNext = this.#line.size === 0 || this.#called.delete(reader);
-    if (isNext && nowMs - this.#beganMs! <= MAX_TURN_MS) return true;
-    this.#line.add(reader);
-    return false;
+    return isNext && nowMs - this.#beganMs! <= MAX_TURN_MS;
   }
 
-  /** Does the work for a connection that has closed: now, or in a later turn if many have closed. */
-  leave(work: () => void): void {
+  /** Calls a reader in a later turn, in which it asks again. It must have asked in this one. */
+  wait(reader: Reader): void {
+    this.#line.add(reader);
+  }
+
+  /** Whether the input of this turn has had its time. */
+  get isUsedUp(): boolean {
+    return this.#clock.monotonic() - (this.#beganMs ?? Number.POSITIVE_INFINITY) > MAX_TURN_MS;
+  }
+
+  /**
+   * Does work that can come for thousands at once, such as that for a closed connection or after a look-up. Beyond a few
+   * in one turn, it waits in line.
+   */
+  spread(work: () => void): void {
     if (this.#beganMs === undefined) this.#begin(this.#clock.monotonic());
-    if (++this.#endings <= TURN_READERS) work();
+    if (++this.#works <= TURN_READERS) work();
     else this.#line.add(work);
   }
 
   #begin(nowMs: number): void {
     this.#beganMs = nowMs;
-    this.#endings = 0;
+    this.#works = 0;
     this.#clock.soon(this.#end);
   }
 

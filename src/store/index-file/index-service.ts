@@ -4,7 +4,7 @@
 // Dispatch calls `beginMessage` for every record, then `putKey` for each key. Both touch only memory. A full file is
 // sealed in the background: its slots and header are written, and it is synced.
 
-import { attempt, errorText, GantryError, promised } from '../../common/index.ts';
+import { attempt, errorText, GantryError, promised, unlessFailing } from '../../common/index.ts';
 import { type Done, withFile } from '../../io/index.ts';
 import { IndexFile, type IndexUnit, walkChain } from './index-file.ts';
 import { IndexHeader, indexFileName } from './index-format.ts';
@@ -17,6 +17,9 @@ import { type ExpectedKey, keysNotIn, LostKeys } from './lost-keys.ts';
 
 /** The limit for units that wait while disk writes fail. Above it, indexing stops until the next start. */
 const MAX_BACKLOG_BYTES = 64 * 1024 * 1024;
+
+/** A smaller table of slots is read only when it is needed. */
+const MIN_SLOTS_AHEAD = 1_000_000;
 
 export class IndexService {
   readonly #options: IndexOptions;
@@ -35,6 +38,8 @@ export class IndexService {
   /** Why no more keys are taken until the next start, or undefined while all is well. */
   #standstill: string | undefined;
   readonly #lost = new LostKeys();
+  /** The slots of the last file as they were on disk at the start, until a file is continued or begun. */
+  #ahead: { readonly file: IndexFile; readonly slots: Int32Array } | undefined;
 
   private constructor(options: IndexOptions, loaded: LoadedIndex) {
     // The scan's slot table must not stay in memory after its file is sealed.
@@ -50,7 +55,21 @@ export class IndexService {
    * @throws GantryError STORE_FILE_SIZE when a file does not fit the settings, IO.
    */
   static open(options: IndexOptions): IndexService {
-    return new IndexService(options, loadIndex(options));
+    const service = new IndexService(options, loadIndex(options));
+    service.#readSlotsAhead();
+    return service;
+  }
+
+  /** Reading a table of the usual size takes 50 ms and more, which would otherwise hold up the first messages. */
+  #readSlotsAhead(): void {
+    const { fs, layout } = this.#options;
+    const file = this.#files.at(-1);
+    if (layout.slots < MIN_SLOTS_AHEAD || file === undefined || file.isFull || file.damaged || file.slots) return;
+    // A failure is met again, and reported, when the file is continued.
+    const slots = unlessFailing(() =>
+      withFile(fs, file.path, 'read', (handle) => loadSlots(handle, layout, file.header.indexCount)),
+    );
+    this.#ahead = slots && { file, slots };
   }
 
   /** The keys of all records below this physical offset are durable. */
@@ -341,16 +360,19 @@ export class IndexService {
     const header = last === undefined ? new IndexHeader() : IndexHeader.following(last.header);
     const file = new IndexFile(this.#options.path, name, this.#options.layout, header);
     this.#files.push(file);
+    this.#ahead = undefined;
     this.#writer = this.#newWriter(file, new Int32Array(this.#options.layout.slots), false);
   }
 
   /** Returns a writer that appends to a file. If the file is unreadable, reports it and returns undefined. */
   #continue(file: IndexFile): IndexWriter | undefined {
     const known = file.slots;
+    const onDisk = this.#ahead?.file === file ? this.#ahead.slots : undefined;
     file.slots = undefined;
+    this.#ahead = undefined;
     try {
       return withFile(this.#options.fs, file.path, 'read', (handle) => {
-        const slots = known ?? loadSlots(handle, this.#options.layout, file.header.indexCount);
+        const slots = known ?? onDisk ?? loadSlots(handle, this.#options.layout, file.header.indexCount);
         const writer = this.#newWriter(file, slots, true);
         if (known !== undefined) compareSlots(handle, this.#options.layout, slots, (slot) => writer.slotChanged(slot));
         return writer;

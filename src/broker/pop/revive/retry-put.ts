@@ -32,6 +32,8 @@ export const NEVER = -2;
 const INTERVALS_S = [10, 20, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
 /** The capacity of the Java map in which RocketMQ puts the properties. It determines their order. */
 const MAP_CAPACITY = 16;
+/** The properties of a record of up to this size have room for more, even if each byte becomes three in UTF-8. */
+const MAX_SHORT_BYTES = 8192;
 const FIRST_POP_TIME = '1ST_POP_TIME';
 
 export class RetryPut {
@@ -128,7 +130,8 @@ export class RetryPut {
    */
   retryTopicOf(ck: PopCheckPoint, message?: StoredMessage): string {
     if (isRetryTopic(ck.topic)) return ck.topic;
-    const hasRoom = message === undefined || this.#markedProperties(ck, message) !== undefined;
+    const isShort = message === undefined || message.storeSize <= MAX_SHORT_BYTES;
+    const hasRoom = isShort || this.#markedProperties(ck, message) !== undefined;
     const isV2 = this.#state.deps.config.enableRetryTopicV2 || !hasRoom;
     return popRetryTopic(ck.topic, ck.group, isV2);
   }

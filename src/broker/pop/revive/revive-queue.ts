@@ -41,8 +41,8 @@ const FAR_MS = 5000;
 const MAX_BODY_BYTES = 64 * 1024;
 /** A check point has at most this many messages, because RocketMQ counts them in a Java byte. */
 const MAX_MESSAGES = 127;
-/** After at most this many pops, other work of the event loop gets a turn. */
-const TURN_POPS = 64;
+/** A time slice revives at most this many messages, since writing and dispatching them follows in the same turn. */
+const SLICE_MESSAGES = 256;
 /** Larger read buffers are not kept for the next read. */
 const MAX_KEPT_BYTES = 256 * 1024;
 const NO_BYTES = Buffer.alloc(0);
@@ -72,7 +72,7 @@ export class ReviveQueue {
   constructor(state: ReviveState, put: RetryPut, queueId: number, position: number, maxOpen?: number) {
     this.#state = state;
     this.#put = put;
-    this.#slice = new TimeSlice(state.deps.clock, TURN_POPS);
+    this.#slice = new TimeSlice(state.deps.clock, SLICE_MESSAGES);
     this.#reviver = new MessageReviver(state, put);
     this.queueId = queueId;
     this.scanned = position + 1;
@@ -306,6 +306,7 @@ export class ReviveQueue {
     const failed: number[] = [];
     let taken = true;
     for (const offset of [...point.pending]) {
+      if (this.#slice.step()) await this.#slice.next();
       const end = await this.#reviver.revive(ck, offset);
       if (end === LATER) {
         taken = false;
