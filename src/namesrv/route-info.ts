@@ -198,7 +198,7 @@ export class RouteInfo {
     this.#groups.delete(who.brokerName);
     this.#writeWiped.delete(who.brokerName);
     for (const cluster of [...this.#clusters.keys()]) removeInner(this.#clusters, cluster, who.brokerName);
-    for (const topic of [...this.#topics.keys()]) this.#removeQueues(topic, who.brokerName);
+    this.#removeAllQueues(who.brokerName);
     return undefined;
   }
 
@@ -433,7 +433,7 @@ export class RouteInfo {
   }
 
   #queuesOf(brokerName: string): QueueData[] {
-    return [...this.#topics.values()].flatMap((queues) => queues.get(brokerName) ?? []);
+    return Array.from(this.#topics.values(), (queues) => queues.get(brokerName)).filter((one) => one !== undefined);
   }
 
   #putQueue(topic: string, queue: QueueData): void {
@@ -443,6 +443,15 @@ export class RouteInfo {
   #removeQueues(topic: string, brokerName: string): void {
     const queues = this.#topics.get(topic);
     if (queues?.delete(brokerName) && queues.size === 0) this.#forgetTopic(topic);
+  }
+
+  /** Is called when a broker group has gone. Deleting 100,000 topics one by one takes a tenth of a second. */
+  #removeAllQueues(brokerName: string): void {
+    if (this.#groups.size === 0) for (const table of [this.#topics, this.#queueMappings]) table.clear();
+    for (const [topic, queues] of this.#topics) {
+      if (queues.size > 1) queues.delete(brokerName);
+      else if (queues.has(brokerName)) this.#forgetTopic(topic);
+    }
   }
 
   #forgetTopic(topic: string): void {
