@@ -213,8 +213,8 @@ export class CopyBack {
     const asksFormer = isAlone && members !== undefined && store.replication.standing.origin === undefined;
     const former = asksFormer ? await formerMembers(servers, config.brokerName, MAX_WAIT_MS).catch(() => []) : [];
     const others = former.filter(({ address }) => address !== brokerAddress);
-    // A slave that has left counts as a silent one. Another master may have been this one, at an earlier address.
-    const gone = Number(others.some(({ wasSlave }) => wasSlave));
+    // For an empty log, a slave that has left is a silent one. Any other may have been this store, at another address.
+    const gone = Number(this.#ownEnd === 0 && others.some(({ wasSlave }) => wasSlave));
     const mayHaveSlaves = gone === 0 && others.length > 0 && this.#brokerRole === 'SYNC_MASTER';
     const isUnknown = isAlone && (members === undefined || mayHaveSlaves);
     this.#silent = isUnknown ? undefined : this.#mostSlaves - slaves.length + gone;
