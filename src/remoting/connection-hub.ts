@@ -358,7 +358,8 @@ export class ConnectionHub {
       const input = this.#input;
       this.#input = [];
       let served = 0;
-      while (served < input.length && !this.#isTurnUsedUp) input[served++]!.continueInput();
+      while (served < input.length && !this.#isTurnUsedUp && this.#turnEndings <= MAX_TURN_ENDINGS)
+        input[served++]!.continueInput();
       if (served === input.length) return;
       this.#input = input.slice(served).concat(this.#input);
       this.#scheduled = true;
