@@ -14,7 +14,7 @@ import { MemoryFileSystem } from '../../src/io/index.ts';
 import { splitAddress } from '../../src/remoting/index.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import type { StartClusterOptions } from '../../src/testing/start-options.ts';
-import { ANY, follow, passAMinute, type Runbook } from './runbook.ts';
+import { ANY, follow, type Runbook } from './runbook.ts';
 
 async function clusterFor(book: Runbook, t: TestContext, options: StartClusterOptions) {
   const cluster = await startCluster({ topics: ['orders'], ...options });
@@ -59,7 +59,7 @@ follow('Sends refused', 'a read-only broker, and one that is drained by mistake'
   assert.match(await book.run('gantry status', { exitCode: ANY }), /broker-a/);
   await book.run('gantry config set brokerPermission 6');
   await book.gantry('produce orders taken');
-  await passAMinute(cluster);
+  await cluster.advance('2m');
   await book.resolved('sends-refused');
   await book.gantry('cluster drain -b broker-a --yes --no-wait');
   await book.sees('draining');
@@ -83,7 +83,8 @@ follow('Slow broker', 'a master whose disk is slow, and one whose disk hangs', a
   slow.hold.end();
   await book.run('gantry cluster handover -b BROKER --yes', { more: '--linger 1s' });
   assert.notEqual(cluster.master(), slow.master);
-  await passAMinute(cluster);
+  // The finding is about the last minute, unless the former master is restarted.
+  await cluster.restart(slow.master);
   await book.resolved('slow-sync');
 
   const hung = await holdSyncs();
@@ -121,7 +122,7 @@ follow('Replica behind', 'a slave whose disk is full', async (book, t) => {
   const inSync = async () => (await book.run('gantry replicas progress')).match(/ 0 +yes$/gm)?.length;
   assert.equal(await inSync(), 1);
   fault.clear();
-  await passAMinute(cluster);
+  await cluster.advance('2m');
   await book.resolved('not-in-sync');
   assert.equal(await inSync(), 2);
 });

@@ -114,11 +114,6 @@ export class Runbook {
   }
 }
 
-/** Some findings are about the last 60 samples, and a broker takes only one for each jump of its clock. */
-export async function passAMinute(server: { advance(ms: number): Promise<void> }): Promise<void> {
-  for (let second = 0; second < 65; second++) await server.advance(1000);
-}
-
 export function follow(title: string, trouble: string, steps: (book: Runbook, t: TestContext) => Promise<void>): void {
   const options = { skip: process.platform !== 'linux' };
   test(`the runbook "${title}" helps with ${trouble}`, options, (t) => steps(new Runbook(title), t));

@@ -7,7 +7,7 @@ import { base, succeed } from '../../src/cli/run.test.support.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { ResponseCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
-import { follow, passAMinute, type Runbook } from './runbook.ts';
+import { follow, type Runbook } from './runbook.ts';
 
 follow('Disk full', 'a disk that fills up with unread messages', async (book, t) => {
   const server = await startBroker({ topics: ['orders'], storeConfig: { mappedFileSizeCommitLog: 65_536 } });
@@ -36,9 +36,9 @@ follow('Disk full', 'a disk that fills up with unread messages', async (book, t)
   await until(() => store.watermarks.minimum > 0, { everyMs: 20 });
   await fill(0.5);
   await book.gantry('produce orders taken');
-  await passAMinute(server);
-  const left = (await book.findings()).map(({ id }) => id);
-  assert.deepEqual(left.sort(), ['consumers-behind', 'messages-lost']);
+  const left = new Map((await book.findings()).map(({ id, text }) => [id, text]));
+  assert.deepEqual([...left.keys()].sort(), ['consumers-behind', 'messages-lost', 'sends-refused']);
+  assert.match(left.get('sends-refused')!, /failed in the last minute/);
 });
 
 /** Stores 600 messages in two files of the log, and returns a function that corrupts the body of one in the first. */

@@ -205,6 +205,8 @@ async function afterANight(visit: Visit): Promise<void> {
       await page.getByText(texts[Number(isChinese)]!).and(page.locator(':visible')).first().waitFor();
       await checkLayout(page, `night-${look}-${route.split('?')[0]}`);
     }
+    const details = await page.locator('td.sentence').first().boundingBox();
+    assert.ok(details!.x + details!.width <= page.viewportSize()!.width, `the details are cut off in ${look}`);
     const english = page
       .locator('table')
       .getByText(/\b(the|is|are|has|of)\b/i)

@@ -1,6 +1,7 @@
 // `gantry dead-letters move` and `replay` with RocketMQ's own consumers. The second of three messages is the bad one.
 
 import assert from 'node:assert/strict';
+import { AdminClient } from '../../../src/client/index.ts';
 import { Gantry } from '../../monitoring/gantry.ts';
 import type { Child, Row } from '../child.ts';
 import { propertiesOf, received } from '../rows.ts';
@@ -16,11 +17,13 @@ const gets = (consumer: Child, index: number): Promise<Row> =>
 /** One group, on a topic of the same name with a single queue. */
 class Case {
   readonly #gantry: Gantry;
+  readonly #namesrvAddr: string;
   readonly #name: string;
   readonly #isOrdered: boolean;
 
   constructor(env: Env, name: string, isOrdered: boolean) {
     this.#gantry = new Gantry(env.broker.namesrvAddr);
+    this.#namesrvAddr = env.broker.namesrvAddr;
     this.#isOrdered = isOrdered;
     this.#name = name;
   }
@@ -52,10 +55,10 @@ class Case {
   }
 
   async reaches(msgId: string, state: string): Promise<void> {
-    await until(`the message is ${state}`, async () => {
-      const { messages } = await this.#gantry.json(`trace ${msgId} --topic ${this.#name}`);
-      return messages[0].groups[0]?.state === state;
-    });
+    const admin = new AdminClient({ namesrvAddr: this.#namesrvAddr });
+    await admin.start();
+    const stateOf = async () => (await admin.traceMessage(msgId, this.#name)).messages[0]?.groups[0]?.state;
+    await until(`the message is ${state}`, async () => (await stateOf()) === state).finally(() => admin.close());
   }
 
   /** The consumer is one whose handler is fixed. */
@@ -95,7 +98,7 @@ function ofGrpc(language: Language): Suite {
   const start = (env: Env, group: string, isBroken: boolean): Child =>
     env
       .grpc(language)
-      .start('push', { endpoints: env.broker.grpcAddr!, topic: group, group, poison: isBroken ? 1 : -1 });
+      .start('push', { endpoints: env.broker.grpcAddr!, topic: group, group, poison: isBroken ? 1 : 'none' });
   const ordered: Scenario = {
     name: 'an ordered push consumer goes on after the move of the message at which it fails, and gets its replay',
     async run(env) {

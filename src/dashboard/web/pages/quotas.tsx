@@ -27,7 +27,7 @@ export function QuotasPage({ query }: { query: Query }) {
       cell: (row: ClusterQuota) => limitText(row, limit),
     })),
     { title: 'Brokers', class: 'clipped extra', cell: (row) => row.brokers.join(', ') },
-    { title: 'Limited now', class: 'wide', cell: (row) => row.limited.join(', ') },
+    { title: 'Limited now', class: 'clipped', cell: (row) => row.limited.join(', ') || '–' },
     { title: 'Change', cell: (row) => <QuotaChange title="Change" quota={row} /> },
   ];
   return (
@@ -39,7 +39,7 @@ export function QuotasPage({ query }: { query: Query }) {
         <QuotaChange title="Set a quota" />
       </Heading>
       <Progress of={loaded} />
-      <Card title={t('Quotas')}>
+      <Card>
         <Table rows={data.rows} id={(row) => `${row.resource} ${row.brokers[0]}`} columns={columns} />
         <Pager of={data} />
       </Card>
