@@ -5,7 +5,8 @@ import type { StoredRecord } from '../messages/stored-records.ts';
 
 /** Clients send a heartbeat every ten seconds, and each one renews the finding. */
 const NAMESPACE_MS = 120_000;
-const LATE_POPS_MS = 60_000;
+/** A lasting cause renews this with each receive. One pop that a failover has held up must not alarm for long. */
+const LATE_POPS_MS = 20_000;
 const UNREADABLE_MS = 600_000;
 /** Clients can choose a namespace of any length, so it is truncated to this. */
 const MAX_NAMESPACE_LENGTH = 128;
