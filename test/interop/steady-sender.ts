@@ -49,14 +49,20 @@ export class SteadySender {
   }
 
   /** Kills the master while sends are under way, and returns it. */
-  async killMaster(): Promise<Member> {
+  killMaster(): Promise<Member> {
+    return this.endMaster((master) => master.kill());
+  }
+
+  /** Sends to the master until `end` has made it refuse, and returns it. */
+  async endMaster(end: (master: Member) => Promise<void>): Promise<Member> {
     const master = await this.send();
-    const killAt = this.#sent + 100;
+    const endAt = this.#sent + 100;
+    let ending: Promise<void> | undefined;
     await this.#flood(master, () => {
-      if (this.#sent > killAt) void master.kill();
+      if (this.#sent > endAt) ending ??= end(master);
       return true;
     });
-    await master.kill();
+    await (ending ?? end(master));
     return master;
   }
 

@@ -1,13 +1,18 @@
-// A running cluster of two Java pairs becomes Gantry and then Java again, one broker at a time.
-// One producer and one consumer of RocketMQ's Java client stay connected throughout.
+// Running Java clusters become Gantry, one broker at a time and under load. The first scenario takes no precautions, and
+// goes back to Java. The others follow the steps of docs/start/from-java.md.
 
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { RequestCode } from '../../../src/remoting/index.ts';
 import type { Child, Row } from '../child.ts';
+import { GANTRY_ENTRY } from '../gantry-system.ts';
 import { call } from '../probe.ts';
-import { assertSameLogs, MASTER, Member, SLAVE } from '../replicas.ts';
+import { assertSameLogs, MASTER, Member, SLAVE, startController, underController, untilInSync } from '../replicas.ts';
 import { received, sent } from '../rows.ts';
 import type { Env, Suite } from '../runner.ts';
+import { SteadySender } from '../steady-sender.ts';
+import { until } from '../wait.ts';
 
 const TOPIC = 'Moving';
 const SENDS_BETWEEN_STEPS = 30;
@@ -23,10 +28,14 @@ async function startPair(env: Env, namesrv: string, name: string): Promise<Pair>
   // While its slave is replaced, a master answers FLUSH_SLAVE_TIMEOUT after this time.
   const master = await new Member(env, namesrv, name, { ...MASTER, slaveTimeout: 1000 }).start('java');
   const slave = await new Member(env, namesrv, name, SLAVE).start('java');
+  await createTopic(master);
+  return { master, slave };
+}
+
+async function createTopic(master: Member): Promise<void> {
   const queues = { readQueueNums: '2', writeQueueNums: '2', perm: '6' };
   const topic = { topic: TOPIC, defaultTopic: 'TBW102', ...queues, topicFilterType: 'SINGLE_TAG', order: 'false' };
   assert.equal((await call(master.addr, RequestCode.UPDATE_AND_CREATE_TOPIC, topic, undefined, 60_000)).code, 0);
-  return { master, slave };
 }
 
 /** Waits until both brokers of a pair store new messages, and the consumer has all that were answered so far. */
@@ -89,10 +98,73 @@ async function thereAndBack(env: Env): Promise<void> {
   }
 }
 
+async function gantry(...words: string[]): Promise<string> {
+  return (await promisify(execFile)(process.execPath, [GANTRY_ENTRY, ...words])).stdout;
+}
+
+async function pairByTheManual(env: Env): Promise<void> {
+  const { addr: namesrv } = await env.startNamesrv('java');
+  const pair = await startPair(env, namesrv, 'pair-a');
+  const { master, slave } = pair;
+  await createTopic(await new Member(env, namesrv, 'other', {}).start(env.sutKind));
+  const consumer = env.java.start('consume', { namesrv, topic: TOPIC, group: 'G-moving' });
+  const producer = env.java.start('produce', { namesrv, topic: TOPIC, count: 1e9, size: 300, 'pause-ms': 10 });
+  const permit = (permission: string) => gantry('config', 'set', 'brokerPermission', permission, '-b', master.addr);
+  try {
+    await untilServing(pair, producer, consumer);
+    await permit('4');
+    await slave.stop();
+    await slave.start(env.sutKind);
+    await until('the slave is 0 bytes behind', async () =>
+      /"behindBytes": ?0\b/.test(await gantry('replicas', 'progress', '-b', master.addr, '--json')),
+    );
+    await master.stop();
+    await master.start(env.sutKind);
+    await permit('6');
+    await untilServing(pair, producer, consumer);
+    await producer.kill();
+    await untilConsumed(sent(producer.rows), consumer);
+    await assertSameLogs(master, slave);
+    assert.deepEqual(
+      producer.rows.filter((row) => row['failed'] !== undefined),
+      [],
+    );
+  } finally {
+    await Promise.all([producer.kill(), consumer.kill()]);
+  }
+}
+
+async function electedByTheManual(env: Env): Promise<void> {
+  const { controllerAddr, namesrvAddr } = await startController(env, 'java');
+  const member = () => new Member(env, namesrvAddr, 'elected', underController(controllerAddr)).start('java');
+  const [master, slave] = [await member(), await member()];
+  const sender = new SteadySender([master, slave]);
+  await sender.createTopic();
+  await untilInSync(controllerAddr, 'elected', 2);
+  assert.equal(await sender.send(), master);
+
+  await slave.stop();
+  await slave.start(env.sutKind);
+  await sender.send();
+  await assertSameLogs(master, slave);
+  await untilInSync(controllerAddr, 'elected', 2);
+  // `mqshutdown` sends the same signal.
+  assert.equal(await sender.endMaster(() => master.stop()), master);
+  assert.equal(await sender.send(), slave);
+  await master.start(env.sutKind);
+  await untilInSync(controllerAddr, 'elected', 2);
+  await sender.assertNothingLost(env);
+  await assertSameLogs(slave, master);
+}
+
 export const migration: Suite = {
   name: 'migration',
   needs: ['java'],
   shared: 'none',
   long: true,
-  scenarios: [{ name: 'two Java pairs under load become Gantry and Java again', run: thereAndBack }],
+  scenarios: [
+    { name: 'two Java pairs under load become Gantry and Java again', run: thereAndBack },
+    { name: 'a Java pair becomes Gantry by the manual', run: pairByTheManual },
+    { name: 'a Java group under a controller becomes Gantry by the manual', run: electedByTheManual },
+  ],
 };
