@@ -53,6 +53,8 @@ export function newParcel(kind: Parcel['kind'], tag: string, sentAt: number, isB
 }
 
 const PENDING: readonly string[] = ['scheduled', 'transaction-open', 'waiting', 'in-flight', 'retrying'];
+/** The reasons of a master that has not seen a delivery. It gives the second if it has lost the group's first offset too. */
+const UNSEEN = /before a restart or a failover|when this broker first saw its offsets/;
 
 export function isFinal(fate: MessageFate | undefined): boolean {
   return fate === undefined || [fate, ...fate.groups].every(({ state }) => !PENDING.includes(state));
@@ -87,7 +89,7 @@ export function checkFate(
   // after the parcel was found in it and before its dead letter is looked up.
   if (mayHaveExpired) further.push('before-start', 'passed');
   expect('of the couriers', [...courierStates(parcel, now), ...further], couriers!);
-  if (parcel.mayBeUnseen && sorters!.reason?.includes('before a restart or a failover')) further.push('unknown');
+  if (parcel.mayBeUnseen && UNSEEN.test(sorters!.reason ?? '')) further.push('unknown');
   expect('of the sorters', [...sorterStates(parcel), ...further], sorters!);
 }
 
