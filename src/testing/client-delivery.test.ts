@@ -274,3 +274,9 @@ test("the admin client warns of a query at the broker's limit, and of a reset to
   await admin.resetOffset('G', 'T', Date.now() + 3_600_000);
   await warned(/which is in the future/);
 });
+
+test('a consumer whose group is beyond gantryMaxGroups is told of that limit', async (t) => {
+  const { member, warned } = await start(t, 2, { gantryMaxGroups: 1 });
+  await member({ group: 'pulls' });
+  await warned(/gets no messages.*gantryMaxGroups/);
+});

@@ -19,6 +19,11 @@ test('beyond gantryMaxGroups and gantryMaxTopics only the creation is refused', 
   assert.equal((await create('a', 'b')).code, ResponseCode.SUCCESS);
   assert.equal((await create('b', 'a')).code, ResponseCode.SUCCESS);
   assert.equal(groups.findOrCreate('c'), undefined);
+  const replayers = ['gantry-replay-a', 'gantry-replay-c', 'gantry-replay-gantry-replay-a'];
+  assert.deepEqual(
+    replayers.filter((name) => groups.findOrCreate(name)),
+    ['gantry-replay-a'],
+  );
 
   const send = (topic: string) => topics.createInSend(topic, 'TBW102', 'test', 4, 0)?.topicName;
   assert.deepEqual([send('first'), send('second'), send('first')], ['first', undefined, 'first']);

@@ -89,7 +89,7 @@ export class PopChecks {
     }
     const group = createsGroup ? groups.findOrCreate(pop.group) : groups.findOrDefault(pop.group);
     if (group === undefined) {
-      const remark = missingGroup(pop.group, createsGroup ? groups.creationFault(pop.group) : undefined);
+      const remark = missingGroup(pop.group, groups.creationFault(pop.group));
       return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark };
     }
     if (!group.consumeEnable) {

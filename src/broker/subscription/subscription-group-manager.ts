@@ -17,7 +17,14 @@ import {
   toJson,
 } from '../../common/index.ts';
 import { ANY_NAME, holdsAnyName, nameFault } from '../../io/index.ts';
-import { groupNameFault, isLightQueue, isSystemGroup, PREDEFINED_GROUPS, retryTopic } from '../../protocol/index.ts';
+import {
+  groupNameFault,
+  isLightQueue,
+  isSystemGroup,
+  PREDEFINED_GROUPS,
+  REPLAY_GROUP_PREFIX,
+  retryTopic,
+} from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -104,6 +111,9 @@ export class SubscriptionGroupManager extends KeyedManager {
   #limitFault(group: string, beside = 0): string | undefined {
     const limit = this.#config.gantryMaxGroups;
     if (this.#table.size + beside < limit || isSystemGroup(group)) return undefined;
+    // A full broker must still replay dead letters. That takes at most one further group for each ordinary one.
+    const replayed = group.startsWith(REPLAY_GROUP_PREFIX) ? group.slice(REPLAY_GROUP_PREFIX.length) : '';
+    if (this.has(replayed) && !replayed.startsWith(REPLAY_GROUP_PREFIX)) return undefined;
     return `The group ${group} cannot be created: this broker may have ${limit} groups (gantryMaxGroups).`;
   }
 
