@@ -52,8 +52,13 @@ export function addSilence(groups: Command): void {
     .option('--undo', 'report it again')
     .action(
       onCluster(async (cluster, group: string, { undo }: { undo?: boolean }) => {
-        const done = `${group} is ${undo ? 'reported again' : 'silenced'}`;
-        const change = (address: string) => cluster.ask(address, 'GANTRY_SILENCE_GROUP', { group, undo });
+        const unchanged = new Set<string>();
+        const change = async (address: string): Promise<void> => {
+          const { body } = await cluster.ask(address, 'GANTRY_SILENCE_GROUP', { group, undo });
+          if (undo && JSON.parse(Buffer.from(body).toString()).events.length === 0) unchanged.add(address);
+        };
+        const done = (address: string): string =>
+          `${group} ${unchanged.has(address) ? 'was not silenced' : undo ? 'is reported again' : 'is silenced'}`;
         await changeEach(cluster, await cluster.mastersOf(group), done, change);
       }),
     );
@@ -65,11 +70,19 @@ function knownKinds(text: string): string {
   return text;
 }
 
-/** Asks masters and slaves, since a former master may have events that it could not hand on. */
+/**
+ * Asks masters and slaves, since a former master may have events that it could not hand on. The members of a broker
+ * group stand in for each other, but nobody has the events of a group that is down as a whole.
+ */
 async function askAll(cluster: Cluster, request: 'GANTRY_GET_EVENTS' | 'GANTRY_ACKNOWLEDGE_LOSSES', fields: ExtFields) {
   const { gatherEvents } = await import('../../survey/index.ts');
   const gathered = await gatherEvents(cluster, await cluster.addresses('broker'), request, fields);
   const failures = gathered.failures.map(({ address, error }) => `${address}: ${failureLine(error)}`);
+  const routes = cluster.onlyAddress === undefined ? await cluster.routes() : undefined;
+  for (const { address, brokerName } of [...(routes?.lost ?? []), ...(routes?.stopped ?? [])]) {
+    if (routes?.brokers.some((running) => running.brokerName === brokerName)) continue;
+    failures.push(`${address}: ${brokerName} is not running, so its events are left out`);
+  }
   const expectAll = (): void => {
     if (failures.length > 0) throw new CommandFailure(`not every broker has answered: ${failures.join('; ')}`);
   };
@@ -78,6 +91,7 @@ async function askAll(cluster: Cluster, request: 'GANTRY_GET_EVENTS' | 'GANTRY_A
 
 async function list(cluster: Cluster, options: ListOptions): Promise<void> {
   const { count, group, kind: kinds, since: sinceMs, topic, unacknowledged: open, until: untilMs } = options;
+  if (sinceMs !== undefined && untilMs !== undefined && sinceMs > untilMs) usage('--since is later than --until');
   const fields = { sinceMs, untilMs, topic, group, kinds, open };
   const { completeSinceMs, events, expectAll } = await askAll(cluster, 'GANTRY_GET_EVENTS', fields);
   const shown = events.slice(-count);
@@ -87,7 +101,12 @@ async function list(cluster: Cluster, options: ListOptions): Promise<void> {
   else if (!open && completeSinceMs > (sinceMs ?? 0))
     warn(`the history is full, so events before ${timeText(completeSinceMs)} may be missing`);
   expectAll();
-  if (shown.length === 0 && !cluster.options.json) print('No events.');
+  if (shown.length > 0) return;
+  if (!cluster.options.json) print('No events.');
+  // Events outlast their topic or group, so a name is looked up only to tell a misspelt one from a quiet one.
+  const warnIfUnknown = (error: unknown): void => (error instanceof CommandFailure ? warn(error.message) : undefined);
+  if (group !== undefined) await cluster.mastersOf(group).catch(warnIfUnknown);
+  if (topic !== undefined) await cluster.queues(topic).catch(warnIfUnknown);
 }
 
 async function acknowledge(cluster: Cluster, ids: string[], options: Choice & { all?: boolean }): Promise<void> {
@@ -101,13 +120,16 @@ async function acknowledge(cluster: Cluster, ids: string[], options: Choice & { 
   const unknown = ids.filter((id) => !events.some((event) => event.id === id));
   if (unknown.length > 0)
     throw new CommandFailure(`no such loss waits: ${unknown.join(', ')}; see "gantry events --unacknowledged"`);
+  if (events.length === 0 && (group ?? topic) !== undefined)
+    throw new CommandFailure('no such loss waits; see "gantry events --unacknowledged"');
 }
 
 function eventLines(event: RecordedEvent): string {
-  const { address, atMs, by, closed, finding, id, kind, lastMs } = event;
+  const { address, atMs, by, closed, finding, group, id, kind, lastMs } = event;
   const isWaiting = isLoss(event) && closed === undefined;
   const details = [
     finding ?? [],
+    kind === 'silenced' ? `group ${group}` : [],
     `on ${address}`,
     by === undefined ? [] : `by ${by}`,
     lastMs === undefined ? [] : `until ${timeText(lastMs)}`,

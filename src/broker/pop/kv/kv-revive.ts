@@ -3,7 +3,7 @@
 // row is deleted only when the new record is synced. RocketMQ's PopConsumerService doesn't wait for that sync.
 
 import { errorText, type Timer, TimeSlice, WorkQueue } from '../../../common/index.ts';
-import { DONE, GONE, MessageReviver, nameOf } from '../revive/message-reviver.ts';
+import { DONE, GONE, MessageReviver } from '../revive/message-reviver.ts';
 import { LATER, NEVER, type RetryPut } from '../revive/retry-put.ts';
 import type { ReviveState } from '../revive/revive-state.ts';
 import { MAX_AHEAD_MS } from '../revive-put.ts';
@@ -149,7 +149,7 @@ export class KvRevive {
     const giveUp = (count: 'dropped' | 'gone', reason: string): number => {
       counts[count]++;
       this.#state.landed(ck);
-      this.#state.logLoss(`${nameOf(ck, [row.offset])} come back no more: ${reason}`);
+      this.#state.logLostMessages(ck, [row.offset], reason);
       return GONE;
     };
     const dropped = this.#reviver.whyDropped(ck);

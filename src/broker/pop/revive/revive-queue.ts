@@ -24,7 +24,7 @@ import {
 } from '../../../message/index.ts';
 import { GetMessageStatus, GetResult, getStatusName, PutMessageStatus } from '../../../store/index.ts';
 import { repeated } from '../../store-reads.ts';
-import { GONE, MessageReviver, nameOf } from './message-reviver.ts';
+import { GONE, MessageReviver } from './message-reviver.ts';
 import { OpenCheckPoints, type OpenEntry, type OpenPoint } from './open-check-points.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
@@ -284,7 +284,7 @@ export class ReviveQueue {
 
   #drop(point: OpenPoint, reason: string): void {
     this.#state.counts.dropped++;
-    this.#state.logLoss(`${nameOf(point.ck, point.pending)} come back no more: ${reason}`);
+    this.#state.logLostMessages(point.ck, point.pending, reason);
     // If the topic was deleted and created again, its count of messages in flight doesn't include these.
     if (point.physicalOffset >= this.#state.deps.store.deletedBelow(point.ck.topic))
       this.#landed(point.ck, point.pending.length);
@@ -320,7 +320,7 @@ export class ReviveQueue {
     if (gone.length > 0) {
       this.#state.counts.gone += gone.length;
       this.#landed(ck, gone.length);
-      this.#state.logLoss(`${nameOf(ck, gone)} come back no more: they are gone`);
+      this.#state.logLostMessages(ck, gone, 'they are gone');
     }
     if (failed.length > 0 && taken) taken = this.#putLater(point, failed, true, puts);
     return taken;
@@ -339,7 +339,7 @@ export class ReviveQueue {
       counts.dropped++;
       this.#landed(point.ck, messages.length);
       const reason = isExhausted ? 'no try has succeeded' : 'their time is further ahead than the timer can see';
-      this.#state.logLoss(`${nameOf(point.ck, messages)} come back no more: ${reason}`);
+      this.#state.logLostMessages(point.ck, messages, reason);
       return true;
     }
     counts.rePut++;

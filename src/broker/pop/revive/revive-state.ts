@@ -1,9 +1,10 @@
 // What all parts of reviving share: the running state, counters and warnings. If a message was popped but not
 // acknowledged in time, reviving makes it available again.
 
-import { recordDiscarded, SeldomWarning } from '../../../common/index.ts';
+import { type NewEvent, recordDiscarded, SeldomWarning } from '../../../common/index.ts';
 import type { PopCheckPoint, StoredMessage } from '../../../message/index.ts';
 import { EarlierCopies } from './earlier-copies.ts';
+import { nameOf } from './message-reviver.ts';
 import { ReviveCounts, type ReviveDependencies } from './revive-dependencies.ts';
 
 /** Messages that can't be revived are logged one by one up to this number, and only counted afterwards. */
@@ -30,9 +31,21 @@ export class ReviveState {
     this.deps.queues.expired(ck, message);
   }
 
-  /** Logs that messages or records have been given up on. */
-  logLoss(text: string): void {
-    recordDiscarded(this.deps.logger, `revive: ${text}`, { count: undefined });
+  /** Logs that messages of a pop have been given up on, and records that as a loss of its group. */
+  logLostMessages(ck: PopCheckPoint, offsets: readonly number[], reason: string): void {
+    const { group, queueId, topic } = ck;
+    const ranges = offsets.map((from) => ({ queueId, from, to: from + 1 }));
+    this.logLoss(`${nameOf(ck, offsets)} come back no more: ${reason}`, {
+      topic,
+      group,
+      count: offsets.length,
+      ranges,
+    });
+  }
+
+  /** Logs that records have been given up on. By default, it is unknown whose messages they describe, and how many. */
+  logLoss(text: string, which: Partial<NewEvent> = { count: undefined }): void {
+    recordDiscarded(this.deps.logger, `revive: ${text}`, which);
     if (++this.#logged <= MAX_LOGGED) this.deps.logger.warn(`revive: ${text}`);
     else if (this.#logged === MAX_LOGGED + 1) this.deps.logger.warn('revive: more of this is counted but not logged');
   }

@@ -13,6 +13,8 @@ const DESCRIBED_BY_HANDLER: readonly number[] = [
   RequestCode.UPDATE_BROKER_CONFIG,
   RequestCode.GANTRY_DEAD_LETTER_MESSAGE,
   RequestCode.GANTRY_CANCEL_MESSAGE,
+  RequestCode.GANTRY_SET_QUOTA,
+  RequestCode.GANTRY_DELETE_QUOTA,
   RequestCode.RESUME_CHECK_HALF_MESSAGE,
   RequestCode.END_TRANSACTION,
 ];
