@@ -8,6 +8,8 @@ export interface MovedMessage {
   readonly queueOffset: number;
   /** The later messages of the queue that were delivered already, and are delivered again. */
   readonly repeated: number;
+  /** Whether a consumer has locked queues of the group, to call its listener in order. */
+  readonly isOrdered: boolean;
   /**
    * `fetched` means that a consumer has got the new offset, and `pending` that none has yet. With `finished-meanwhile`
    * the dead letter is a duplicate.

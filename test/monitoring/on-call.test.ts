@@ -167,7 +167,10 @@ test('a replay to an ordered group goes to its topic, unless another group would
   await addReader();
   assert.match(await gantry.run('dead-letters replay G', 1), /consumes in order.* gantry dead-letters replay G --to T/);
   assert.equal((await gantry.json('dead-letters'))[0].waiting, 1);
+  await gantry.run('dead-letters replay G --to misspelt');
+  await gantry.run(/not come from misspelt.* first run: gantry (.*)/.exec(gantry.stderr)![1]!);
   await gantry.run('dead-letters replay G --to T');
+  assert.doesNotMatch(gantry.stderr, /not come from/);
   assert.equal((await receive()).text(), 'odd');
   const [{ messages, waiting }] = await gantry.json('dead-letters');
   assert.deepEqual([messages, waiting], [2, 0]);
@@ -185,6 +188,7 @@ for (const enableRetryTopicV2 of [false, true]) {
     assert.deepEqual([again.topic, again.text(), again.reconsumeTimes], ['T', 'odd', 0]);
     await consumer.ack(again);
     await until(async () => (await all.fate('odd')) === 'passed', { limitMs: 5000 });
+    assert.match((await all.trace('odd')).groups[0]!.text, /no further failure/);
     assert.equal((await server.messages('T')).length, 1);
     assert.doesNotMatch(await gantry.run('groups'), /G_T/);
   });

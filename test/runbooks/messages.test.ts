@@ -69,6 +69,7 @@ for (const kind of ['orderlyHandler', 'handler'] as const) {
       assert.match(await book.gantry(`dead-letters move G ${first.msgId} --yes`, 1), /not the first unfinished one/);
       const preview = await book.run('gantry dead-letters move', { more });
       assert.match(preview, /gets 1 later message again[\s\S]*Nothing was changed/);
+      assert.equal(/restart of that consumer/.test(preview), kind === 'orderlyHandler');
       assert.equal(server.committedOffset('G', 'T'), 1);
       await book.run('gantry dead-letters move', { more: `${more} --yes` });
       await until(() => handled.has('third') && server.committedOffset('G', 'T') === 3);

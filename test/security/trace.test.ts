@@ -30,6 +30,9 @@ test('a trace leaves out the topics and groups of others, and says so', async (t
   assert.deepEqual(namesIn(own), [['orders', 'shop', 'shop']]);
   assert.match(own.notes.join(), /Groups on which the user has neither Sub nor Get/);
   assert.match((await trace(shop, { key: 'k', topic: 'secret' })).notes.join(), /Sub or Get on Topic:secret/);
+  for (const key of [ids.get('secret')!, 'absent'])
+    assert.match((await trace(shop, { key })).notes.join(), /Topics on which the user has neither Sub nor Get/);
+  assert.deepEqual((await trace(admin, { key: 'absent' })).notes, []);
   for (const more of [{}, { topic: 'orders' }])
     assert.deepEqual((await trace(shop, { key: ids.get('secret')!, ...more })).messages, []);
 });

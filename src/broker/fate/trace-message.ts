@@ -83,6 +83,9 @@ export async function traceOnBroker(
   let [before, messages] = ['', await find()];
   for (let left = MAX_REPEATS; left > 0 && mayBeStale(context, messages) && statesOf(messages) !== before; left--)
     [before, messages] = [statesOf(messages), await find()];
+  // The note doesn't depend on whether such a topic has the key, which the user must not learn.
+  if (messages.length === 0 && topic === undefined && !allows(topicNeed('*', READ)))
+    search.notes.add('Topics on which the user has neither Sub nor Get are left out.');
   return { brokerName, messages, notes: [...search.notes] };
 }
 

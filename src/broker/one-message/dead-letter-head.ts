@@ -21,7 +21,7 @@ import { Perm } from '../topic/topic-config.ts';
 
 export type MoveContext = Pick<
   BrokerContext,
-  'config' | 'consumers' | 'logger' | 'offsets' | 'peerClock' | 'pop' | 'store' | 'storeHost' | 'topics'
+  'config' | 'consumers' | 'locks' | 'logger' | 'offsets' | 'peerClock' | 'pop' | 'store' | 'storeHost' | 'topics'
 >;
 
 /** A consumer that pulls or pops learns of a reset within this time. */
@@ -39,7 +39,8 @@ export function deadLetterHead(context: MoveContext, request: Request): void {
     const { messageId: msgId, queueId, queueOffset, sysFlag, topic } = message;
     if (sysFlag & SysFlag.INNER_BATCH) refuse(ResponseCode.SYSTEM_ERROR, 'the message is stored as part of a batch');
     const deliveredTo = context.offsets.find(group, topic)?.flows?.get(queueId)?.deliveredTo ?? 0;
-    const plan = { msgId, topic, queueId, queueOffset, repeated: Math.max(0, deliveredTo - queueOffset - 1) };
+    const repeated = Math.max(0, deliveredTo - queueOffset - 1);
+    const plan = { msgId, topic, queueId, queueOffset, repeated, isOrdered: context.locks.hasLiveLock(group) };
     const moved: MovedMessage = { ...plan, outcome: isPreview ? 'preview' : await move(context, group, message, by) };
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(moved)));
   });

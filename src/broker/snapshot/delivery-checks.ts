@@ -79,7 +79,7 @@ export function queuesNotRead(_: BrokerSnapshot, groups: readonly GroupSnapshot[
       figures: { group: group.group, topic: topic.topic, lag, ms },
       text: `No consumer of ${group.group} asks for ${which} of ${topic.topic}, where ${countOf(lag, 'message')} waited for up to ${durationText(ms)}.`,
       advice:
-        'Check that none of its consumers is paused, and that all subscribe to the same topics, have different client ids, and may read the topic.',
+        'Check that none of its consumers is paused or hangs in an ordered listener, and that all subscribe to the same topics, have different client ids, and may read the topic.',
     };
   });
 }

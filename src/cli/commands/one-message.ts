@@ -9,6 +9,8 @@ import { type Cluster, clusterCommand, onCluster } from './cluster-command.ts';
 import { yesOption } from './frame.ts';
 
 const PREVIEW = 'Nothing was changed. Add --yes to do it.';
+const IF_HUNG =
+  'The group consumes in order: if its listener hangs, the queue may go on only after a restart of that consumer.';
 const OUTCOMES: Readonly<Record<MovedMessage['outcome'], string>> = {
   preview: PREVIEW,
   fetched: 'Done. A consumer has got the new offset.',
@@ -62,12 +64,13 @@ async function askEach<T>(
 }
 
 async function move(cluster: Cluster, group: string, msgId: string, { yes }: { yes?: boolean }): Promise<void> {
-  const describe = ({ outcome, queueId, queueOffset, repeated, topic }: MovedMessage): string[] => [
+  const describe = ({ isOrdered, outcome, queueId, queueOffset, repeated, topic }: MovedMessage): string[] => [
     `Message ${msgId}, at offset ${queueOffset} in queue ${queueId} of ${topic}, goes to the dead letters of ${group}.`,
     ...(repeated > 0
       ? [`The group gets ${countOf(repeated, 'later message')} again, which it has fetched already.`]
       : []),
     OUTCOMES[outcome],
+    ...(isOrdered && outcome !== 'finished-meanwhile' ? [IF_HUNG] : []),
   ];
   const fields = { group, msgId, apply: yes === true };
   const moved = await askEach(cluster, await cluster.mastersOf(group), 'GANTRY_DEAD_LETTER_MESSAGE', fields, describe);

@@ -65,15 +65,16 @@ export async function traceWith(key: string, ask: (key: string) => Promise<Broke
 
 function joined(findings: MessageFinding[]): MessageFate {
   const best = STATES.flatMap((state) => findings.filter((one) => one.state === state))[0] ?? findings[0]!;
+  const events = findings.flatMap((one) => one.events).sort((a, b) => a.atMs - b.atMs);
   const ofGroups = findings.flatMap(({ groups }) => groups).sort((a, b) => a.sinceMs - b.sinceMs);
   const groups = [...new Set(ofGroups.map(({ group }) => group))].sort().map((name) => {
     const own = ofGroups.filter(({ group }) => group === name);
     // The newest copy decides. But if the group was moved back to an earlier copy, that one will be delivered again.
     const { sinceMs, ...fate } = own.findLast(({ state }) => state === 'waiting') ?? own.at(-1)!;
-    const text = withReason(groupText(fate), fate.reason);
+    const wasDeadLetter = events.some(({ group, kind }) => group === name && kind === 'dead-letter');
+    const text = withReason(groupText(fate, wasDeadLetter), fate.reason);
     return { ...fate, text: fate.lastError === undefined ? text : `${text} (last error: ${fate.lastError})` };
   });
-  const events = findings.flatMap((one) => one.events).sort((a, b) => a.atMs - b.atMs);
   return { ...best, text: withReason(messageText(best), best.reason), events, groups };
 }
 
@@ -91,7 +92,8 @@ function messageText({ state, atMs, checks = 0 }: MessageFinding): string {
   return texts[state] ?? state;
 }
 
-function groupText({ state, atMs, retry, ahead = 0, client, filter, replay }: Omit<GroupFinding, 'sinceMs'>): string {
+function groupText(fate: Omit<GroupFinding, 'sinceMs'>, wasDeadLetter: boolean): string {
+  const { state, atMs, retry, ahead = 0, client, filter, replay } = fate;
   const [time, prefix] = [timeText(atMs), retry > 0 ? `retry ${retry}, ` : ''];
   const texts: Partial<Record<typeof state, string>> = {
     waiting: `${prefix}${countOf(ahead, 'message')} ahead`,
@@ -101,7 +103,7 @@ function groupText({ state, atMs, retry, ahead = 0, client, filter, replay }: Om
     filtered: `not matched by filter ${filter}`,
     'skipped-by-reset': `${prefix}skipped by a reset at ${time}`,
     'before-start': `skipped, because the group began at a later message at ${time}`,
-    passed: `${prefix}passed with no ${retry > 0 ? 'further ' : ''}failure known`,
+    passed: `${prefix}passed with no ${retry > 0 || wasDeadLetter ? 'further ' : ''}failure known`,
   };
   return texts[state] ?? state;
 }

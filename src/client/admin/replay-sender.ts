@@ -12,6 +12,7 @@ import { DELIVERY_PROPERTIES, decodeOffsetMessageId, normalTopicOf, PropertyName
 import {
   INNER_PRODUCER_GROUP,
   isRetryTopic,
+  REPLAY_GROUP_PREFIX,
   type ReplayedMessage,
   type ReplayTarget,
   retryTopic,
@@ -21,7 +22,7 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import { copyOf, deadLetterTopic, expectDurable } from '../consumer/send-back.ts';
 import type { EncodedMessage } from '../message/message-encoder.ts';
 import { RECEIVED, type ReceivedMessage, type SendResult } from '../message/message-types.ts';
-import type { MessageQueue } from '../message/queues.ts';
+import { type MessageQueue, queueKey } from '../message/queues.ts';
 import { QUEUE } from '../message/validators.ts';
 import { selectByShardingKey } from '../producer/producer.ts';
 import { SendKernel } from '../producer/send-kernel.ts';
@@ -47,6 +48,8 @@ export class ReplaySender {
   readonly #kernel: SendKernel;
   /** The key is the name of a broker, and a topic. */
   readonly #targets = new Map<string, Promise<ReplayTarget>>();
+  /** The queues of dead letters for which a warning has named the place to go back to. */
+  readonly #warnedOf = new Set<string>();
 
   constructor(client: ClientInstance, group: string) {
     this.#client = client;
@@ -56,7 +59,7 @@ export class ReplaySender {
 
   /** @throws GantryError if the copy is not stored safely, or would reach other groups and `topic` is not given */
   async send(message: ReceivedMessage, topic: string | undefined): Promise<SendResult> {
-    if (topic !== undefined) return await this.#sendTo(message, topic);
+    if (topic !== undefined) return await this.#sendToNamed(message, topic);
     const group = this.#group;
     const last = message.properties.get(PropertyName.RETRY_TOPIC) ?? '';
     const origin = normalTopicOf(last, group);
@@ -70,6 +73,21 @@ export class ReplaySender {
       'CLIENT_STATE',
       `the group ${group} gets no dead letter by way of a retry topic, because ${refusal}, and other groups may read ${origin} too; to send them there for all groups, run: gantry dead-letters replay ${group} --to ${origin}`,
     );
+  }
+
+  /** A send creates a misspelt topic, and the dead letters count as replayed. The warning says how to undo the latter. */
+  async #sendToNamed(message: ReceivedMessage, topic: string): Promise<SendResult> {
+    const result = await this.#sendTo(message, topic);
+    const { queue, queueOffset } = message;
+    const origin = normalTopicOf(message.properties.get(PropertyName.RETRY_TOPIC) ?? '', this.#group);
+    if (topic !== origin && !isRetryTopic(topic) && !this.#warnedOf.has(queueKey(queue))) {
+      this.#warnedOf.add(queueKey(queue));
+      const place = `${queue.topic} -b ${queue.brokerName} --queue ${queue.queueId} --offset ${queueOffset}`;
+      this.#client.logger.warn(
+        `the dead letters did not come from ${topic}, so ${this.#group} may not get them there; to replay them once more, first run: gantry reset ${REPLAY_GROUP_PREFIX}${this.#group} ${place} --yes`,
+      );
+    }
+    return result;
   }
 
   /** Dead letters with the same sharding key go to one queue, and so keep their order. */
