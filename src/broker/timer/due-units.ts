@@ -113,6 +113,6 @@ async function lookThrough(log: TimerLog, slice: TimeSlice, from: number, timeMs
     if (unit.slotTime === timeMs) due.push(position, unit);
     return true;
   };
-  await log.scanInTurns(from, visit, slice, () => {});
+  await log.scanInSlices(from, visit, slice, () => {});
   return due;
 }

@@ -45,7 +45,7 @@ export class MetricsRevision {
       }
       return true;
     };
-    await log.scanInTurns(log.first, visit, new TimeSlice(this.#state.clock));
+    await log.scanInSlices(log.first, visit, new TimeSlice(this.#state.clock));
     for await (const { realTopic } of timeline ? messagesOfRows(this.#state, timeline, rowsMs, logEnd) : []) {
       counts.set(realTopic.hash, (counts.get(realTopic.hash) ?? 0) + 1);
     }

@@ -48,7 +48,7 @@ export class TimerRetention {
     const count = this.#begin(start, end);
     try {
       const { log } = this.#progress;
-      count.position = await log.scanInTurns(this.#fileBefore(start), this.#visit(count), new TimeSlice(this.#clock));
+      count.position = await log.scanInSlices(this.#fileBefore(start), this.#visit(count), new TimeSlice(this.#clock));
     } catch (error) {
       this.#failed(count, error);
     } finally {

@@ -65,11 +65,11 @@ test('a scan in turns looks at 4,096 units in each, and sees what is appended me
   const seen: number[] = [];
   const turns: number[] = [];
   const visit = (_position: number, { offset }: TimerUnit): boolean => seen.push(offset) > 0;
-  const next = async (): Promise<void> => {
+  const stop = await log.scanInTurns(0, visit, async () => {
     turns.push(seen.length);
     if (turns.length === 1) append(500);
-  };
-  const stop = await log.scanInTurns(0, visit, { step: () => true, next });
+    return true;
+  });
   assert.deepEqual(turns, [4096, 8192]);
   assert.deepEqual(
     seen,
@@ -91,7 +91,10 @@ test('a scan in turns goes on behind files that are removed meanwhile', async ()
   await log.flush();
   const seen: number[] = [];
   const visit = (_position: number, { offset }: TimerUnit): boolean => seen.push(offset) > 0;
-  await log.scanInTurns(0, visit, { step: () => true, next: async () => void log.removeBelow(9_000, new TimerUnit()) });
+  await log.scanInTurns(0, visit, async () => {
+    log.removeBelow(9_000, new TimerUnit());
+    return true;
+  });
   assert.deepEqual([seen[4095], seen[4096], seen.at(-1)], [4095, 9_000, 11_999]);
   log.close();
 });
