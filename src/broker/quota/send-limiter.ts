@@ -22,6 +22,12 @@ const MAX_LINE_BYTES = 8 * 1024 * 1024;
 const MAX_HELD_BYTES = 32 * 1024 * 1024;
 /** Beyond this many waiting refusals, a refusal leaves at once. */
 const MAX_REFUSALS = 100_000;
+/**
+ * Refusals that fall due together leave in steps of a millisecond, each with this share of those that wait, or at least
+ * this many. Their retries then arrive evenly, and not as one burst that the neighbours must wait for.
+ */
+const REFUSED_SHARE = 1 / 200;
+const MIN_REFUSED = 8;
 
 export interface SendLimiterDependencies extends MeterDependencies {
   readonly rights: Rights;
@@ -139,8 +145,9 @@ export class SendLimiter {
 
   #sendRefusals(): void {
     const nowMs = this.#clock.monotonic();
+    let left = Math.max(MIN_REFUSED, REFUSED_SHARE * this.#refusals.length);
     for (let next = this.#refusals.peek(); next !== undefined; next = this.#refusals.peek()) {
-      if (next.atMs > nowMs) return this.#at(next.atMs, () => this.#sendRefusals());
+      if (next.atMs > nowMs || left-- <= 0) return this.#at(next.atMs, () => this.#sendRefusals());
       this.#refusals.shift();
       next.request.answer(ResponseCode.SYSTEM_BUSY, quotaRemark(next.text));
     }
