@@ -58,7 +58,7 @@ export class RecordCopy {
       let next =
         chunk === undefined
           ? this.#copyCached(result, i, hotFrom, target, to)
-          : this.#copyRun(result, i, chunk, target, to);
+          : this.#copyFromChunk(result, i, chunk, target, to);
       if (chunk === undefined && next === i && position >= recentFrom && result.copiedPart === 0) {
         view ??= viewOf(target);
         next = this.#copyFromSystem(result, i, target, view, to, position < hotFrom);
@@ -109,14 +109,7 @@ export class RecordCopy {
       if (position < lowest || position + size > limit) break;
       if (!isRecordOf(view, (position - lastStart) | 0, size, position, queueId)) break;
     }
-    for (let i = index, to = at; i < end; ) {
-      const position = positions[i]!;
-      let length = sizes[i++]!;
-      while (i < end && positions[i] === position + length) length += sizes[i++]!;
-      setBytes(target, new Uint8Array(buffer, (position - lastStart) | 0, length), to);
-      to += length;
-      result.copiedPart = 0;
-    }
+    copyRuns(result, index, end, buffer, lastStart, target, at);
     return end;
   }
 
@@ -150,31 +143,17 @@ export class RecordCopy {
     return next;
   }
 
-  /**
-   * Copies a record from memory, with those that follow it directly in the log. Returns the index after the last one
-   * copied.
-   */
-  #copyRun(result: GetResult, index: number, chunk: Chunk, target: Uint8Array, to: number): number {
-    const { positions, sizes } = result;
-    const position = positions[index]!;
-    const from = position - chunk.start;
-    let length = sizes[index]!;
-    if (!isRecordIn(chunk, from, length)) {
-      this.#notes.record(position, NOT_NAMED);
+  /** Works like `#copyCached`, for the records in one chunk of the log's memory. */
+  #copyFromChunk(result: GetResult, index: number, chunk: Chunk, target: Uint8Array, at: number): number {
+    const { positions, sizes, count } = result;
+    const { bytes, start } = chunk;
+    let end = index;
+    while (end < count && isRecordIn(chunk, positions[end]! - start, sizes[end]!)) end++;
+    if (end === index) {
+      this.#notes.record(positions[index]!, NOT_NAMED);
       removeRecord(result, index);
-      return index;
-    }
-    let next = index + 1;
-    while (
-      next < result.count &&
-      positions[next] === position + length &&
-      isRecordIn(chunk, from + length, sizes[next]!)
-    ) {
-      length += sizes[next++]!;
-    }
-    setBytes(target, chunk.bytes.subarray(from, from + length), to);
-    result.copiedPart = 0;
-    return next;
+    } else copyRuns(result, index, end, bytes.buffer, start - bytes.byteOffset, target, at);
+    return end;
   }
 
   /**
@@ -264,6 +243,27 @@ export class RecordCopy {
   }
 }
 
+/** Copies the records from `index` up to `end`, neighbours in the log together. `buffer` begins at the offset `base`. */
+function copyRuns(
+  result: GetResult,
+  index: number,
+  end: number,
+  buffer: ArrayBufferLike,
+  base: number,
+  target: Uint8Array,
+  at: number,
+): void {
+  const { positions, sizes } = result;
+  for (let i = index, to = at; i < end; ) {
+    const position = positions[i]!;
+    let length = sizes[i++]!;
+    while (i < end && positions[i] === position + length) length += sizes[i++]!;
+    setBytes(target, new Uint8Array(buffer, (position - base) | 0, length), to);
+    to += length;
+    result.copiedPart = 0;
+  }
+}
+
 /** Returns whether the records of a pull are far apart. One record alone says nothing about its queue. */
 function liesFarApart({ positions, sizes, count, totalBytes }: GetResult): boolean {
   if (count < 2) return false;
@@ -273,7 +273,7 @@ function liesFarApart({ positions, sizes, count, totalBytes }: GetResult): boole
 
 /** Returns whether a chunk has a record of `size` bytes at `at`, as far as its first field says. */
 function isRecordIn({ used, view }: Chunk, at: number, size: number): boolean {
-  return at + size <= used && size >= MIN_RECORD_BYTES && view.getInt32(at) === size;
+  return at >= 0 && at + size <= used && size >= MIN_RECORD_BYTES && view.getInt32(at) === size;
 }
 
 /** Returns whether the record at `at` has this physical offset and queue id. */
