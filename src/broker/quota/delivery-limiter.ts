@@ -37,7 +37,7 @@ export interface Reader extends WaitingRequest, Pick<ReadRequest, 'caller' | 'me
 export class Ration {
   readonly messages: number;
   /** The meters that have charged it. */
-  readonly charged: Array<readonly [FairMeter, Turn]> = [];
+  readonly charged: Array<{ readonly meter: FairMeter; readonly turn: Turn }> = [];
   /** Called if the request reads all of it. */
   usedUp: (() => void) | undefined;
 
@@ -48,8 +48,11 @@ export class Ration {
 
 /** Tells the meters what a request with a ration has got: `messages`, as the records in `bytes[start, end)`. */
 export function settle(reader: Pick<Reader, 'ration'>, messages = 0, bytes?: Uint8Array, start = 0, end = 0): void {
-  const bodies = bytes === undefined ? 0 : bodyBytes(bytes, start, end);
-  for (const [meter, turn] of reader.ration!.charged) meter.settle(turn, messages, bodies);
+  let bodies: number | undefined;
+  for (const { meter, turn } of reader.ration!.charged) {
+    if (meter.msPerByte > 0 && bytes !== undefined) bodies ??= bodyBytes(bytes, start, end);
+    meter.settle(turn, messages, bodies ?? 0);
+  }
   if (messages >= reader.ration!.messages) reader.ration!.usedUp?.();
   reader.ration = undefined;
 }
@@ -102,19 +105,20 @@ export class DeliveryLimiter {
    */
   admits(reader: Reader, topic: string, wanted: number, leftMs: number | undefined): boolean {
     if (reader.ration !== undefined || wanted <= 0) return true;
-    const { groups, topics, users } = this.meters;
-    const ofUser = reader.caller?.username ? users.of(reader.caller.username) : undefined;
-    const shared = this.#isTool(reader, topic) ? [] : [groups.of(reader.group), topics.of(topic)];
-    const meters = [ofUser, ...shared].filter((meter) => meter !== undefined);
+    const meters = this.#metersOf(reader, topic);
     if (meters.length === 0) return true;
+    const nowMs = this.#clock.monotonic();
     let messages = wanted;
-    for (const meter of meters) messages = Math.min(messages, meter.slice);
+    for (const meter of meters) messages = Math.min(messages, meter.sliceAt(nowMs));
     const waitMs = leftMs === undefined ? MIN_WAIT_MS : Math.min(leftMs - EARLY_MS, MAX_WAIT_MS);
-    const untilMs = this.#clock.monotonic() + waitMs;
+    const untilMs = nowMs + waitMs;
     const ration = new Ration(messages);
     const wait: Wait = { reader, topic, ration, meters, untilMs, turn: undefined, timer: undefined };
     // A distant consumer never waits for its turn. It is slowed by getting less than it asks for.
-    const tightest = messages < wanted ? meters.find((meter) => meter.slice <= messages && meter.isDrawnOn) : undefined;
+    const tightest =
+      messages < wanted
+        ? meters.find((meter) => meter.sliceAt(nowMs) <= messages && meter.isDrawnOn(nowMs))
+        : undefined;
     if (tightest !== undefined) {
       ration.usedUp = () => {
         // A request that has stood in a line is counted already.
@@ -122,7 +126,7 @@ export class DeliveryLimiter {
         this.#noteSlowed(wait, tightest);
       };
     }
-    return this.#advance(wait);
+    return this.#advance(wait, nowMs);
   }
 
   /** Returns the text of the quota that has held a group back in a topic in the last seconds, if one has. */
@@ -142,6 +146,19 @@ export class DeliveryLimiter {
     for (const wait of [...this.#waits]) this.#giveUp(wait, (reader) => reader.forget());
   }
 
+  #metersOf(reader: Reader, topic: string): FairMeter[] {
+    const { groups, topics, users } = this.meters;
+    const meters: FairMeter[] = [];
+    const ofUser = reader.caller?.username ? users.of(reader.caller.username) : undefined;
+    if (ofUser !== undefined) meters.push(ofUser);
+    const ofGroup = groups.of(reader.group);
+    const ofTopic = topics.of(topic);
+    if ((ofGroup ?? ofTopic) === undefined || this.#isTool(reader, topic)) return meters;
+    if (ofGroup !== undefined) meters.push(ofGroup);
+    if (ofTopic !== undefined) meters.push(ofTopic);
+    return meters;
+  }
+
   /** Anybody can give a group the name of a tool's, so the name alone lifts no quota where users are known. */
   #isTool({ caller, group }: Reader, topic: string): boolean {
     if (group.startsWith(REPLAY_GROUP_PREFIX)) return isDeadLetterTopic(topic);
@@ -149,17 +166,17 @@ export class DeliveryLimiter {
   }
 
   /** Passes the remaining meters. Returns false if the request stands in the line of one. */
-  #advance(wait: Wait): boolean {
+  #advance(wait: Wait, nowMs: number): boolean {
     const { meters, ration, reader } = wait;
     while (ration.charged.length < meters.length) {
       const meter = meters[ration.charged.length]!;
       const granted = (): void => this.#granted(wait, meter, turn);
       const turn: Turn = { member: reader.member, messages: ration.messages, bytes: 0, granted };
-      if (!meter.enter(turn)) {
+      if (!meter.enter(turn, nowMs)) {
         this.#standInLine(wait, meter, turn);
         return false;
       }
-      ration.charged.push([meter, turn]);
+      ration.charged.push({ meter, turn });
     }
     this.#endWait(wait);
     return true;
@@ -176,9 +193,9 @@ export class DeliveryLimiter {
 
   #granted(wait: Wait, meter: FairMeter, turn: Turn): void {
     wait.turn = undefined;
-    wait.ration.charged.push([meter, turn]);
+    wait.ration.charged.push({ meter, turn });
     if (!wait.reader.isWanted) this.#giveUp(wait, (reader) => reader.forget());
-    else if (this.#advance(wait)) wait.reader.resume();
+    else if (this.#advance(wait, this.#clock.monotonic())) wait.reader.resume();
   }
 
   #giveUp(wait: Wait, end: (reader: Reader) => void): void {
@@ -191,7 +208,8 @@ export class DeliveryLimiter {
 
   #endWait(wait: Wait): void {
     wait.reader.ration = wait.ration;
-    wait.timer?.cancel();
+    if (wait.timer === undefined) return;
+    wait.timer.cancel();
     this.#waits.delete(wait);
   }
 

@@ -40,20 +40,19 @@ export class FairMeter extends Meter {
   }
 
   /** The number of messages that one request may get. It includes what is saved up, or a distant consumer would get less. */
-  get slice(): number {
+  sliceAt(nowMs: number): number {
     if (this.msPerByte > 0 && this.#bodyBytes === undefined) return 1;
-    const savedMs = Math.min(BURST_MS, Math.max(0, -this.waitMs(this.#clock.monotonic())));
+    const savedMs = Math.min(BURST_MS, Math.max(0, -this.waitMs(nowMs)));
     return Math.max(1, Math.floor((SLICE_MS + savedMs) / this.#costMs(1, this.#bodyBytes ?? 0)));
   }
 
   /** Whether less is saved up than could be. */
-  get isDrawnOn(): boolean {
-    return this.waitMs(this.#clock.monotonic()) > -BURST_MS;
+  isDrawnOn(nowMs: number): boolean {
+    return this.waitMs(nowMs) > -BURST_MS;
   }
 
   /** Returns true if the turn is charged at once. Otherwise it waits for `granted`, or until it leaves. */
-  enter(turn: Turn): boolean {
-    const nowMs = this.#clock.monotonic();
+  enter(turn: Turn, nowMs: number): boolean {
     const next = this.#nextMember();
     const mayPass =
       next === undefined
@@ -79,10 +78,12 @@ export class FairMeter extends Meter {
   /** Replaces what a turn was charged in advance by what it has got. */
   settle(turn: Turn, messages: number, bytes: number): void {
     this.correct(messages - turn.messages, bytes - turn.bytes);
-    const tag = this.#tags.get(turn.member);
     const differenceMs = this.#costMs(messages, bytes) - this.#costMs(turn.messages, turn.bytes);
+    const tag = differenceMs === 0 ? undefined : this.#tags.get(turn.member);
     if (tag !== undefined) this.#tags.set(turn.member, tag + differenceMs);
-    if (messages > 0) this.#bodyBytes = ((this.#bodyBytes ?? bytes / messages) + bytes / messages) / 2;
+    // Without a limit on bytes, nobody has counted them.
+    if (this.msPerByte === 0) this.#bodyBytes = undefined;
+    else if (messages > 0) this.#bodyBytes = ((this.#bodyBytes ?? bytes / messages) + bytes / messages) / 2;
     if (differenceMs < 0) this.reschedule();
   }
 
