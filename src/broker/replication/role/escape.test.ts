@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { sumBy } from '../../../common/index.ts';
 import { recallHandleOf } from '../../../message/index.ts';
 import { TIMER_TOPIC, TRANS_GROUP, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
@@ -150,6 +151,8 @@ for (const names of [['other'], ['other', 'third']]) {
     await fail();
     cluster.aheadMs += HOUR_MS;
     await cluster.until(() => timer.figures.rolled === 2 && timer.log.isSafe);
+    // If the clock jumped between the two, the message would be due before its recall is read.
+    await cluster.until(() => sumBy(others, (other) => other.internals.timer.position?.queueOffset ?? 0) === 2);
     cluster.aheadMs += 2 * HOUR_MS;
     const total = (figure: 'deleted' | 'delivered'): number =>
       others.reduce((sum, other) => sum + other.internals.timer.figures[figure], 0);
