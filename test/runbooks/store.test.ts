@@ -64,8 +64,9 @@ follow('Corrupt store', 'a corrupt record of a running broker that has no other 
   book.configure('running', 'gantryCheckPauseMillis=1000');
   const server = await book.start();
   (await fill(book))();
-  const { advice } = await book.sees('log-damaged');
-  book.names['NUMBER'] = /gantryDiscardDamage[= ](\d+)/.exec(advice)![1]!;
+  // The finding offers the discard only once a repair has failed.
+  const offered = async () => /gantryDiscardDamage[= ](\d+)/.exec((await book.sees('log-damaged')).advice)?.[1];
+  book.names['NUMBER'] = await until(offered, { everyMs: 500 });
   await book.run('gantry config set gantryDiscardDamage NUMBER -b MASTER:PORT');
   await until(async () => /1 message was discarded/.test(await book.gantry('events')), { everyMs: 500 });
   await book.gantry('events ack --all');
