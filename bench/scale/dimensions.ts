@@ -53,13 +53,17 @@ function join(peer: Peer, id: number, groupName: string, topics: string[]): Prom
   return peer.must('HEART_BEAT', {}, { clientID: `10.0.0.1@${id}`, producerDataSet: [], consumerDataSet });
 }
 
-/** Resolves when the pull has got the message at this offset. */
-async function pull(peer: Peer, consumerGroup: string, queueId: number, queueOffset: number): Promise<void> {
-  const fields = { consumerGroup, topic: TOPIC, queueId, queueOffset, maxMsgNums: 32, subscription: '*', sysFlag: 6 };
-  for (;;) {
-    const { code, remark } = await peer.ask('PULL_MESSAGE', { ...fields, suspendTimeoutMillis: 60_000 });
-    if (code === ResponseCode.SUCCESS) return;
-    assert.ok(code === ResponseCode.PULL_RETRY_IMMEDIATELY || code === ResponseCode.PULL_NOT_FOUND, remark);
+const { PULL_NOT_FOUND, PULL_OFFSET_MOVED, PULL_RETRY_IMMEDIATELY, SUCCESS } = ResponseCode;
+const PULL_CODES: readonly number[] = [SUCCESS, PULL_NOT_FOUND, PULL_RETRY_IMMEDIATELY, PULL_OFFSET_MOVED];
+
+/** Resolves when the client has got the message at this offset. After a failover, it may be moved back first. */
+async function pull(peer: Peer, consumerGroup: string, queueId: number, wanted: number): Promise<void> {
+  const fields = { consumerGroup, topic: TOPIC, queueId, maxMsgNums: 32, subscription: '*', sysFlag: 6 };
+  for (let queueOffset = wanted; queueOffset <= wanted; ) {
+    const answer = await peer.ask('PULL_MESSAGE', { ...fields, queueOffset, suspendTimeoutMillis: 60_000 });
+    const next = Number(answer.extFields?.['nextBeginOffset']);
+    assert.ok(PULL_CODES.includes(answer.code) && (answer.code === SUCCESS || next <= wanted), answer.remark);
+    queueOffset = next;
   }
 }
 

@@ -300,6 +300,8 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     start() {
       offsets.forgetFlows();
       context.beginnings.noteInherited();
+      const loss = context.limits.takeNewLoss();
+      if (loss !== undefined) state.journalLoss(loss);
     },
     stop: () => offsets.forgetFlows(),
   });

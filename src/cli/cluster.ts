@@ -133,7 +133,10 @@ export class Cluster extends AdminRequests {
     const start = broker === undefined ? { nameServers: await this.nameServers() } : { broker };
     const covers = (place: BrokerPlace): boolean => this.#covers(place);
     const survey = await surveyCluster({ requests: this, clock: systemClock, start, covers });
-    if (survey.members.length === 0) throw this.noneKnown('broker');
+    if (survey.members.length === 0) {
+      const advice = 'a broker that waits for an election is not registered, so ask it with -b HOST:PORT';
+      throw new CommandFailure(`${this.noneKnown('broker').message}; ${advice}`);
+    }
     return survey;
   }
 

@@ -132,3 +132,17 @@ test('another cluster does not get a name while its owner restarts', async (t) =
     assert.equal((await stranger.register()) !== undefined, isRefused);
   }
 });
+
+test('a deposed master does not get the route back when its successor fails, but that of a new group does', async (t) => {
+  const { clock, connect, look } = await start(t);
+  const [deposed, successor] = [connect(FIRST), connect(SECOND)];
+  await deposed.register({}, 1);
+  clock.advance(5000);
+  await successor.register({}, 2);
+  await successor.ask(RequestCode.UNREGISTER_BROKER, {});
+  clock.advance(1000);
+  await deposed.register({ gantryHeldMs: 6000 }, 1);
+  assert.equal((await look()).master, undefined);
+  await connect({ ...FIRST, brokerAddr: 'new:1', gantryRunId: 3 }).register({}, 1);
+  assert.equal((await look()).master, 'new:1');
+});

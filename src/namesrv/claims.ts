@@ -68,6 +68,8 @@ const KEEP_MS = 120_000;
 export class Claims {
   readonly #deps: ClaimsDependencies;
   readonly #claims = new Map<string, Claim>();
+  /** The elected master with the highest epoch, by broker name. It is kept when that master has gone. */
+  readonly #newest = new Map<string, Pick<Claim, 'who' | 'firstAt' | 'seenAt'>>();
   readonly #startedAt: number;
 
   constructor(deps: ClaimsDependencies) {
@@ -100,6 +102,22 @@ export class Claims {
     });
   }
 
+  /**
+   * Notes an admitted master, and tells whether a later one was elected while it ran. Such a master is cut off from its
+   * electors. If it got the route back when its successor fails, clients would use a log that is about to be truncated.
+   */
+  isDeposed(who: Claimant): boolean {
+    if (who.brokerId !== MASTER_ID || who.runId === undefined || who.hasFixedRole) return false;
+    const now = this.#deps.clock.monotonic();
+    const newest = this.#newest.get(who.brokerName);
+    // A group that was set up anew begins with low epochs, but its brokers have started since.
+    const hasOutlived = newest !== undefined && now - (who.heldMs ?? 0) < newest.firstAt;
+    if (hasOutlived && who.epoch < newest.who.epoch && clashOf(newest.who, who) === 'brokerId') return true;
+    const firstAt = newest?.who.epoch === who.epoch ? newest.firstAt : now;
+    this.#newest.set(who.brokerName, { who, firstAt, seenAt: now });
+    return false;
+  }
+
   /** Probes the other Gantry brokers of a group. Resolves with whether one was silent, and so has been evicted. */
   async evictSilent({ brokerAddr, brokerName }: BrokerIdentity): Promise<boolean> {
     const others = [...this.#claims.values()].filter(
@@ -122,6 +140,7 @@ export class Claims {
   expire(): void {
     const before = this.#deps.clock.monotonic() - KEEP_MS;
     this.#drop((claim) => claim.seenAt < before && !this.#owns(claim));
+    for (const [name, { seenAt }] of this.#newest) if (seenAt < before) this.#newest.delete(name);
   }
 
   /** Lists the pairs of brokers that claim the same, and have both been seen running since the second came. */

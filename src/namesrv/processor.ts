@@ -216,8 +216,8 @@ export class NamesrvProcessor {
     let isDecided = false;
     this.#claims.admit(claimant, (refusal) => {
       isDecided = true;
-      if (refusal === undefined) this.#takeRegistration(responder, registration);
-      else responder.respond(ResponseCode.SYSTEM_ERROR, refusal, { gantryRefused: true });
+      if (refusal !== undefined) return responder.respond(ResponseCode.SYSTEM_ERROR, refusal, { gantryRefused: true });
+      this.#takeRegistration(responder, { ...registration, isDeposed: this.#claims.isDeposed(claimant) });
     });
     if (!isDecided) responder = request.defer();
   }
@@ -230,7 +230,7 @@ export class NamesrvProcessor {
       return request.respond(ResponseCode.SYSTEM_ERROR, 'register broker failed');
     }
     if (result.outcome === 'ignored') {
-      this.#deps.logger.warn(`${nameOf(who)} is ignored: a broker with a newer state holds its id`);
+      this.#deps.logger.warn(`${nameOf(who)} is ignored: a broker with a newer state has taken its id`);
     } else if (result.fresh) {
       void this.#noteArrival(who);
       this.#deps.logger.info(`${nameOf(who)} registered with ${registration.tables.topics.length} topics`);

@@ -58,6 +58,8 @@ export interface Registration extends BrokerIdentity {
    * Only Gantry's DLedger masters send a term. A Java leader has none, and its state version says nothing of its term.
    */
   term?: number | undefined;
+  /** Whether this master is known to have a successor, which may have gone since. */
+  isDeposed?: boolean;
   tables: RegisteredTables;
   /** The Channel.id of the connection. When it ends, the broker is removed. */
   channelId: number;
@@ -132,8 +134,8 @@ export class RouteInfo {
     const heldBy = known?.addrs.get(r.brokerId);
     // Unlike RocketMQ, we make these two checks before the tables change, so a refused broker leaves no entry without
     // addresses.
-    if (known !== undefined && heldBy !== undefined && heldBy !== r.brokerAddr && this.#isOlder(r, heldBy)) {
-      dropOtherIds(known, r.brokerAddr, r.brokerId);
+    if (r.isDeposed || (heldBy !== undefined && heldBy !== r.brokerAddr && this.#isOlder(r, heldBy))) {
+      if (known !== undefined) dropOtherIds(known, r.brokerAddr, r.brokerId);
       this.#live.delete(key);
       return { ...result, outcome: 'ignored' };
     }

@@ -20,5 +20,6 @@ export {
   type ReplicaSet,
   replicaPlaces,
   type Survey,
+  type SurveyOptions,
   surveyCluster,
 } from './survey.ts';

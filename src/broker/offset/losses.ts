@@ -30,12 +30,14 @@ export class Losses extends EntryTable {
     return Array.from(this.keys(), read).sort((a, b) => a.atMs - b.atMs);
   }
 
-  add({ atMs, position }: Loss): void {
+  /** Returns the key of the new entry. */
+  add({ atMs, position }: Loss): string {
     const earlier = this.list();
     for (const loss of earlier) if (loss.position > position) this.adoptEntry(String(loss.atMs), { position });
     // The oldest loss has the lowest position, so it covers the one that is dropped.
     if (earlier.length >= MAX_LOSSES) this.adoptEntry(String(earlier[1]!.atMs), undefined);
     this.adoptEntry(String(atMs), { position });
+    return String(atMs);
   }
 
   forgetOld(nowMs: number): void {

@@ -7,6 +7,7 @@ import { MemoryFileSystem } from '../../io/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { MessageStore } from '../../store/index.ts';
 import { GROUP, HOUR_MS, offsetOf, TOPIC } from '../replication/role/group.test.support.ts';
+import { Pair } from '../replication/state/pair.test.support.ts';
 import { ASYNC, committing, connect, diskAfter, findings, QUEUE } from './loss.test.support.ts';
 
 test('after a power failure, a consumer that had read lost messages skips no new one', async (t) => {
@@ -116,4 +117,26 @@ test('further losses do not grow the limits of a group that is away, and keep th
     limits.map(({ offset }) => offset),
     [3],
   );
+});
+
+test('a replica that has the log of a new master, but not its limits, sets them itself', async (t) => {
+  const pair = new Pair(t);
+  const [master, slave] = await pair.start();
+  await pair.send(master, TOPIC, 3);
+  await committing(t)(master);
+  await pair.current(master, slave);
+  await pair.group.holdState(master, slave);
+  pair.group.aheadMs += 1000;
+  const { limits, role, store } = master.internals;
+  await role.rest();
+  store.lostEnd.note('power-failure');
+  await limits.beforeLeading();
+  await role.resume();
+  await pair.send(master, TOPIC, 5);
+  // A slave takes this commit of a client that has read the lost messages.
+  await (await connect(t, slave)).commit(5);
+
+  const next = await pair.promote(master, slave);
+  const { nextAfter } = await connect(t, next);
+  assert.deepEqual([offsetOf(next), await nextAfter(5), await nextAfter(3)], [3, 3, 8]);
 });

@@ -60,6 +60,7 @@ export class OffsetLimits {
   #isUnsaved = false;
   /** Where the log ended when this broker last began to lead. */
   #ledFrom = Number.POSITIVE_INFINITY;
+  #newLoss: string | undefined;
 
   constructor(deps: LimitDependencies) {
     this.#deps = deps;
@@ -80,10 +81,10 @@ export class OffsetLimits {
     const { clock, logger, offsets, orders, store } = this.#deps;
     this.#ledFrom = store.watermarks.wrote;
     await forEachInTurns(clock, offsets.starts.limited(), ([owner, topic]) => this.#checks.report(owner, topic));
-    const { cause } = store.lostEnd;
+    const { cause, missedSinceMs } = store.lostEnd;
     if (cause === undefined) return store.lostEnd.clear();
     // This comes first, for a group that turns up between the slices below.
-    offsets.losses.add({ atMs: Math.floor(clock.now()), position: this.#ledFrom });
+    this.#newLoss = offsets.losses.add({ atMs: Math.floor(clock.now()), position: this.#ledFrom });
     const endOf = (topic: string, queueId: number): number => store.maxOffsetInQueue(topic, queueId, false);
     const slice = new TimeSlice(clock);
     for (const pair of this.#readers()) {
@@ -92,9 +93,11 @@ export class OffsetLimits {
       const { owner, topic } = pair;
       const reader = { owner, topic, queueIds: this.#queueIds(owner, topic) };
       const resumeAt = await this.#resumeOffsets(reader);
+      const ends = missedSinceMs === undefined ? undefined : await this.#endsBefore(reader, missedSinceMs);
+      const maxOffsetInQueue: QueueEnds = (_, queueId) => ends?.get(queueId) ?? endOf(topic, queueId);
       // Nothing waits between these two. A commit in between could void the limit.
-      offsets.clampTo(store, [offsets.find(owner, topic)]);
-      this.#limit({ owner, topic, queueIds: reader.queueIds, resumeAt }, endOf);
+      offsets.clampTo({ maxOffsetInQueue }, [offsets.find(owner, topic)]);
+      this.#limit({ owner, topic, queueIds: reader.queueIds, resumeAt }, maxOffsetInQueue);
     }
     await forEachInTurns(clock, offsets.entries(), (entry) => offsets.clampTo(store, [entry]));
     orders.clearBeyond(endOf);
@@ -103,6 +106,13 @@ export class OffsetLimits {
     this.#isUnsaved = true;
     const saves = await Promise.allSettled([offsets.starts, offsets.losses, offsets, orders].map((one) => one.saved()));
     this.#noteSaved(saves.every(({ status }) => status === 'fulfilled'));
+  }
+
+  /** Returns the key of the loss that `beforeLeading` has added to the table of losses, once. */
+  takeNewLoss(): string | undefined {
+    const key = this.#newLoss;
+    this.#newLoss = undefined;
+    return key;
   }
 
   /** Acknowledged messages can be lost only if their sends have waited neither for a sync nor for a replica. */
@@ -192,11 +202,31 @@ export class OffsetLimits {
     const ms = Math.max(offsets.starts.sinceMs(owner, topic) ?? 0, store.lastStoreTimestamp - FIRST_COMMIT_MS);
     for (const queueId of queueIds) {
       if (offsets.query(owner, topic, queueId) >= 0 || store.maxOffsetInQueue(topic, queueId) === 0) continue;
-      // An unreachable cold tier or a corrupt record must not keep a master offline. The log's start skips nothing new.
-      const search = store.offsetInQueueByTime(topic, queueId, ms, 'LOWER');
-      found.set(queueId, await search.catch(() => store.older.localMin(topic, queueId)));
+      found.set(queueId, await this.#offsetAtTime(topic, queueId, ms));
     }
     return found;
+  }
+
+  /**
+   * Finds how far a group has read what this log has, although a missed master has reused offsets from `sinceMs` on.
+   * The group's offset alone does not tell, because its clients may have committed to this broker while it was a slave.
+   */
+  async #endsBefore({ owner, queueIds, topic }: Reader, sinceMs: number): Promise<Map<number, number>> {
+    const { offsets, store } = this.#deps;
+    const ends = new Map<number, number>();
+    const { committed } = offsets.find(owner, topic) ?? {};
+    for (const queueId of queueIds) {
+      if (store.maxOffsetInQueue(topic, queueId) === 0) continue;
+      const offset = await this.#offsetAtTime(topic, queueId, sinceMs);
+      ends.set(queueId, Math.min(offset, committed?.get(queueId) ?? offset));
+    }
+    return ends;
+  }
+
+  /** An unreachable cold tier or a corrupt record must not keep a master offline. The log's start skips nothing new. */
+  #offsetAtTime(topic: string, queueId: number, ms: number): Promise<number> {
+    const { store } = this.#deps;
+    return store.offsetInQueueByTime(topic, queueId, ms, 'LOWER').catch(() => store.older.localMin(topic, queueId));
   }
 
   /** Names the groups of queues that this replica has truncated to follow a master which sets no limits. */

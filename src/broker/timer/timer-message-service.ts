@@ -233,7 +233,6 @@ export class TimerMessageService implements RetentionFloor {
     const deps = { state, queue, delivery, fetch, orders: new RecallOrders(state, fetch) };
     const revision = new MetricsRevision(state);
     const saving = new TimerSaving(state, queue, recovered, () => {
-      this.metrics.persistInSlices();
       this.figures.sample(clock.now());
       revision.reviseIfDue();
     });
@@ -562,6 +561,7 @@ export class TimerMessageService implements RetentionFloor {
     // The wake-up timer measures a duration, so it doesn't notice if the wall clock is set ahead.
     if (state.slotMs < 0 && (this.#wakeTimer === undefined || state.clock.now() >= this.#wakeMs)) this.#wake();
     saving.begin();
+    this.metrics.persistInSlices();
     rolling.rollIfDue();
     this.#logProgress(state);
   }

@@ -14,17 +14,21 @@ export const LOSS_CAUSES = {
   'copy-back': 'before the log was copied back from a slave',
   copy: 'after this copy of the store was made',
   restore: 'after the backup that was restored',
+  'missed-master': 'under a master whose state this broker lacks',
 } as const;
 
 export type LossCause = keyof typeof LOSS_CAUSES;
+
+/** The state of a running copy never lags this far. An older loss is found on a store that RocketMQ has run on since. */
+const MAX_MISSED_MS = 3_600_000;
 
 /** The new ends of queues, by topic and queue id. */
 export type ShortenedQueues = ReadonlyMap<string, ReadonlyMap<number, number>>;
 
 /** @throws GantryError IO, DISK_FULL */
-export function writeLostEnd(fs: FileSystem, root: string, cause: LossCause): void {
+export function writeLostEnd(fs: FileSystem, root: string, cause: LossCause, sinceMs?: number): void {
   makeDirectoryDurably(fs, `${root}/gantry`);
-  writeWhole(fs, `${root}/gantry/lost-end`, cause, true);
+  writeWhole(fs, `${root}/gantry/lost-end`, sinceMs === undefined ? cause : `${cause} ${sinceMs}`, true);
   fs.syncDirectory(`${root}/gantry`);
 }
 
@@ -33,6 +37,7 @@ export class LostEnd {
   readonly #logger: Logger;
   readonly #root: string;
   #cause: LossCause | undefined;
+  #missedSinceMs: number | undefined;
   readonly #shortened = new Map<string, Map<number, number>>();
   #onUncovered: ((queues: ShortenedQueues) => void) | undefined;
 
@@ -42,12 +47,14 @@ export class LostEnd {
     this.#logger = logger;
     this.#root = root;
     const bytes = readWhole(fs, `${root}/gantry/lost-end`);
-    const text = bytes && Buffer.from(bytes).toString();
+    if (bytes === undefined) return;
+    const [cause = '', sinceMs = ''] = Buffer.from(bytes).toString().split(' ');
     // A power failure may have torn the file.
-    if (text !== undefined) this.#cause = Object.hasOwn(LOSS_CAUSES, text) ? (text as LossCause) : 'power-failure';
+    this.#cause = Object.hasOwn(LOSS_CAUSES, cause) ? (cause as LossCause) : 'power-failure';
+    if (/^\d+$/.test(sinceMs)) this.#missedSinceMs = Number(sinceMs);
   }
 
-  /** It is undefined if no loss waits to be handled. Of several causes, the first is kept. */
+  /** It is undefined if no loss waits to be handled. Of several causes, `missed-master` or else the first is kept. */
   get cause(): LossCause | undefined {
     return this.#cause;
   }
@@ -57,6 +64,19 @@ export class LostEnd {
     if (this.#cause !== undefined) return true;
     this.#cause = cause;
     return this.#attempt(() => writeLostEnd(this.#fs, this.#root, cause));
+  }
+
+  /** Messages of this log from this store time on may have offsets at which consumers have read other messages. */
+  get missedSinceMs(): number | undefined {
+    return this.#missedSinceMs;
+  }
+
+  /** Notes that an earlier master has reused offsets from `sinceMs` on, and that this broker lacks its limits. */
+  noteMissedMaster(sinceMs: number, lastStoreMs: number): void {
+    if (lastStoreMs - sinceMs > MAX_MISSED_MS) return;
+    this.#cause = 'missed-master';
+    this.#missedSinceMs = Math.max(0, Math.min(Math.floor(sinceMs), this.#missedSinceMs ?? sinceMs));
+    this.#attempt(() => writeLostEnd(this.#fs, this.#root, 'missed-master', this.#missedSinceMs));
   }
 
   /** Whether the last run has shown consumers only synced messages. The file `gantry/shows-synced` says so. */
@@ -97,7 +117,7 @@ export class LostEnd {
   clear(): void {
     this.#shortened.clear();
     if (this.#cause === undefined) return;
-    this.#cause = undefined;
+    this.#cause = this.#missedSinceMs = undefined;
     this.#attempt(() => removeDurably(this.#fs, `${this.#root}/gantry/lost-end`));
   }
 

@@ -24,8 +24,10 @@ export interface ScanSinceOptions extends BaseDependencies {
  * since handling damage is the job of recovery.
  */
 export async function scanSince(options: ScanSinceOptions): Promise<void> {
-  const { files, end, since, visit, deleted, clock, logger } = options;
-  if (files.length === 0 || end <= files[0]!.base) return;
+  const { end, since, visit, deleted, clock, logger } = options;
+  // A file that begins at the end may not have been created yet.
+  const files = options.files.filter(({ base }) => base < end);
+  if (files.length === 0) return;
   const from = startByTime(files, since - 1);
   await scanLog({
     files,

@@ -49,6 +49,7 @@ async function restoreGroup(stage: Stage): Promise<void> {
   const { storePathRootDir: _, ...settings } = cluster.settingsOf(first).fill(defaultSettings(STORE));
   const { takeOver } = await restoreStore(cluster.bucketFor(first), STORE, { untilMs, recent, settings }, deps);
   first.end('kill');
+  model.wasRestored = true;
   if (takeOver !== undefined) cluster.edit(first, { gantryBucketTakeOver: String(takeOver) });
   for (const machine of [...cluster.controllers, first]) machine.start();
   await time.sleep(1000);

@@ -5,7 +5,14 @@ import type { Finding, HandoverState } from '../../../src/broker/index.ts';
 import { AdminClient, AdminRequests, ClientInstance, type ClientOptions } from '../../../src/client/index.ts';
 import { errorText, GantryError } from '../../../src/common/index.ts';
 import { type ExtFields, MASTER_ID, RemotingClient, type RemotingResponse } from '../../../src/remoting/index.ts';
-import { askControllers, diagnoseCluster, routesAt, surveyCluster } from '../../../src/survey/index.ts';
+import {
+  askControllers,
+  diagnoseCluster,
+  routesAt,
+  type Survey,
+  type SurveyOptions,
+  surveyCluster,
+} from '../../../src/survey/index.ts';
 import { addressOf, type Cluster } from './cluster.ts';
 import { Machine, type ProcessDependencies, type Surroundings } from './machine.ts';
 import { ADMIN, BROKER_NAME, CLUSTER_NAME } from './set-up.ts';
@@ -214,9 +221,13 @@ export class Operator {
   /** Returns the errors and warnings of `gantry doctor`. The group is healthy if there is none. */
   async doctor(): Promise<Problem[]> {
     const cluster = this.#cluster;
-    const start = { nameServers: cluster.nameServerAddresses };
-    const survey = await attempt(surveyCluster({ requests: this.requests, clock: this.#deps.clock, start }));
-    if (survey === undefined || survey.members.length === 0) {
+    const surveyFrom = (start: SurveyOptions['start']): Promise<Survey | undefined> =>
+      attempt(surveyCluster({ requests: this.requests, clock: this.#deps.clock, start }));
+    let survey = await surveyFrom({ nameServers: cluster.nameServerAddresses });
+    // `doctor` then advises to ask a broker.
+    const isUnrouted = survey?.members.length === 0;
+    if (isUnrouted) survey = await surveyFrom({ broker: addressOf(cluster.members[0]!) });
+    if (survey === undefined || (isUnrouted && survey.members.every(({ isMaster }) => isMaster))) {
       const text = 'The name server does not answer, or knows no broker.';
       return [{ id: 'no-report', severity: 'error', figures: {}, text, advice: '', broker: undefined }];
     }

@@ -9,8 +9,9 @@ import type { HandlerRegistry } from '../../requests/handler-registry.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { type AdminChangeDependencies, asAdminChange } from './admin-changes.ts';
 import { ChangeFeed } from './change-feed.ts';
+import { Changes } from './changes.ts';
 import { Journal, type JournalDependencies } from './journal.ts';
-import type { StateKind } from './kind.ts';
+import { LOSSES, type StateKind } from './kind.ts';
 import { registerLogRequests } from './log-requests.ts';
 import type { StateRegistry } from './registry.ts';
 import { type Adopter, StateCopy, type StateCopyDependencies } from './state-copy.ts';
@@ -105,6 +106,20 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   hasReplicas(): boolean {
     const { config, replication } = this.#deps.store;
     return this.#isMaster && (isConfirmedByOthers(config) || replication.needed > 0 || this.#feed.hasReaders);
+  }
+
+  /**
+   * Appends the entry of a loss to the journal. A new master calls this before it takes a message, so a replica that has
+   * any of its messages knows of the loss, however far its copy of the state lags.
+   */
+  journalLoss(key: string): void {
+    // Asynchronous slaves connect only after their master has started.
+    if (!this.hasReplicas() && this.journal.end === 0) return;
+    const kind = this.kinds.find(({ name }) => name === LOSSES)!;
+    const changes = new Changes([kind], 'changes');
+    changes.note(kind, key, false);
+    // Nobody waits for the replicas. A note that can't be saved is a finding of its own.
+    this.journal.write(changes).catch(() => {});
   }
 
   /** Lists the files of a backup. The position in the journal comes first, so that the others have all that it covers. */

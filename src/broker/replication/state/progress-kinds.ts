@@ -31,7 +31,7 @@ export interface ProgressDependencies {
 }
 
 export function progressKinds(deps: ProgressDependencies): StateKind[] {
-  const { offsets, orders, peerClock: clock, pop } = deps;
+  const { offsets, orders, peerClock: clock, pop, store } = deps;
   const progress = (...table: [string, string, Parameters<typeof tableKind>[3]]): StateKind => ({
     ...tableKind(clock, ...table),
     needsLog: true,
@@ -45,7 +45,16 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
       advance: (part) => adoptEntries(clock, { ...part, isWhole: false }, orders),
     },
     progress('groupStarts', 'starts of groups', offsets.starts),
-    progress(LOSSES, 'past losses', offsets.losses),
+    {
+      ...progress(LOSSES, 'past losses', offsets.losses),
+      adopt(part, peer) {
+        // The journal has the loss, but only the change feed brings the limits that were set for it.
+        if (peer === undefined)
+          for (const atMs of Object.keys(part.entries))
+            store.lostEnd.noteMissedMaster(Number(atMs), store.lastStoreTimestamp);
+        return adoptEntries(clock, part, offsets.losses);
+      },
+    },
     offsetKind(deps),
     progress('resets', 'pending resets', offsets.pendingResets),
     {

@@ -23,6 +23,8 @@ export interface World {
   readonly application: Application;
   /** Whether the group is healthy, and no fault will strike until what is done now has been saved and copied. */
   readonly isCalm: boolean;
+  /** Whether the group has been restored from its bucket. */
+  readonly wasRestored: boolean;
   /** The wall times of the episodes that had faults. */
   readonly faultTimes: Array<{ from: number; to: number }>;
   count(what: string): void;

@@ -36,6 +36,7 @@ export class Model implements World {
   readonly readersMachine: Machine;
   readonly counts: Record<string, number> = {};
   isCalm = true;
+  wasRestored = false;
   readonly faultTimes: World['faultTimes'] = [];
   readonly #cluster: Cluster;
   readonly #network: Surroundings['network'];

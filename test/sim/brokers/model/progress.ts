@@ -75,8 +75,10 @@ export class Progress implements Feature {
     const isMoved = code === ResponseCode.PULL_OFFSET_MOVED;
     trace?.(`${GROUP} pulls at ${position}, and gets ${code} with ${next}`);
     // After a queue may have lost its end, a client that the broker can't recognize repeats what it has not committed.
-    // A pair can't know that its power failure or its failover has lost nothing (docs/design/delivery.md).
-    if ((setUp.mayLose || setUp.mode === 'pair') && isMoved && reset === undefined && next === committed) {
+    // A pair can't know that its power failure or its failover has lost nothing, nor can a group that was founded on a
+    // copied or restored store (docs/design/delivery.md).
+    const mayHaveLimit = setUp.mayLose || setUp.mode === 'pair' || setUp.grows || this.#world.wasRestored;
+    if (mayHaveLimit && isMoved && reset === undefined && next === committed) {
       this.state.position = next;
       return;
     }
