@@ -94,6 +94,8 @@ export class Claims {
       const [owner] = this.#ownersOf(claim);
       if (!who.channel.isOpen) return decided('its connection has ended');
       if (owner === undefined) return decided(this.#unlessBarred(claim, now));
+      // A claimant that was admitted during the probes may have died since it registered.
+      if (!owners.includes(owner)) return this.admit(who, decided);
       const kind = clashOf(owner.who, who)!;
       const elsewhere = mayShareElectors(owner.who, who) ? '' : ` and is elected by ${owner.who.electors!.join(';')}`;
       const reason = `${subjectOf(kind, who)} belongs to ${nameOf(owner.who)}, which still runs${elsewhere}`;
