@@ -114,6 +114,30 @@ const manyGroups: Dimension = {
   remove: (target) => each(SAMPLE, SAMPLE, (i) => deleteGroup(target, groupName(i))),
 };
 
+/** All groups read one topic. Half of them pop, and so have a retry topic, which is deleted with the topic. */
+const manyReaders: Dimension = {
+  name: 'readers',
+  count: 10_000,
+  async create(target) {
+    await createTopics(target, [TOPIC]);
+    await inLists(target.count, (numbers) => createGroups(target, numbers.map(groupName)));
+    const retryTopic = (i: number): string => `%RETRY%${groupName(i)}_${TOPIC}`;
+    await inLists(target.count / 2, (numbers) => createTopics(target, numbers.map(retryTopic)));
+    await target.admin.send(TOPIC, 0);
+  },
+  use: ({ admin, count }) =>
+    each(count, 100, async (i) => {
+      await pull(admin, groupName(i), 0, 0);
+      await admin.must('UPDATE_CONSUMER_OFFSET', {
+        consumerGroup: groupName(i),
+        topic: TOPIC,
+        queueId: 0,
+        commitOffset: 1,
+      });
+    }),
+  remove: (target) => deleteTopic(target),
+};
+
 /** Clients join groups, wait for a message, and get it. In the end they all leave at once. */
 function manyClients(name: string, count: number, groupSize: number): Dimension {
   const topics = [TOPIC, ...range(9).map(topicName)];
@@ -247,6 +271,7 @@ const manyLongMessages: Dimension = {
 export const DIMENSIONS: readonly Dimension[] = [
   manyTopics,
   manyGroups,
+  manyReaders,
   manyClients('clients', 10_000, 10),
   manyClients('members', 2000, Number.POSITIVE_INFINITY),
   manyLocks,

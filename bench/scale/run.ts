@@ -1,5 +1,5 @@
 // Takes one dimension at one size through the life of a broker group: a name server with its controller, a master, and
-// later a replica that takes over, and that the first broker then follows.
+// later a replica that takes over. The first broker then follows it, and gets its role back in a handover.
 
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
@@ -11,7 +11,17 @@ import type { Dimension, Target } from './dimension.ts';
 import { each, Peer, until } from './peer.ts';
 import { type Cost, Server } from './servers.ts';
 
-export const PHASES = ['create', 'use', 'restart', 'copy', 'replicated', 'failover', 'rejoin', 'delete'] as const;
+export const PHASES = [
+  'create',
+  'use',
+  'restart',
+  'copy',
+  'replicated',
+  'failover',
+  'rejoin',
+  'handover',
+  'delete',
+] as const;
 export type Phase = (typeof PHASES)[number];
 
 const LOOPBACK = '127.0.0.1';
@@ -152,6 +162,10 @@ export async function runDimension(
     await measure('failover');
     await follow(first);
     await measure('rejoin');
+    await handOver(target.admin);
+    const former = target;
+    target = { ...(await targetOf(first)), disconnect: former.disconnect };
+    await measure('handover');
     await dimension.remove(target);
     await measure('delete');
   } finally {
@@ -160,6 +174,13 @@ export async function runDimension(
     lease.release();
   }
   rmSync(folder, { recursive: true });
+}
+
+async function handOver(master: Peer): Promise<void> {
+  await until('the handover', async () => {
+    const { attempt } = JSON.parse(`${(await master.must('GANTRY_HAND_OVER', { holdMs: 10_000 })).body}`);
+    return attempt?.phase === 'done';
+  });
 }
 
 function together(a: Cost, b: Cost): Cost {

@@ -66,7 +66,7 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
   // topic's group then just skips the messages in it.
   const unwanted = [topic];
   const readers = new Set([...offsets.groupsOf(topic), ...(topics.has(topic) ? [] : offsets.starts.groupsOf(topic))]);
-  for (const group of config.clearRetryTopicWhenDeleteTopic ? readers : []) {
+  await forEachInTurns(clock, config.clearRetryTopicWhenDeleteTopic ? readers : [], (group) => {
     for (const retry of [popRetryTopicV2(topic, group), popRetryTopicV1(topic, group)]) {
       const queues = topics.select(retry)?.readQueueNums ?? store.replication.queues.endsOf(retry).length;
       if (queues === 0 && !topics.has(retry) && store.deletedBelow(retry) === 0) continue;
@@ -78,7 +78,7 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
           offsets.assignReset(group, retry, queueId, store.maxOffsetInQueue(retry, queueId));
       }
     }
-  }
+  });
   const isParent = !topics.has(topic) || isLiteTopic(topics.select(topic));
   if (isParent) await lite.lifecycle.deleteAll(topic);
   await removeTopics(context, unwanted);
@@ -151,13 +151,14 @@ export async function removeGroup(
 async function removeTopics(context: TopicRemovalContext, unwanted: readonly string[]): Promise<void> {
   const { offsets, topics } = context;
   await context.store.deleteTopics(unwanted);
-  for (const name of unwanted) {
-    context.limits.topicDeleted(name);
+  const names = new Set(unwanted);
+  await context.limits.topicsDeleted(names);
+  await forEachInTurns(context.clock, names, (name) => {
     topics.delete(name);
     context.mappings.delete(name);
     context.timer.metrics.remove(name);
-    context.orders.removeTopic(name);
-  }
+  });
+  context.orders.removeTopics(names);
   offsets.starts.forgetDeleted((topic) => topics.has(topic));
   // The deletion must be on disk. Otherwise, after a crash, a group could get its old offsets back or be treated as
   // new. Either way it would skip messages that are sent to the topic from now on.

@@ -21,7 +21,6 @@ export class RebalanceLockManager {
   readonly #logger: Logger;
   readonly #config: { readonly gantryRebalanceLockMaxLiveTime: number };
   readonly #groups = new Map<string, Map<string, Lock>>();
-  /** The number of locks, including expired ones. */
   #count = 0;
   #sweepAt = SWEEP_AT_LEAST;
   #ownerChanged: (group: string) => void = () => {};
@@ -74,6 +73,11 @@ export class RebalanceLockManager {
     }
     if (locks.size === 0) this.#groups.delete(group);
     this.#ownerChanged(group);
+  }
+
+  /** The number of locks, including expired ones. */
+  get count(): number {
+    return this.#count;
   }
 
   groups(): Iterable<string> {

@@ -131,7 +131,7 @@ export class SavedClients {
   stop(): void {
     if (this.#timer !== undefined) {
       this.#saving.stop();
-      for (const _ of this.#saveAllLocks());
+      for (const group of this.#changedGroups) this.#saveLocks(group);
       this.#stoppedMs = this.#deps.peerClock.monotonic();
     }
     this.#timer?.cancel();

@@ -164,7 +164,7 @@ export class LiteLifecycle {
         order.remove(queue, group);
         lags.note(group, parent, queue, undefined);
       }
-      offsets.removeLightQueue(queue, readers.get(parent) ?? []);
+      offsets.removeOfGroups(queue, readers.get(parent) ?? []);
       subscriptions.removeQueue(queue);
       this.#seen.delete(queue);
     });

@@ -358,18 +358,23 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** Removes all offsets of a topic. */
   removeTopic(topic: string): void {
-    this.history.remove((name) => name === topic);
-    const chosen = this.#inTopic(topic);
+    this.removeTopics(new Set([topic]));
+  }
+
+  removeTopics(names: ReadonlySet<string>): void {
+    this.history.remove((name) => names.has(name));
+    const chosen: GroupOffsets[] = [];
+    for (const offsets of this.entries()) if (names.has(offsets.topic)) chosen.push(offsets);
     if (chosen.length === 0) return;
     for (const offsets of chosen) this.#remove(offsets);
     this.deps.logger.info(`offsets of ${listText(chosen.map(({ key }) => key))} are removed`);
     this.#changedTable();
   }
 
-  /** Works like `removeTopic` for a light queue that only the given groups can have read. It costs no more than they. */
-  removeLightQueue(queue: string, groups: Iterable<string>): void {
+  /** Removes the offsets of the given groups in a topic or light queue. It costs no more than those groups. */
+  removeOfGroups(topic: string, groups: Iterable<string>): void {
     for (const group of groups) {
-      const offsets = this.find(group, queue);
+      const offsets = this.find(group, topic);
       if (offsets === undefined) continue;
       this.history.adoptEntry(offsets.key, undefined);
       this.#remove(offsets);

@@ -5,13 +5,13 @@
 // client can't be moved is named in a finding. RocketMQ has no such check.
 //
 //   store.lostEnd.note(cause) ─► beforeLeading ─┬─► limits in GroupStarts, saved and copied ─► atPull, atCommit
-//                                topicDeleted ──┤
+//                               topicsDeleted ──┤
 //            a group that the tables lacked ────┘   (noteReader, from the table of losses)
 //
 // limit-rules.ts has the rules of a single limit, and limit-checks.ts applies them. Pops need none, because the broker
 // keeps their offsets.
 
-import { type BaseDependencies, recordEvent, TimeSlice } from '../../common/index.ts';
+import { type BaseDependencies, listText, recordEvent, TimeSlice } from '../../common/index.ts';
 import { isLightQueue, isRetryTopic, isSystemPullGroup, LIGHT_QUEUE_PREFIX } from '../../protocol/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 import { LOSS_CAUSES, type MessageStore, type ShortenedQueues } from '../../store/index.ts';
@@ -124,30 +124,49 @@ export class OffsetLimits {
   }
 
   /**
-   * Removes the offsets of a topic that is being deleted, and sets its limits. If it is created again, its groups begin
-   * at its first message. Call this while the topic is still in the table.
+   * Removes the offsets of topics that are being deleted, and sets their limits. If one is created again, its groups begin
+   * at its first message. Call this after their queues are gone, and while they are still in the table.
    */
-  topicDeleted(topic: string): void {
-    const { consumers, offsets } = this.#deps;
-    const online = consumers.groupsOfTopic(topic);
-    for (const group of online) {
-      const info = consumers.find(group);
-      if (info?.isBroadcasting) for (const id of info.clientIds(topic)) offsets.starts.noteMember(group, topic, id);
-    }
-    const owners = new Set([...online, ...offsets.starts.groupsOf(topic), ...offsets.readersOf(topic)]);
-    const readers = [...owners]
-      .filter((owner) => !isSystemPullGroup(owner))
+  async topicsDeleted(names: ReadonlySet<string>): Promise<void> {
+    const { clock, logger, offsets } = this.#deps;
+    const seen = new Set<string>();
+    const removed: string[] = [];
+    await forEachInTurns(clock, this.#usersOf(names), (pair) => {
+      if (pair === undefined || isSystemPullGroup(pair[0])) return;
+      const [owner, topic] = pair;
+      const key = `${topic}@${owner}`;
+      if (seen.has(key)) return;
+      seen.add(key);
       // A group reads these from their start anyway, so only a client that is pulling them has an old offset.
-      .filter((owner) => !(isRetryTopic(topic) || isLightQueue(topic)) || offsets.find(owner, topic)?.pullers)
-      .map((owner) => ({ owner, topic, queueIds: this.#queueIds(owner, topic) }));
-    // An earlier attempt may have removed the offsets without journaling that. So the removal is made a change again.
-    for (const { owner } of readers) offsets.of(owner, topic);
-    offsets.removeTopic(topic);
-    for (const reader of readers) {
-      offsets.starts.topicDeleted(reader.owner, topic);
-      this.#limit(reader, () => 0);
-      this.#checks.report(reader.owner, topic);
+      if ((isRetryTopic(topic) || isLightQueue(topic)) && !offsets.find(owner, topic)?.pullers) return;
+      const queueIds = this.#queueIds(owner, topic);
+      // An earlier attempt may have removed the offsets without journaling that. So the removal is made a change again.
+      offsets.of(owner, topic);
+      // Nothing waits between the removal and the limit. A commit in between could void the limit.
+      offsets.removeOfGroups(topic, [owner]);
+      offsets.starts.topicDeleted(owner, topic);
+      this.#limit({ owner, topic, queueIds }, () => 0);
+      this.#checks.report(owner, topic);
+      removed.push(key);
+    });
+    if (removed.length > 0) logger.info(`offsets of ${listText(removed)} are removed`);
+    offsets.removeTopics(names);
+  }
+
+  /** Yields the groups that subscribe to these topics or have read them, some repeatedly, and undefined in between. */
+  *#usersOf(names: ReadonlySet<string>): Generator<[owner: string, topic: string] | undefined> {
+    const { consumers, offsets } = this.#deps;
+    for (const info of consumers.groups()) {
+      for (const topic of [...info.subscriptions.keys()].filter((name) => names.has(name))) {
+        for (const id of info.isBroadcasting ? info.clientIds(topic) : [])
+          offsets.starts.noteMember(info.groupName, topic, id);
+        yield [info.groupName, topic];
+      }
+      yield undefined;
     }
+    for (const pair of offsets.starts.entries()) yield names.has(pair[1]) ? pair : undefined;
+    for (const { committed, group, pulled, topic } of offsets.entries())
+      yield names.has(topic) && committed.size + pulled.size > 0 ? [group, topic] : undefined;
   }
 
   /** @param lostMs the time of the loss, if that is earlier than now */

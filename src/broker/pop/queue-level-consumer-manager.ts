@@ -173,7 +173,11 @@ export class QueueLevelConsumerManager extends KeyedManager {
   }
 
   removeTopic(topic: string): void {
-    this.#removeIf((one) => one.topic === topic);
+    this.removeTopics(new Set([topic]));
+  }
+
+  removeTopics(names: ReadonlySet<string>): void {
+    this.#removeIf((one) => names.has(one.topic));
   }
 
   removeGroup(group: string): void {

@@ -47,6 +47,8 @@ export interface HandOverParts {
 
 /** Clients give a send 3 s by default. This leaves half of that for the election. */
 export const DEFAULT_HOLD_MS = 1500;
+/** The change feed brings the successor all locks. Up to this many are passed as well, with their last renewals. */
+const MAX_PASSED_LOCKS = 5000;
 const PREPARE_MS = 10_000;
 /** The answer to a step may arrive this long after the step's time limit. */
 const ANSWER_MS = 250;
@@ -109,7 +111,8 @@ export class HandOver {
     relay.hold();
     try {
       await this.#comeToRest(leftMs);
-      await this.#ask(successor, 'expect', leftMs(), toJsonBytes({ locks: locks.held() }));
+      const held = locks.count <= MAX_PASSED_LOCKS ? locks.held() : [];
+      await this.#ask(successor, 'expect', leftMs(), toJsonBytes({ locks: held }));
       attempt.phase = 'electing';
       await this.#elect(id);
     } catch (error) {

@@ -12,7 +12,7 @@ import type { HandoverPlan, HandoverState } from './types.ts';
 
 type Dependencies = HandOverDependencies & PlanDependencies & Pick<Member, 'brokerAddress'>;
 
-/** This is room for about 100,000 locks. */
+/** Version 0.4.0 passes all locks. This is room for about 100,000. */
 const MAX_LOCKS_BYTES = 15 * 1024 * 1024;
 
 /** Registers the handler for a broker whose role is fixed by its settings. Its answer only reports that state. */
