@@ -32,8 +32,9 @@ export class HeaderEncoder {
   readonly #names = new Map<string, Word>();
   readonly #paths = new Map<string, Header>();
   readonly #constant: Header[];
-  readonly #ids = Array.from({ length: MANY }, () => this.#header('x-mq-request-id', randomUUID()));
-  readonly #timeouts = Array.from({ length: MANY }, (_, i) => this.#header('grpc-timeout', `${29_999_999 - i}u`));
+  /** These are made at their first use, since most of thousands of connections make only a few calls. */
+  readonly #ids: Header[] = [];
+  readonly #timeouts: Header[] = [];
   #date!: Header;
   #calls = 0;
   /** The table holds the entries [#first, #next). */
@@ -68,8 +69,11 @@ export class HeaderEncoder {
     this.#write(out, this.#paths.get(method)!);
     for (const header of this.#constant) this.#write(out, header);
     this.#write(out, this.#date);
-    this.#write(out, this.#ids[++this.#calls % MANY]!);
-    if (hasDeadline) this.#write(out, this.#timeouts[this.#calls % MANY]!);
+    const i = this.#calls++ % MANY;
+    this.#ids[i] ??= this.#header('x-mq-request-id', randomUUID());
+    this.#timeouts[i] ??= this.#header('grpc-timeout', `${29_999_999 - i}u`);
+    this.#write(out, this.#ids[i]);
+    if (hasDeadline) this.#write(out, this.#timeouts[i]);
   }
 
   #write(out: WireWriter, header: Header): void {

@@ -223,7 +223,8 @@ export class GrpcProxy {
     const config = this.#config;
     // Parsing the protobuf definitions is most of the loading, so it gets a turn of the event loop to itself.
     const service = import('./protocol/schema.ts').then(() => import('./service.ts'));
-    const [{ startService }, brokers] = await Promise.all([service, this.#brokers()]);
+    const [{ prepareCodecs, startService }, brokers] = await Promise.all([service, this.#brokers()]);
+    await prepareCodecs(clock);
     return startService({ config, clock, logger, random, brokers, pushPollMs });
   }
 }

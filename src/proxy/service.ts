@@ -12,6 +12,8 @@ import { RateLimit } from './rate-limit.ts';
 import { GrpcServer } from './transport/grpc-server.ts';
 import { InputTurns } from './transport/input-turns.ts';
 
+export { prepareCodecs } from './protocol/codec.ts';
+
 export type ServiceDependencies = Omit<ProxyDependencies, 'liteAdds' | 'renewal' | 'sessions' | 'turns' | 'watches'>;
 
 /** The parts that exist from the first connection on. */

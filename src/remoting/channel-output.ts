@@ -235,6 +235,7 @@ export class ChannelOutput {
     const socket = this.#socket;
     if (this.unsent === 0) this.#progressAt = this.#hub.now;
     this.unsent += bytes;
+    this.#hub.wrote(bytes);
     const last = pieces.length - 1;
     if (last > 0) socket.cork();
     for (let i = 0; i < last; i++) socket.write(pieces[i]!);

@@ -90,6 +90,9 @@ const MAX_TURN_ENDINGS = 100;
 /** Beyond this many closed connections in one turn, a server cleans up after them in time slices. */
 const MAX_TURN_CLOSES = 32;
 
+/** Once a turn has given this many bytes to sockets, which the system copies at once, other output waits for the next. */
+const MAX_TURN_BYTES = 16 * 1024 * 1024;
+
 /** After input from two different connections, `sharedTurnMessages` applies for this long. */
 const SHARED_MS = 100;
 /**
@@ -161,6 +164,7 @@ export class ConnectionHub {
   #turnMembers = 0;
   #turnEndings = 0;
   #turnCloses = 0;
+  #turnBytes = 0;
   readonly #cleanUps = new Set<() => void>();
   /** The monotonic time at which the first member of this turn was served. */
   #servedSince = 0;
@@ -291,6 +295,11 @@ export class ConnectionHub {
     if (this.#cleanUps.size > 0) this.#scheduled = true;
   }
 
+  /** Counts bytes that a member has given to its socket's stream. */
+  wrote(bytes: number): void {
+    this.#turnBytes += bytes;
+  }
+
   /** Queues a member that has output. It is flushed at the end of the turn. */
   queueOutput(member: HubMember): void {
     this.#output.push(member);
@@ -354,6 +363,7 @@ export class ConnectionHub {
       this.#turnMembers = 0;
       this.#turnEndings = 0;
       this.#turnCloses = 0;
+      this.#turnBytes = 0;
       if (this.#input.length > 0 && this.#holds()) return;
       const input = this.#input;
       this.#input = [];
@@ -380,7 +390,9 @@ export class ConnectionHub {
     for (const fn of this.#turnEnds) this.#call(fn, isEarly);
     const output = this.#output;
     this.#output = [];
-    for (const member of output) member.flush();
+    let flushed = 0;
+    while (flushed < output.length && this.#turnBytes < MAX_TURN_BYTES) output[flushed++]!.flush();
+    if (flushed < output.length) this.#output = output.slice(flushed).concat(this.#output);
   }
 
   /**

@@ -36,3 +36,20 @@ test('after a crowd of connections has closed, the cleaning up is spread over tu
   while (clock.runSoon());
   assert.deepEqual(cleaned, [...Array(100).keys()]);
 });
+
+test('long output for a crowd of connections is spread over turns', () => {
+  const clock = new FakeClock(0, { manual: true });
+  const hub = new ConnectionHub(clock, silentLogger, {}, new MemoryBudget(clock));
+  const flushed: number[] = [];
+  for (let i = 0; i < 10; i++) {
+    const flush = (): void => {
+      flushed.push(i);
+      hub.wrote(4 * 1024 * 1024);
+    };
+    hub.queueOutput({ continueInput() {}, flush, sweep() {} });
+  }
+  const counts: number[] = [];
+  while (clock.runSoon()) counts.push(flushed.length);
+  assert.deepEqual(counts, [4, 8, 10]);
+  assert.deepEqual(flushed, [...Array(10).keys()]);
+});

@@ -1,7 +1,7 @@
 // Turns messages of the protocol into bytes and back, with the protobuf library.
 
 import protobuf from 'protobufjs';
-import { bufferOf } from '../../common/index.ts';
+import { bufferOf, type Clock, TimeSlice } from '../../common/index.ts';
 import { PACKAGE } from './definition.ts';
 import { SCHEMA } from './schema.ts';
 
@@ -20,6 +20,20 @@ class NumberReader extends protobuf.BufferReader {
     // The library gives a number or a Long, depending on how the program has configured it.
     const value = super.int64() as protobuf.Long | number;
     return (typeof value === 'number' ? value : value.high * 2 ** 32 + (value.low >>> 0)) as never;
+  }
+}
+
+/**
+ * Has the library compile the code for the settings that every client begins with. It would otherwise do that in the turn
+ * of the first request, which a crowd of clients has filled already.
+ */
+export async function prepareCodecs(clock: Clock): Promise<void> {
+  const slice = new TimeSlice(clock);
+  const types = new Set([SCHEMA.lookupType(`${PACKAGE}.Settings`)]);
+  for (const type of types) {
+    for (const { resolvedType } of type.setup().fieldsArray)
+      if (resolvedType instanceof protobuf.Type) types.add(resolvedType);
+    if (slice.step()) await slice.next();
   }
 }
 

@@ -38,6 +38,7 @@ export class GrpcServer {
   readonly #sweeper: Timer;
   readonly #complaints: RateLimit;
   #unlogged = 0;
+  #isClosed = false;
   readonly #grace: Waiter;
 
   constructor(options: GrpcServerOptions) {
@@ -57,6 +58,11 @@ export class GrpcServer {
 
   /** Takes a connection with its first bytes unread. `client` is the address that a load balancer reported. */
   accept(socket: Socket, client?: { ip: string; port: number }): void {
+    this.#options.turns.spread(() => this.#accept(socket, client));
+  }
+
+  #accept(socket: Socket, client: { ip: string; port: number } | undefined): void {
+    if (this.#isClosed) socket.destroy();
     // The peer may have gone while the service was loaded.
     if (socket.destroyed) return;
     socket.setKeepAlive?.(true, KEEP_ALIVE_MS);
@@ -80,6 +86,7 @@ export class GrpcServer {
 
   /** Closes all connections; calls under way have `graceMs` to end. */
   async close(graceMs = 0): Promise<void> {
+    this.#isClosed = true;
     this.#sweeper.cancel();
     this.#health.stop();
     if (graceMs === 0) for (const connection of [...this.#connections.keys()]) connection.abandon();
