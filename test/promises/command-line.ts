@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Command } from 'commander';
 import type { Setting, SettingTable } from '../../src/common/config/index.ts';
 import type { Check, Outcome, Subject } from './check.ts';
-import type { Package } from './releases.ts';
+import { type Package, RELEASES } from './releases.ts';
 import { changesBetween, sessionOf } from './session.ts';
 
 /** Returns the tree of commands that a package builds. Not every release exports it, so it is taken before it parses. */
@@ -104,7 +104,7 @@ function outcomeOf(promises: Iterable<[string, boolean]>): Outcome {
   return { compared: all.length, breaks: all.filter(([, isKept]) => !isKept).map(([id]) => ({ id })) };
 }
 
-export function commandLine({ current, released }: Subject): Check[] {
+export function commandLine({ current, release, released }: Subject): Check[] {
   const names: Check['run'] = async () => {
     const metrics = metricNamesOf(current);
     return outcomeOf([
@@ -119,7 +119,7 @@ export function commandLine({ current, released }: Subject): Check[] {
     return { compared: before.facts.size, breaks: [...changesBetween(before, after), ...after.wrongResults] };
   };
   return [
-    { name: 'commands session', run: session },
+    { name: 'commands session', run: session, isSlow: release !== RELEASES.at(-1) },
     { name: 'commands, flags, settings and metrics', run: names },
   ];
 }

@@ -21,7 +21,6 @@ import {
   toJson,
 } from '../../common/index.ts';
 import { isLightQueue } from '../../protocol/index.ts';
-import type { MessageStore } from '../../store/index.ts';
 import { groupAt, tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type Adoption, type ConfigDependencies, ConfigManager, type ConfigSource } from '../config-manager.ts';
@@ -37,7 +36,9 @@ import { GroupStarts } from './group-starts.ts';
 import { Jumps } from './jumps.ts';
 import { Losses } from './losses.ts';
 
-type QueueEnds = Pick<MessageStore, 'maxOffsetInQueue'>;
+interface QueueEnds {
+  maxOffsetInQueue(topic: string, queueId: number, committed?: boolean): number;
+}
 
 /**
  * The offsets of one group in one topic, by queue id. Callers may keep the object; once `removed` is true, it is no

@@ -125,7 +125,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     socket.on('drain', this.#readOn);
     // The socket was paused when its first bytes were inspected.
     socket.resume();
-    socket.on('end', () => socket.end());
+    socket.on('end', () => options.turns.spread(() => void socket.end()));
     socket.on('error', () => socket.destroy());
     socket.on('close', () => {
       options.turns.spread(() => {

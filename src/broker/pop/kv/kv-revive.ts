@@ -153,7 +153,12 @@ export class KvRevive {
       return GONE;
     };
     const dropped = this.#reviver.whyDropped(ck);
-    if (dropped !== undefined) return giveUp('dropped', dropped);
+    if (dropped !== undefined) {
+      counts.dropped++;
+      this.#state.landed(ck);
+      this.#state.logDropped(ck, [row.offset], dropped);
+      return GONE;
+    }
     if (this.#awaitsDispatch(row)) return LATER;
     const end = await this.#reviver.revive(ck, row.offset);
     if (end === GONE) return giveUp('gone', 'they are gone');

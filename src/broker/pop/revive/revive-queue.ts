@@ -284,7 +284,7 @@ export class ReviveQueue {
 
   #drop(point: OpenPoint, reason: string): void {
     this.#state.counts.dropped++;
-    this.#state.logLostMessages(point.ck, point.pending, reason);
+    this.#state.logDropped(point.ck, point.pending, reason);
     // If the topic was deleted and created again, its count of messages in flight doesn't include these.
     if (point.physicalOffset >= this.#state.deps.store.deletedBelow(point.ck.topic))
       this.#landed(point.ck, point.pending.length);

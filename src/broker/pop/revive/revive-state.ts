@@ -43,9 +43,21 @@ export class ReviveState {
     });
   }
 
+  /** Logs that a pop's topic or group is gone. That is a loss unless a deletion is on record. */
+  logDropped(ck: PopCheckPoint, offsets: readonly number[], reason: string): void {
+    const { offsets: table, store } = this.deps;
+    const isMeant = ck.popTime < table.starts.deletedMs(ck.group) || store.deletedBelow(ck.topic) > 0;
+    if (isMeant) this.#log(`${nameOf(ck, offsets)} come back no more: ${reason}`);
+    else this.logLostMessages(ck, offsets, reason);
+  }
+
   /** Logs that records have been given up on. By default, it is unknown whose messages they describe, and how many. */
   logLoss(text: string, which: Partial<NewEvent> = { count: undefined }): void {
     recordDiscarded(this.deps.logger, `revive: ${text}`, which);
+    this.#log(text);
+  }
+
+  #log(text: string): void {
     if (++this.#logged <= MAX_LOGGED) this.deps.logger.warn(`revive: ${text}`);
     else if (this.#logged === MAX_LOGGED + 1) this.deps.logger.warn('revive: more of this is counted but not logged');
   }

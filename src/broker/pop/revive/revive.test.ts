@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { NewEvent } from '../../../common/index.ts';
 import { ackUniqueId, encodeAckMsg, encodeCheckPoint } from '../../../message/index.ts';
 import { REVIVE_GROUP } from '../../../protocol/index.ts';
 import { numbered } from '../../clock-world.test.support.ts';
@@ -421,4 +422,22 @@ test('a suspended retry that a master with a later clock has stored is not taken
   await w.pop([0], { topic, suspend: true, invisibleTimeMs: 1000 });
   await w.pass(ROUNDS_MS, 100);
   assert.deepEqual(await w.revivedBodies(), ['m0', 'm0']);
+});
+
+test('the pops of a group are a loss if the group is missing, but not if an operator has deleted it', async () => {
+  const w = await tenMessages(new ReviveWorld());
+  const { logger, offsets } = w.broker.context;
+  const events: NewEvent[] = [];
+  Object.assign(logger, { findings: { record: (event: NewEvent) => events.push(event), clear() {} } });
+  await w.pop([0], { group: 'Missing' });
+  await w.pop([1], { group: 'Deleted' });
+  await w.pass(10);
+  offsets.starts.groupDeleted('Deleted');
+  await w.pass(5000 + ROUNDS_MS, 100);
+  assert.equal(w.lines('come back no more').length, 2);
+  const losses = events.filter(({ kind }) => kind === 'discarded');
+  assert.deepEqual(
+    losses.map(({ group }) => group),
+    ['Missing'],
+  );
 });
