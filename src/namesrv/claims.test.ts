@@ -146,3 +146,21 @@ test('a deposed master does not get the route back when its successor fails, but
   await connect({ ...FIRST, brokerAddr: 'new:1', gantryRunId: 3 }).register({}, 1);
   assert.equal((await look()).master, 'new:1');
 });
+
+test('a broker that has restarted twice without a reset is not refused for the process in between', async (t) => {
+  const { address, clock, connect, look } = await start(t);
+  const [first, second, third] = [1, 2, 3].map((gantryRunId) => connect({ ...FIRST, gantryRunId }));
+  await first!.register();
+  first!.client.channel(address)!.holdInput();
+  await second!.ask(RequestCode.GET_BROKER_CLUSTER_INFO, {});
+  second!.register().catch(() => {});
+  second!.client.channel(address)!.holdInput();
+  await look();
+  clock.advance(1000);
+  let answer: { refusal: string | undefined } | undefined;
+  void third!.register().then((refusal) => {
+    answer = { refusal };
+  });
+  await until(() => answer, { what: 'the answer', step: () => clock.advance(100) });
+  assert.deepEqual([answer?.refusal, await look()], [undefined, { master: 'one:1', conflicts: [] }]);
+});

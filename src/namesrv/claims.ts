@@ -81,7 +81,10 @@ export class Claims {
    * Calls `decided` once, with the reason if the registration is refused. Without a conflict, that happens immediately.
    */
   admit(who: Claimant, decided: (refusal: string | undefined) => void): void {
-    const claim = this.#note(who);
+    this.#decide(this.#note(who), who, decided);
+  }
+
+  #decide(claim: Claim, who: Claimant, decided: (refusal: string | undefined) => void): void {
     const now = claim.seenAt;
     const owners = this.#ownersOf(claim);
     if (owners.length === 0 || owners.every(({ since }) => claim.since < since - SAME_AGE_MS)) {
@@ -95,7 +98,7 @@ export class Claims {
       if (!who.channel.isOpen) return decided('its connection has ended');
       if (owner === undefined) return decided(this.#unlessBarred(claim, now));
       // A claimant that was admitted during the probes may have died since it registered.
-      if (!owners.includes(owner)) return this.admit(who, decided);
+      if (!owners.includes(owner)) return this.#decide(claim, who, decided);
       const kind = clashOf(owner.who, who)!;
       const elsewhere = mayShareElectors(owner.who, who) ? '' : ` and is elected by ${owner.who.electors!.join(';')}`;
       const reason = `${subjectOf(kind, who)} belongs to ${nameOf(owner.who)}, which still runs${elsewhere}`;
