@@ -119,13 +119,13 @@ export class BrokerLifecycle {
     const { context } = this.#parts;
     for (const service of this.#services) await service.close?.();
     context.orders.clean();
-    await Promise.all(context.state.registry.tables.map((table) => table.persistLast()));
+    await Promise.all(context.state.tables.map((table) => table.persistLast()));
   }
 
   startServices(): void {
     const { clock, config, filters, limits, orders, schedule, state } = this.#parts.context;
     const savedElsewhere: ConfigManager[] = [filters, orders, schedule.offsets];
-    const tables = state.registry.tables.filter((table) => !savedElsewhere.includes(table));
+    const tables = state.tables.filter((table) => !savedElsewhere.includes(table));
     for (const service of this.#services) service.start();
     this.#timers.push(
       clock.every(config.flushConsumerOffsetInterval, () => {

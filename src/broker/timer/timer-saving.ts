@@ -219,8 +219,10 @@ export class TimerSaving implements TimerProgress {
    * from delaying the next snapshot.
    */
   get #isSnapshotDue(): boolean {
-    const { log, clock, config } = this.#state;
+    const { log, clock, config, wheel } = this.#state;
     if (!config.timerWheelSnapshotFlush || log.end === this.#snapshotEnd) return false;
+    // The checkpoint must not get ahead of a wheel that does not say how much of the log it covers.
+    if (wheel.isFileNewest) return true;
     return Math.abs(clock.now() - this.#snapshotMs) >= config.timerWheelSnapshotIntervalMs;
   }
 }

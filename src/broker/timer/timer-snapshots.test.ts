@@ -85,3 +85,20 @@ test('after 40 kills and power cuts with snapshots all that was synced arrives',
     await w.stop();
   }
 });
+
+test('a crash soon after snapshots were turned on loses no timer', async () => {
+  const w = await new TimerWorld({ timerWheelSnapshotIntervalMs: 60_000 }, { flushDiskType: 'SYNC_FLUSH' }).start();
+  const due = w.clock.now() + 20_000;
+  await w.at(due, 'm0');
+  await w.pass(2000);
+  await w.stop();
+  w.config.timerWheelSnapshotFlush = true;
+  await w.start();
+  await w.at(due, 'm1');
+  await w.pass(3000);
+  w.die((fs) => fs.kill(w.random));
+  await w.start();
+  await w.pass(20_000);
+  await assertAll(w, 2);
+  await w.stop();
+});

@@ -6,11 +6,12 @@
 // Every attempt makes a new plan from the newest manifest, and keeps what an earlier one has done as far as it fits.
 // So an attempt may be killed at any step, and the next may even ask for another point in time.
 
-import { bytesText, crc32, GantryError, type Logger, silentLogger } from '../../common/index.ts';
+import { bytesText, crc32, GantryError, type Logger, silentLogger, viewOf } from '../../common/index.ts';
 import type { DiskDependencies, FileSystem } from '../../io/index.ts';
+import { BLANK_BYTES, headBytesAt } from '../../message/index.ts';
 import type { StoreSettings } from '../../offline/index.ts';
 import { checkAhead } from '../../store/index.ts';
-import { epochOf, manifestKey, wholeFrom } from '../format/index.ts';
+import { BucketDamage, epochOf, manifestKey, wholeFrom } from '../format/index.ts';
 import type { Bucket } from '../target/index.ts';
 import { type BuiltStore, buildStore } from './build-store.ts';
 import { LogFetch, RANGE_BYTES, SAVE_EVERY_BYTES } from './fetch-log.ts';
@@ -73,7 +74,7 @@ export async function restoreStore(
   const plan = await planRestore(patientReader(bucket, options.patienceMs ?? PATIENCE_MS, deps), options, deps);
   const { newest, from, end, tablesOf } = plan;
   const settings = settingsFor(root, newest, options.settings);
-  const work = new WorkDirectory(fs, settings.store, newest.entriesFrom);
+  const work = new WorkDirectory(fs, settings.store, await firstEntryFile(plan));
   if (work.state?.step === 'done') {
     work.finish();
     throw new GantryError('CONFIG_VALUE', `an earlier restore into ${root} is complete, so the store can be used`);
@@ -118,6 +119,30 @@ export async function restoreStore(
     fetchMs: Math.round(fetchedAt - startedAt),
     buildMs: Math.round(clock.monotonic() - fetchedAt),
   };
+}
+
+/**
+ * Returns the physical offset from which the log consists of DLedger entries, if it has any. The manifest says 0 if its
+ * writer had nothing of the plain log before them, but the bucket may still have that. So the files' first bytes decide.
+ */
+async function firstEntryFile({ end, from, log, newest }: RestorePlan): Promise<number | undefined> {
+  const { entriesFrom, fileSize } = newest;
+  if (entriesFrom !== 0 || from >= end) return entriesFrom;
+  const isPlain = async (base: number): Promise<boolean> => {
+    const head = await log.read(base, base + BLANK_BYTES).catch((error: unknown) => {
+      // The fetch names all damage at once.
+      if (!(error instanceof BucketDamage)) throw error;
+    });
+    return head !== undefined && headBytesAt(viewOf(head), 0) === 0;
+  };
+  if (!(await isPlain(from))) return 0;
+  let [plain, entries] = [from / fileSize, Math.ceil(end / fileSize)];
+  while (entries - plain > 1) {
+    const middle = (plain + entries) >>> 1;
+    if (await isPlain(middle * fileSize)) plain = middle;
+    else entries = middle;
+  }
+  return entries * fileSize;
 }
 
 function sumOf(settings: StoreSettings): number {

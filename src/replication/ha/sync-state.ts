@@ -20,6 +20,11 @@ import type { SlaveFeed } from './slave-feed.ts';
 /** A slave may begin to join the set when it lags by no more than this time. */
 const JOIN_LAG_MS = 250;
 
+/** A slave that has stalled this often, each time soon after the last, is left out of a set that can spare it. */
+const MAX_STALLS = 3;
+/** Stalls are forgotten after this many times haMaxTimeSlaveNotCatchup without one. A stall lasts half of that setting. */
+const STALL_MEMORY = 5;
+
 export interface SyncStateSet {
   /** The broker ids, the master's included. */
   readonly members: readonly number[];
@@ -66,6 +71,8 @@ export class SyncState {
   readonly #options: SyncStateOptions;
   readonly #seldom: SeldomWarning;
   readonly #replicas = new Map<number, Replica>();
+  /** The recent stalls of each slave. They outlive its connections. */
+  readonly #stalls = new Map<number, { count: number; atMs: number; isOver: boolean }>();
   #set: SyncStateSet = { members: [], epoch: Number.NEGATIVE_INFINITY };
   /** The members in the request that is under way. */
   #proposed: readonly number[] | undefined;
@@ -130,16 +137,27 @@ export class SyncState {
     }
     const { members } = this.#set;
     const wanted = [brokerId];
+    // The steady members that are left must suffice for sends, and for a failover.
+    let steady = 1;
     for (const [id, replica] of this.#replicas) {
-      const slave = slaves.find(({ hello }) => hello!.brokerId === id && !hello!.asyncLearner);
-      this.#measure(replica, slave, now);
+      this.#measure(
+        replica,
+        slaves.find(({ hello }) => hello!.brokerId === id && !hello!.asyncLearner),
+        now,
+      );
+      const isUnsteady = this.#noteStall(id, now - replica.caughtUpAt, now);
+      if (members.includes(id) && !isUnsteady && now - replica.caughtUpAt <= this.#stallMs) steady++;
+    }
+    const canSpare = steady >= Math.max(2, store.config.minInSyncReplicas, store.config.inSyncReplicas);
+    for (const [id, replica] of this.#replicas) {
       const lag = now - replica.caughtUpAt;
-      const keepsUp = lag <= store.config.haMaxTimeSlaveNotCatchup;
+      const isLeftOut = canSpare && (this.#stalls.get(id)?.count ?? 0) >= MAX_STALLS;
+      const keepsUp = lag <= store.config.haMaxTimeSlaveNotCatchup && !isLeftOut;
       if (members.includes(id) || !keepsUp) replica.joinsAt = undefined;
       else if (lag <= JOIN_LAG_MS) replica.joinsAt ??= store.watermarks.wrote;
       const hasAll = replica.joinsAt !== undefined && replica.acked >= replica.joinsAt;
       if (hasAll || (keepsUp && members.includes(id))) wanted.push(id);
-      if (slave === undefined && !this.#isWaitedFor(id, replica)) this.#replicas.delete(id);
+      if (!replica.isConnected && !this.#isWaitedFor(id, replica)) this.#replicas.delete(id);
     }
     // After a change of the settings the set may be large enough as it is. Proposing it again ends the eligibility.
     const { allAckInSyncStateSet, minInSyncReplicas } = store.config;
@@ -147,6 +165,33 @@ export class SyncState {
     const isSame = !isEnough && wanted.length === members.length && wanted.every((id) => members.includes(id));
     if (isSame) this.#failingSince = undefined;
     if (!isSame && this.#proposed === undefined && now >= this.#retryAt) void this.#propose(wanted);
+  }
+
+  get #stallMs(): number {
+    return this.#options.store.config.haMaxTimeSlaveNotCatchup / 2;
+  }
+
+  /**
+   * Counts the times that a connected slave has fallen behind, and returns whether they are too many. A slave on a link
+   * that keeps failing would otherwise rejoin each time, and hold up all sends again.
+   */
+  #noteStall(id: number, lagMs: number, now: number): boolean {
+    const { logger, store } = this.#options;
+    const memoryMs = STALL_MEMORY * store.config.haMaxTimeSlaveNotCatchup;
+    let stalls = this.#stalls.get(id);
+    if (lagMs > this.#stallMs && Number.isFinite(lagMs)) {
+      const count = (stalls?.count ?? 0) + Number(stalls?.isOver !== false);
+      if (count === MAX_STALLS && stalls?.isOver)
+        logger.warn(
+          `the slave ${id} keeps stalling; unless it is needed, it stays out of the sync state set until it has kept up for ${memoryMs} ms`,
+        );
+      stalls = { count, atMs: now, isOver: false };
+      this.#stalls.set(id, stalls);
+    } else if (stalls !== undefined) {
+      stalls.isOver ||= lagMs <= JOIN_LAG_MS;
+      if (now - stalls.atMs > memoryMs) this.#stalls.delete(id);
+    }
+    return (this.#stalls.get(id)?.count ?? 0) >= MAX_STALLS;
   }
 
   #add(id: number): Replica {

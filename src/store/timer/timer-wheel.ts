@@ -46,6 +46,8 @@ export class TimerWheel {
   readonly #pages: Array<DataView | undefined> = new Array(PAGES);
   /** The timer log position that the loaded snapshot covers. */
   loadedTo: number | undefined;
+  /** Whether a start would load the file, and no snapshot. It then adds no units of the timer log to it. */
+  isFileNewest = false;
   readonly #dirty = new Set<number>();
   #onDisk = false;
 
@@ -65,6 +67,7 @@ export class TimerWheel {
     this.#read(source.path);
     this.loadedTo = source.position;
     this.#onDisk = source.path === this.path;
+    this.isFileNewest = this.#onDisk;
     return true;
   }
 
@@ -228,6 +231,7 @@ export class TimerWheel {
    * @throws GantryError IO, DISK_FULL.
    */
   async flush(pages: WheelPages): Promise<void> {
+    this.isFileNewest = true;
     if (!this.#onDisk) {
       await this.#writeWhole(this.path, pages);
       this.#fs.syncDirectory(this.#root);
@@ -269,6 +273,7 @@ export class TimerWheel {
     await this.#writeWhole(`${this.path}.${position}`, pages);
     for (const old of this.#snapshots().slice(KEPT_SNAPSHOTS)) this.#fs.remove(old.path);
     this.#fs.syncDirectory(this.#root);
+    this.isFileNewest = false;
   }
 
   /** Removes all snapshots, durably: the file itself is newer. */

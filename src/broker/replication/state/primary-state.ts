@@ -5,6 +5,7 @@ import type { TableSource } from '../../../bucket/backup/index.ts';
 import { errorText, GantryError, toJsonBytes } from '../../../common/index.ts';
 import { type Invoke, MASTER_ID, type Request, RequestCode, type RequestHandler } from '../../../remoting/index.ts';
 import { isConfirmedByOthers } from '../../../store/index.ts';
+import type { ConfigManager } from '../../config-manager.ts';
 import type { HandlerRegistry } from '../../requests/handler-registry.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { type AdminChangeDependencies, asAdminChange } from './admin-changes.ts';
@@ -62,6 +63,11 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
     if (awaitsSlaves === this.awaitsSlaves) return;
     this.#deps.note.change({ awaitsSlaves: awaitsSlaves || undefined });
     this.#deps.note.persistIfChanged();
+  }
+
+  /** The tables of all kinds, and the note. */
+  get tables(): ConfigManager[] {
+    return [...this.registry.tables, this.#deps.note];
   }
 
   get kinds(): StateKind[] {

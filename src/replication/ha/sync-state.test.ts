@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FakeClock, silentLogger } from '../../common/index.ts';
+import type { MessageStore } from '../../store/index.ts';
+import type { SlaveFeed } from './slave-feed.ts';
+import { SyncState } from './sync-state.ts';
+
+const STEP_MS = 100;
+
+/** The master 1 takes a message in each step. Its slaves acknowledge it, unless they are silent. */
+function groupOf(...slaveIds: number[]) {
+  const clock = new FakeClock();
+  const config = {
+    haMaxTimeSlaveNotCatchup: 4000,
+    allAckInSyncStateSet: true,
+    minInSyncReplicas: 2,
+    inSyncReplicas: 1,
+  };
+  const watermarks = { wrote: 0, committed: 0 };
+  const slaves = slaveIds.map((brokerId) => ({ hello: { brokerId }, acked: 0 }));
+  const state = new SyncState(
+    {
+      clock,
+      logger: silentLogger,
+      store: { config, watermarks } as unknown as MessageStore,
+      alterSyncStateSet: async (_, members, epoch) => ({ members, epoch: epoch + 1 }),
+      masterEpoch: 1,
+      brokerId: 1,
+      onAnswer() {},
+    },
+    { members: [1, ...slaveIds], epoch: 1 },
+  );
+  /** Returns for how many ms sends have waited. */
+  const pass = async (ms: number, silent?: number): Promise<number> => {
+    let waitedMs = 0;
+    for (let left = ms; left > 0; left -= STEP_MS) {
+      clock.advance(STEP_MS);
+      watermarks.committed = ++watermarks.wrote;
+      for (const slave of slaves) if (slave.hello.brokerId !== silent) slave.acked = watermarks.wrote;
+      state.update(slaves as unknown as SlaveFeed[]);
+      await new Promise(setImmediate);
+      if (state.acked < watermarks.wrote) waitedMs += STEP_MS;
+    }
+    return waitedMs;
+  };
+  return { pass, members: () => state.set.members };
+}
+
+test('a slave whose link keeps failing is left out, and rejoins when it has been steady', async () => {
+  const { members, pass } = groupOf(2, 3);
+  const waits: number[] = [];
+  for (let i = 0; i < 6; i++) waits.push((await pass(3000, 3)) + (await pass(1000)));
+  assert.deepEqual(waits, [3000, 3000, 2000, 0, 0, 0]);
+  assert.deepEqual(members(), [1, 2]);
+  await pass(20_000);
+  assert.deepEqual(members(), [1, 2, 3]);
+});
+
+test('it rejoins at once when the other slave fails', async () => {
+  const { members, pass } = groupOf(2, 3);
+  for (let i = 0; i < 3; i++) for (const silent of [3, undefined]) await pass(3000, silent);
+  assert.deepEqual(members(), [1, 2]);
+  await pass(4500, 2);
+  assert.deepEqual(members(), [1, 3]);
+});
+
+test('the only slave stays, however often it stalls', async () => {
+  const { members, pass } = groupOf(2);
+  for (let i = 0; i < 6; i++) for (const silent of [2, undefined]) await pass(3000, silent);
+  assert.deepEqual(members(), [1, 2]);
+});
