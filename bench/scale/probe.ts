@@ -1,7 +1,7 @@
 // Is loaded into each broker of the scale benchmark, and tells the longest turn of its event loop. A timer reads the CPU
 // time of the main thread, so waiting for a core doesn't count, and the figure is up to TICK_MS too high.
 
-import { openSync, readSync } from 'node:fs';
+import { openSync, readFileSync, readSync, writeFileSync } from 'node:fs';
 import { type Profiler, Session } from 'node:inspector';
 import { isMainThread } from 'node:worker_threads';
 
@@ -42,6 +42,11 @@ function watch(profiles: boolean): void {
     process.send!({ ms: Math.round(longest.ms), where } satisfies LongestTurn);
     longest = { ms: 0, fromUs: 0, toUs: 0 };
     last = { cpuMs: cpuMs(), us: nowUs() };
+  });
+  // Nobody can read these figures once the process has ended.
+  process.on('exit', () => {
+    const last = ['stat', 'io'].map((name) => readFileSync(`/proc/self/${name}`, 'utf8'));
+    writeFileSync(process.env['GANTRY_BENCH_LAST']!, JSON.stringify(last));
   });
   process.channel?.unref();
 }

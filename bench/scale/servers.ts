@@ -47,6 +47,7 @@ export class Server {
     const logged = fstatSync(log).size;
     const child = fork(join(ROOT, 'dist/lib/gantry.js'), [...this.#command, '-c', `${this.#files}.conf`], {
       execArgv: ['--import', PROBE],
+      env: { ...process.env, GANTRY_BENCH_LAST: `${this.#files}.last` },
       stdio: ['ignore', log, log, 'ipc'],
     });
     closeSync(log);
@@ -54,7 +55,6 @@ export class Server {
     process.once('exit', kill);
     child.once('exit', () => process.off('exit', kill));
     this.#child = child;
-    this.#counted = { cpuMs: 0, writtenBytes: 0 };
     const isReady = (): boolean => readFileSync(`${this.#files}.log`).includes(' is ready ', logged);
     await until(`the start of ${this.#files}`, async () => !this.isRunning || isReady());
     await this.#longestTurn();
@@ -64,18 +64,21 @@ export class Server {
     if (!this.isRunning) return;
     this.#child!.kill(signal);
     await once(this.#child!, 'exit');
+    // A graceful shutdown does work that the next start would otherwise do, so its cost is added to that of the start.
+    const [stat, io] = signal === 'SIGKILL' ? [] : JSON.parse(readFileSync(`${this.#files}.last`, 'utf8'));
+    const last = stat === undefined ? this.#counted : spent(stat, io);
+    this.#counted = {
+      cpuMs: this.#counted.cpuMs - last.cpuMs,
+      writtenBytes: this.#counted.writtenBytes - last.writtenBytes,
+    };
   }
 
   /** Returns what the process has spent since the last call, or since its start. */
   async cost(): Promise<Cost> {
     const turn = await this.#longestTurn();
     const read = (name: string): string => readFileSync(`/proc/${this.#child!.pid}/${name}`, 'utf8');
-    const [userTicks, systemTicks] = read('stat').split(') ')[1]!.split(' ').slice(11, 13);
     const before = this.#counted;
-    this.#counted = {
-      cpuMs: (Number(userTicks) + Number(systemTicks)) * MS_PER_TICK,
-      writtenBytes: Number(/^write_bytes: (\d+)/m.exec(read('io'))![1]),
-    };
+    this.#counted = spent(read('stat'), read('io'));
     return {
       cpuMs: this.#counted.cpuMs - before.cpuMs,
       writtenBytes: this.#counted.writtenBytes - before.writtenBytes,
@@ -90,4 +93,13 @@ export class Server {
     this.#child!.send('turn');
     return (await once(this.#child!, 'message'))[0];
   }
+}
+
+/** Takes the texts of /proc/PID/stat and /proc/PID/io. */
+function spent(stat: string, io: string): Pick<Cost, 'cpuMs' | 'writtenBytes'> {
+  const [userTicks, systemTicks] = stat.split(') ')[1]!.split(' ').slice(11, 13);
+  return {
+    cpuMs: (Number(userTicks) + Number(systemTicks)) * MS_PER_TICK,
+    writtenBytes: Number(/^write_bytes: (\d+)/m.exec(io)![1]),
+  };
 }

@@ -29,6 +29,7 @@ import {
   saveFailed,
   saveSucceeded,
   silentLogger,
+  type Timer,
   withKept,
 } from '../common/index.ts';
 import { type DiskDependencies, findSaved, loadSaved, type NameRules, saveDurably } from '../io/index.ts';
@@ -62,6 +63,14 @@ export interface MovableTable {
   readonly check?: (json: JsonObject) => void;
 }
 
+/**
+ * After a table was written whole, a change that a client makes waits a millisecond for each this many bytes. Otherwise
+ * groups or topics that are created one after the other would cost the square of their number.
+ */
+const PAUSE_BYTES_PER_MS = 1000;
+const MIN_PAUSE_BYTES = 64 * 1024;
+const MAX_PAUSE_MS = 500;
+
 export abstract class ConfigManager {
   readonly path: string;
   /** The name of the table's JSON file, even if the table is stored in RocksDB. */
@@ -72,6 +81,9 @@ export abstract class ConfigManager {
   #saved = 0;
   #sliced: Save | undefined;
   #changeFile: ChangeFile | undefined;
+  /** A time of the monotonic clock. */
+  #pausedUntil = 0;
+  #pause: Timer | undefined;
   /** Called when the current sliced save has ended. */
   readonly #waiting: Array<(failure: GantryError | undefined) => void> = [];
   /** The fields of the file that the table doesn't know. */
@@ -265,10 +277,19 @@ export abstract class ConfigManager {
   /** Saves for the last time. When it resolves, the file is no longer used. A failure is logged. */
   async persistLast(): Promise<void> {
     this.#isClosed = true;
+    this.#pause?.cancel();
     // Earlier releases and offline tools read only the table's own file.
     if (this.#changeFile?.isUsed) this.markChanged();
     this.persistIfChanged();
     if (this.#sliced !== undefined) await new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  /** Calls `save` at the end of this turn, or of the pause after a long save. Only one call may be pending. */
+  protected whenSaveIsDue(save: () => void): void {
+    const { clock } = this.deps;
+    const ms = this.#pausedUntil - clock.monotonic();
+    if (ms > 0 && !this.#isClosed) this.#pause = clock.after(ms, save);
+    else clock.soon(save);
   }
 
   #startSliced(): void {
@@ -314,6 +335,9 @@ export abstract class ConfigManager {
       } catch (error) {
         return done(asIoError(error), false);
       }
+      const { bytes } = save.mark;
+      if (this.#changeFile === undefined && bytes >= MIN_PAUSE_BYTES)
+        this.#pausedUntil = this.deps.clock.monotonic() + Math.min(MAX_PAUSE_MS, bytes / PAUSE_BYTES_PER_MS);
       done(failure, overtaken);
     });
     return save;

@@ -34,7 +34,7 @@ export abstract class KeyedManager extends ConfigManager {
   protected saveSoon(): void {
     if (this.#saveWaits) return;
     this.#saveWaits = true;
-    this.deps.clock.soon(() => {
+    this.whenSaveIsDue(() => {
       this.#saveWaits = false;
       this.saved().catch(() => {});
     });

@@ -253,7 +253,7 @@ test('an election by hand is advised only if an unlimited wait has a member with
     const cluster = new Scripted({ ...CONTROLLED, gantryElectionWaitMillis });
     cluster.masters = [];
     const survey = await cluster.survey();
-    const report = { broker: { replication: { hasSnapshot } } };
+    const report = { broker: { replication: { hasSnapshot } }, findings: [] as unknown };
     const members = survey.members.map((one, n) => (n === 1 ? ({ ...one, report } as MemberState) : one));
     const { advice } = groupFindings(survey, members).find(({ id }) => id === 'group-without-master')!;
     return advice.includes('gantry replicas elect');
@@ -332,4 +332,14 @@ test('controllers have no leader if too few of them are left that could follow o
   cluster.down.push('x:9878', 'y:9878');
   cluster.hidden['z:9878'] = 'no answer in 3000 ms';
   assert.ok((await cluster.findings()).includes('controllers of g: no-controller'));
+});
+
+test('the former address of a replica is not reported, although a name server remembers it', async () => {
+  const cluster = new Scripted(CONTROLLED);
+  cluster.kill('old:10911');
+  const [{ cluster: name, brokerName }] = (await cluster.survey()).members as [MemberState];
+  cluster.lost = [{ cluster: name, brokerName, address: 'old:10911' }];
+  assert.deepEqual(await cluster.findings(), []);
+  cluster.down.push(...CONTROLLERS);
+  assert.ok((await cluster.findings()).includes(`${brokerName} at old:10911: member-missing`));
 });

@@ -7,7 +7,7 @@ import { groupFindings, pairOfVoters, spareText } from './group-checks.ts';
 import { identityFindings } from './identity-checks.ts';
 import { missingTopics } from './missing-topics.ts';
 import { adviceFor, silenceOf } from './silence.ts';
-import { advertised, CATCH_UP_MS, type ControllerGroup, type MemberState, type Survey } from './survey.ts';
+import { advertised, CATCH_UP_MS, type ControllerGroup, isRefused, type MemberState, type Survey } from './survey.ts';
 
 /** What is wrong with one server, or with a group of them. */
 export interface Diagnosis {
@@ -20,6 +20,8 @@ export interface Diagnosis {
 const SET_ADDRESS = 'brokerIP1 or --advertise to an address that clients can reach.';
 const LOOPBACK = /^(127\.|localhost\b|::1$|\[::1\])/;
 const MAX_UNREAD_FINDINGS = 10;
+/** The advice of these would mislead, if the reason is that another broker has the id. */
+const FOLLOW_FROM_REFUSAL: readonly string[] = ['replica-behind', 'no-master', 'not-registered'];
 
 /** Every broker has an entry. Broker groups, controllers and name servers follow, but only those with findings. */
 export function diagnoseCluster(survey: Survey): Diagnosis[] {
@@ -45,7 +47,9 @@ export function diagnoseCluster(survey: Survey): Diagnosis[] {
   const brokers = groups.flat().map((member) => ({
     subject: memberSubject(member),
     build: member.report?.broker.build,
-    findings: [...memberFindings(survey, member), ...(member.report?.findings ?? [])],
+    findings: [...memberFindings(survey, member), ...(member.report?.findings ?? [])].filter(
+      ({ id }) => !(isRefused(member) && FOLLOW_FROM_REFUSAL.includes(id)),
+    ),
   }));
   return [...brokers, ...others.filter(({ findings }) => findings.length > 0)];
 }

@@ -5,7 +5,7 @@ import { countOf, timeText } from '../common/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { differingSettings } from './setting-checks.ts';
 import { silenceOf } from './silence.ts';
-import { advertised, isElected, type MemberState, nameServersOf, type Survey } from './survey.ts';
+import { advertised, isElected, isRefused, type MemberState, nameServersOf, type Survey } from './survey.ts';
 
 /** The controller's clock dates an election, and the new master's clock dates the messages after it. */
 const CLOCK_SKEW_MS = 10_000;
@@ -13,13 +13,16 @@ const CLOCK_SKEW_MS = 10_000;
 /** `members` have the same broker name. */
 export function groupFindings(survey: Survey, members: readonly MemberState[]): Finding[] {
   const present = members.filter(({ error }) => error === undefined);
-  const routed = present.filter((member) => !isHeldBack(member));
+  const routed = present.filter((member) => !isHeldBack(member) && !isRefused(member));
   return [
     ...masters(survey, members, present),
     ...routes(survey, routed),
     ...ledgerMembers(members, present),
     ...replicaCount(members, present),
-    ...syncStateSet(survey, present),
+    ...syncStateSet(
+      survey,
+      present.filter((member) => !isRefused(member)),
+    ),
     ...mixedVersions(present),
     ...differingSettings(present),
   ];

@@ -158,13 +158,46 @@ export async function surveyCluster(options: SurveyOptions): Promise<Survey> {
   ]);
   nameServers.push(...more);
   await visit([...placesIn(nameServers), ...replicaPlaces(controllers, [...members.values()])]);
+  // A master that has withdrawn is in no route, and without a leading controller only its slaves name it.
+  const followed = await Promise.all(followedMasters([...members.values()]).map(ask));
+  await visit(followed.filter(({ error }) => error === undefined));
 
-  const groups = byKey(members.values(), ({ brokerName }) => brokerName);
+  const current = [...members.values()].filter((member) => !isFormerAddress(member, controllers, nameServers));
+  const groups = byKey(current, ({ brokerName }) => brokerName);
   const [compared, lag] = await Promise.all([
     Promise.all(groups.map((group) => compareLogs(quick, clock, group, ends))),
     lagOf(requests, groups, clock.now()),
   ]);
   return { nameServers, controllers, members: compared.flat(), ...lag };
+}
+
+/** Returns the masters that slaves follow under a controller, in the groups in which none was found. */
+function followedMasters(members: readonly MemberState[]): BrokerPlace[] {
+  return members.flatMap(({ brokerName, cluster, report, settings }) => {
+    const address = report?.broker.replication.master?.address;
+    if (address === undefined || settings.get('enableControllerMode') !== 'true') return [];
+    const isFound = members.some(
+      (one) => one.brokerName === brokerName && (one.isMaster || advertised(one) === address),
+    );
+    return isFound ? [] : { cluster, brokerName, address };
+  });
+}
+
+/** Name servers remember a broker that has gone, but its controller knows whether it has moved, or was a clone. */
+function isFormerAddress(
+  { address, brokerName, error }: MemberState,
+  controllers: readonly ControllerGroup[],
+  nameServers: readonly NameServerState[],
+): boolean {
+  if (error === undefined) return false;
+  const replicas = replicaPlaces(controllers, []).filter((place) => place.brokerName === brokerName);
+  const routed = nameServers.flatMap(({ routes }) => routes?.brokers ?? []);
+  return replicas.length > 0 && ![...replicas, ...routed].some((place) => place.address === address);
+}
+
+/** Whether a broker stays out of its group because another has its id. It then neither copies nor registers. */
+export function isRefused({ report }: MemberState): boolean {
+  return report?.findings.some(({ id }) => id === 'identity-taken') === true;
 }
 
 /** The address by which name servers, controllers and clients know a broker. */

@@ -367,7 +367,7 @@ export class TopicConfigManager extends KeyedManager {
   #saveSoon(): void {
     if (this.#saving) return;
     this.#saving = true;
-    this.deps.clock.soon(() => {
+    this.whenSaveIsDue(() => {
       const until = this.lastChange;
       this.saved().then(
         () => this.#saveEnded(until, undefined),

@@ -2,7 +2,7 @@
 // RocketMQ, see GrpcServer and ProxyAndTlsProtocolNegotiator.
 
 import type { Socket } from 'node:net';
-import { type Timer, Waiter } from '../../common/index.ts';
+import { InTurns, type Timer, Waiter } from '../../common/index.ts';
 import { addressText, MemoryBudget, plainIp } from '../../remoting/index.ts';
 import { RateLimit } from '../rate-limit.ts';
 import { ConnectionWatch, SWEEP_MS, type WatchOptions } from './connection-watch.ts';
@@ -36,6 +36,7 @@ export class GrpcServer {
   readonly #health: Health;
   readonly #connections = new Map<GrpcConnection, ConnectionWatch>();
   readonly #sweeper: Timer;
+  readonly #sweeping: InTurns;
   readonly #complaints: RateLimit;
   #unlogged = 0;
   #isClosed = false;
@@ -53,7 +54,8 @@ export class GrpcServer {
     this.#options.budget.unsent.watch({ [Symbol.iterator]: () => this.#connections.values() });
     this.#complaints = new RateLimit(options.clock, MAX_COMPLAINTS_PER_SECOND, MAX_COMPLAINTS);
     this.#grace = new Waiter(options.clock);
-    this.#sweeper = options.clock.every(SWEEP_MS, () => this.#sweep());
+    this.#sweeping = new InTurns(options.clock);
+    this.#sweeper = options.clock.every(SWEEP_MS, () => this.#sweeping.isBusy || this.#sweeping.run(this.#sweep()));
   }
 
   /** Takes a connection with its first bytes unread. `client` is the address that a load balancer reported. */
@@ -88,6 +90,7 @@ export class GrpcServer {
   async close(graceMs = 0): Promise<void> {
     this.#isClosed = true;
     this.#sweeper.cancel();
+    this.#sweeping.stop();
     this.#health.stop();
     if (graceMs === 0) for (const connection of [...this.#connections.keys()]) connection.abandon();
     if (graceMs === 0 || this.#connections.size === 0) return;
@@ -106,10 +109,11 @@ export class GrpcServer {
     this.#complain(`closed the connection of ${connection.peer.remoteAddress}: ${reason}`, connection);
   }
 
-  #sweep(): void {
-    for (const [connection, watch] of [...this.#connections]) {
+  *#sweep(): Generator<void, void> {
+    for (const [connection, watch] of this.#connections) {
       const reason = watch.check();
       if (reason !== undefined) this.#closed(connection, reason);
+      yield;
     }
     if (this.#unlogged > 0)
       this.#options.logger.warn(`${this.#unlogged} more mistakes of gRPC clients were not logged`);

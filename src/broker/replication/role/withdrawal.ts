@@ -33,10 +33,10 @@ export function withdrawWhenCutOff(deps: Dependencies, elected: Elected, registr
   const timer = deps.peerClock.every(LOOK_MS, () => {
     const isCutOff = elected.controllerLostMs >= PASSING_TROUBLE_MS && lacksSlaves(deps.store, elected.ha);
     const mustLeave = isCutOff || elected.isDisplaced === true;
-    if (mustLeave === isWithdrawn) return;
-    isWithdrawn = mustLeave;
     if (isCutOff) raiseFinding(deps.logger, WITHDRAWN);
     else clearFinding(deps.logger, WITHDRAWN.id);
+    if (mustLeave === isWithdrawn) return;
+    isWithdrawn = mustLeave;
     registration.setWithdrawn(mustLeave);
   });
   return () => timer.cancel();
