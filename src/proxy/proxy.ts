@@ -221,8 +221,8 @@ export class GrpcProxy {
   async #load(): Promise<Service> {
     const { clock, logger, pushPollMs = Infinity, random } = this.#options;
     const config = this.#config;
-    // Parsing the protobuf definitions is most of the loading, so it gets a turn of the event loop to itself.
-    const service = import('./protocol/schema.ts').then(() => import('./service.ts'));
+    // The protobuf library and the parsing of the definitions are most of the loading, so each gets a turn to itself.
+    const service = import('protobufjs').then(() => import('./protocol/schema.ts')).then(() => import('./service.ts'));
     const [{ prepareCodecs, startService }, brokers] = await Promise.all([service, this.#brokers()]);
     await prepareCodecs(clock);
     return startService({ config, clock, logger, random, brokers, pushPollMs });

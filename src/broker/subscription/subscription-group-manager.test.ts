@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock, withFindings } from '../../common/index.ts';
+import { until } from '../../common/until.test.support.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import { type JsonObject, parseJson, toJsonBytes } from '../../remoting/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from '../broker-config.ts';
@@ -130,4 +131,20 @@ test('the finding about a missing group ends when the group is copied from the m
   master.findOrCreate('G');
   groups.adoptEntry('G', parseJson(toJsonBytes(master.entry('G'))) as JsonObject);
   assert.deepEqual(logger.findings!.list(), []);
+});
+
+test('after a long save, the groups that clients create are saved together', async () => {
+  const [fs, clock] = [new MemoryFileSystem({ directories: ['/config'] }), new FakeClock()];
+  const deps = { fs, clock, logger: new CollectingLogger(), folder: '/config' };
+  const groups = new SubscriptionGroupManager(deps, defaultBrokerConfig());
+  for (let i = 0; i < 1000; i++) groups.findOrCreate(`old${i}`);
+  await groups.saved();
+  for (let i = 0; i < 20; i++) {
+    groups.findOrCreate(`new${i}`);
+    for (let turn = 0; turn < 20; turn++) await new Promise(setImmediate);
+  }
+  assert.doesNotMatch(Buffer.from(readWhole(fs, groups.path)!).toString(), /new0/);
+  clock.advance(500);
+  await until(() => !groups.changed, { what: 'the save' });
+  assert.match(Buffer.from(readWhole(fs, groups.path)!).toString(), /new19/);
 });
