@@ -291,3 +291,17 @@ test('sends that fail together each get a short error of their own', async (t) =
   for (const error of errors) assert.ok(error.code === 'REMOTING_CONNECT' && error.message.length < 300);
   assert.equal(new Set(errors).size, errors.length);
 });
+
+test('a producer that makes one try finds the master of a group that has grown from a single broker', async (t) => {
+  const group = await Group.open(t);
+  group.cluster.addresses.set('a', { 0: group.master.address });
+  const options = { ...group.cluster.options(), group: 'P', retryTimesWhenSendFailed: 0 };
+  const producer = await group.start(new Producer(options));
+  await producer.send({ topic: 'T', body: 'x' });
+  group.master.answer = () => ({ code: ResponseCode.SYSTEM_BUSY, remark: 'this broker is a slave' });
+  group.elect();
+  await assert.rejects(group.done(producer.send({ topic: 'T', body: 'x' })), /is a slave/);
+  const queue = { topic: 'T', brokerName: 'a', queueId: 0 };
+  const isFound = (): boolean => producer.client.routes.masterAddress(queue) === group.slave.address;
+  assert.ok((await group.msUntil('the new master', isFound)) <= 2000);
+});

@@ -50,9 +50,9 @@ export function isMasterAway(error: unknown): boolean {
 
 /** Returns whether a former master has refused a request unread. RocketMQ's code for that also means overload. */
 export function isFromSlave(error: unknown): boolean {
-  return (
-    error instanceof BrokerError &&
-    error.responseCode === ResponseCode.SYSTEM_BUSY &&
-    error.remark.includes('this broker is a slave')
-  );
+  return error instanceof BrokerError && isSlaveRefusal(error.responseCode, error.remark);
+}
+
+export function isSlaveRefusal(code: number | undefined, remark: string | undefined): boolean {
+  return code === ResponseCode.SYSTEM_BUSY && remark?.includes('this broker is a slave') === true;
 }

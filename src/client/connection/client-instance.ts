@@ -29,7 +29,7 @@ import {
 } from '../../remoting/index.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { registerBrokerRequests, type TransactionCheckRequest } from './broker-requests.ts';
-import { isMasterAway } from './client-errors.ts';
+import { isMasterAway, isSlaveRefusal } from './client-errors.ts';
 import { type ClientOptions, type ClientSettings, clientSettings } from './client-options.ts';
 import { Coalesced } from './coalesced.ts';
 import { Connections } from './connections.ts';
@@ -308,11 +308,12 @@ export class ClientInstance {
   }
 
   /**
-   * Sees the code of a master's answer. One that its replicas do not follow may have been replaced without knowing it, so
-   * the name servers are asked as after a failure. @internal
+   * Sees a master's answer. One that its replicas do not follow may have been replaced without knowing it, and a slave has
+   * been. So the name servers are asked as after a failure, even if the request is not repeated. @internal
    */
-  noteAnswer(address: string, code: number): void {
-    if (code === ResponseCode.FLUSH_SLAVE_TIMEOUT || code === ResponseCode.SLAVE_NOT_AVAILABLE) this.#failed(address);
+  noteAnswer(address: string, { code, remark }: RemotingResponse): void {
+    const lacksReplicas = code === ResponseCode.FLUSH_SLAVE_TIMEOUT || code === ResponseCode.SLAVE_NOT_AVAILABLE;
+    if (lacksReplicas || isSlaveRefusal(code, remark)) this.#failed(address);
   }
 
   /**

@@ -234,7 +234,7 @@ export class SendKernel {
     const header = this.#header(queue, message);
     const since = this.#trace === undefined ? 0 : this.#client.clock.now();
     const response = await this.#client.invokeBroker(address, this.#code(message), header, message.body, timeoutMs);
-    this.#client.noteAnswer(address, response.code);
+    this.#client.noteAnswer(address, response);
     const result = readSendResult(message, queue, address, response);
     this.#trace?.sent(message, address, response, result, since);
     return result;

@@ -137,7 +137,7 @@ export class Cluster {
       return await this.#watched(target, other, send);
     }
     if (response === undefined) return response;
-    this.client.noteAnswer(address, response.code);
+    this.client.noteAnswer(address, response);
     if (!isRefusal(response)) return response;
     const other = await this.#successor(target, address);
     return other === undefined ? response : await this.#watched(target, other, send);
