@@ -13,7 +13,7 @@ import { openOrCreate, permissionsOf, setPermissions } from './node-permissions.
 import { NodeSyncLane } from './node-sync-lane.ts';
 import { cachedPages } from './page-cache.ts';
 import { Advice, advise } from './read-advice.ts';
-import { syncDescriptor } from './sync-descriptor.ts';
+import { syncDescriptor, syncInPool } from './sync-descriptor.ts';
 
 class NodeFileHandle implements FileHandle {
   readonly path: string;
@@ -88,7 +88,7 @@ class NodeFileHandle implements FileHandle {
   }
 
   sync(done: Done): void {
-    fs.fdatasync(this.fd, (error) => done(error ? ioError(error, 'sync', this.path) : undefined));
+    syncInPool(this.fd, 'data', (error) => done(error ? ioError(error, 'sync', this.path) : undefined));
   }
 
   syncSync(): void {
@@ -210,7 +210,7 @@ export const nodeFileSystem: FileSystem = {
       done(error !== null && error.code !== 'ENOENT' ? ioError(error, 'sync the directory', path) : undefined);
     fs.open(path, fs.constants.O_RDONLY, (openError, fd) => {
       if (openError !== null) return end(openError);
-      fs.fsync(fd, (error) => fs.close(fd, () => end(error)));
+      syncInPool(fd, 'all', (error) => fs.close(fd, () => end(error)));
     });
   },
 

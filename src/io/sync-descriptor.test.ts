@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import fs from 'node:fs';
 import { mkdtemp, open, rm, stat } from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { promised } from '../common/index.ts';
@@ -15,4 +17,27 @@ test("files are created and removed although file handles can't sync, as under Y
   assert.equal((await stat(`${folder}/file`)).size, 100);
   await promised((done) => nodeFileSystem.removeLater(`${folder}/file`, done));
   await assert.rejects(syncDescriptor(0x7fff_0000, 'all'), { code: 'EBADF' });
+});
+
+test('syncs that stall leave a thread of the pool free, and the others follow in order', async (t) => {
+  const begun: number[] = [];
+  const stalled: Array<(error: Error | null) => void> = [];
+  t.mock.method(fs, 'fdatasync', (fd: number, done: (error: Error | null) => void) => {
+    begun.push(fd);
+    stalled.push(done);
+  });
+  syncBuiltinESMExports();
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+  });
+  const outcomes = Promise.allSettled([1, 2, 3, 4, 5].map((fd) => syncDescriptor(fd, 'data')));
+  assert.deepEqual(begun, [1, 2, 3]);
+  stalled.shift()!(new Error('EIO'));
+  assert.deepEqual(begun, [1, 2, 3, 4]);
+  while (stalled.length > 0) stalled.shift()!(null);
+  assert.deepEqual(
+    (await outcomes).map(({ status }) => status),
+    ['rejected', 'fulfilled', 'fulfilled', 'fulfilled', 'fulfilled'],
+  );
 });
