@@ -122,7 +122,7 @@ export class Journal {
     return this.#turns.run(() => nextTurn(this.#deps.clock));
   }
 
-  /** Appends changes that are saved already, and waits for the disk and the replicas as a send does. */
+  /** Appends changes that are saved already, and waits for the replicas as a send does, and for a sync of this log. */
   async write(changes: Changes): Promise<Unconfirmed | undefined> {
     const { clock, note, store } = this.#deps;
     const { mappedFileSizeCommitLog, maxMessageSize } = store.config;
@@ -171,7 +171,18 @@ export class Journal {
     return status === PutMessageStatus.PUT_OK ? undefined : reason;
   }
 
-  #confirmed(): Promise<Unconfirmed | undefined> {
+  async #confirmed(): Promise<Unconfirmed | undefined> {
+    const unreplicated = await this.#replicated();
+    if (unreplicated !== undefined) return unreplicated;
+    // Under ASYNC_FLUSH, a power failure of the whole group could take the records from every log. A slave that lacks
+    // the change could then be elected, and would undo it here too.
+    return await this.#deps.store.flushLog().then(
+      () => undefined,
+      (error: unknown) => ({ reason: errorText(error), isShort: false }),
+    );
+  }
+
+  #replicated(): Promise<Unconfirmed | undefined> {
     const { store } = this.#deps;
     const { shortage } = store.replication;
     if (shortage !== undefined) return Promise.resolve({ reason: shortage, isShort: true });

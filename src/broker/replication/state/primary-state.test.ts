@@ -304,6 +304,17 @@ test('a live setting that only a slave has is reported until the master gets it 
   assert.ok(!findings(slave).includes('live-settings-differ'));
 });
 
+test("under ASYNC_FLUSH too, a change is confirmed only when the master's log has it durably", async (t) => {
+  const pair = new Pair(t);
+  const master = await pair.group.start({}, { ...MASTER, flushDiskType: 'ASYNC_FLUSH' });
+  await pair.slaveOf(master);
+  const { store } = master.internals;
+  const before = store.watermarks.wrote;
+  await pair.createTopic(master, 'Prices');
+  assert.ok(store.watermarks.wrote > before);
+  assert.equal(store.watermarks.flushed, store.watermarks.wrote);
+});
+
 test('a repeated request is written to the journal again, since its first attempt may not be', async (t) => {
   const pair = new Pair(t, ACL);
   const [master] = await pair.start();

@@ -268,6 +268,12 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
 
   #logTruncated(): void {
     this.copyAgain();
+    const undone = this.journal.applied - this.journal.end;
+    if (undone > 0 && !this.#isMaster && !this.#isLogEmpty) {
+      this.logger.warn(
+        `the master lacks the last ${undone} records of the journal, so their changes are undone; check the topics, groups, users, settings and resets that were changed last`,
+      );
+    }
     try {
       this.journal.lowerTo(this.journal.end);
       if (!this.#isMaster && this.#isLogEmpty) this.#setLacksSnapshot(true);

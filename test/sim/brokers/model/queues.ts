@@ -67,6 +67,8 @@ export class Queues implements Feature {
   /** How many sends to each topic are under way. A topic is not deleted meanwhile, so the order of both is known. */
   readonly #sending = new Map<string, number>();
   readonly #changing = new Set<string>();
+  /** These were created or deleted while a power failure could undo that. The operator repeats it before the audit. */
+  readonly #atRisk = new Set<Kind>();
   #serial = 0;
 
   constructor(world: World) {
@@ -93,6 +95,7 @@ export class Queues implements Feature {
       return isQuiet ? undefined : await this.#send(kind);
     }
     this.#changing.add(topic);
+    if (setUp.mode === 'dledger' && isAtRisk(this.#world)) this.#atRisk.add(kind);
     await (exists ? this.#delete(kind) : this.#create(kind));
     this.#changing.delete(topic);
   }
@@ -125,6 +128,12 @@ export class Queues implements Feature {
 
   async audit(): Promise<void> {
     const { operator, random } = this.#world;
+    for (const kind of this.#atRisk) {
+      const { exists } = this.state.get(kind.topic)!;
+      await this.#delete(kind);
+      if (exists) await this.#create(kind);
+    }
+    this.#atRisk.clear();
     const answer = await operator.ask('GET_ALL_TOPIC_CONFIG', null);
     const { topicConfigTable } = JSON.parse(Buffer.from(answer.body).toString()) as { topicConfigTable: object };
     for (const kind of this.#kinds) {
