@@ -54,11 +54,13 @@ export interface FileHandle {
   close(): void;
 }
 
-/** Syncs files one at a time, separately from all other disk work. */
+/** Syncs or writes files one at a time, separately from all other disk work. */
 export interface SyncLane {
   /** Works like `FileHandle.sync`. The handle must stay open until `done`. */
   sync(file: FileHandle, done: Done): void;
-  /** Closes the lane once the pending syncs have finished. */
+  /** Works like `FileHandle.write`. */
+  write?(file: FileHandle, bytes: Uint8Array, position: number, done: Done): void;
+  /** Closes the lane once the pending calls have finished. */
   close(): Promise<void>;
 }
 
@@ -128,7 +130,7 @@ export interface FileSystem {
   /** Returns how many files and sockets this process may have open. It is Infinity if the limit is unknown. */
   openLimit(): number;
   /**
-   * Opens a lane for the syncs that senders wait for. If the lane can't get a thread of its own, one line is logged.
+   * Opens a lane for the calls that senders wait for. If the lane can't get a thread of its own, one line is logged.
    */
   openSyncLane(logger: Logger): SyncLane;
   /** Returns the used fraction of the partition, from 0 to 1, or -1 if it is unknown. */

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CollectingLogger, type GantryError, silentLogger } from '../common/index.ts';
+import { CollectingLogger, type GantryError, promised, silentLogger } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
 import type { FileHandle } from './file-system.ts';
 import { nodeFileSystem } from './node-file-system.ts';
@@ -46,6 +47,29 @@ test('files are synced in the thread, in the order in which they were asked for'
   await lane.close();
   for (const file of files) file.close();
   rmSync(folder, { recursive: true });
+});
+
+test('writes of any length reach their place without the pool, also before the thread runs', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'gantry-lane-'));
+  const lane = new NodeSyncLane(silentLogger);
+  const file = nodeFileSystem.open(`${folder}/log`, 'create');
+  t.after(async () => {
+    await lane.close();
+    file.close();
+    rmSync(folder, { recursive: true });
+  });
+  const bytes = randomBytes(2_500_000);
+  const write = (from: number, to: number) =>
+    promised((done) => lane.write(file, bytes.subarray(from, to), from, done));
+  await write(0, 10);
+  await until(() => lane.hasThread);
+  file.write = () => assert.fail('the pool was asked');
+  await Promise.all([write(11, bytes.length), write(10, 11)]);
+  assert.ok(readFileSync(file.path).equals(bytes));
+  await assert.rejects(
+    promised((done) => lane.write(handle(99_999), bytes, 0, done)),
+    /cannot write \/d\/99999: EBADF/,
+  );
 });
 
 test('a failed sync is told as such, and the lane goes on', async () => {

@@ -1,15 +1,15 @@
-// Runs syncs in their own thread. In libuv's shared pool they would have to wait for reads of old messages, and so
-// would every sender under SYNC_FLUSH (docs/design/store.md).
+// Runs the syncs or writes that senders wait for in their own thread. In libuv's shared pool they would have to wait for
+// reads of old messages, and for the syncs of other files (docs/design/store.md).
 //
 //   loop: descriptor, request number ─► Atomics.notify ─► thread: fdatasync ─► message ─► loop: done
 //
-// Until the thread runs, and after it has died, syncs go through the pool: that is slower and no less durable.
+// Until the thread runs, and after it has died, calls go through the pool: that is slower and no less durable.
 
 import { SHARE_ENV, Worker } from 'node:worker_threads';
 import { GantryError, type Logger } from '../common/index.ts';
 import type { Done, FileHandle, SyncLane } from './file-system.ts';
 import { ioError } from './io-error.ts';
-import { LANE_WORDS, LaneState, LaneWord } from './sync-lane-words.ts';
+import { BYTES_AT, LANE_WORDS, LaneState, LaneWord, MAX_WRITE_BYTES, POSITION_AT } from './sync-lane-words.ts';
 
 /** The thread's program is tiny, so it needs only a fraction of the usual heap. */
 const RESOURCE_LIMITS = { maxOldGenerationSizeMb: 8, maxYoungGenerationSizeMb: 1, stackSizeMb: 1 };
@@ -17,10 +17,14 @@ const RESOURCE_LIMITS = { maxOldGenerationSizeMb: 8, maxYoungGenerationSizeMb: 1
 interface Waiting {
   file: FileHandle;
   done: Done;
+  /** What is left to write. Without it, the file is synced. */
+  write?: { bytes: Uint8Array; position: number };
 }
 
 export class NodeSyncLane implements SyncLane {
-  readonly #words = new Int32Array(new SharedArrayBuffer(4 * LANE_WORDS));
+  readonly #words = new Int32Array(new SharedArrayBuffer(BYTES_AT + MAX_WRITE_BYTES), 0, LANE_WORDS);
+  readonly #position = new Float64Array(this.#words.buffer, POSITION_AT, 1);
+  readonly #bytes = new Uint8Array(this.#words.buffer, BYTES_AT);
   readonly #logger: Logger;
   #worker: Worker | undefined;
   #online = false;
@@ -49,7 +53,7 @@ export class NodeSyncLane implements SyncLane {
       resourceLimits: RESOURCE_LIMITS,
     });
     this.#worker = worker;
-    // The thread keeps the process alive only while a sync is under way.
+    // The thread keeps the process alive only while a call is under way.
     worker.unref();
     let cause: unknown;
     worker.on('online', () => {
@@ -73,9 +77,17 @@ export class NodeSyncLane implements SyncLane {
   }
 
   sync(file: FileHandle, done: Done): void {
-    if (!this.#online) return file.sync(done);
-    if (this.#current !== undefined) this.#waiting.push({ file, done });
-    else this.#hand({ file, done });
+    this.#ask({ file, done });
+  }
+
+  write(file: FileHandle, bytes: Uint8Array, position: number, done: Done): void {
+    this.#ask({ file, done, write: { bytes, position } });
+  }
+
+  #ask(call: Waiting): void {
+    if (!this.#online || call.write?.bytes.length === 0) inPool(call);
+    else if (this.#current !== undefined) this.#waiting.push(call);
+    else this.#hand(call);
   }
 
   async close(): Promise<void> {
@@ -93,6 +105,12 @@ export class NodeSyncLane implements SyncLane {
   #hand(next: Waiting): void {
     this.#current = next;
     this.#words[LaneWord.DESCRIPTOR] = next.file.fd;
+    const step = next.write?.bytes.subarray(0, MAX_WRITE_BYTES);
+    this.#words[LaneWord.LENGTH] = step?.length ?? 0;
+    if (step !== undefined) {
+      this.#bytes.set(step);
+      this.#position[0] = next.write!.position;
+    }
     Atomics.store(this.#words, LaneWord.STATE, LaneState.WAITING);
     this.#worker!.ref();
     this.#tell((this.#words[LaneWord.REQUEST]! + 1) & 0x3fffffff);
@@ -104,13 +122,17 @@ export class NodeSyncLane implements SyncLane {
   }
 
   #ended(failure: string | null): void {
-    const { file, done } = this.#current!;
+    const { file, done, write } = this.#current!;
+    if (failure === null && write !== undefined && write.bytes.length > MAX_WRITE_BYTES) {
+      const rest = { bytes: write.bytes.subarray(MAX_WRITE_BYTES), position: write.position + MAX_WRITE_BYTES };
+      return this.#hand({ file, done, write: rest });
+    }
     const next = this.#waiting.shift();
     this.#current = undefined;
     if (next !== undefined) this.#hand(next);
     else if (this.#closing) this.#tell(-1);
     else this.#worker!.unref();
-    done(failure === null ? undefined : ioError({ code: failure }, 'sync', file.path));
+    done(failure === null ? undefined : ioError({ code: failure }, write === undefined ? 'sync' : 'write', file.path));
   }
 
   /** Goes on without the thread, which has died or never started. */
@@ -122,17 +144,23 @@ export class NodeSyncLane implements SyncLane {
     const current = this.#current;
     this.#current = undefined;
     if (current !== undefined) this.#settle(current, text);
-    for (const { file, done } of this.#waiting.splice(0)) file.sync(done);
+    for (const call of this.#waiting.splice(0)) inPool(call);
   }
 
   /**
-   * Completes the sync that the thread was handling when it died. The sync is repeated only if it had not begun,
+   * Completes the call that the thread was handling when it died. A sync is repeated only if it had not begun,
    * because after a failed sync the system reports success for the next one, although the data is lost.
    */
-  #settle({ file, done }: Waiting, cause: string): void {
+  #settle(call: Waiting, cause: string): void {
+    const { file, done } = call;
     const state = Atomics.load(this.#words, LaneWord.STATE);
-    if (state === LaneState.WAITING) file.sync(done);
+    if (state === LaneState.WAITING || call.write !== undefined) inPool(call);
     else if (state === LaneState.SYNCED) done(undefined);
     else done(new GantryError('IO', `nobody knows how the sync of ${file.path} ended: its thread died (${cause})`));
   }
+}
+
+function inPool({ file, done, write }: Waiting): void {
+  if (write === undefined) file.sync(done);
+  else file.write(write.bytes, 0, write.bytes.length, write.position, done);
 }

@@ -2,7 +2,7 @@
 // its own, whose `sync` and `datasync` only throw.
 //
 // After a burst, every sync on a slow disk waits for seconds behind the write-back of the log. If syncs held all threads
-// of the pool, then writes of the log, reads and name look-ups would wait as long. So they leave one thread free.
+// of the pool, then reads, saves and the look-ups of host names would wait as long. So they leave one thread free.
 
 import { fdatasync, fsync } from 'node:fs';
 import { Fifo, promised } from '../common/index.ts';

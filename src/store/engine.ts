@@ -95,6 +95,8 @@ export class Engine {
   readonly #deps: StoreParts;
   /** Runs the syncs that senders wait for. There is none with ASYNC_FLUSH. */
   readonly #lane: SyncLane | undefined;
+  /** It is opened when the disk is first slow, since its thread takes memory. */
+  #writeLane: SyncLane | undefined;
   readonly #survey: TimeSurvey;
   readonly #repair: SelfRepair | undefined;
   #rows: MessageRows | undefined;
@@ -209,6 +211,10 @@ export class Engine {
       onWriteDelayed: segments.pool ? (error) => this.disk.writeFailed(cannotWrite(error)) : undefined,
       onNoFile: (error) => this.disk.writeFailed(cannotWrite(error)),
       lane: this.#lane,
+      writeLane: () => {
+        this.#writeLane ??= fs.openSyncLane(logger);
+        return this.#writeLane;
+      },
       // A stop or a truncation must not wait for a checkpoint that may never come.
       mayCommitInto: (base) =>
         this.derived.mayCommitInto(base) || (this.turns.quietWaits > 0 && this.derived.trouble !== undefined),
@@ -313,6 +319,7 @@ export class Engine {
     this.#deps.checkpoint.close();
     await this.#deps.kinds.close();
     await this.#lane?.close();
+    await this.#writeLane?.close();
     await this.ledger?.close();
   }
 

@@ -49,6 +49,8 @@ export class DurableMark {
   /** The number of the last save that is durable. */
   #sequence: number;
   #file: FileHandle | undefined;
+  /** Whether the name of the file is not durable yet. */
+  #isNew = false;
   #last: Durable;
   #known: (() => Durable) | undefined;
   /** While the log is being cut to this offset, no save records a higher one. */
@@ -104,8 +106,13 @@ export class DurableMark {
     file.write(slot, 0, SLOT_BYTES, this.#position(), (error) => {
       if (error !== undefined) return done(error);
       file.sync((syncError) => {
-        if (syncError === undefined) this.#sequence++;
-        done(syncError);
+        if (syncError !== undefined) return done(syncError);
+        this.#sequence++;
+        if (!this.#isNew) return done(undefined);
+        this.#fs.syncDirectoryLater(this.#folder, (folderError) => {
+          if (folderError === undefined) this.#isNew = false;
+          done(folderError);
+        });
       });
     });
   }
@@ -117,6 +124,8 @@ export class DurableMark {
     file.writeSync(slot, 0, SLOT_BYTES, this.#position());
     file.syncSync();
     this.#sequence++;
+    if (this.#isNew) this.#fs.syncDirectory(this.#folder);
+    this.#isNew = false;
   }
 
   /** The offset up to which the log is durable, according to the last save or the loaded file. */
@@ -168,10 +177,9 @@ export class DurableMark {
 
   #open(): FileHandle {
     if (this.#file !== undefined) return this.#file;
-    const fresh = this.#fs.stat(this.#path) === undefined;
+    this.#isNew ||= this.#fs.stat(this.#path) === undefined;
     makeDirectoryDurably(this.#fs, this.#folder);
     this.#file = this.#fs.open(this.#path, 'create');
-    if (fresh) this.#fs.syncDirectory(this.#folder);
     return this.#file;
   }
 }

@@ -105,7 +105,8 @@ export class StoreCheckpoint {
     file.writeSync(this.#encode(), 0, CHECKPOINT_BYTES, 0);
     if (!sync) return;
     file.syncSync();
-    this.#nameIsDurable();
+    if (this.#fresh) this.#fs.syncDirectory(this.#folder);
+    this.#fresh = false;
   }
 
   /** Writes and syncs the present values. If a write is running, all calls made meanwhile share the next write. */
@@ -151,14 +152,11 @@ export class StoreCheckpoint {
       file.write(page, 0, CHECKPOINT_BYTES, 0, (error) => {
         if (error !== undefined) return finish(error);
         file.sync((syncError) => {
-          if (syncError === undefined) {
-            try {
-              this.#nameIsDurable();
-            } catch (directoryError) {
-              return finish(directoryError as Parameters<Done>[0]);
-            }
-          }
-          finish(syncError);
+          if (syncError !== undefined || !this.#fresh) return finish(syncError);
+          this.#fs.syncDirectoryLater(this.#folder, (folderError) => {
+            if (folderError === undefined) this.#fresh = false;
+            finish(folderError);
+          });
         });
       });
     const { mark } = this;
@@ -173,10 +171,8 @@ export class StoreCheckpoint {
     return this.#file;
   }
 
-  #nameIsDurable(): void {
-    if (!this.#fresh) return;
-    this.#fs.syncDirectory(this.path.slice(0, this.path.lastIndexOf('/')));
-    this.#fresh = false;
+  get #folder(): string {
+    return this.path.slice(0, this.path.lastIndexOf('/'));
   }
 
   /** Returns a copy of the page with the present values, because the fields may change while it is being written. */

@@ -45,6 +45,8 @@ export interface CommitLogDependencies extends NewFilesDependencies {
   reads: ReadLane;
   /** Runs the syncs. Without it, they share the thread pool with all other disk work. */
   lane?: SyncLane | undefined;
+  /** Returns the lane for writes to a slow disk. Without it, they share that pool too. */
+  writeLane?: () => SyncLane;
   /** Holds appended bytes until they are written. The default is the memory of the process. */
   memory?: SegmentMemory;
   /** This many of the newest bytes are never dropped from the page cache. By default nothing is dropped. */
@@ -293,7 +295,10 @@ export class CommitLog {
           if (this.#sync.isWaitedFor) this.flush();
           this.#deps.onCommitted();
         };
-        handle.write(chunk.bytes, from, length, position, guarded(this.#deps.logger, written));
+        const done = guarded(this.#deps.logger, written);
+        const lane = started < this.#asyncUntil ? this.#deps.writeLane?.() : undefined;
+        if (lane?.write === undefined) handle.write(chunk.bytes, from, length, position, done);
+        else lane.write(handle, chunk.bytes.subarray(from, from + length), position, done);
         return;
       }
       try {

@@ -8,7 +8,7 @@
 // sync when they grow. Only a removal is synced, since the sum of bytes that were truncated must never be used again.
 
 import { crc32, crc32On, longCrc32, setNewest, viewOf, writeI64 } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, withFile } from '../../io/index.ts';
+import { type FileSystem, withFile } from '../../io/index.ts';
 import { basesIn, segmentName } from '../segment/index.ts';
 
 export const BLOCK_BYTES: number = 64 * 1024;
@@ -203,7 +203,8 @@ export class SumTable {
       const fields = [sum.used, sum.crc, sum.rest, this.#checkOf(block, sum)];
       for (const [n, field] of fields.entries()) view.setUint32(i * ENTRY_BYTES + 4 * n, field);
     }
-    makeDirectoryDurably(this.#fs, this.#folder);
+    // If a power failure takes the folder, its blocks merely have no sums.
+    this.#fs.makeDirectory(this.#folder);
     withFile(this.#fs, this.#pathOf(this.#baseOf(first)), 'create', (file) => {
       file.writeSync(bytes, 0, bytes.length, this.#placeOf(first));
       if (isDurable) file.syncSync();

@@ -7,7 +7,15 @@
 //   56 zeros, or what a newer RocketMQ has there
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, readWhole, syncFile, withFileAsync, writeAt } from '../../io/index.ts';
+import {
+  type FileSystem,
+  makeDirectoryDurably,
+  readWhole,
+  syncFile,
+  syncFolder,
+  withFileAsync,
+  writeAt,
+} from '../../io/index.ts';
 
 const FILE_BYTES = 4096;
 const NETWORK_BYTES = 56;
@@ -81,6 +89,6 @@ export class TimerCheckpoint {
       await writeAt(file, page, 0);
       await syncFile(file);
     });
-    if (fresh) this.#fs.syncDirectory(folder);
+    if (fresh) await syncFolder(this.#fs, folder);
   }
 }

@@ -10,6 +10,7 @@ import {
   type FileSystem,
   makeDirectoryDurably,
   syncFile,
+  syncFolder,
   withFile,
   withFileAsync,
   writeAt,
@@ -309,7 +310,7 @@ export class TimerLog {
         await syncFile(file);
       });
       if (fresh) {
-        this.#fs.syncDirectory(this.folder);
+        await syncFolder(this.#fs, this.folder);
         if (this.#last === 0) this.#first = base;
         this.#last = base + this.fileSize;
       }
