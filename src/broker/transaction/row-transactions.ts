@@ -17,6 +17,8 @@ const MAX_LISTED_BYTES = 4 * 1024 * 1024;
 export class RowTransactions {
   /** No half message before this queue offset is open. */
   position = 0;
+  /** Whether a round has found `position` since this broker became master. */
+  hasPosition = false;
   isChecking = false;
   readonly #deps: OpDependencies;
   readonly #rows: TransRows;
@@ -56,6 +58,7 @@ export class RowTransactions {
   start(): void {
     this.#since = this.#deps.store.watermarks.wrote;
     this.position = 0;
+    this.hasPosition = false;
   }
 
   /** Returns whether a round has something to do, now or later. */
@@ -155,7 +158,9 @@ export class RowTransactions {
         this.#seldom.warn('round', `the half message at ${offset} waits for the next round: ${errorText(error)}`);
       }
     }
-    if (!isEarly) this.position = position;
+    if (isEarly) return;
+    this.position = position;
+    this.hasPosition = true;
   }
 
   async #decide(half: StoredMessage): Promise<void> {

@@ -15,7 +15,7 @@ export { type IndexerDependencies, indexNextFile } from './indexer.ts';
 export { type LookUpDependencies, queryKey, recordAt } from './look-ups.ts';
 export { QueueReads } from './queue-reads.ts';
 export { rebuildSection } from './rebuild.ts';
-export { indexedEnd } from './recent.ts';
+export { indexedLog } from './recent.ts';
 export { checkSection, Section, type SectionDependencies } from './section.ts';
 export { SectionBuilder } from './section-builder.ts';
 export type { Units } from './section-format.ts';

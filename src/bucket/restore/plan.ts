@@ -2,7 +2,8 @@
 
 import { type Clock, GantryError, type Logger, timeText } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { indexedEnd } from '../cold/index.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_GROUP } from '../../protocol/index.ts';
+import { indexedLog } from '../cold/index.ts';
 import {
   type BucketDamage,
   BucketLog,
@@ -67,20 +68,28 @@ export async function planRestore(
   }
   if (!spec.recent) return { ...plan, leavesOlder: false };
   const { newest, end, tablesOf } = plan;
-  const readableTo = await indexedEnd(bucket, newest);
+  const { readableTo, openFrom } = await indexedLog(plan.log, firstOpenHalf(plan));
   // The last record is always fetched, because replicas and the uploader recognize the log by it. So is everything
   // newer than the tables, because the tables are the only source for the next offset of a queue that has no message on
   // the disk.
-  // A broker builds its compaction logs only from the bucket's copy of them and from the log on its disk.
+  // A broker builds its compaction logs only from the bucket's copy of them and from the log on its disk. And it
+  // finds the transactions that are open in RocksDB only in that log.
   const compactedTo = hasCompactedTopic(plan) ? (newest.compacted?.covers ?? 0) : Infinity;
-  const limit = Math.min(readableTo, end - 1, tablesOf.progressAt, compactedTo);
+  const limit = Math.min(readableTo, end - 1, tablesOf.progressAt, compactedTo, openFrom);
   const from = Math.max(plan.from, limit - (limit % newest.fileSize));
   if (compactedTo + newest.fileSize < readableTo) {
     logger.warn(`the keys of compacted topics need the log from ${from} on, so all of that is fetched`);
+  } else if (openFrom + newest.fileSize < readableTo) {
+    logger.warn(`open transactions need the log from ${from} on, so all of that is fetched`);
   } else if (from === plan.from && end - from > 2 * newest.fileSize) {
     logger.warn('a broker could not yet read the older messages from the bucket, so the whole log is fetched');
   }
   return { ...plan, from, leavesOlder: from > plan.from };
+}
+
+function firstOpenHalf({ tables }: Pick<RestorePlan, 'tables'>): number {
+  const offsets = Object(jsonOf(tables.get('config/consumerOffset.json'))['offsetTable']);
+  return Number(offsets[`${ROCKSDB_TRANS_HALF_TOPIC}@${TRANS_GROUP}`]?.[0] ?? 0);
 }
 
 function hasCompactedTopic({ tables }: Pick<RestorePlan, 'tables'>): boolean {
