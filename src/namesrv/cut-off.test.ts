@@ -93,3 +93,13 @@ test('a slave that follows a master which never registers here shows that this n
     assert.equal(await isMarked(), gantryHasMaster);
   }
 });
+
+test('a broker whose lease another peer ends loses its connection, so that it registers again', async (t) => {
+  const { broker, connect } = await started(t);
+  const master = await broker(0, '10.0.0.1:10911');
+  await master.heartbeat();
+  const names = { clusterName: 'C', brokerName: 'a', brokerAddr: '10.0.0.1:10911', brokerId: 0 };
+  const { code } = await (await connect()).invoke(RequestCode.UNREGISTER_BROKER, names, null, 1000);
+  assert.equal(code, 0);
+  await until(() => !master.channel.isOpen);
+});

@@ -121,7 +121,7 @@ export class ReplicasManager implements Elector {
       failure: `cannot get a role from the controller ${config.controllerAddr}`,
       quietMs: PASSING_TROUBLE_MS,
       work: () => this.#poll(),
-      pauseMs: () => (role.isSlave && !this.ha.isFollowing ? UNSETTLED_MS : config.syncBrokerMetadataPeriod),
+      pauseMs: () => (this.#isUnsettled ? UNSETTLED_MS : config.syncBrokerMetadataPeriod),
     });
   }
 
@@ -137,9 +137,17 @@ export class ReplicasManager implements Elector {
     return this.#id < 0 && this.#deps.role.isOnline;
   }
 
+  get #isUnsettled(): boolean {
+    return this.#deps.role.isSlave && !this.ha.isFollowing;
+  }
+
   start(): Promise<void> {
     const { config, peerClock } = this.#deps;
-    this.#heartbeats = peerClock.every(config.brokerHeartbeatInterval, () => this.#heartbeat());
+    this.#heartbeats = peerClock.every(config.brokerHeartbeatInterval, () => {
+      this.#heartbeat();
+      // The news of an election can be lost with a dead connection, so a slave that has lost its master asks at once.
+      if (this.#isUnsettled) void this.#polls.run();
+    });
     this.#candidacy.start();
     return this.#polls.run();
   }
