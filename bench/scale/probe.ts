@@ -3,11 +3,12 @@
 
 import { openSync, readFileSync, readSync, writeFileSync } from 'node:fs';
 import { type Profiler, Session } from 'node:inspector';
+import { PerformanceObserver } from 'node:perf_hooks';
 import { isMainThread } from 'node:worker_threads';
 
 export interface LongestTurn {
   readonly ms: number;
-  /** With a profile, the functions that took the turn, each with its share. */
+  /** With a profile, the functions that took the turn, each with its share. Otherwise the share of the collector. */
   readonly where?: string | undefined;
 }
 
@@ -29,12 +30,20 @@ function watch(profiles: boolean): void {
     last = now;
   };
   setInterval(tick, TICK_MS).unref();
+  const collections: Array<{ atUs: number; ms: number }> = [];
+  const originUs = nowUs() - 1000 * performance.now();
+  new PerformanceObserver((entries) => {
+    for (const { startTime, duration } of entries.getEntries())
+      if (duration > TICK_MS) collections.push({ atUs: originUs + 1000 * startTime, ms: duration });
+  }).observe({ type: 'gc' });
   session?.connect();
   session?.post('Profiler.enable');
   session?.post('Profiler.setSamplingInterval', { interval: SAMPLE_US });
   process.on('message', () => {
     tick();
-    let where: string | undefined;
+    const inTurn = collections.splice(0).filter(({ atUs }) => atUs >= longest.fromUs && atUs <= longest.toUs);
+    const collectedMs = Math.round(inTurn.reduce((sum, { ms }) => sum + ms, 0));
+    let where = `garbage collection paused that turn of process ${process.pid} for ${collectedMs} ms`;
     session?.post('Profiler.stop', (error, result) => {
       if (!error) where = busiest(result.profile, longest.fromUs, longest.toUs);
     });

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { Ports } from '../../test/interop/ports.ts';
 import { GrpcWire } from '../grpc-wire.ts';
-import type { Dimension, Target } from './dimension.ts';
+import { type Dimension, type Target, uniqueKey } from './dimension.ts';
 import { each, Peer, until } from './peer.ts';
 import { type Cost, Server } from './servers.ts';
 
@@ -25,6 +25,7 @@ export const PHASES = [
 export type Phase = (typeof PHASES)[number];
 
 const LOOPBACK = '127.0.0.1';
+const UNREPLICATED_MB = 12;
 
 interface Member {
   readonly server: Server;
@@ -154,9 +155,16 @@ export async function runDimension(
     await dimension.use(target, 1);
     await measure('replicated');
 
-    const killed = first.server.stop('SIGKILL');
-    target.disconnect();
-    await killed;
+    // The master stores more than the replica's socket holds, so it has to truncate its log when it rejoins.
+    await second.server.suspended(async () => {
+      const body = Buffer.alloc(1_000_000, 'x');
+      await each(UNREPLICATED_MB, 1, (i) =>
+        target.admin.send('RMQ_SYS_BENCH', 0, `${uniqueKey(i)}WAIT\x01false\x02`, body),
+      );
+      const killed = first.server.stop('SIGKILL');
+      target.disconnect();
+      await killed;
+    });
     target = await targetOf(second);
     await dimension.use(target, 2);
     await measure('failover');

@@ -60,6 +60,12 @@ export class Server {
     await this.#longestTurn();
   }
 
+  /** Runs `work` while the process is suspended. */
+  async suspended(work: () => Promise<void>): Promise<void> {
+    this.#child!.kill('SIGSTOP');
+    await work().finally(() => this.#child!.kill('SIGCONT'));
+  }
+
   async stop(signal: NodeJS.Signals): Promise<void> {
     if (!this.isRunning) return;
     this.#child!.kill(signal);

@@ -112,3 +112,13 @@ export function toHex(bytes: Uint8Array): string {
   for (let i = 0; i < bytes.length; i++) text += HEX[bytes[i]!]!;
   return text;
 }
+
+const ZEROS = Buffer.alloc(4096);
+
+/** Returns the length of `bytes[0, length)` without the zeros at its end. */
+export function endOfData(bytes: Uint8Array, length: number = bytes.length): number {
+  let end = length;
+  while (end >= ZEROS.length && ZEROS.compare(bytes, end - ZEROS.length, end) === 0) end -= ZEROS.length;
+  while (end > 0 && bytes[end - 1] === 0) end--;
+  return end;
+}

@@ -5,6 +5,7 @@ export { ByteTable } from './byte-table.ts';
 export {
   bufferOf,
   copyBytes,
+  endOfData,
   indexOfByte,
   peekI64,
   readI64,

@@ -69,7 +69,7 @@ export function startService(deps: ServiceDependencies): Service {
     async close(graceMs) {
       await Promise.all([server.close(graceMs), remoting?.then((relay) => relay.close())]);
       renewal.close();
-      sessions.close();
+      await sessions.close();
       await brokers.close();
     },
   };

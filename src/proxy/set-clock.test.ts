@@ -30,7 +30,7 @@ test('a wall clock that is set takes out no gRPC client', () => {
   }
   clock.advance(defaultProxyConfig().channelExpiredTimeout + 5_000);
   assert.deepEqual(gone, ['c']);
-  sessions.close();
+  void sessions.close();
 });
 
 test('the stream of a silent gRPC client is ended, so that its shutdown does not wait for ever', (t) => {
@@ -40,7 +40,7 @@ test('the stream of a silent gRPC client is ended, so that its shutdown does not
   const endStream = t.mock.method(sessions.of(CALL), 'endStream');
   clock.advance(defaultProxyConfig().channelExpiredTimeout + 5_000);
   assert.equal(endStream.mock.callCount(), 1);
-  sessions.close();
+  void sessions.close();
 });
 
 test('a wall clock that is set back does not keep old routes for hours', async () => {

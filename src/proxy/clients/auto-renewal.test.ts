@@ -79,7 +79,7 @@ test('a client whose connection has closed gets no renewal, and soon leaves its 
   assert.equal(link.ask.mock.callCount(), 0);
   assert.notEqual(link.leave.mock.callCount(), 0);
   renewal.close();
-  sessions.close();
+  void sessions.close();
 });
 
 test('a client that signs off during a renewal releases the new handle before its link closes', async () => {
@@ -104,5 +104,5 @@ test('a client that signs off during a renewal releases the new handle before it
   await new Promise((resolve) => setImmediate(resolve));
   assert.deepEqual(events, [`renew ${handle.popTime}`, `release ${clock.now()}`, 'close']);
   renewal.close();
-  sessions.close();
+  void sessions.close();
 });

@@ -1,7 +1,7 @@
 // Holds all clients by id. A client is forgotten after `channelExpiredTimeout` of silence. RocketMQ calls this
 // GrpcChannelManager.
 
-import { type Clock, InTurns, type Logger, type Timer } from '../../common/index.ts';
+import { type Clock, InTurns, type Logger, type Timer, TimeSlice } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
 import { Code } from '../protocol/codes.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
@@ -67,10 +67,14 @@ export class ClientSessions {
     void Promise.resolve(this.#gone(session)).then(() => session.close());
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.#sweeper.cancel();
-    for (const session of this.#sessions.values()) session.close();
-    this.#sessions.clear();
+    const slice = new TimeSlice(this.#deps.clock);
+    for (const [key, session] of this.#sessions) {
+      this.#sessions.delete(key);
+      session.close();
+      if (slice.step()) await slice.next();
+    }
   }
 
   *#sweep(): Generator<void, void> {

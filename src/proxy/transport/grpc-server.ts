@@ -2,7 +2,7 @@
 // RocketMQ, see GrpcServer and ProxyAndTlsProtocolNegotiator.
 
 import type { Socket } from 'node:net';
-import { InTurns, type Timer, Waiter } from '../../common/index.ts';
+import { InTurns, type Timer, TimeSlice, Waiter } from '../../common/index.ts';
 import { addressText, MemoryBudget, plainIp } from '../../remoting/index.ts';
 import { RateLimit } from '../rate-limit.ts';
 import { ConnectionWatch, SWEEP_MS, type WatchOptions } from './connection-watch.ts';
@@ -30,6 +30,8 @@ const KEEP_ALIVE_MS = 30_000;
  */
 const MAX_COMPLAINTS = 20;
 const MAX_COMPLAINTS_PER_SECOND = 1;
+/** The system calls that end a connection come later in the turn, where no clock can limit them. */
+const CLOSES_PER_TURN = 100;
 
 export class GrpcServer {
   readonly #options: ConnectionOptions & WatchOptions;
@@ -92,12 +94,18 @@ export class GrpcServer {
     this.#sweeper.cancel();
     this.#sweeping.stop();
     this.#health.stop();
-    if (graceMs === 0) for (const connection of [...this.#connections.keys()]) connection.abandon();
-    if (graceMs === 0 || this.#connections.size === 0) return;
-    const graceEnded = this.#grace.sleep(graceMs);
-    for (const connection of [...this.#connections.keys()]) connection.close();
-    await graceEnded;
-    for (const connection of [...this.#connections.keys()]) connection.destroy();
+    if (graceMs === 0) return await this.#each((connection) => connection.abandon());
+    await this.#each((connection) => connection.close());
+    if (this.#connections.size > 0) await this.#grace.sleep(graceMs);
+    await this.#each((connection) => connection.destroy());
+  }
+
+  async #each(end: (connection: GrpcConnection) => void): Promise<void> {
+    const slice = new TimeSlice(this.#options.clock, CLOSES_PER_TURN);
+    for (const connection of [...this.#connections.keys()]) {
+      end(connection);
+      if (slice.step()) await slice.next();
+    }
   }
 
   #complain(text: string, { peer }: GrpcConnection): void {

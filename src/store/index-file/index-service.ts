@@ -10,7 +10,7 @@ import { IndexFile, type IndexUnit, walkChain } from './index-file.ts';
 import { IndexHeader, indexFileName } from './index-format.ts';
 import { type IndexType, queryHash } from './index-key.ts';
 import { type IndexOptions, type IndexProgress, type LoadedIndex, loadIndex } from './index-load.ts';
-import { compareSlots, cutFile, loadSlots, popUnits, removeNewestFirst } from './index-scan.ts';
+import { cutFile, loadSlots, popUnits, removeNewestFirst } from './index-scan.ts';
 import { indexSum } from './index-sum.ts';
 import { IndexWriter } from './index-writer.ts';
 import { type ExpectedKey, keysNotIn, LostKeys } from './lost-keys.ts';
@@ -373,9 +373,7 @@ export class IndexService {
     try {
       return withFile(this.#options.fs, file.path, 'read', (handle) => {
         const slots = known ?? onDisk ?? loadSlots(handle, this.#options.layout, file.header.indexCount);
-        const writer = this.#newWriter(file, slots, true);
-        if (known !== undefined) compareSlots(handle, this.#options.layout, slots, (slot) => writer.slotChanged(slot));
-        return writer;
+        return this.#newWriter(file, slots, true, known !== undefined);
       });
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
@@ -385,13 +383,14 @@ export class IndexService {
     }
   }
 
-  #newWriter(file: IndexFile, slots: Int32Array, exists: boolean): IndexWriter {
+  #newWriter(file: IndexFile, slots: Int32Array, exists: boolean, mayDiffer = false): IndexWriter {
     file.writer = new IndexWriter({
       ...this.#options,
       path: file.path,
       header: file.header,
       slots,
       exists,
+      mayDiffer,
       previous: exists ? undefined : this.#sealing.at(-1)?.writer,
     });
     return file.writer;
@@ -462,7 +461,7 @@ export class IndexService {
     const { fs, storeTimeOf } = this.#options;
     const { header, layout, path } = file;
     withFile(fs, path, 'read', (handle) => {
-      file.slots ??= loadSlots(handle, layout, header.indexCount);
+      file.slots ??= this.#ahead?.file === file ? this.#ahead.slots : loadSlots(handle, layout, header.indexCount);
       popUnits(handle, layout, file.slots, header, (offset) => offset >= physicalOffset, storeTimeOf);
     });
     cutFile(fs, path, layout, header);

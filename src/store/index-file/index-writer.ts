@@ -6,7 +6,14 @@
 // (`fault`) and rebuilt from the log.
 
 import { assert, type Clock, type GantryError, type Logger, RETRY_MS, type Timer, viewOf } from '../../common/index.ts';
-import { type DiskDependencies, type Done, type FileHandle, type FileSystem, withFile } from '../../io/index.ts';
+import {
+  type DiskDependencies,
+  type Done,
+  type DoneBytes,
+  type FileHandle,
+  type FileSystem,
+  withFile,
+} from '../../io/index.ts';
 import {
   HEADER_BYTES,
   type IndexHeader,
@@ -51,6 +58,8 @@ export interface IndexWriterOptions extends DiskDependencies {
   header: IndexHeader;
   /** The slot table that belongs to `header`; owned by the writer. */
   slots: Int32Array;
+  /** Whether the slots on disk may differ from `slots` anywhere, as after a crash or a truncation. */
+  mayDiffer: boolean;
   /** If this is false, the file is made at the first write. */
   exists: boolean;
   /** The previous file's writer. That file must be created first, or a crash could leave a gap. */
@@ -70,6 +79,7 @@ export class IndexWriter {
   readonly #logger: Logger;
   /** Has one byte for each 4 KiB of the file's head. It is 1 if that page holds slots that differ from the disk. */
   readonly #dirtyPages: Uint8Array;
+  readonly #mayDiffer: boolean;
   readonly #slotCount: number;
   /** A put needs indexCount below this. */
   #limit: number;
@@ -107,6 +117,7 @@ export class IndexWriter {
     this.header = options.header;
     this.#slots = options.slots;
     this.#exists = options.exists;
+    this.#mayDiffer = options.mayDiffer;
     this.#previous = options.previous;
     this.#logger = options.logger;
     this.#slotCount = options.layout.slots;
@@ -185,8 +196,7 @@ export class IndexWriter {
     this.#tailLinked = count;
   }
 
-  /** Marks the page of a slot that was changed from outside (a truncation). */
-  slotChanged(slot: number): void {
+  #slotChanged(slot: number): void {
     this.#dirtyPages[(HEADER_BYTES + slot * SLOT_BYTES) >>> PAGE_SHIFT] = 1;
   }
 
@@ -460,31 +470,49 @@ export class IndexWriter {
     if (this.#spare.length < SPARE_BUFFERS) this.#spare.push(buffer);
   }
 
-  /** Queues one write per run of dirty slot pages, at most SLOT_CHUNK bytes each. */
+  /** Queues the writes of the slot pages that differ from the disk, in chunks of SLOT_CHUNK bytes. */
   #addSlotSteps(): void {
-    const pages = this.#dirtyPages;
-    const scratch = new Uint8Array(Math.min(SLOT_CHUNK, pages.length << PAGE_SHIFT));
-    let page = 0;
-    while (page < pages.length) {
-      if (pages[page] === 0) {
-        page++;
-        continue;
-      }
-      const first = page;
-      while (page < pages.length && pages[page] === 1 && page - first < SLOT_CHUNK >>> PAGE_SHIFT) page++;
-      const from = Math.max(0, ((first << PAGE_SHIFT) - HEADER_BYTES) / SLOT_BYTES);
-      const to = Math.min(this.#slotCount, ((page << PAGE_SHIFT) - HEADER_BYTES) / SLOT_BYTES);
-      this.#add((next) => {
-        const view = viewOf(scratch);
-        for (let slot = from; slot < to; slot++) view.setInt32((slot - from) * SLOT_BYTES, this.#slots[slot]!);
-        const position = this.#layout.slotPosition(from);
-        this.#open((file) => file.write(scratch, 0, (to - from) * SLOT_BYTES, position, next), next);
-      });
+    const { length } = this.#dirtyPages;
+    const scratch = new Uint8Array(Math.min(SLOT_CHUNK, length << PAGE_SHIFT));
+    for (let first = 0; first < length; first += SLOT_CHUNK >>> PAGE_SHIFT) {
+      const end = Math.min(length, first + (SLOT_CHUNK >>> PAGE_SHIFT));
+      if (this.#mayDiffer) this.#add((next) => this.#comparePages(first, end, scratch, next));
+      this.#add((next) => this.#writePages(first, end, scratch, next));
     }
-    this.#add((next) => {
-      pages.fill(0);
+  }
+
+  /** Marks those of the pages [first, end) as dirty that differ from the disk, or can't be read. */
+  #comparePages(first: number, end: number, scratch: Uint8Array, next: Done): void {
+    const [from, to] = [this.#firstSlotOf(first), this.#firstSlotOf(end)];
+    const compare: DoneBytes = (_error, got) => {
+      const view = viewOf(scratch);
+      for (let slot = from, at = 0; slot < to; slot++, at += SLOT_BYTES)
+        if (at + SLOT_BYTES > got || view.getInt32(at) !== this.#slots[slot]) this.#slotChanged(slot);
       next(undefined);
-    });
+    };
+    this.#open(
+      (file) => file.read(scratch, 0, (to - from) * SLOT_BYTES, this.#layout.slotPosition(from), compare),
+      next,
+    );
+  }
+
+  /** Writes the dirty ones of the pages [page, end), each run of them at once. */
+  #writePages(page: number, end: number, scratch: Uint8Array, next: Done): void {
+    const pages = this.#dirtyPages;
+    while (page < end && pages[page] === 0) page++;
+    if (page === end) return next(undefined);
+    const from = this.#firstSlotOf(page);
+    while (page < end && pages[page] === 1) page++;
+    const to = this.#firstSlotOf(page);
+    const view = viewOf(scratch);
+    for (let slot = from; slot < to; slot++) view.setInt32((slot - from) * SLOT_BYTES, this.#slots[slot]!);
+    const written: Done = (error) => (error === undefined ? this.#writePages(page, end, scratch, next) : next(error));
+    const position = this.#layout.slotPosition(from);
+    this.#open((file) => file.write(scratch, 0, (to - from) * SLOT_BYTES, position, written), next);
+  }
+
+  #firstSlotOf(page: number): number {
+    return Math.min(this.#slotCount, Math.max(0, ((page << PAGE_SHIFT) - HEADER_BYTES) / SLOT_BYTES));
   }
 }
 

@@ -7,7 +7,7 @@
 //
 // `files` is always sorted and contiguous. Files are opened when first used and closed by whoever owns the directory.
 
-import { assert, GantryError, type Logger } from '../../common/index.ts';
+import { assert, endOfData, GantryError, type Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 
 /** An object, such as a queue, that knows the folder of its files. The files then need no copy of that path. */
@@ -300,8 +300,7 @@ export function zeroTail(file: SegmentFile, position: number, maxZeros: number =
   const step = new Uint8Array(Math.min(ZEROS.length, file.size - position));
   let dirtyEnd = position;
   for (let at = position; at < file.size && at - dirtyEnd < maxZeros; at += step.length) {
-    let last = handle.readSync(step, 0, Math.min(step.length, file.size - at), at);
-    while (last > 0 && step[last - 1] === 0) last--;
+    const last = endOfData(step, handle.readSync(step, 0, Math.min(step.length, file.size - at), at));
     if (last > 0) dirtyEnd = at + last;
   }
   zeroBytes(handle, position, dirtyEnd - position);

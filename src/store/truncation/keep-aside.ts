@@ -1,6 +1,6 @@
 // Saves the bytes that are about to be cut off the log, in a file named after their offset.
 
-import { type Clock, GantryError, type Logger, promised } from '../../common/index.ts';
+import { type Clock, endOfData, GantryError, type Logger, promised } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, syncFile } from '../../io/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { SegmentFile } from '../segment/index.ts';
@@ -37,8 +37,7 @@ export function keepAside(
       for (let from = Math.max(offset, file.base); from < file.end && zeros < ZERO_RUN_BYTES; from += STEP_BYTES) {
         const length = Math.min(STEP_BYTES, file.end - from);
         const got = file.handle().readSync(step, 0, length, from - file.base);
-        let last = got;
-        while (last > 0 && step[last - 1] === 0) last--;
+        const last = endOfData(step, got);
         zeros = last === 0 ? zeros + got : got - last;
         if (last === 0) continue;
         if (out === undefined) {
