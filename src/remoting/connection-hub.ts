@@ -86,7 +86,7 @@ const MAX_LONG_READERS = 64;
 const MIN_TURN_MEMBERS = 8;
 const MAX_TURN_MS = 25;
 /** At most this many connections are ended in one turn. Most of that work comes later in the turn. */
-const MAX_TURN_ENDINGS = 100;
+export const MAX_TURN_ENDINGS = 100;
 /** Beyond this many closed connections in one turn, a server cleans up after them in time slices. */
 const MAX_TURN_CLOSES = 32;
 

@@ -5,10 +5,10 @@
 // 'data' event.
 
 import { type Server, Socket } from 'node:net';
-import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
+import { type Clock, errorText, GantryError, type Logger, TimeSlice } from '../common/index.ts';
 import { addressText, plainIp } from './address.ts';
 import { SocketChannel } from './channel.ts';
-import { ConnectionHub, type ConnectionLimits } from './connection-hub.ts';
+import { ConnectionHub, type ConnectionLimits, MAX_TURN_ENDINGS } from './connection-hub.ts';
 import { DescriptorReserve } from './descriptor-reserve.ts';
 import { type Network, systemNetwork } from './dial.ts';
 import { IMITATES_NODE } from './direct-writer.ts';
@@ -240,14 +240,26 @@ export class RemotingServer {
    */
   async close(graceMs = 5_000): Promise<void> {
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));
-    for (const channel of this.#channels) channel.endWhenQuiet();
-    await this.#until(graceMs, () => [...this.#channels].every((channel) => !channel.isOpen));
-    for (const channel of this.#channels) channel.end();
+    await this.#each((channel) => channel.endWhenQuiet());
+    const open = [...this.#channels];
+    await this.#until(graceMs, () => {
+      while (open.at(-1)?.isOpen === false) open.pop();
+      return open.length === 0;
+    });
+    await this.#each((channel) => channel.end());
     await this.#until(LINGER_MS, () => this.#channels.size === 0);
-    for (const channel of this.#channels) channel.destroy();
+    await this.#each((channel) => channel.destroy());
     for (const channel of [...this.#loopbacks]) channel.close();
     await Promise.all(closed);
     this.#hub.stop();
+  }
+
+  async #each(end: (channel: SocketChannel) => void): Promise<void> {
+    const slice = new TimeSlice(this.#clock, MAX_TURN_ENDINGS);
+    for (const channel of this.#channels) {
+      end(channel);
+      if (slice.step()) await slice.next();
+    }
   }
 
   /**
