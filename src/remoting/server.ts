@@ -240,14 +240,16 @@ export class RemotingServer {
    */
   async close(graceMs = 5_000): Promise<void> {
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));
-    await this.#each((channel) => channel.endWhenQuiet());
     const open = [...this.#channels];
-    await this.#until(graceMs, () => {
+    const areAllEnded = (): boolean => {
       while (open.at(-1)?.isOpen === false) open.pop();
       return open.length === 0;
-    });
-    await this.#each((channel) => channel.end());
-    await this.#until(LINGER_MS, () => this.#channels.size === 0);
+    };
+    await Promise.all([this.#each((channel) => channel.endWhenQuiet()), this.#until(graceMs, areAllEnded)]);
+    await Promise.all([
+      this.#each((channel) => channel.end()),
+      this.#until(LINGER_MS, () => this.#channels.size === 0),
+    ]);
     await this.#each((channel) => channel.destroy());
     for (const channel of [...this.#loopbacks]) channel.close();
     await Promise.all(closed);
