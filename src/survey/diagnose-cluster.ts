@@ -196,12 +196,13 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
   for (const { address, error } of absent) {
     // What a controller that can't be asked from here does for its group is unknown.
     const isOut = error === undefined || silenceOf(error) === 'absent';
+    const isSpareKnown = size > 1 && isOut && (hidden.length === 0 || absent.length - hidden.length >= size / 2);
     const state = error === undefined ? 'knows no leader' : `does not answer: ${error}`;
     yield {
       id: 'member-missing',
       severity: 'warning',
       figures: { address, reason: error, state: error && silenceOf(error) },
-      text: `The controller ${address} ${state}.${size > 1 && isOut ? ` ${spareText(size, absent.length - hidden.length)}` : ''}`,
+      text: `The controller ${address} ${state}.${isSpareKnown ? ` ${spareText(size, absent.length - hidden.length)}` : ''}`,
       advice:
         error === undefined ? 'Check the network between it and the other controllers.' : adviceFor(error, ifGone),
     };

@@ -315,6 +315,19 @@ test("under ASYNC_FLUSH too, a change is confirmed only when the master's log ha
   assert.equal(store.watermarks.flushed, store.watermarks.wrote);
 });
 
+test('a copy says so when a truncation undoes changes that it has applied', async (t) => {
+  const pair = new Pair(t);
+  const [master, slave] = await pair.start();
+  await pair.send(master, TOPIC, 1);
+  const { wrote } = master.internals.store.watermarks;
+  await pair.createTopic(master, 'Prices');
+  await pair.current(master, slave);
+  await pair.group.until(() => slave.internals.state.journal.applied === master.internals.state.journal.end);
+  await master.stop();
+  await slave.internals.store.truncateTo(wrote);
+  assert.match(pair.group.logger.texts('warn').join(), /the master lacks the last 1 records of the journal/);
+});
+
 test('a repeated request is written to the journal again, since its first attempt may not be', async (t) => {
   const pair = new Pair(t, ACL);
   const [master] = await pair.start();
