@@ -72,3 +72,11 @@ test('a master that leads again forgets the locks that were released at its succ
   savedClients.start();
   assert.deepEqual(lockAll(w, 'C'), [0, 1]);
 });
+
+test('a slave forgets the locks of a failed handover once its master has released them', async () => {
+  const [master, slave] = [await withTwoLocks(), await PopWorld.open()];
+  slave.context.locks.replace(master.context.locks.held());
+  slave.context.savedClients.locks.adoptEntry('G', { locks: [] });
+  slave.context.savedClients.start();
+  assert.deepEqual(lockAll(slave, 'C'), [0, 1]);
+});

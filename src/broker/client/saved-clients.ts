@@ -64,6 +64,8 @@ export class SavedClients {
     this.differences = new EntryTable(configDeps, 'gantrySubscriptions.json');
     deps.locks.onOwnerChange((group) => this.#saveLocksSoon(group));
     deps.consumers.differences.onChange((topic, group) => this.#saveDifference(topic, group));
+    // A slave may still have the locks of a handover that has failed. The master's newer word replaces them.
+    this.locks.whenChanged((group) => this.#timer === undefined && deps.locks.removeGroup(group));
     // A slave misses some members' departures, and must not begin to skip messages before its master does.
     this.differences.whenChanged((key) => {
       const own = deps.consumers.differences.of(key.slice(groupAt(key) + 1), key.slice(0, groupAt(key)));
