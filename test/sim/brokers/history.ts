@@ -141,7 +141,9 @@ async function makeProgress({ model, time }: Stage): Promise<void> {
 }
 
 async function playEpisode(stage: Stage, episode: Episode): Promise<void> {
-  const { liveness, model, network, random, time, trace } = stage;
+  const { cluster, liveness, model, network, random, time, trace } = stage;
+  // A broker serves clients before its start has ended, while one of its name servers is silent.
+  while (cluster.members.some((one) => one.isRunning && cluster.storeOf(one) === undefined)) await time.sleep(100);
   trace?.(`=== ${episode.name}`);
   model.count(episode.name);
   model.isCalm = false;
