@@ -42,7 +42,7 @@ export interface Parcel {
   isReset?: boolean;
   /** Whether the sorters were reset after its send. */
   maySortersBeReset?: boolean;
-  /** Whether a fault came after its send, so that the master may not be the broker that has delivered it. */
+  /** Whether a fault came after the send of the parcel before it, so that the master may not be the broker that has delivered it. */
   mayBeUnseen?: boolean;
   /** Whether its trace has shown that nothing more happens to it. */
   isOver?: boolean;

@@ -264,7 +264,10 @@ export class Fates implements Feature {
     if (!parcel.mayBeFiltered && fate?.groups.some(({ state }) => state === 'filtered'))
       this.state.hasUnknown ||= !(await this.#areAllKnown());
     this.#excuse(this.state.filters);
-    parcel.mayBeUnseen = world.faultTimes.some(({ to }) => to >= parcel.sentAt);
+    // A pull that went to a slave during a fault waits there for the next parcel.
+    const earlier = [...this.state.parcels.values()].filter((one) => one.isSorted && one.sentAt < parcel.sentAt);
+    const since = Math.max(0, ...earlier.filter(({ kind }) => kind === 'plain').map(({ sentAt }) => sentAt));
+    parcel.mayBeUnseen = world.faultTimes.some(({ to }) => to >= since);
     checkFate(name, parcel, fate, world.time.now, mayHaveExpired(world, parcel.sentAt));
     for (const { state } of fate === undefined ? [] : [fate, ...fate.groups]) world.count(`traces: ${state}`);
     return fate;
