@@ -315,11 +315,13 @@ export class DerivedFlush {
   }
 
   /** Saves the queues' bounds after a truncation. Without them, a later loss of queue files would go unnoticed. */
-  saveBounds(): void {
+  async saveBounds(): Promise<void> {
+    const { clock, fs, logger, root } = this.#deps;
     try {
-      this.#saveBounds();
+      await promised((done) => saveQueueBoundsLater(fs, clock, root, this.#bounds(), done));
+      saveSucceeded(logger, BOUNDS);
     } catch (error) {
-      saveFailed(this.#deps.logger, BOUNDS, error);
+      saveFailed(logger, BOUNDS, error);
     }
   }
 

@@ -17,7 +17,7 @@ interface PausableFlush {
   pause(): Promise<() => void>;
   logCutTo(end: number): Promise<void>;
   writeCheckpoint(): Promise<void>;
-  saveBounds(): void;
+  saveBounds(): Promise<void>;
   giveUp(reason: GantryError): void;
 }
 
@@ -82,7 +82,6 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     deleted.lowerTo(offset);
     dispatcher.forgetTopics();
     await kinds.queues.syncCuts?.();
-    derived.saveBounds();
     await reserveOffsets(options, log.files, dispatcher.dispatched, offset);
     assertFitsLog(options, offset);
     assert(
@@ -90,6 +89,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
       'I4: a watermark lies behind a truncation',
       logger,
     );
+    await derived.saveBounds();
     return true;
   } catch (error) {
     // After half a truncation, log and queues don't fit each other. The store accepts no messages until a start has
