@@ -138,7 +138,11 @@ function* pieces(source: BoundsSource): Generator<string> {
   for (const queue of queues) {
     // The offsets below a queue's minimum were given out, even if the queue was built again and has no file yet.
     const units = Math.max(queue.synced, queue.minOffset);
-    if (units === 0) continue;
+    if (units === 0) {
+      // A slice can end only between two pieces.
+      yield '';
+      continue;
+    }
     const bound = `"${queue.queueId}":[${units},${physicalEndOf(queue)},${queue.minOffset},${minPhysicalOffsetOf(queue)}]`;
     if (queue.topic === topic) yield `,${bound}`;
     else {
@@ -147,7 +151,13 @@ function* pieces(source: BoundsSource): Generator<string> {
     }
     topic = queue.topic;
   }
-  yield `${topic === undefined ? '}' : '}}'},"lives":${JSON.stringify(Object.fromEntries(deletions))}}`;
+  yield `${topic === undefined ? '}' : '}}'},"lives":{`;
+  let comma = '';
+  for (const [name, end] of deletions) {
+    yield `${comma}${JSON.stringify(name)}:${end}`;
+    comma = ',';
+  }
+  yield '}}';
 }
 
 function savedForm(bounds: BoundsByQueue): SavedBounds {

@@ -1,10 +1,10 @@
 // Truncates the log while the store is open, and everything derived from it. Saved positions are lowered before the
 // data is cut. So after a crash in the middle, no saved position covers data that is gone.
 
-import { assert, GantryError, type Logger } from '../../common/index.ts';
+import { assert, type Clock, GantryError, type Logger, TimeSlice } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import type { AnyQueue, QueueKinds } from '../consume-queue/index.ts';
+import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
@@ -22,6 +22,7 @@ interface PausableFlush {
 }
 
 export interface TruncationOptions {
+  clock: Clock;
   logger: Logger;
   log: CommitLog;
   kinds: QueueKinds;
@@ -62,10 +63,14 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     if (replicas.isShared) checkpoint.confirmPhyOffset = Math.min(checkpoint.confirmPhyOffset, offset);
     await derived.logCutTo(offset);
     await derived.writeCheckpoint();
-    const shortened = base === undefined ? queuesBeyond(kinds, offset) : [];
-    for (const queue of kinds.queues.all()) cutToLog(kinds, queue, offset, logger);
-    for (const queue of kinds.batch.all()) kinds.batch.cutToLog(queue, offset, log.minimum);
-    for (const { maxOffset, queueId, topic } of shortened) options.lostEnd.shortened(topic, queueId, maxOffset);
+    const slice = new TimeSlice(options.clock);
+    for (const queue of kinds.all()) {
+      const isShortened = base === undefined && queue.maxPhysicalEnd > offset;
+      if (queue.isBatch) kinds.batch.cutToLog(queue, offset, log.minimum);
+      else cutToLog(kinds, queue, offset, logger);
+      if (isShortened) options.lostEnd.shortened(queue.topic, queue.queueId, queue.maxOffset);
+      if (slice.step()) await slice.next();
+    }
     kinds.queues.doubtFrom?.(offset);
     await kinds.queues.syncCuts?.();
     await index?.truncateTo(offset);
@@ -104,10 +109,6 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     if (log.syncFailure === undefined) checkpoint.mark?.release();
     goOn();
   }
-}
-
-function queuesBeyond(kinds: QueueKinds, offset: number): AnyQueue[] {
-  return [...kinds.all()].filter(({ maxPhysicalEnd }) => maxPhysicalEnd > offset);
 }
 
 function moveEmptyLog({ log, kinds, replicas }: TruncationOptions, base: number): void {
