@@ -147,6 +147,17 @@ test('a deposed master does not get the route back when its successor fails, but
   assert.equal((await look()).master, 'new:1');
 });
 
+test('a deposed master that still registers is no rival of its successor', async (t) => {
+  const { clock, connect, look } = await start(t);
+  const deposed = connect(FIRST);
+  await deposed.register({}, 1);
+  clock.advance(5000);
+  await connect(SECOND).register({}, 2);
+  clock.advance(1000);
+  await deposed.register({ gantryHeldMs: 6000 }, 1);
+  assert.deepEqual(await look(), { master: 'two:1', conflicts: [] });
+});
+
 test('a broker that has restarted twice without a reset is not refused for the process in between', async (t) => {
   const { address, clock, connect, look } = await start(t);
   const [first, second, third] = [1, 2, 3].map((gantryRunId) => connect({ ...FIRST, gantryRunId }));

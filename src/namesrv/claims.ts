@@ -156,6 +156,7 @@ export class Claims {
         const kind = clashOf(earlier.who, later.who);
         if (kind === undefined || earlier.seenAt < later.firstAt || !(earlier.isAdmitted || later.isAdmitted))
           return [];
+        if (kind === 'brokerId' && isSuccession(earlier.who, later.who)) return [];
         const [first, second] = earlier.isAdmitted ? [earlier, later] : [later, earlier];
         return { kind, first: partyOf(first.who), second: partyOf(second.who), isRefused: !second.isAdmitted };
       }),
@@ -250,6 +251,11 @@ function excludes(a: Claimant, b: Claimant): boolean {
     b.hasFixedRole === true ||
     (a.runId !== undefined && b.runId !== undefined && a.epoch === b.epoch)
   );
+}
+
+/** Tells whether two masters of a group were elected one after the other. The later epoch has the route for good. */
+function isSuccession(a: Claimant, b: Claimant): boolean {
+  return a.brokerId === MASTER_ID && a.runId !== undefined && b.runId !== undefined && !excludes(a, b);
 }
 
 function subjectOf(kind: Kind, { brokerAddr, brokerName }: BrokerIdentity): string {
