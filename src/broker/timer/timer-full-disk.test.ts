@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TimerCheckpoint } from '../../store/timer/timer-checkpoint.ts';
 import { numbered } from '../clock-world.test.support.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
@@ -51,5 +52,24 @@ test('a kill on the full disk, before there is space again, loses nothing', asyn
   w.fs.freeSpace();
   await w.pass(6_000_000, 10_000);
   assert.deepEqual((await w.bodies()).sort(), numbered(30).sort());
+  await w.stop();
+});
+
+test('a checkpoint that found no space is saved later, although the timer is idle by then', async () => {
+  const w = await new TimerWorld({}, { flushDiskType: 'SYNC_FLUSH' }).start();
+  await w.pass(3000);
+  const fault = w.fs.fail({
+    operation: 'write',
+    path: 'timercheck',
+    code: 'DISK_FULL',
+    times: Number.POSITIVE_INFINITY,
+  });
+  await w.at(w.clock.now() + 600_000, 'm');
+  await w.pass(5000);
+  fault.clear();
+  await w.pass(3000);
+  const saved = new TimerCheckpoint(w.fs, '/store');
+  assert.ok(saved.load());
+  assert.equal(saved.lastTimerQueueOffset, 1);
   await w.stop();
 });

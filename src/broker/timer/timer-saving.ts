@@ -66,12 +66,15 @@ export class TimerSaving implements TimerProgress {
     if (this.#flushing === undefined && (this.#state.changed || this.#isSnapshotDue)) this.#track(this.#save());
   }
 
-  /** Keeps other saves from starting until this one has ended, and logs its failure. */
+  /** Keeps other saves from starting until this one has ended, and has a failed one repeated. */
   #track(save: Promise<void>): void {
     this.#flushing = save
       .then(
         () => saveSucceeded(this.#state.logger, SAVED),
-        (error: unknown) => saveFailed(this.#state.logger, SAVED, error),
+        (error: unknown) => {
+          this.#state.changed = true;
+          saveFailed(this.#state.logger, SAVED, error);
+        },
       )
       .finally(() => {
         this.#flushing = undefined;
@@ -157,15 +160,10 @@ export class TimerSaving implements TimerProgress {
     const safe = this.#safe;
     const rowsOffset = this.#queue.isRecovering ? undefined : Math.min(safe.queueOffset, queueOffset);
     if (timeline !== undefined) await timeline.save(safe.rowsMs);
-    try {
-      if (this.#checkpointWaits) await checkpoint.flush();
-      this.#checkpointWaits = false;
-      if (config.timerWheelSnapshotFlush) await this.#writeSnapshot(isLast);
-      else await this.#writeInPlace();
-    } catch (error) {
-      this.#state.changed = true;
-      throw error;
-    }
+    if (this.#checkpointWaits) await checkpoint.flush();
+    this.#checkpointWaits = false;
+    if (config.timerWheelSnapshotFlush) await this.#writeSnapshot(isLast);
+    else await this.#writeInPlace();
     if (
       checkpoint.lastReadTimeMs !== safe.readMs ||
       checkpoint.lastTimerQueueOffset !== safe.queueOffset ||
