@@ -327,6 +327,15 @@ test('servers that cannot be asked from here are not taken for absent', async ()
   }
 });
 
+test('a master that refuses the survey is not taken for missing', async () => {
+  const cluster = new Scripted(CONTROLLED);
+  for (const address of [A, B, C, ...CONTROLLERS]) cluster.hidden[address] = 'the server does not speak TLS';
+  const isMissing = async () => (await cluster.findings()).some((one) => one.includes('group-without-master'));
+  assert.equal(await isMissing(), false);
+  cluster.routed = { 1: B, 2: C };
+  assert.equal(await isMissing(), true);
+});
+
 test('controllers have no leader if too few of them are left that could follow one', async () => {
   const cluster = new Scripted(CONTROLLED);
   cluster.down.push('x:9878', 'y:9878');

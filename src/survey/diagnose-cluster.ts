@@ -2,11 +2,12 @@
 
 import type { Finding } from '../broker/index.ts';
 import { type Build, bytesText, countOf, durationText, firstFindings, NOT_READ_MS } from '../common/index.ts';
+import { silenceOf } from '../remoting/index.ts';
 import { byKey, mergeGroups } from './cluster-lag.ts';
 import { groupFindings, pairOfVoters, spareText } from './group-checks.ts';
 import { identityFindings } from './identity-checks.ts';
 import { missingTopics } from './missing-topics.ts';
-import { adviceFor, silenceOf } from './silence.ts';
+import { adviceFor } from './silence.ts';
 import { advertised, CATCH_UP_MS, type ControllerGroup, isRefused, type MemberState, type Survey } from './survey.ts';
 
 /** What is wrong with one server, or with a group of them. */

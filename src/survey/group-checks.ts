@@ -2,9 +2,8 @@
 
 import type { Finding } from '../broker/index.ts';
 import { countOf, timeText } from '../common/index.ts';
-import { MASTER_ID } from '../remoting/index.ts';
+import { MASTER_ID, silenceOf } from '../remoting/index.ts';
 import { differingSettings } from './setting-checks.ts';
-import { silenceOf } from './silence.ts';
 import { advertised, isElected, isRefused, type MemberState, nameServersOf, type Survey } from './survey.ts';
 
 /** The controller's clock dates an election, and the new master's clock dates the messages after it. */
@@ -44,10 +43,19 @@ function isHiddenMaster({ controllers }: Survey, { address, brokerName, error }:
   });
 }
 
+/** Whether a member refuses the survey, as for a wrong password, and is the master for a name server. */
+function isRefusingMaster({ nameServers }: Survey, { address, error }: MemberState): boolean {
+  if (error === undefined || silenceOf(error) !== 'refusing') return false;
+  return nameServers.some(({ routes }) =>
+    routes?.brokers.some((one) => one.address === address && one.brokerId === MASTER_ID),
+  );
+}
+
 function* masters(survey: Survey, members: readonly MemberState[], present: readonly MemberState[]): Iterable<Finding> {
   const addresses = present.filter(({ isMaster }) => isMaster).map(advertised);
   // A missing master is not reported if no name server has answered, since the survey may just not have found it. Nor
-  // is it reported for a group whose only broker is silent, since that broker has a finding of its own.
+  // is it reported for a group whose only broker is silent, or whose master refuses the survey, since that
+  // broker has a finding of its own.
   const isKnown =
     survey.nameServers.some(({ routes }) => routes !== undefined) && (present.length > 0 || members.length > 1);
   const hidden = members.find((member) => isHiddenMaster(survey, member));
@@ -59,7 +67,7 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
       text: `The controller still hears the master ${hidden.address}, but it does not answer here.`,
       advice: 'Check the network from here to that broker, or ask again with a longer --timeout.',
     };
-  } else if (addresses.length === 0 && isKnown) {
+  } else if (addresses.length === 0 && isKnown && !members.some((member) => isRefusingMaster(survey, member))) {
     const held = present.find(isHeldBack);
     const fixed =
       held === undefined

@@ -393,7 +393,10 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
     '客户端得到的地址是 {address}，而 Broker 监听 {listenHost}。',
     '请将 brokerIP1 或 --advertise 设为客户端可达的地址。',
   ],
-  'not-registered': ['未能注册到 NameServer {address}：{reason}。', '请启动该 NameServer，或更正 namesrvAddr。'],
+  'not-registered': [
+    '未能注册到 NameServer {address}：{reason}。',
+    '请检查该 NameServer 是否在运行、到它的网络以及 namesrvAddr。',
+  ],
   'replicas-missing': [
     '发送失败：需要 {needed} 个同步的从节点，现有 {inSync} 个。',
     '请启动从节点，并确认其能连接 haListenPort。',
