@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { CollectingLogger, SeededRandom, systemClock } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, SeededRandom, systemClock } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { RemotingServer, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import { ClientInstance } from './client-instance.ts';
@@ -9,6 +9,7 @@ interface Server {
   address: string;
   asked: number;
   isCutOff?: boolean;
+  isSilent?: boolean;
   /** The master of the broker a, if the route has that broker. */
   master?: string;
   close(): Promise<void>;
@@ -19,6 +20,7 @@ async function server(answer: 'route' | 'unknown' | 'empty'): Promise<Server> {
   const result: Server = { address: '', asked: 0, close: () => remoting.close() };
   remoting.register(RequestCode.GET_ROUTEINFO_BY_TOPIC, (request) => {
     result.asked++;
+    if (result.isSilent) return void request.defer();
     if (answer === 'unknown') return request.respond(ResponseCode.TOPIC_NOT_EXIST);
     const brokerDatas = result.master ? [{ cluster: 'C', brokerName: 'a', brokerAddrs: { 0: result.master } }] : [];
     const body = answer === 'empty' ? null : toJsonBytes({ brokerDatas, queueDatas: [] });
@@ -52,6 +54,23 @@ test('one server is asked until it fails, then the others', async (t) => {
   await nameServers.topicRoute('T');
   await nameServers.topicRoute('T');
   assert.deepEqual([first.asked, second.asked], [2, 2]);
+});
+
+test('a silent server is left before its request has timed out', async (t) => {
+  const servers = [await server('route'), await server('route')];
+  const clock = new FakeClock();
+  const namesrvAddr = servers.map(({ address }) => address).join(';');
+  const client = new ClientInstance({ namesrvAddr, clock, logger: new CollectingLogger() });
+  client.acquire();
+  t.after(() => Promise.all([client.release(), ...servers.map((one) => one.close())]));
+  const first = servers.find((one) => one.address === client.nameServers.current)!;
+  const second = servers.find((one) => one !== first)!;
+  first.isSilent = true;
+  const route = client.nameServers.topicRoute('T');
+  await until(() => first.asked === 1);
+  clock.advance(500);
+  assert.ok(await route);
+  assert.equal(client.nameServers.current, second.address);
 });
 
 test('with all of them away the error is that of a connection', async (t) => {

@@ -1,7 +1,15 @@
 // Asks one name server until it fails, then the next one. Every broker registers with all of them, so any one will do,
 // unless it is cut off from the brokers. The client then turns to one that knows better.
 
-import { type Clock, errorText, GantryError, type Logger, type Random, within } from '../../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  GantryError,
+  type Logger,
+  type Random,
+  type Timer,
+  within,
+} from '../../common/index.ts';
 import type { NameServerSource } from '../../discovery/index.ts';
 import { ZONE_MODE, ZONE_NAME, type Zone } from '../../protocol/index.ts';
 import {
@@ -21,6 +29,8 @@ import type { Connections } from './connections.ts';
  * the random number. 840 is a multiple of 1 to 8, so clients spread evenly over up to eight servers.
  */
 const UNKNOWN_COUNT = 840;
+/** After this much silence the next server is asked too. A send has only 3 s, which includes finding its route. */
+const HEDGE_MS = 500;
 /** When a server says that it is cut off, the others have this long to answer. */
 const OTHERS_MS = 1000;
 /** If none of them was better off, they are not asked again for this long. */
@@ -70,27 +80,49 @@ export class NameServers {
   }
 
   /**
-   * Asks one name server, and tries the others after a network error.
+   * Asks one name server, and the next one after a network error or a short silence. The first answer counts, so the
+   * request must be harmless to repeat.
    * @throws GantryError REMOTING_... when all fail
    */
   async invoke(code: number, ext: ExtFields | null, body: Uint8Array | null): Promise<RemotingResponse> {
     const addresses = this.addresses.length > 0 ? this.addresses : await this.known();
-    let failure: unknown;
-    for (let i = 0; i < addresses.length; i++) {
-      const turn = this.#turn;
-      const address = addresses[turn % addresses.length]!;
-      try {
-        return await this.#connections.invoke(address, code, ext, body, this.#timeoutMs);
-      } catch (error) {
-        if (!isNetworkError(error)) throw error;
-        failure = error;
-        // A concurrent call may have moved on to the next server already.
-        if (this.#turn === turn) this.#turn++;
-        this.#source.doubt();
-        this.#logger.debug(`the name server ${address} failed: ${errorText(error)}`);
-      }
+    const first = this.#turn;
+    let [asked, failed] = [0, 0];
+    let hedge: Timer | undefined;
+    try {
+      const { response, turn } = await new Promise<{ response: RemotingResponse; turn: number }>((resolve, reject) => {
+        const askNext = (): void => {
+          hedge?.cancel();
+          if (asked === addresses.length) return;
+          const turn = first + asked++;
+          const address = addresses[turn % addresses.length]!;
+          if (asked < addresses.length) hedge = this.#clock.after(HEDGE_MS, askNext);
+          this.invokeAt(address, code, ext, body).then(
+            (response) => resolve({ response, turn }),
+            (error: unknown) => {
+              if (!isNetworkError(error)) return reject(error);
+              this.#noteFailure(turn, address, error);
+              if (++failed === addresses.length) reject(error);
+              else askNext();
+            },
+          );
+        };
+        askNext();
+      });
+      if (turn !== first) this.#turn = turn;
+      return response;
+    } finally {
+      // A server that fails after the answer must not lead to another request.
+      asked = addresses.length;
+      hedge?.cancel();
     }
-    throw failure;
+  }
+
+  #noteFailure(turn: number, address: string, error: unknown): void {
+    // A concurrent call may have moved on to the next server already.
+    if (this.#turn === turn) this.#turn++;
+    this.#source.doubt();
+    this.#logger.debug(`the name server ${address} failed: ${errorText(error)}`);
   }
 
   /** Works like `invoke`, but asks only this server. */
