@@ -17,6 +17,7 @@ import {
 import { nodeFileSystem } from '../io/index.ts';
 import { DescriptorReserve, Preamble, plainIp, TLS_HELLO, type Tls } from '../remoting/index.ts';
 import type { Brokers } from './brokers/brokers.ts';
+import { Dismissal } from './dismissal.ts';
 import { defaultProxyConfig, type ProxyConfig } from './proxy-config.ts';
 import type { Service } from './service.ts';
 
@@ -57,6 +58,7 @@ export class GrpcProxy {
   readonly #tls: Tls;
   readonly #servers: Server[];
   readonly #reserve: DescriptorReserve;
+  readonly #dismissal: Dismissal;
   /** The sockets that no remoting server has taken over. */
   readonly #sockets = new Set<Socket>();
   #service: Promise<Service> | undefined;
@@ -72,6 +74,7 @@ export class GrpcProxy {
     this.#config = config;
     this.#servers = [server];
     this.#reserve = new DescriptorReserve(options);
+    this.#dismissal = new Dismissal(options.clock);
     this.port = port;
     server.on('connection', (socket) => this.#accept(socket, true));
   }
@@ -116,6 +119,7 @@ export class GrpcProxy {
     this.#service = undefined;
     const service = await loading?.catch(() => undefined);
     await service?.close(this.#options.stopGraceMs ?? STOP_GRACE_MS);
+    this.#dismissal.set(false);
   }
 
   /** Serves clients again after `suspend`, as a new proxy would. */
@@ -139,7 +143,7 @@ export class GrpcProxy {
 
   /** The first byte identifies the protocol. A load balancer's PROXY header may precede it. */
   #accept(socket: Socket, takesGrpc: boolean): void {
-    if (this.#refuses) {
+    if (this.#refuses || !this.#dismissal.admits(socket)) {
       socket.destroy();
       return;
     }
@@ -225,7 +229,12 @@ export class GrpcProxy {
     const service = import('protobufjs').then(() => import('./protocol/schema.ts')).then(() => import('./service.ts'));
     const [{ prepareCodecs, startService }, brokers] = await Promise.all([service, this.#brokers()]);
     await prepareCodecs(clock);
-    return startService({ config, clock, logger, random, brokers, pushPollMs });
+    const started = startService({ config, clock, logger, random, brokers, pushPollMs });
+    brokers.onIsolation?.((isIsolated) => {
+      started.server.setIsolated(isIsolated);
+      this.#dismissal.set(isIsolated);
+    });
+    return started;
   }
 }
 

@@ -8,11 +8,21 @@ import { ClientInstance, type SecurityOptions } from '../../client/index.ts';
 import { type BaseDependencies, type Clock, GantryError, type Random } from '../../common/index.ts';
 import type { NameServerSource } from '../../discovery/index.ts';
 import { isQuotaRemark } from '../../protocol/index.ts';
-import { type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
+import {
+  MASTER_ID,
+  PROBE_FIELD,
+  parseClusterInfo,
+  parseJson,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+  type TopicRoute,
+} from '../../remoting/index.ts';
 import { Code } from '../protocol/codes.ts';
-import { ProxyError } from '../protocol/proxy-error.ts';
+import { expectSuccess, ProxyError } from '../protocol/proxy-error.ts';
 import { briefly } from './briefly.ts';
 import type { Presence, Queue } from './brokers.ts';
+import { Isolation } from './isolation.ts';
 
 export interface ClusterReach extends BaseDependencies, SecurityOptions {
   readonly namesrvAddr: string;
@@ -50,6 +60,7 @@ export function isRefusal({ code, remark }: RemotingResponse): boolean {
 export class Cluster {
   readonly client: ClientInstance;
   readonly name: string;
+  readonly isolation: Isolation;
   readonly #clock: Clock;
   /** Every broker name that has been in a route. */
   readonly #seen = new Set<string>();
@@ -75,6 +86,15 @@ export class Cluster {
       { nameServers },
     );
     this.client.acquire();
+    this.isolation = new Isolation(
+      {
+        nameServers: () => this.client.nameServers.addresses,
+        mastersAt: (address) => this.#mastersAt(address),
+        knownMasters: () => this.client.routes.brokerAddresses(true),
+        probe: (address) => this.client.invokeBroker(address, RequestCode.GANTRY_IS_RELAYING, { [PROBE_FIELD]: true }),
+      },
+      reach,
+    );
   }
 
   /**
@@ -82,7 +102,13 @@ export class Cluster {
    * @throws GantryError if none answers
    */
   async loadRoute(topic: string): Promise<boolean> {
-    const route = await this.client.nameServers.topicRoute(topic);
+    let route: TopicRoute | undefined;
+    try {
+      route = await this.client.nameServers.topicRoute(topic);
+    } finally {
+      // An isolated name server knows no route either.
+      if (route === undefined) this.isolation.noteFailure();
+    }
     if (route === undefined) return false;
     this.client.routes.put(topic, route);
     for (const { brokerName } of route.brokerDatas) this.#seen.add(brokerName);
@@ -117,6 +143,7 @@ export class Cluster {
 
   noteFailure(address: string): void {
     this.#failedAt.set(address, this.#clock.monotonic());
+    this.isolation.noteFailure();
   }
 
   /**
@@ -138,13 +165,23 @@ export class Cluster {
     }
     if (response === undefined) return response;
     this.client.noteAnswer(address, response);
-    if (!isRefusal(response)) return response;
+    if (!isRefusal(response)) {
+      if (this.masterOf(target.brokerName) === address) this.isolation.noteMaster();
+      return response;
+    }
     const other = await this.#successor(target, address);
     return other === undefined ? response : await this.#watched(target, other, send);
   }
 
   close(): Promise<void> {
+    this.isolation.stop();
     return this.client.release();
+  }
+
+  async #mastersAt(nameServer: string): Promise<string[]> {
+    const answer = await this.client.nameServers.invokeAt(nameServer, RequestCode.GET_BROKER_CLUSTER_INFO, null, null);
+    const { brokers } = parseClusterInfo(parseJson(expectSuccess(answer).body));
+    return Object.values(brokers).flatMap(({ brokerAddrs }) => brokerAddrs[MASTER_ID] ?? []);
   }
 
   #addressOf({ brokerName, topic }: Target): string | undefined {

@@ -130,6 +130,10 @@ export class ProxyBrokers implements Brokers {
     return count > 0;
   }
 
+  onIsolation(listener: (isIsolated: boolean) => void): void {
+    this.#deps.cluster?.isolation.onChange(listener);
+  }
+
   async topic(name: string): Promise<TopicInfo | undefined> {
     const { own, topics } = this.#deps;
     await this.#newTopics?.underWay(name);

@@ -88,6 +88,11 @@ export class GrpcServer {
     );
   }
 
+  /** An isolated proxy fails its health checks. */
+  setIsolated(isIsolated: boolean): void {
+    this.#health.setIsolated(isIsolated);
+  }
+
   /** Closes all connections; calls under way have `graceMs` to end. */
   async close(graceMs = 0): Promise<void> {
     this.#isClosed = true;

@@ -25,13 +25,14 @@ export class Health {
   readonly #watchers = new Map<GrpcCall, number | undefined>();
   #hasStarted = false;
   #isStopping = false;
+  #isIsolated = false;
   #looking: Promise<void> | undefined;
   #retry: Timer | undefined;
 
   /**
-   * `canServe` is asked until it says yes, and must not reject. From then on the proxy is reported as serving until it
-   * stops. A later failure of a name server or broker hits all proxies alike, and taking them all out of a load
-   * balancer would also end the work that can still be done.
+   * `canServe` is asked until it says yes, and must not reject. From then on the proxy is reported as serving, unless it
+   * is isolated or stops. A failure of a name server or broker hits all proxies alike, and taking them all out of a
+   * load balancer would also end the work that can still be done.
    */
   constructor(clock: Clock, canServe: () => Promise<boolean>) {
     this.#clock = clock;
@@ -45,8 +46,14 @@ export class Health {
     this.#tellWatchers();
   }
 
+  setIsolated(isIsolated: boolean): void {
+    this.#isIsolated = isIsolated;
+    this.#tellWatchers();
+  }
+
   get #status(): number {
-    return this.#hasStarted && !this.#isStopping ? ServingStatus.SERVING : ServingStatus.NOT_SERVING;
+    const isServing = this.#hasStarted && !this.#isStopping && !this.#isIsolated;
+    return isServing ? ServingStatus.SERVING : ServingStatus.NOT_SERVING;
   }
 
   #serve(call: GrpcCall, handle: (service: string) => Promise<void>): void {

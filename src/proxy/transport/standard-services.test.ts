@@ -56,7 +56,7 @@ async function served(t: TestContext, canServe = async () => true) {
   return { address, clock, health, reflect, server };
 }
 
-test('health says NOT_SERVING while the proxy starts and when it stops, and SERVING in between', async (t) => {
+test('health says NOT_SERVING while the proxy starts, is isolated or stops, and SERVING otherwise', async (t) => {
   let hasBrokers = false;
   const { clock, health, server } = await served(t, async () => hasBrokers);
   const watch = health('Watch', SERVICE_NAME);
@@ -67,6 +67,10 @@ test('health says NOT_SERVING while the proxy starts and when it stops, and SERV
   assert.equal((await watch.next()).status, SERVING);
   hasBrokers = false;
   assert.equal((await health('Check').next()).status, SERVING);
+  server.setIsolated(true);
+  assert.equal((await watch.next()).status, NOT_SERVING);
+  server.setIsolated(false);
+  assert.equal((await watch.next()).status, SERVING);
   await server.close(1_000);
   assert.equal((await watch.next()).status, NOT_SERVING);
   assert.deepEqual(await watch.next(), { code: GrpcStatus.UNAVAILABLE });
