@@ -129,14 +129,17 @@ export interface QueueContent {
  * Reads a whole queue, as a consumer does that follows the broker's corrections of its offset. Without the address of a
  * slave, it reads from the master.
  */
-export function readQueue({ operator }: World, topic: string, queueId: number, slave?: string): Promise<QueueContent> {
+export function readQueue(world: World, topic: string, queueId: number, slave?: string): Promise<QueueContent> {
+  const { operator, setUp } = world;
+  // A quota puts pulls off with empty answers.
+  const maxIdle = setUp.features.includes('quotas') ? 50 : 3;
   return operator.insist(`reading ${topic}`, async (master) => {
     const address = slave ?? master;
     const { ext } = await operator.requests.ask(address, 'GET_MAX_OFFSET', { topic, queueId });
     // Unlike a master, a slave does not correct an offset that has expired.
     const first = slave && (await operator.requests.ask(slave, 'GET_MIN_OFFSET', { topic, queueId })).ext['offset'];
     const content = { names: new Map<number, string>(), end: Number(ext['offset']) };
-    for (let queueOffset = Number(first ?? 0), idle = 0; queueOffset < content.end && idle < 3; ) {
+    for (let queueOffset = Number(first ?? 0), idle = 0; queueOffset < content.end && idle < maxIdle; ) {
       const fields = { consumerGroup: TOOLS_GROUP, topic, queueId, queueOffset, maxMsgNums: 32 };
       const { records, next } = await operator.requests.pull(address, fields);
       const messages = decodeMessages(records);
