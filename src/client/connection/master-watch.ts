@@ -132,8 +132,10 @@ export class MasterWatch {
       const route = await nameServers.topicRoute(topic);
       if (route === undefined) return routes.putLast(topic);
       // A name server that has just started knows only some of the brokers. So a master that is missing there is kept
-      // as long as it answers.
-      const alive = await Promise.all(routes.mastersLostBy(topic, route).map(answers));
+      // as long as it answers. One that is listed as a slave answers too, but has lost its role.
+      const listed = new Set(route.brokerDatas.flatMap(({ brokerAddrs }) => Object.values(brokerAddrs)));
+      const missing = routes.mastersLostBy(topic, route).filter((address) => !listed.has(address));
+      const alive = await Promise.all(missing.map(answers));
       if (!alive.includes(true) && !this.#stopped) routes.put(topic, route);
     } catch (error) {
       logger.debug(`the route of ${topic} could not be asked for: ${errorText(error)}`);

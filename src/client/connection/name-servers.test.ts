@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { CollectingLogger, FakeClock, SeededRandom, systemClock } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
-import { RemotingServer, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import { type RemotingResponse, RemotingServer, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import { ClientInstance } from './client-instance.ts';
 
 interface Server {
@@ -12,6 +12,8 @@ interface Server {
   isSilent?: boolean;
   /** The master of the broker a, if the route has that broker. */
   master?: string;
+  /** Whether that broker is listed as a slave. */
+  isDemoted?: boolean;
   close(): Promise<void>;
 }
 
@@ -22,7 +24,8 @@ async function server(answer: 'route' | 'unknown' | 'empty'): Promise<Server> {
     result.asked++;
     if (result.isSilent) return void request.defer();
     if (answer === 'unknown') return request.respond(ResponseCode.TOPIC_NOT_EXIST);
-    const brokerDatas = result.master ? [{ cluster: 'C', brokerName: 'a', brokerAddrs: { 0: result.master } }] : [];
+    const brokerAddrs = { [result.isDemoted ? 1 : 0]: result.master };
+    const brokerDatas = result.master ? [{ cluster: 'C', brokerName: 'a', brokerAddrs }] : [];
     const body = answer === 'empty' ? null : toJsonBytes({ brokerDatas, queueDatas: [] });
     request.respond(ResponseCode.SUCCESS, null, { gantryCutOff: result.isCutOff }, body);
   });
@@ -32,7 +35,9 @@ async function server(answer: 'route' | 'unknown' | 'empty'): Promise<Server> {
 
 function instance(t: TestContext, addresses: string[]): ClientInstance {
   const logger = new CollectingLogger();
-  const client = new ClientInstance({ namesrvAddr: addresses.join(';'), logger, random: new SeededRandom(1) });
+  // No poll of the routes may come to a test's help.
+  const options = { logger, pollNameServerIntervalMs: 3_600_000, random: new SeededRandom(1) };
+  const client = new ClientInstance({ namesrvAddr: addresses.join(';'), ...options });
   client.acquire();
   t.after(() => client.release());
   return client;
@@ -140,4 +145,15 @@ test('while a master fails, the client turns to a name server that knows its suc
   await assert.rejects(client.invokeMaster(queue, RequestCode.GET_MAX_OFFSET, null), { code: 'REMOTING_CONNECT' });
   await until(() => client.routes.masterAddress(queue) === elected.address);
   assert.equal(client.nameServers.current, informed.address);
+});
+
+test('a master that is listed as a slave is given up, although it answers', async (t) => {
+  const [nameServer, broker] = [await server('route'), await server('empty')];
+  t.after(() => Promise.all([nameServer.close(), broker.close()]));
+  nameServer.master = broker.address;
+  const client = instance(t, [nameServer.address]);
+  await client.routes.require('T');
+  nameServer.isDemoted = true;
+  client.noteAnswer(broker.address, { code: ResponseCode.SLAVE_NOT_AVAILABLE } as RemotingResponse);
+  await until(() => client.routes.masterAddress({ topic: 'T', brokerName: 'a', queueId: 0 }) === undefined);
 });
