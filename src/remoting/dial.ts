@@ -12,6 +12,7 @@ import {
 import { systemLookup } from '../common/index.ts';
 import type { TlsDialer } from './tls.ts';
 import { nodeTls } from './tls-files.ts';
+import { writeInPieces } from './tls-writes.ts';
 
 export type Dial = typeof dial;
 
@@ -46,7 +47,9 @@ export function dial(
   if (secure === undefined) return createConnection({ lookup, ...options }, connected);
   const servername = isIP(options.host ?? '') === 0 ? options.host : undefined;
   // As in Java, it is enough to trust an intermediate certificate authority. Its root need not be trusted too.
-  return nodeTls()
+  const socket = nodeTls()
     .connect({ servername, lookup, allowPartialTrustChain: true, ...secure, ...options }, connected)
     .setNoDelay(options.noDelay ?? false);
+  writeInPieces(socket);
+  return socket;
 }

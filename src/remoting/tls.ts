@@ -8,6 +8,7 @@ import { SeldomWarning } from '../common/index.ts';
 import { addressText, plainIp } from './address.ts';
 import { selfSignedCertificate } from './certificate.ts';
 import { certificatesIn, type LoadedTls, nodeTls, type TlsDependencies, TlsFiles, type TlsPaths } from './tls-files.ts';
+import { writeInPieces } from './tls-writes.ts';
 
 /**
  * A `disabled` port refuses TLS, a `permissive` one takes both kinds of clients, and an `enforcing` one requires TLS.
@@ -132,6 +133,7 @@ export class Tls implements TlsDialer {
       this.#handshakes.delete(ends);
       inTime();
       secure.allowHalfOpen = allowHalfOpen;
+      writeInPieces(secure);
       ready(secure);
     });
     this.#server(protocol).emit('connection', socket);
