@@ -13,6 +13,7 @@ import type { Settings } from '../common/config/index.ts';
 import {
   addressServerUrl,
   errorText,
+  extendLogger,
   GantryError,
   type Logger,
   splitEntries,
@@ -41,7 +42,9 @@ export async function openLocalProxy(
   const others = reachOf(settings, brokerSettings);
   const brokers = () => localBrokers(broker, createsTopics(settings, brokerSettings), others);
   const side = { auth: broker.access.config, tls: broker.server.tls, brokers };
-  return openBeside(settings, host, side, running, logger);
+  // `gantry doctor` asks the broker, so that keeps the findings of the proxy's ports too.
+  const { findings } = broker.internals.logger;
+  return openBeside(settings, host, side, running, extendLogger(logger, { findings }));
 }
 
 /** Works like `openLocalProxy`, for brokers in child processes. All of them have `brokerSettings`. */
@@ -100,7 +103,7 @@ async function openBeside(
   host: string,
   side: { auth: AuthConfig; tls: Tls; brokers: ProxyOptions['brokers'] },
   running: Steps,
-  logger: ProcessLogger,
+  logger: Logger,
 ): Promise<string | undefined> {
   const { GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
   const deps = { clock: systemClock, random: systemRandom, logger };
