@@ -103,6 +103,27 @@ test('a ZSTD body arrives decoded, and a damaged one becomes a dead letter and i
   assert.deepEqual([dead.status.message, dead.messages], ['no match message', []]);
 });
 
+test('an answer ends when its bodies have inflated to 4 MiB, and the other messages come later', async (t) => {
+  const { client, world } = await open(t);
+  const f = SysFlag.COMPRESSED | SysFlag.COMPRESSION_ZLIB;
+  for (const letter of 'abc') await store(world, deflateSync(letter.repeat(2_500_000)), { f });
+  await store(world, 'd');
+  const messageQueue = { topic: { name: topic }, id: 0, broker: { name: 'broker-a' } };
+  const request = { group: { name: 'puller' }, messageQueue, offset: 0, batchSize: 8 };
+  const { messages: pulled } = await client.call<PullMessageResponse>('PullMessage', request);
+  assert.deepEqual([pulled.filter(({ message }) => message).length, pulled.at(-1)!.nextOffset], [2, 2]);
+
+  const receive = async (): Promise<string[]> => {
+    const { messages } = await client.receive(topic);
+    assert.ok(messages.every(({ systemProperties }) => systemProperties?.deliveryAttempt === 1));
+    return bodiesOf(messages).map((body) => `${body[0]}${body.length}`);
+  };
+  assert.deepEqual(await receive(), ['a2500000', 'b2500000']);
+  const later: string[] = [];
+  while (later.length < 2) later.push(...(await receive()));
+  assert.deepEqual(later.sort(), ['c2500000', 'd1']);
+});
+
 test('a broker that finds the pops of the proxy too late is named as a finding', async (t) => {
   const { client, world } = await open(t);
   world.broker.server.setGate((request, handle) => {

@@ -3,6 +3,7 @@
 
 import { buildSubscription } from '../../filter/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { readWithin } from '../messages/inflation.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { MessageWriter } from '../messages/received-message.ts';
 import { storedRecords } from '../messages/stored-records.ts';
@@ -25,6 +26,7 @@ import { reportUnreadable } from './findings.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
 const TIMEOUT_MS = 3_000;
+const NO_BYTES = new Uint8Array(0);
 
 export async function pullMessage(deps: ProxyDependencies, caller: Caller, request: PullMessageRequest): Promise<void> {
   let pulled: RemotingResponse | undefined;
@@ -35,8 +37,16 @@ export async function pullMessage(deps: ProxyDependencies, caller: Caller, reque
     return statusOfPull(response);
   }, statusOf);
   const topic = request.messageQueue?.topic?.name ?? '';
-  const records = outcome === OK ? storedRecords(pulled!.body, false) : [];
+  const body = outcome === OK ? pulled!.body : NO_BYTES;
+  const read = await readWithin(deps.brokers.budget.unsent, body.length, (room) => storedRecords(body, false, room));
+  const records = read.messages;
   let nextOffset = Number(pulled?.ext['nextBeginOffset'] ?? request.offset);
+  const putOff = read.isRefused ? records[0] : records.find(({ isPutOff }) => isPutOff);
+  if (putOff !== undefined) {
+    records.length = records.indexOf(putOff);
+    nextOffset = putOff.queueOffset;
+    if (read.isRefused) outcome = NO_MEMORY;
+  }
   // The answer ends before a body that can't be decoded. The next pull gets an error for it, and an offset past it.
   const unreadable = records.find(({ bodyFault }) => bodyFault !== undefined);
   if (unreadable !== undefined) {
@@ -54,6 +64,7 @@ export async function pullMessage(deps: ProxyDependencies, caller: Caller, reque
   out.int(3, nextOffset);
   out.endMessage(last);
   endAnswer(caller.call, out);
+  read.inflation.free();
 }
 
 async function pull({ call, session }: Caller, request: PullMessageRequest): Promise<RemotingResponse> {

@@ -11,6 +11,7 @@ import { brokersToRead } from '../brokers/queue-choice.ts';
 import { UNKNOWN_GROUP } from '../clients/client-settings.ts';
 import { ackMessage, changeInvisibleTime, forwardToDeadLetters, type Held } from '../clients/held-messages.ts';
 import { maxAttempts } from '../clients/retry-policy.ts';
+import { readWithin } from '../messages/inflation.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { type PoppedMessage, poppedLiteMessages, poppedMessages } from '../messages/popped-messages.ts';
 import { MessageWriter, writeTime } from '../messages/received-message.ts';
@@ -208,13 +209,23 @@ async function receive(
   const nothing = nothingIn(response);
   if (nothing !== undefined) return nothing;
   const read = asked.isLite ? poppedLiteMessages : poppedMessages;
-  const wanted = read(response, brokerName).filter((one) => isWanted(deps, caller, one, asked));
+  const { unsent } = deps.brokers.budget;
+  const { inflation, isRefused, messages } = await readWithin(unsent, response.body.length, (room) =>
+    read(response, brokerName, room),
+  );
+  const wanted: PoppedMessage[] = [];
+  for (const one of messages) {
+    if (isRefused || one.message.isPutOff) giveBack(deps, caller, heldBy(asked, one));
+    else if (isWanted(deps, caller, one, asked)) wanted.push(one);
+  }
+  if (isRefused) return NO_MEMORY;
   if (wanted.length === 0) return status(Code.MESSAGE_NOT_FOUND, 'no match message');
   const isUnread = !call.isOpen || call.isBackedUp;
-  if (isUnread || deps.brokers.budget.unsent.isExhausted) {
+  if (isUnread || unsent.isExhausted) {
     // The client is gone or not reading, or others are not. Release the messages for others, without counting an attempt.
     for (const one of wanted) giveBack(deps, caller, heldBy(asked, one));
     freeBuffer(response.body);
+    inflation.free();
     return isUnread ? TAKES_NOTHING : NO_MEMORY;
   }
   const out = beginWithStatus(OK);
@@ -225,6 +236,7 @@ async function receive(
     for (const one of wanted) deps.renewal.add(session, heldBy(asked, one), one.message.reconsumeTimes);
   // The answer has a copy of the messages.
   freeBuffer(response.body);
+  inflation.free();
   return undefined;
 }
 

@@ -25,9 +25,9 @@ export function isGzipped(message: StoredMessage): boolean {
 }
 
 /** Returns the decompressed body, or a text that says why there is none. */
-export function plainBody({ body, sysFlag }: StoredMessage): Uint8Array | string {
+export function plainBody({ body, sysFlag }: StoredMessage, maxBytes?: number): Uint8Array | string {
   try {
-    return decompressBody(body, sysFlag);
+    return decompressBody(body, sysFlag, maxBytes);
   } catch (error) {
     if (!(error instanceof GantryError)) throw error;
     return error.message;

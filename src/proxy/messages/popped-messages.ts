@@ -4,6 +4,7 @@
 import { parseNumberInfo, parseReceiptHandle, retryFlagOf } from '../../message/index.ts';
 import { isDeadLetterTopic } from '../../protocol/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
+import type { Inflation } from './inflation.ts';
 import { QueueHandles } from './receipt-handles.ts';
 import { Slot, type StoredRecord, storedRecords } from './stored-records.ts';
 
@@ -21,14 +22,18 @@ type Counts = ReadonlyMap<string, number>;
  * Returns the messages that the broker `brokerName` has answered with. If the header gives no start offset for a
  * message's queue, no handle can be made. That message is skipped, and comes again after its invisible time.
  */
-export function poppedMessages({ body, ext }: RemotingResponse, brokerName: string): PoppedMessage[] {
+export function poppedMessages(
+  { body, ext }: RemotingResponse,
+  brokerName: string,
+  inflation: Inflation,
+): PoppedMessage[] {
   const { popTime, invisibleTimeMs, reviveQueueId } = timesOf(ext);
   const starts: Counts = parseNumberInfo(ext['startOffsetInfo']) ?? new Map();
   const counts: Counts = parseNumberInfo(ext['orderCountInfo']) ?? new Map();
   const messages: PoppedMessage[] = [];
   let last: StoredRecord | undefined;
   let handles: QueueHandles | undefined;
-  for (const message of storedRecords(body, true)) {
+  for (const message of storedRecords(body, true, inflation)) {
     const { queueId, queueOffset, topic } = message;
     if (last?.queueId !== queueId || last.topic !== topic) {
       const retryFlag = retryFlagOf(topic);
@@ -83,10 +88,14 @@ function countDeliveries(message: StoredRecord, counts: Counts): void {
  * Works like `poppedMessages`, for a lite pop. A handle names the message's place in its lite topic, not in the
  * parent's queue.
  */
-export function poppedLiteMessages({ body, ext }: RemotingResponse, brokerName: string): PoppedMessage[] {
+export function poppedLiteMessages(
+  { body, ext }: RemotingResponse,
+  brokerName: string,
+  inflation: Inflation,
+): PoppedMessage[] {
   const counts = (ext['orderCountInfo'] ?? '').split(';');
   const common = { ...timesOf(ext), startOffset: 0, brokerName, queueId: 0 };
-  const messages = storedRecords(body, false);
+  const messages = storedRecords(body, false, inflation);
   return messages.flatMap((message, i) => {
     const queueOffset = Number(message.system[Slot.INNER_MULTI_QUEUE_OFFSET]?.toString());
     if (!Number.isInteger(queueOffset)) return [];

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { viewOf } from '../../common/index.ts';
 import { parsePropertyBytes, RecordSource, recordBytes, writeRecord } from '../../message/index.ts';
+import { Inflation } from './inflation.ts';
 import { storedRecords } from './stored-records.ts';
 
 function recordWith(properties: Buffer): Buffer {
@@ -23,7 +24,7 @@ test('properties that are read in place are those that the parser finds, whateve
   fc.assert(
     fc.property(bytes, (tail) => {
       const properties = Buffer.concat([Buffer.from('UNIQ_KEY\u0001id\u0002'), Buffer.from(tail)]);
-      const { user } = storedRecords(recordWith(properties), false)[0]!;
+      const { user } = storedRecords(recordWith(properties), false, new Inflation(false))[0]!;
       const texts = user.map((text) => text.bytes.subarray(text.start, text.end));
       const found = new Map(texts.flatMap((text, i) => (i % 2 === 0 ? [[`${text}`, `${texts[i + 1]}`] as const] : [])));
       const expected = parsePropertyBytes(properties, 0, properties.length);

@@ -20,8 +20,9 @@ import {
   Verify,
 } from '../../message/index.ts';
 import { NO_TEXT, Repeated, Text } from '../protocol/text.ts';
-import { isGzipped, plainBody } from './bodies.ts';
+import { isGzipped } from './bodies.ts';
 import { HIDDEN_PROPERTIES } from './hidden-properties.ts';
+import { Inflation } from './inflation.ts';
 
 const NAME_END = 0x01;
 const PAIR_END = 0x02;
@@ -72,6 +73,8 @@ export class StoredRecord {
   isGzip = false;
   /** Why the body could not be decompressed. If this is set, `body` holds the stored bytes unchanged. */
   bodyFault: string | undefined = undefined;
+  /** Whether the answer has no room for this message. It may then lack its body. */
+  isPutOff = false;
   readonly system: Array<Text | undefined> = new Array(SLOT_NAMES.length);
   /** The user properties, as alternating names and values. */
   readonly user: Text[] = [];
@@ -106,7 +109,7 @@ export class StoredRecord {
     return record;
   }
 
-  static of(message: StoredMessage): StoredRecord {
+  static of(message: StoredMessage, inflation: Inflation = new Inflation(false)): StoredRecord {
     const record = new StoredRecord(message);
     const properties = Buffer.from(propertiesText(message.properties));
     record.#readProperties(properties, viewOf(properties), 0, properties.length);
@@ -114,8 +117,10 @@ export class StoredRecord {
     record.topic = message.topic;
     record.bornHost = record.system[Slot.BORN_HOST] ?? Text.of(message.bornHost);
     record.storeHost = Text.of(message.storeHost);
+    record.isPutOff = inflation.isUsedUp;
+    if (record.isPutOff) return record;
     record.isGzip = isGzipped(message);
-    const plain = record.isGzip ? message.body : plainBody(message);
+    const plain = record.isGzip ? message.body : inflation.bodyOf(message);
     if (typeof plain === 'string') record.bodyFault = plain;
     const body = bufferOf(typeof plain === 'string' ? message.body : plain);
     record.body = new Text(body, 0, body.length);
@@ -162,7 +167,7 @@ export class StoredRecord {
  * Reads consecutive records up to the first invalid one. With `unpack`, a batch is split into one record for each
  * message.
  */
-export function storedRecords(body: Uint8Array, unpack: boolean): StoredRecord[] {
+export function storedRecords(body: Uint8Array, unpack: boolean, inflation: Inflation): StoredRecord[] {
   const bytes = bufferOf(body);
   const words = viewOf(bytes);
   const view = new RecordView();
@@ -172,13 +177,17 @@ export function storedRecords(body: Uint8Array, unpack: boolean): StoredRecord[]
     at += view.totalSize;
     const record = StoredRecord.inPlace(bytes, words, view);
     if (record !== undefined) {
+      record.isPutOff = inflation.isUsedUp;
       records.push(record);
       continue;
     }
     const message = toMessage(bytes, view);
-    const batch = unpack && isInnerBatch(message) ? plainBody(message) : undefined;
-    const messages = batch instanceof Uint8Array ? innerMessages(message, batch) : [message];
-    for (const one of messages) records.push(StoredRecord.of(one));
+    const isPutOff = inflation.isUsedUp;
+    const batch = unpack && isInnerBatch(message) ? inflation.bodyOf(message) : undefined;
+    if (!(batch instanceof Uint8Array)) records.push(StoredRecord.of(message, inflation));
+    // A batch is counted already, and is delivered or put off as a whole.
+    else
+      for (const one of innerMessages(message, batch)) records.push(Object.assign(StoredRecord.of(one), { isPutOff }));
   }
   return records;
 }
