@@ -90,7 +90,8 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'proxy-reports':
     'a proxy in a process of its own has `pops-too-late`, `body-not-decoded` or `proxy-lacks-credentials`',
   'sends-refused': 'sends are refused now, or failed in the last minute',
-  'connections-refused': 'new connections were refused in the last minute, to keep file descriptors for the store',
+  'connections-refused':
+    'new connections were refused in the last minute, to keep file descriptors for the store. A name server reports its refusals only in its log',
   'not-saved': 'the last save of a table, a checkpoint or the timer has failed',
   'slow-sync': 'a sync has run for 5 s, or syncs average 100 ms (ASYNC_FLUSH: 2 s)',
   'dispatch-behind': 'queues or index are 5 s behind the log, or cannot be written',
