@@ -27,8 +27,11 @@ const FAILING_MS = 2000;
  * At most this many requests wait for a new master. Any more fail immediately, so that an outage can't fill the memory.
  */
 const MAX_WAITING = 1000;
-/** For this long after a master was replaced, another name server that still names it is taken to be out of date. */
-const REPLACED_MS = 30_000;
+/**
+ * For this long after a master was replaced, another name server that still names it is taken to be out of date. By
+ * then an isolated master has withdrawn. A longer time would delay the client if that broker is elected again.
+ */
+const REPLACED_MS = 6000;
 const MAX_REPLACED = 1000;
 
 export interface MasterWatchDependencies extends BaseDependencies {
