@@ -152,11 +152,10 @@ export class NameServerPeer {
     this.#channel?.sendOneway(code, this.#names(), body);
   }
 
-  /** Renews the broker's lease. `hasMaster` says that this slave follows a master. */
+  /** Sends a heartbeat, which renews the broker's lease if it has one. `hasMaster` says that this slave follows a master. */
   renewLease(hasMaster: boolean): void {
-    const gantryLeaseMs = this.#options.leaseMs();
-    if (!this.isRegistered || this.#closed || gantryLeaseMs === undefined) return;
-    const fields = { ...this.#names(), gantryLeaseMs, gantryHasMaster: hasMaster };
+    if (!this.isRegistered || this.#closed) return;
+    const fields = { ...this.#names(), gantryLeaseMs: this.#options.leaseMs(), gantryHasMaster: hasMaster };
     this.#channel?.sendOneway(RequestCode.BROKER_HEARTBEAT, fields, null);
   }
 

@@ -59,6 +59,8 @@ class FakeNameServer {
   underWay = 0;
   mostUnderWay = 0;
   closedFor: string | undefined;
+  /** Whether its machine has restarted without a reset, so that the next write ends the connection. */
+  hasForgotten = false;
   #held: Array<() => void> = [];
   #end: ((reason: string) => void) | undefined;
 
@@ -90,7 +92,10 @@ class FakeNameServer {
       version: 513,
       inFlight: 0,
       unsentBytes: 0,
-      sendOneway() {},
+      sendOneway: () => {
+        if (this.hasForgotten) end('read ECONNRESET');
+        this.hasForgotten = false;
+      },
       send() {},
       drop() {},
       holdInput() {},
@@ -624,6 +629,17 @@ test('a registration is a lease only while there are several name servers', asyn
   await registration.setNameServers('n:1;n:2');
   await settle();
   assert.deepEqual(leases(), [[10_000, false]]);
+});
+
+test('the only name server gets the registration again after one heartbeat, if its machine has restarted', async () => {
+  const { clock, registration, servers } = harness({ lease: { ms: 10_000, everyMs: 1000, hasMaster: () => false } });
+  const server = servers['n:1']!;
+  await registration.start();
+  server.topics();
+  server.hasForgotten = true;
+  clock.advance(1001);
+  await settle();
+  assert.deepEqual(server.topics(), [['T', 'U']]);
 });
 
 test('a master that has withdrawn registers nothing until it returns, and then all topics', async () => {

@@ -6,8 +6,10 @@
 // no route. Gantry registers again immediately when a connection ends. It retries every second while the name server is
 // down, and after 1, 2, 4 and then every 5 s while the name server refuses.
 //
-// With several name servers, a registration is a lease, which heartbeats renew. So a name server that is cut off from
-// the broker drops its route within seconds, and knows that it should send its clients to the others.
+// Every name server gets heartbeats. One whose machine has restarted resets the old connection only when something is
+// written to it, and lacks this broker until then. With several name servers, a registration is also a lease, which the
+// heartbeats renew. So a name server that is cut off from the broker drops its route within seconds, and knows that it
+// should send its clients to the others.
 
 import { type BaseDependencies, endsWithin, errorText, splitEntries, type Timer } from '../../common/index.ts';
 import { type Channel, parseJson, type RemotingResponse } from '../../remoting/index.ts';

@@ -156,7 +156,7 @@ export const BASICS = {
     default: 1000,
     unit: 'ms',
     min: 1,
-    text: 'Time between two heartbeats to the controllers, and to the name servers if there are several or with enableSlaveActingMaster.',
+    text: 'Time between two heartbeats to the controllers and name servers.',
   },
   brokerNotActiveTimeoutMillis: {
     type: 'long',
