@@ -121,6 +121,11 @@ export class Standing {
   /** Makes this replica count as restarted, because another process has acknowledged messages under its id. */
   doubt(): void {
     this.#isCurrent = false;
+    this.restartWait();
+  }
+
+  /** Call this when the replica can first take part in an election. Until then the others could not be heard either. */
+  restartWait(): void {
     this.#startedAt = this.#deps.clock.monotonic();
   }
 
@@ -133,7 +138,7 @@ export class Standing {
       ? 'enableElectUncleanMaster=true on the controller'
       : 'gantryUncleanElections=true here';
     const limit = this.#deps.config.gantryElectionWaitMillis;
-    const end = this.origin === undefined || limit < 0 ? '' : ` The wait ends ${durationText(limit)} after the start.`;
+    const end = this.origin === undefined || limit < 0 ? '' : ` The wait lasts ${durationText(limit)}.`;
     raiseFinding(this.#deps.logger, {
       id: 'election-waits',
       severity: 'warning',

@@ -60,11 +60,13 @@ export class Group {
   readonly logger: CollectingLogger = new CollectingLogger();
   /** Ms that the brokers' time of day is ahead. */
   aheadMs = 0;
+  /** Ms that have passed at once for the stores' own waits. */
+  skippedMs = 0;
   /** The brokers that have gantryBucket share this bucket, each through a client of its own. */
   readonly bucket: MemoryBucket = new MemoryBucket();
   readonly #clock: Clock = {
     now: () => systemClock.now() + this.aheadMs,
-    monotonic: () => systemClock.monotonic(),
+    monotonic: () => systemClock.monotonic() + this.skippedMs,
     after: (ms, run) => systemClock.after(ms, run),
     every: (ms, run) => systemClock.every(ms, run),
     soon: (run) => systemClock.soon(run),

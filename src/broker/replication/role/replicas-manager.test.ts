@@ -138,3 +138,26 @@ test('a master whose id has passed to a clone steps down, and joins again when t
   await group.ask(controller, RequestCode.BROKER_HEARTBEAT, { ...clone, heartbeatTimeoutMills: 0 });
   await group.until(() => stored(original) === 1);
 });
+
+test('the wait for absent members begins only when the controller has admitted a restarted replica', async (t) => {
+  const { group, controller, start, bothInSync } = await controlled(t, 2);
+  const [master, slave] = [await start(), await start()];
+  await bothInSync();
+  await slave.stop();
+  await master.stop();
+  const holder = { ...NAMES, brokerId: 1, brokerAddress: '127.0.0.1:1', brokerAddr: '127.0.0.1:1' };
+  await group.until(
+    async () => (await group.ask(controller, RequestCode.CONTROLLER_REGISTER_BROKER, holder)).code === 0,
+  );
+  const heartbeat = (heartbeatTimeoutMills: number) =>
+    group.ask(controller, RequestCode.BROKER_HEARTBEAT, { ...holder, heartbeatTimeoutMills, gantryTrust: 'waiting' });
+  await heartbeat(HOUR_MS);
+  const store = { enableControllerMode: true, allAckInSyncStateSet: true, gantryElectionWaitMillis: HOUR_MS };
+  const { internals } = await group.start({ controllerAddr: controller.address }, store, master);
+  group.skippedMs += HOUR_MS;
+  await heartbeat(0);
+  await group.until(() => group.logger.lines.some(({ text }) => text.startsWith('Resolved: This broker stays out')));
+  assert.equal(internals.store.replication.standing.trust, 'waiting');
+  group.skippedMs += HOUR_MS;
+  await group.until(() => internals.role.isOnline && !internals.role.isSlave);
+});

@@ -251,6 +251,7 @@ export class ReplicasManager implements Elector {
     const answer = await this.#askAs(brokerId, RequestCode.CONTROLLER_REGISTER_BROKER);
     if (answer.code !== ResponseCode.SUCCESS) throw refused(answer, 'the registration is refused: ');
     clearFinding(this.#deps.logger, IDENTITY_TAKEN);
+    this.#deps.store.replication.standing.restartWait();
     this.#id = brokerId;
     if (!this.#polls.stopped) this.#heartbeat();
     return answer;
