@@ -370,6 +370,26 @@ describe('torn property block passes for a message', () => {
     await small.expectQueue(0, 2);
   });
 
+  it('torn properties before intact records end the log only where nothing behind them was promised', async () => {
+    for (const [flushDiskType, end, kept] of [
+      ['ASYNC_FLUSH', 'powerCut', 1],
+      ['ASYNC_FLUSH', 'kill', 3],
+      ['SYNC_FLUSH', 'powerCut', 3],
+    ] as const) {
+      const small = await SmallStore.create({ flushDiskType });
+      await small.send();
+      const torn = await small.send({ keys: 'second', tags: 'TagA' });
+      await small.send();
+      small.kill();
+      tear(small, torn.wroteOffset + torn.wroteBytes, 12);
+      small.fs.settle();
+      small[end]();
+      await small.start();
+      assert.equal(small.store.maxOffsetInQueue('T', 0), kept, `${flushDiskType}, ${end}`);
+      assert.ok(said(small, torn.wroteOffset), 'the record is named');
+    }
+  });
+
   it('the same bytes in the middle of a log are kept, as Java keeps them', async () => {
     const small = await SmallStore.create();
     const odd = await small.send({ keys: 'a\u0000b' });

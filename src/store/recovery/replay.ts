@@ -6,6 +6,7 @@ import type { RecordView } from '../../message/index.ts';
 import type { AnyQueue } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
+import { isCopiedStore, isSameBoot } from '../notes/boot.ts';
 import { type ScanResult, scanLog, scanProgress } from '../scan/scan-log.ts';
 import { hasLostBytes } from '../scan/torn-records.ts';
 import { segmentAt } from '../segment/index.ts';
@@ -82,9 +83,7 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
     dispatcher.lastPhysicalOffset = last.physicalOffset;
   }
   let again = 0;
-  // Nothing after a torn record was synced. A replica truncates its log there and copies the rest again. Otherwise its
-  // log would differ from the master's for ever. A SYNC_MASTER copies the rest back from its slave.
-  const isReplica = isConfirmedByOthers(config) || config.brokerRole !== 'ASYNC_MASTER';
+  const truncatesTorn = !clean && mayDropUnsynced(input);
   const mayBeTorn = (record: RecordView): boolean => !clean && !damage.wasDurable(record);
   let isTorn = false;
   const scan = await scanLog({
@@ -99,8 +98,11 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
       // After a gap this scan ends, and the caller scans the whole log.
       if (gap !== undefined) return false;
       if (mayBeTorn(record) && hasLostBytes(bytes, record, config.mappedFileSizeCommitLog)) {
-        isTorn = isReplica;
+        isTorn = truncatesTorn;
         if (isTorn) return false;
+        logger.warn(
+          `the record at offset ${record.physicalOffset} has zeros in its topic or properties, and may have been written in part. It is kept, since acknowledged messages may follow it`,
+        );
         // A light queue may still have a unit that points to this torn record. That unit is removed only after the
         // scan. Stop saving progress: if this start were killed, the next one would resume past the record and keep the
         // unit.
@@ -131,6 +133,20 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
     scan.lastRecord = Math.max(scan.lastRecord, last.physicalOffset);
   }
   return { ...scan, dispatched, unconfirmedFrom, gap };
+}
+
+/**
+ * Tells whether the log is truncated at a torn record that intact ones follow. Nothing after such a record was synced,
+ * but a client may have sent the zeros, so those records must be safe elsewhere or not have been promised. A replica
+ * copies them again; otherwise its log would differ from the master's for ever. A SYNC_MASTER copies them back from its
+ * slave. ASYNC_FLUSH promises nothing about them in a power failure.
+ */
+function mayDropUnsynced({ checkpoint, config, durable, fs, root }: Recovery): boolean {
+  if (isConfirmedByOthers(config) || config.brokerRole !== 'ASYNC_MASTER') return true;
+  // RocketMQ leaves no mark of the boot in which it ran.
+  const wasOurs = durable !== undefined || checkpoint.physicMsgTimestamp === 0;
+  const canTell = wasOurs && fs.bootId() !== undefined && !isCopiedStore(fs, root);
+  return config.flushDiskType === 'ASYNC_FLUSH' && canTell && !isSameBoot(fs, root);
 }
 
 /**
