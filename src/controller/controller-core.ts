@@ -24,6 +24,7 @@ import { beyondForgotten, forgottenSet, isAhead, relearned, withForgotten } from
 import {
   assertSuccessor,
   type Change,
+  electionHeaderOf,
   eligibleOf,
   emptySet,
   FIRST_BROKER_ID,
@@ -135,7 +136,7 @@ export class ControllerCore {
     if (set.masterBrokerId === brokerId) set = this.#elected(set, this.#winner(set));
     return {
       code: SUCCESS,
-      header: { clusterName, brokerName, ...(this.#hasMaster(set) ? masterHeaderOf(set) : {}) },
+      header: { clusterName, brokerName, ...(this.#hasMaster(set) ? electionHeaderOf(set) : {}) },
       body: syncStateSetOf(set),
       change: set === before ? undefined : this.#changeTo(set),
     };
@@ -167,7 +168,7 @@ export class ControllerCore {
     const set = this.#sets.get(brokerName);
     if (set === undefined) return refusal('CONTROLLER_BROKER_METADATA_NOT_EXIST', `${brokerName} is not registered`);
     if (this.#isBehind(brokerName)) return stillLearning(brokerName);
-    return { code: SUCCESS, header: masterHeaderOf(set), body: syncStateSetOf(set) };
+    return { code: SUCCESS, header: electionHeaderOf(set), body: syncStateSetOf(set) };
   }
 
   electMaster({ brokerName, brokerId, designateElect }: ElectMasterRequest): Decision {
@@ -390,7 +391,7 @@ function electionAnswer(set: ReplicaSet): Decision {
   const brokerMemberGroup = { cluster: set.clusterName, brokerName: set.brokerName, brokerAddrs };
   const { syncStateSetEpoch: _, ...members } = syncStateSetOf(set);
   const body: ElectMasterBody = { ...members, brokerMemberGroup };
-  return { code: SUCCESS, header: masterHeaderOf(set), body };
+  return { code: SUCCESS, header: electionHeaderOf(set), body };
 }
 
 function notRegistered(who: string): Decision {

@@ -21,7 +21,13 @@ test('when the connection of the master closes, the longest log wins at once, al
   await first.client.close();
   assert.deepEqual(
     { ...(await world.until(() => second.notices[0])) },
-    { masterBrokerId: '3', masterAddress: third.address, masterEpoch: '2', syncStateSetEpoch: '3' },
+    {
+      masterBrokerId: '3',
+      masterAddress: third.address,
+      masterEpoch: '2',
+      syncStateSetEpoch: '3',
+      gantryUnclean: 'false',
+    },
   );
 });
 

@@ -42,7 +42,7 @@ import { importJavaLog } from './java-log.ts';
 import type { ControllerMetadata } from './protocol.ts';
 import { RaftFile, readRaftFile } from './raft-file.ts';
 import { CONTROLLER_RAFT_MESSAGE, decodeRaftMessage } from './raft-wire.ts';
-import { masterHeaderOf, type ReplicaSet, syncStateSetOf } from './replica-set.ts';
+import { electionHeaderOf, type ReplicaSet, syncStateSetOf } from './replica-set.ts';
 import { type Decide, LEADER_REQUESTS, readHeartbeat } from './requests.ts';
 
 export interface ControllerOptions {
@@ -387,7 +387,7 @@ export class Controller {
       this.#masterlessSince.set(brokerName, this.#options.deps.clock.monotonic());
       return;
     }
-    const header = masterHeaderOf(set);
+    const header = electionHeaderOf(set);
     logger.info(`${brokerName}: broker ${masterBrokerId} at ${header.masterAddress} is master in epoch ${masterEpoch}`);
     if (this.#options.settings.value('notifyBrokerRoleChanged') !== true) return;
     for (const { address } of set.replicas.filter(({ id }) => this.#core.liveness.isAlive(brokerName, id))) {

@@ -101,6 +101,9 @@ export type MasterHeader = {
   syncStateSetEpoch: number;
 };
 
+/** A MasterHeader for a broker, which must know at its promotion whether it may lack messages. */
+export type ElectionHeader = MasterHeader & { gantryUnclean: boolean };
+
 /** The header of the answer to CONTROLLER_GET_METADATA_INFO. */
 export type ControllerMetadata = {
   group: string;

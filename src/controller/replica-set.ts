@@ -1,7 +1,7 @@
 // The controller's durable state is one immutable value for each broker name. A change replaces the whole value.
 
 import { assert } from '../common/index.ts';
-import type { MasterHeader, SyncStateSet } from './protocol.ts';
+import type { ElectionHeader, MasterHeader, SyncStateSet } from './protocol.ts';
 
 export interface Replica {
   readonly id: number;
@@ -112,6 +112,10 @@ function isMasterInSync({ masterBrokerId, syncStateSet }: ReplicaSet): boolean {
 export function masterHeaderOf(set: ReplicaSet): MasterHeader {
   const { masterBrokerId, masterEpoch, syncStateSetEpoch } = set;
   return { masterBrokerId, masterAddress: replicaOf(set, masterBrokerId)?.address, masterEpoch, syncStateSetEpoch };
+}
+
+export function electionHeaderOf(set: ReplicaSet): ElectionHeader {
+  return { ...masterHeaderOf(set), gantryUnclean: set.uncleanAtMs !== undefined };
 }
 
 export function syncStateSetOf(set: ReplicaSet): SyncStateSet {

@@ -161,3 +161,16 @@ test('the wait for absent members begins only when the controller has admitted a
   group.skippedMs += HOUR_MS;
   await group.until(() => internals.role.isOnline && !internals.role.isSlave);
 });
+
+test('a new master learns from the election itself that it was clean, and moves no consumer back', async (t) => {
+  const { group, controller, start, bothInSync } = await controlled(t);
+  const [master, slave] = [await start(), await start()];
+  await bothInSync();
+  // By this setting alone, any election might have been unclean.
+  await group.ask(controller, RequestCode.UPDATE_CONTROLLER_CONFIG, {}, 'enableElectUncleanMaster=true');
+  const { body } = await group.ask(controller, RequestCode.GET_CONTROLLER_CONFIG, {});
+  assert.match(Buffer.from(body).toString(), /enableElectUncleanMaster=true/);
+  await master.stop();
+  await group.until(async () => (await group.send(slave)) === ResponseCode.SUCCESS);
+  assert.ok(!group.logger.lines.some(({ text }) => text.includes('may have lost their ends')));
+});

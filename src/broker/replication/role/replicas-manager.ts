@@ -50,6 +50,8 @@ interface Election {
   readonly masterId: number;
   readonly masterAddr: string;
   readonly set: SyncStateSet;
+  /** It is undefined if the controller does not say so, as those of RocketMQ and of version 0.4.0. */
+  readonly isUnclean: boolean | undefined;
 }
 
 /** The time in ms between two requests while the broker has no role, or is a slave that follows no master. */
@@ -306,10 +308,17 @@ export class ReplicasManager implements Elector {
   }
 
   /** Notes a loss, unless this broker is known to have all that the former master has shown to consumers. */
-  async #noteLoss(): Promise<void> {
-    const { config, peerClock, store } = this.#deps;
+  async #noteLoss({ isUnclean }: Election): Promise<void> {
+    const { store } = this.#deps;
     if (!store.config.allAckInSyncStateSet || store.config.gantryUncleanElections)
       return void store.lostEnd.note('failover');
+    const cause = isUnclean === undefined ? await this.#askForLoss() : isUnclean && 'unclean-election';
+    if (cause) store.lostEnd.note(cause);
+  }
+
+  /** Returns the cause of a possible loss, or false. Without an answer in time, a loss is assumed. */
+  async #askForLoss(): Promise<'unclean-election' | 'failover' | false> {
+    const { config, peerClock } = this.#deps;
     const wasUnclean = async (): Promise<boolean> => {
       const names = toJsonBytes([config.brokerName]);
       const { body } = await this.#controller.invoke(RequestCode.CONTROLLER_GET_SYNC_STATE_DATA, {}, names);
@@ -319,10 +328,11 @@ export class ReplicasManager implements Elector {
     // RocketMQ's controller does not record an unclean election, so its setting must do.
     const answers = Promise.all([wasUnclean(), this.#electsUnclean()]).catch(() => undefined);
     const [isUnclean, mayBeUnclean] = (await within(peerClock, MAX_ASK_MS, answers, undefined)) ?? [false, true];
-    if (isUnclean || mayBeUnclean) store.lostEnd.note(isUnclean ? 'unclean-election' : 'failover');
+    return isUnclean ? 'unclean-election' : mayBeUnclean && 'failover';
   }
 
-  async #obey({ epoch, masterId, masterAddr, set }: Election): Promise<void> {
+  async #obey(election: Election): Promise<void> {
+    const { epoch, masterId, masterAddr, set } = election;
     if (this.#polls.stopped || this.#id < 0) return;
     const { ha } = this;
     const { brokerAddress, role } = this.#deps;
@@ -334,7 +344,7 @@ export class ReplicasManager implements Elector {
       : ({ brokerRole: 'SLAVE', brokerId: this.#id, masterAddr } as const);
     await role.become({ ...assignment, by: 'election', epoch }, async () => {
       this.#endSearch();
-      if (isMine && role.isSlave && epoch > Math.max(1, ha.lastEpoch)) await this.#noteLoss();
+      if (isMine && role.isSlave && epoch > Math.max(1, ha.lastEpoch)) await this.#noteLoss(election);
       if (await (isMine ? ha.changeToMaster(epoch, this.#id, set) : ha.changeToSlave(epoch, this.#id))) return;
       throw new GantryError('RESPONSE', `its epoch ${epoch} cannot follow the epoch ${ha.lastEpoch} of this log`);
     });
@@ -425,7 +435,7 @@ function electionOf(answer: Answer): Election | undefined {
   const masterAddr = readText(answer.ext, 'masterAddress');
   const epoch = readInteger(answer.ext, 'masterEpoch');
   if (masterId === undefined || !masterAddr || epoch === undefined) return undefined;
-  return { epoch, masterId, masterAddr, set: setOf(answer) };
+  return { epoch, masterId, masterAddr, set: setOf(answer), isUnclean: readBoolean(answer.ext, 'gantryUnclean') };
 }
 
 function setOf({ ext, body }: Answer): SyncStateSet {
