@@ -11,20 +11,22 @@ import {
 import { silentLogger } from '../../src/common/index.ts';
 import { within } from '../interop/wait.ts';
 import { bodyOf, GROUPS, READS, type Sent, type Topic } from './history.ts';
+import { PROXY_TOPIC } from './isolated-proxy.ts';
 import type { Load, Sender } from './load.ts';
 import type { Servers } from './servers.ts';
 import { WITNESS_TOPIC } from './witness.ts';
 
-const TYPES: Record<Topic | typeof WITNESS_TOPIC, string> = {
+const TYPES: Record<Topic | typeof WITNESS_TOPIC | typeof PROXY_TOPIC, string> = {
   plain: 'NORMAL',
   single: 'NORMAL',
   timed: 'DELAY',
   tx: 'TRANSACTION',
   fifo: 'FIFO',
   [WITNESS_TOPIC]: 'NORMAL',
+  [PROXY_TOPIC]: 'NORMAL',
 };
 /** These lie on the first broker group alone. A key keeps its order only while its queues stay the same. */
-const OF_FIRST_GROUP: readonly string[] = ['single', 'fifo', WITNESS_TOPIC];
+const OF_FIRST_GROUP: readonly string[] = ['single', 'fifo', WITNESS_TOPIC, PROXY_TOPIC];
 const FROM_FIRST = { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const;
 const INVISIBLE_MS = 10_000;
 const AWAIT_MS = 5000;

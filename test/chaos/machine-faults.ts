@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Fault, Scene } from './faults.ts';
+import { isolateProxy } from './isolated-proxy.ts';
 import type { Machine } from './machines.ts';
 import type { Server } from './server.ts';
 
@@ -64,5 +65,6 @@ export const MACHINE_FAULTS: Readonly<Record<string, Fault>> = {
     failsOver: true,
     isCuredByFailover: true,
   },
+  'isolate-proxy': { strike: isolateProxy },
   'lose-packets': { strike: losePackets },
 };

@@ -8,6 +8,8 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 
 export const CLIENTS_IP = '10.0.0.100';
+/** This name has the addresses of all three machines. */
+export const ANY_MACHINE = 'mq';
 
 /** The words before a command that give it a network and an /etc/hosts of its own. */
 export const IN_NAMESPACES: readonly string[] = [
@@ -137,7 +139,7 @@ export class Lan {
   }
 
   #publishNames(flag: 'w' | 'r+'): void {
-    const lines = this.machines.map(({ ip, name }) => `${ip} ${name}\n`);
+    const lines = this.machines.map(({ ip, name }) => `${ip} ${name}\n${ip} ${ANY_MACHINE}\n`);
     writeFileSync(this.#hosts, `127.0.0.1 localhost ${hostname()}\n${lines.join('')}`, { flag });
   }
 }

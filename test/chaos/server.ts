@@ -120,7 +120,7 @@ export class OwnProcess extends Server {
   ) {
     super(base, name, port, machine);
     this.#command = command;
-    this.words = command === 'proxy' ? ['--host', HOST] : [];
+    this.words = command === 'proxy' ? ['--host', machine === undefined ? HOST : '0.0.0.0'] : [];
     this.store = join(this.dir, 'store');
     this.confFile = join(this.dir, command === 'proxy' ? 'conf.json' : 'conf');
     const settings = conf(this.store);

@@ -20,6 +20,8 @@ export interface Servers {
   readonly lan?: Lan | undefined;
   readonly proxy: Server;
   readonly grpcAddr: string;
+  /** Returns the settings of a separate proxy on this port. */
+  readonly proxyConf?: (port: number) => Conf;
   /** The process of `gantry start`. It is the name server and the proxy too, and has the controller inside. */
   readonly supervisor?: Server;
   readonly controllers: readonly Server[];
@@ -108,6 +110,8 @@ function settingsOf(plan: Plan): Conf {
   return {
     ...(plan.faults.some((name) => name.startsWith('full-')) && withFullDisk),
     ...(plan.acl && { ...CHECKS, initAuthenticationUser: FIRST_USER }),
+    // Off the loopback address, `doctor` warns of a replication port without a login.
+    ...(plan.acl && plan.hasMachines && { gantryHaLoginRequired: true }),
     ...plan.settings,
   };
 }
@@ -159,13 +163,14 @@ async function startApart(dir: string, plan: Plan, portRange: string): Promise<P
   // `doctor` runs in this process, and follows the names in the servers' settings.
   if (lan === undefined) resolveAt([]);
   const namesrvAddr = nameServers.map(named).join(';');
-  const proxy = new OwnProcess(dir, 'proxy', 'proxy', proxyPort, () => ({
+  const proxyConf = (port: number): Conf => ({
     namesrvAddr,
     ...(plan.acl && CHECKS),
     rocketMQClusterName: 'DefaultCluster',
-    grpcServerPort: proxyPort,
-    remotingListenPort: proxyPort - 1,
-  }));
+    grpcServerPort: port,
+    remotingListenPort: port - 1,
+  });
+  const proxy = new OwnProcess(dir, 'proxy', 'proxy', proxyPort, () => proxyConf(proxyPort));
   const controllers = (await take(plan.mode === 'controller' ? 3 : 0)).map(
     (port, at, all) =>
       new OwnProcess(
@@ -215,7 +220,7 @@ async function startApart(dir: string, plan: Plan, portRange: string): Promise<P
   await Promise.all([...nameServers, ...controllers].map((server) => server.start()));
   await Promise.all([...groups.flat(), proxy].map((server) => server.start()));
   const found = { namesrv: nameServers[0]!, namesrvAddr: nameServers.map(({ addr }) => addr).join(';') };
-  return { ...found, proxy, grpcAddr: proxy.addr, controllers, groups, all, dns, lan };
+  return { ...found, proxy, proxyConf, grpcAddr: proxy.addr, controllers, groups, all, dns, lan };
 }
 
 /** Cuts these links in both directions, and mends all others. */
