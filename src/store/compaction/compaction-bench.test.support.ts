@@ -56,8 +56,11 @@ export class CompactionBench {
         const value = Reflect.get(fs, name, fs) as unknown;
         if (typeof value !== 'function') return value;
         return (...args: unknown[]) => {
-          if (run !== this.#run) throw new GantryError('IO', 'the process is gone');
-          return Reflect.apply(value, fs, args) as unknown;
+          if (run === this.#run) return Reflect.apply(value, fs, args) as unknown;
+          const [error, done] = [new GantryError('IO', 'the process is gone'), args.at(-1)];
+          // As on a real disk, a call with a callback never throws.
+          if (typeof done !== 'function') throw error;
+          return void setImmediate(() => done(error));
         };
       },
     });
