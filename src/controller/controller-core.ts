@@ -59,7 +59,7 @@ const MAX_REPLICA_SETS = 10_000;
  */
 const RELEARN_MS = 3000;
 const IF_LOST =
-  'If the replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master';
+  'If the replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master, which gives up the messages that only they had';
 
 export class ControllerCore {
   readonly liveness: Liveness;

@@ -127,7 +127,7 @@ export class CutOff {
       else if (now - knowsMoreSince >= SETTLE_MS) doubt = `${address} follows a master that does not register here`;
     }
     const isAlone = hasPeers && !hasAnyMaster && this.#leases.size === 0 && now - this.#startedAt >= SETTLE_MS;
-    return isAlone ? 'no broker registers here' : doubt;
+    return isAlone ? 'no master registers here' : doubt;
   }
 
   #look(): void {

@@ -352,3 +352,27 @@ test('the former address of a replica is not reported, although a name server re
   cluster.down.push(...CONTROLLERS);
   assert.ok((await cluster.findings()).includes(`${brokerName} at old:10911: member-missing`));
 });
+
+test('a group without a master names the members that have every acknowledged message, if none of them is heard', async () => {
+  const adviceWith = async (alive: boolean): Promise<string> => {
+    const cluster = new Scripted(CONTROLLED);
+    cluster.masters = [];
+    cluster.kill(A);
+    const survey = await cluster.survey();
+    const notInSyncReplicas = [
+      { brokerId: 2, brokerAddress: B, alive: true },
+      { brokerId: 3, brokerAddress: C, alive },
+    ];
+    const g = {
+      gantryEligible: [3],
+      inSyncReplicas: [{ brokerId: 1, brokerAddress: A, alive: false }],
+      notInSyncReplicas,
+    };
+    const controllers = survey.controllers.map((group) => ({ ...group, sets: { g } }));
+    const findings = groupFindings({ ...survey, controllers }, survey.members);
+    return findings.find(({ id }) => id === 'group-without-master')!.advice;
+  };
+  assert.ok((await adviceWith(false)).includes(`must hear from ${A} or ${C} again`));
+  assert.doesNotMatch(await adviceWith(true), /must hear from/);
+  assert.match(await adviceWith(true), /gives up the messages that only they had/);
+});

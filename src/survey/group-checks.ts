@@ -88,11 +88,12 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
     const step =
       isNoneInSync && present.length === members.length
         ? `All known members run, but none is known to be in sync. After a restore, run "gantry replicas elect -b ${brokerName} ID" with the id that "gantry replicas" shows for the restored member.`
-        : 'Start any member that is down. An election needs a quorum of a DLedger group, or a controller and a replica in sync.';
+        : (awaitedMembers(survey, brokerName) ??
+          'Start any member that is down. An election needs a quorum of a DLedger group, or a controller and a replica in sync.');
     const elected =
       waiting !== undefined
         ? `A new replica without all state may have the longest log, and ${advertised(waiting)} waits without limit (gantryElectionWaitMillis). Unless its disk was rolled back, elect the member in sync with "gantry replicas elect".`
-        : `${step} If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master.`;
+        : `${step} If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master, which gives up the messages that only they had.`;
     yield {
       id: 'group-without-master',
       severity: 'error',
@@ -110,6 +111,16 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
         'Check the network between the members and to the controllers. Without elections, only one may have brokerId=0.',
     };
   }
+}
+
+/** Returns the advice for a group in which the controller hears no replica with all acknowledged messages. */
+function awaitedMembers({ controllers }: Survey, brokerName: string): string | undefined {
+  const set = controllers.find(({ sets }) => sets?.[brokerName] !== undefined)?.sets?.[brokerName];
+  const eligible = set?.notInSyncReplicas?.filter(({ brokerId }) => set.gantryEligible?.includes(brokerId)) ?? [];
+  const complete = [...(set?.inSyncReplicas ?? []), ...eligible];
+  if (complete.length === 0 || complete.some(({ alive }) => alive !== false)) return undefined;
+  const addresses = complete.map(({ brokerAddress }) => brokerAddress).join(' or ');
+  return `The controller must hear from ${addresses} again. No other member is known to have every acknowledged message, so none is elected.`;
 }
 
 function* routes({ nameServers }: Survey, present: readonly MemberState[]): Iterable<Finding> {

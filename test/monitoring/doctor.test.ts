@@ -276,7 +276,7 @@ test('a master that lacks a slave, and a slave that has lost its master', async 
   await Promise.all([master.doctor('', 0), slave.doctor('', 0)]);
   await master.stop();
   await until(() => !slave.broker.ha!.isFollowing);
-  await slave.has('no-master', /stands still on this slave/);
+  await slave.has('no-master', /This slave copies no log/);
 });
 
 /** A heartbeat of a consumer of the group G that subscribes to T. */

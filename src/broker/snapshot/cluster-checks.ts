@@ -104,12 +104,12 @@ export function* noMaster({ replication, standing, unwritableReason }: BrokerSna
     severity: 'error',
     watermark: 'wrote',
     figures: { address, reason },
-    text: `"wrote" stands still on this slave: ${reason}.`,
+    text: `This slave copies no log: ${reason}.`,
     // The protocol has no frame for a refusal, so a slave can't tell a master that waits from one that is gone.
     advice:
       unwritableReason === undefined
-        ? 'If the master runs, read its log, since it may be waiting for its bucket, and check brokerName, brokerIP2 and ' +
-          'haListenPort. Otherwise start it, or a quorum of a DLedger group.'
+        ? 'If the master runs, check brokerName, brokerIP2 and haListenPort, and read its log; one with a bucket may be waiting ' +
+          "for that. Otherwise start it. An election also needs a quorum of the controllers, or of a DLedger group's members."
         : `Its own log takes no messages: ${unwritableReason}. After a failed sync, check the disk and restart the broker.`,
   };
 }

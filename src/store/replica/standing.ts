@@ -134,16 +134,26 @@ export class Standing {
     if (this.#saidWaiting || this.#msSinceStart < QUIET_WAIT_MS) return;
     this.#saidWaiting = true;
     const why = this.origin === undefined ? 'Its store is new or a copy' : 'It has restarted';
-    const setting = this.#deps.config.enableControllerMode
-      ? 'enableElectUncleanMaster=true on the controller'
-      : 'gantryUncleanElections=true here';
     const limit = this.#deps.config.gantryElectionWaitMillis;
     const end = this.origin === undefined || limit < 0 ? '' : ` The wait lasts ${durationText(limit)}.`;
     raiseFinding(this.#deps.logger, {
       id: 'election-waits',
       severity: 'warning',
       text: `This replica waits for ${whom}. ${why}, so they may have acknowledged messages that it lacks.`,
-      advice: `Start those that are down.${end} If their stores are lost for good, set ${setting} until there is a master.`,
+      advice: `Start those that are down.${end} If their stores are lost for good, set gantryUncleanElections=true here until there is a master, which gives up the messages that only they had.`,
+    });
+  }
+
+  /** Works like `sayWaiting` under a controller, which alone knows whom an election waits for, and gives the `reason`. */
+  sayUnelected(reason: string): void {
+    if (this.#msSinceStart < QUIET_WAIT_MS || (this.trust !== 'waiting' && !this.#saidWaiting)) return;
+    this.#saidWaiting = true;
+    raiseFinding(this.#deps.logger, {
+      id: 'election-waits',
+      severity: 'warning',
+      text: `This replica waits for an election. The controller says: ${reason}.`,
+      advice:
+        'Start the replicas that are down; "gantry replicas" lists their ids. A forced election gives up the acknowledged messages that only they have.',
     });
   }
 

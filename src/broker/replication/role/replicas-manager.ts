@@ -297,8 +297,7 @@ export class ReplicasManager implements Elector {
       response.code === ResponseCode.SUCCESS || response.code === ResponseCode.CONTROLLER_MASTER_STILL_EXIST;
     const election = isElected ? electionOf(response) : undefined;
     if (election !== undefined) return election;
-    const { standing } = this.#deps.store.replication;
-    if (standing.trust === 'waiting') standing.sayWaiting('the other replicas of its group');
+    this.#deps.store.replication.standing.sayUnelected(response.remark ?? `code ${response.code}`);
     throw refused(response, 'the group has no master, and none can be elected: ');
   }
 
