@@ -137,6 +137,17 @@ export class Claims {
     return this.#drop(({ who }) => isIt(who)).every(({ isAdmitted }) => isAdmitted);
   }
 
+  /**
+   * Closes the connection of a Gantry broker that another peer has unregistered, so that it registers again. A Java
+   * broker is left to its next period, since the brokers of a container share one connection.
+   */
+  notifyHolder({ brokerAddr, clusterName }: BrokerIdentity): void {
+    for (const { isAdmitted, who } of [...this.#claims.values()]) {
+      if (isAdmitted && who.runId !== undefined && who.brokerAddr === brokerAddr && who.clusterName === clusterName)
+        who.channel.close('another peer has unregistered its broker');
+    }
+  }
+
   channelClosed(channel: Channel): void {
     this.#drop(({ who }) => who.channel === channel);
   }

@@ -29,11 +29,11 @@ async function started(t: TestContext) {
     clients.push(new RemotingClient({ clock: new FakeClock(), logger: silentLogger }));
     return clients.at(-1)!.connect(server.address);
   };
-  const broker = async (brokerId: number, brokerAddr: string) => {
+  const broker = async (brokerId: number, brokerAddr: string, more: ExtFields = {}) => {
     const channel = await connect();
     const names = { clusterName: 'C', brokerName: 'a', brokerAddr, brokerId };
     const ask = (code: number, ext: ExtFields) => channel.invoke(code, { ...names, ...ext }, null, 1000);
-    const { code } = await channel.invoke(RequestCode.REGISTER_BROKER, { ...names }, TABLES, 1000);
+    const { code } = await channel.invoke(RequestCode.REGISTER_BROKER, { ...names, ...more }, TABLES, 1000);
     assert.equal(code, 0);
     return { ask, channel, heartbeat: (ext: ExtFields = LEASE) => ask(RequestCode.BROKER_HEARTBEAT, ext) };
   };
@@ -94,10 +94,9 @@ test('a slave that follows a master which never registers here shows that this n
   }
 });
 
-test('a broker whose lease another peer ends loses its connection, so that it registers again', async (t) => {
+test('a broker that another peer unregisters loses its connection, also before its first heartbeat', async (t) => {
   const { broker, connect } = await started(t);
-  const master = await broker(0, '10.0.0.1:10911');
-  await master.heartbeat();
+  const master = await broker(0, '10.0.0.1:10911', { gantryRunId: 7 });
   const names = { clusterName: 'C', brokerName: 'a', brokerAddr: '10.0.0.1:10911', brokerId: 0 };
   const { code } = await (await connect()).invoke(RequestCode.UNREGISTER_BROKER, names, null, 1000);
   assert.equal(code, 0);

@@ -74,9 +74,6 @@ export class CutOff {
     if (code === RequestCode.REGISTER_BROKER) this.#uses.set(channel, 'broker');
     else if (code === RequestCode.GET_ROUTEINFO_BY_TOPIC && use !== 'broker') this.#uses.set(channel, 'routes');
     else if (use === undefined) this.#uses.set(channel, 'other');
-    // The holder of a lease that somebody else ends must learn of that. It registers again when its connection closes.
-    if (code === RequestCode.UNREGISTER_BROKER && use !== 'broker')
-      this.#leases.get(header.get('brokerAddr') ?? '')?.channel.close('another peer has unregistered its broker');
     if (use !== 'broker' || (code !== RequestCode.BROKER_HEARTBEAT && code !== RequestCode.UNREGISTER_BROKER)) return;
     const [address, brokerName] = [header.get('brokerAddr') ?? '', header.get('brokerName') ?? ''];
     const now = this.#options.clock.monotonic();

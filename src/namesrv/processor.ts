@@ -261,6 +261,7 @@ export class NamesrvProcessor {
     );
     this.#deps.logger.info(`${nameOf(who)} unregistered`);
     if (change !== undefined) this.#notify(change);
+    this.#claims.notifyHolder(who);
     succeed(request);
   }
 
