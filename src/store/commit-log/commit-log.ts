@@ -423,7 +423,11 @@ export class CommitLog {
     else if (succeeds(() => fs.rename(old.path, file.path))) fs.syncDirectory(old.folder);
     else {
       removeDurably(fs, old.path);
-      withFile(fs, file.path, 'create', (handle) => handle.truncateSync(file.size));
+      withFile(fs, file.path, 'create', (handle) => {
+        handle.truncateSync(file.size);
+        // The next file is made at once, and a start refuses an empty file before another.
+        handle.syncSync();
+      });
     }
     this.files[0] = file;
     this.cuts++;
