@@ -26,6 +26,10 @@ export interface ProbationHost {
 const ASK_TICKS = TICKS_PER_SECOND / 4;
 /** An election that nothing holds up is over in this time. */
 const ELECTION_TICKS = 5 * TICKS_PER_SECOND;
+/** When the network comes up, the answers of the running members arrive within this time of each other. */
+const MEETING_TICKS = 2 * TICKS_PER_SECOND;
+/** The member with the newest log has stood for election by then, unless it is unable to. */
+const NEWEST_LOG_TICKS = 10 * TICKS_PER_SECOND;
 
 export class Probation {
   readonly #host: ProbationHost;
@@ -41,6 +45,9 @@ export class Probation {
   #entryOfTerm: { readonly term: number; readonly index: number } | undefined;
   #ticks = 0;
   #ticksWithoutLeader = 0;
+  /** Counts from the first answer or request of another member. It is Infinity once there has been a leader. */
+  #ticksInContact = 0;
+  #hasMet = false;
 
   constructor(host: ProbationHost) {
     const { length } = host.others;
@@ -49,8 +56,17 @@ export class Probation {
     if (length === 0) host.standing.becomeCurrent();
   }
 
+  /**
+   * The time limit is meant for absent members. It may have run out while the network was down, so the newest log
+   * still gets its chance to win the first election if all members answer.
+   */
   get isOver(): boolean {
-    return this.#host.standing.trust !== 'waiting';
+    const { skipsWait, trust } = this.#host.standing;
+    return trust === 'current' || (trust === 'waited' && (skipsWait || !this.#awaitsNewestLog));
+  }
+
+  get #awaitsNewestLog(): boolean {
+    return this.#ticksInContact < (this.#heard.size === this.#host.others.length ? NEWEST_LOG_TICKS : MEETING_TICKS);
   }
 
   get mayAcknowledge(): boolean {
@@ -69,6 +85,8 @@ export class Probation {
   tick(): void {
     const { standing, ledger, others } = this.#host;
     this.#ticksWithoutLeader = this.#host.hasLeader() ? 0 : this.#ticksWithoutLeader + 1;
+    if (this.#host.hasLeader()) this.#ticksInContact = Number.POSITIVE_INFINITY;
+    else if (this.#hasMet || this.#heard.size > 0) this.#ticksInContact++;
     standing.sayIncomplete(this.#ticksWithoutLeader >= ELECTION_TICKS);
     if (standing.trust === 'current' || this.#ticks++ % ASK_TICKS !== 0) return;
     // A majority of members that have never stored anything is a new group, which may begin without the rest.
@@ -87,6 +105,7 @@ export class Probation {
    * round of questions.
    */
   met(id: string): void {
+    this.#hasMet = true;
     if (!this.isOver && !this.#heard.has(id)) this.#survey(id);
   }
 

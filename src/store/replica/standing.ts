@@ -96,6 +96,12 @@ export class Standing {
     return limit >= 0 && this.#msSinceStart >= limit;
   }
 
+  /** Whether the settings tell this replica not to wait for the others at all. */
+  get skipsWait(): boolean {
+    const { gantryElectionWaitMillis, gantryUncleanElections } = this.#deps.config;
+    return gantryElectionWaitMillis === 0 || gantryUncleanElections;
+  }
+
   get #msSinceStart(): number {
     return this.#deps.clock.monotonic() - this.#startedAt;
   }

@@ -81,6 +81,26 @@ test('two members on their own stores go on without the third after the wait', a
   assert.equal(leader.member, undefined);
 });
 
+test('the newest log wins if all members answer, although their wait has run out while the network was down', async () => {
+  const { group, leader, follower, other } = await setUp(WAIT);
+  const backup = backupOf(follower.fs);
+  group.cutOff = [other];
+  const sent = await send(group, leader, 5);
+  for (const node of group.nodes) node.crash('powerCut');
+  restore(follower.fs, backup, 'snapshot');
+  group.cutOff = [];
+  // Each of the two passes its wait alone, and stands for election before the third does.
+  for (const node of [follower, other]) {
+    group.cutOff = [node];
+    await node.start();
+    await group.step(LONG_STEPS);
+  }
+  group.cutOff = [];
+  await leader.start();
+  assert.equal(await group.inStep(), leader);
+  await assertSameEverywhere(group, sent);
+});
+
 test('two new members begin a group without the third after the wait', async () => {
   const group = new Group(1, 3, WAIT);
   for (const node of group.nodes.slice(1)) await node.start();
