@@ -32,8 +32,9 @@ test('the events of a group have its quotas, its silence, and the pops that were
   await admin.setQuota('Group:G', { deliverMessages: 5 });
   for (let i = 0; i < 2; i++) await admin.deleteQuota('Group:G');
   assert.match(await gantry.run('groups silence G --undo'), /G was not silenced/);
-  await admin.deleteSubscriptionGroup('G');
-  const { history } = server.broker.internals;
+  const { groups, history } = server.broker.internals;
+  // The group vanishes without an operator's deletion, whose pops would be no loss.
+  groups.delete('G');
   await until(() => server.advance(70_000).then(() => history.open().length > 0));
   history.record({ kind: 'silenced', group: 'G', text: '' });
   const events = await gantry.run('events --group G');

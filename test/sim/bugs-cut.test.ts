@@ -302,7 +302,8 @@ describe('a file that fails', () => {
   it('a deletion that was refused is not found done by the next start', async () => {
     const small = await SmallStore.create();
     await small.sendMany(5);
-    small.fs.fail({ operation: 'syncDirectory', path: 'gantry' });
+    // A save that has failed in a thread is repeated once on the event loop.
+    small.fs.fail({ operation: 'syncDirectory', path: 'gantry', times: 2 });
     await assert.rejects(small.world.settle(small.store.deleteTopics(['T']), 'the deletion ends'), { code: 'IO' });
     await small.sendMany(5);
     small.kill();

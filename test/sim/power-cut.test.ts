@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import type { HistoryOptions, HistoryReport } from './history-options.ts';
 import { runHistory } from './power-cut.ts';
 
-const SEEDS = { SYNC_FLUSH: 300, ASYNC_FLUSH: 100 } as const;
+const SEEDS = { SYNC_FLUSH: 300, ASYNC_FLUSH: 200 } as const;
 const DAMAGE_SEEDS = 60;
 const CHUNK = 50;
 
