@@ -2,15 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import type { Broker } from '../src/broker/index.ts';
 import {
   controlledPair,
   handOver,
   ledgerGroup,
   PATIENT,
   stateOf,
-} from '../src/broker/replication/handover/elected.test.support.ts';
-import { Group, HOUR_MS, stored } from '../src/broker/replication/role/group.test.support.ts';
+} from '../src/broker/cluster/replication/handover/elected.test.support.ts';
+import { Group, HOUR_MS, stored } from '../src/broker/cluster/replication/role/group.test.support.ts';
+import type { Broker } from '../src/broker/index.ts';
 import { systemClock } from '../src/common/index.ts';
 import { MemoryFileSystem } from '../src/io/index.ts';
 import { RequestCode, ResponseCode } from '../src/remoting/index.ts';

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { Group, stored } from '../src/broker/cluster/replication/role/group.test.support.ts';
 import { type Broker, brokerSnapshot, diagnose } from '../src/broker/index.ts';
-import { Group, stored } from '../src/broker/replication/role/group.test.support.ts';
 import { type RestoreOptions, restoreStore } from '../src/bucket/index.ts';
 import { SimpleConsumer, TransactionProducer } from '../src/client/index.ts';
 import { readNamesrvSettings } from '../src/common/config/index.ts';

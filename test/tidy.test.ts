@@ -100,7 +100,7 @@ const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
   });
 
 function subFolderOf(path: string): string | undefined {
-  return /^src\/(?:broker\/replication|[\w-]+)\/([\w-]+)\//.exec(path)?.[1];
+  return /^src\/(?:broker\/cluster\/replication|broker\/[\w-]+|[\w-]+)\/([\w-]+)\//.exec(path)?.[1];
 }
 
 /** The places at which code, not a comment, matches a pattern, outside the files that are allowed to. */
@@ -200,7 +200,7 @@ test("no service knows the broker's context, and only the assembly takes it whol
   assert.ok(services.size > 100);
   // These join all parts, or report on all of them.
   const whole =
-    /^src\/(broker\/([\w-]+|register\/create-registration)\.ts|deprecated|dashboard|metrics|server\/health)/;
+    /^src\/(broker\/([\w-]+|cluster\/java-tier|cluster\/register\/create-registration)\.ts|deprecated|dashboard|metrics|server\/health)/;
   assert.deepEqual(linesWith(/: BrokerContext\b(?!\[)/, whole), []);
 });
 

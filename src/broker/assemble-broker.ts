@@ -28,27 +28,27 @@ import {
 } from '../remoting/index.ts';
 import { refuseHalfChangedStore } from '../store/index.ts';
 import type { OpenTables } from '../tables/index.ts';
-import { TopicRoutes } from './assignment/topic-routes.ts';
-import { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
+import { type BrokerConfig, defaultBrokerConfig } from './base/broker-config.ts';
+import { PullRequestHold } from './base/longpolling/pull-request-hold.ts';
+import type { NameServers } from './base/name-servers.ts';
 import { type BrokerContext, createBrokerContext } from './broker-context.ts';
 import type { BrokerOptions, ResolvedDependencies } from './broker-options.ts';
-import { openJavaTier } from './java-tier.ts';
-import { PullRequestHold } from './longpolling/pull-request-hold.ts';
-import type { NameServers } from './name-servers.ts';
+import { openJavaTier } from './cluster/java-tier.ts';
+import { createRegistration } from './cluster/register/create-registration.ts';
+import { findNameServers } from './cluster/register/find-name-servers.ts';
+import type { NameServerRegistration } from './cluster/register/name-server-registration.ts';
+import { SuperUserPush } from './cluster/register/super-user-push.ts';
+import { TopicSpread } from './cluster/register/topic-spread.ts';
+import { warnOfBucket } from './cluster/replication/backup/bucket-warnings.ts';
+import { LogCopies } from './cluster/replication/repair/log-copies.ts';
+import type { Elector } from './cluster/replication/role/elector.ts';
+import type { LedgerRole } from './cluster/replication/role/ledger-role.ts';
+import type { Replication } from './cluster/replication/role/replication.ts';
+import { withAdminChanges } from './cluster/replication/state/admin-changes.ts';
+import { takeBackProgress } from './cluster/replication/state/take-back.ts';
 import { loadTables, openStore } from './open-store.ts';
-import { createRegistration } from './register/create-registration.ts';
-import { findNameServers } from './register/find-name-servers.ts';
-import type { NameServerRegistration } from './register/name-server-registration.ts';
-import { SuperUserPush } from './register/super-user-push.ts';
-import { TopicSpread } from './register/topic-spread.ts';
-import { warnOfBucket } from './replication/backup/bucket-warnings.ts';
-import { LogCopies } from './replication/repair/log-copies.ts';
-import type { Elector } from './replication/role/elector.ts';
-import type { LedgerRole } from './replication/role/ledger-role.ts';
-import type { Replication } from './replication/role/replication.ts';
-import { withAdminChanges } from './replication/state/admin-changes.ts';
-import { takeBackProgress } from './replication/state/take-back.ts';
 import { type ProcessorServices, registerRequestProcessors } from './request-processors.ts';
+import { TopicRoutes } from './state/assignment/topic-routes.ts';
 
 /** Everything that a broker consists of. */
 export interface BrokerParts {
@@ -115,7 +115,8 @@ export async function assembleBroker(
   undo.push(() => server.close(0));
 
   refuseHalfChangedStore(deps.fs, options.storeConfig.storePathRootDir);
-  const backups = config.gantryBucket === '' ? undefined : await import('./replication/backup/broker-backup.ts');
+  const backups =
+    config.gantryBucket === '' ? undefined : await import('./cluster/replication/backup/broker-backup.ts');
   // An address that can't be used must prevent the start before the store is touched.
   if (deps.bucket === undefined) backups?.bucketOf({ ...deps, config }).close();
   const access = await protectBroker(server, {
@@ -211,11 +212,11 @@ export async function assembleBroker(
   await nameServerList.refresh();
   registration = createRegistration(context, client, nameServerList, options, () => replication?.haAddress);
   if (store.ledger !== undefined) {
-    const { LedgerRole } = await import('./replication/role/ledger-role.ts');
+    const { LedgerRole } = await import('./cluster/replication/role/ledger-role.ts');
     ledger = new LedgerRole(context, registration, { tls, access: replicaAccess, network: deps.network });
   } else if (options.haPort !== undefined) {
-    const { Replication } = await import('./replication/role/replication.ts');
-    const { CopyBack } = await import('./replication/state/copy-back.ts');
+    const { Replication } = await import('./cluster/replication/role/replication.ts');
+    const { CopyBack } = await import('./cluster/replication/state/copy-back.ts');
     replication = new Replication(
       context,
       registration,

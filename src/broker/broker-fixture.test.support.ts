@@ -21,11 +21,11 @@ import {
   SlabPool,
 } from '../remoting/index.ts';
 import { MessageStore, type MessageStoreConfig, type PutResult } from '../store/index.ts';
-import { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
+import { type BrokerConfig, defaultBrokerConfig } from './base/broker-config.ts';
+import { type InternalMessage, putInternal } from './base/internal-put.ts';
 import { type BrokerContext, type BrokerContextOptions, createBrokerContext } from './broker-context.ts';
-import type { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
-import { type InternalMessage, putInternal } from './internal-put.ts';
-import type { TopicConfig } from './topic/topic-config.ts';
+import type { ConsumerFilterManager } from './state/filter/consumer-filter-manager.ts';
+import type { TopicConfig } from './state/topic/topic-config.ts';
 
 /** A connection that records what is sent. */
 export class FakeChannel implements Channel {

@@ -8,7 +8,7 @@ import type { Timer } from '../common/index.ts';
 import { requireSaved } from '../common/index.ts';
 import { waitForClientsToLeave } from '../remoting/index.ts';
 import type { BrokerParts } from './assemble-broker.ts';
-import { type ConfigManager, saveInTurn } from './config-manager.ts';
+import { type ConfigManager, saveInTurn } from './base/config-manager.ts';
 
 /** A stop waits this long for requests in progress. */
 const STOP_GRACE_MS = 1500;

@@ -17,8 +17,8 @@ import type { LookupNetwork } from '../discovery/index.ts';
 import { type FileSystem, nodeFileSystem } from '../io/index.ts';
 import type { Network } from '../remoting/index.ts';
 import type { MessageStoreConfig } from '../store/index.ts';
+import type { BrokerConfig } from './base/broker-config.ts';
 import type { Broker } from './broker.ts';
-import type { BrokerConfig } from './broker-config.ts';
 
 export interface BrokerOptions {
   /**

@@ -5,9 +5,9 @@ import { FakeClock, SeededRandom } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
 import type { StoredMessage } from '../message/index.ts';
 import type { MessageStoreConfig } from '../store/index.ts';
-import type { BrokerConfig } from './broker-config.ts';
+import type { BrokerConfig } from './base/broker-config.ts';
+import { messagesOf, selectLater } from './base/store-reads.ts';
 import { BrokerFixture } from './broker-fixture.test.support.ts';
-import { messagesOf, selectLater } from './store-reads.ts';
 
 /** Event-loop turns needed for everything that is due at one time. */
 const TURNS = 6;

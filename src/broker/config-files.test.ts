@@ -7,12 +7,12 @@ import { test } from 'node:test';
 import { FakeClock, silentLogger } from '../common/index.ts';
 import { MemoryFileSystem, writeWhole } from '../io/index.ts';
 import { parseJson } from '../remoting/index.ts';
-import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
-import { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
-import type { ConfigDependencies, ConfigManager } from './config-manager.ts';
-import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';
-import { SubscriptionGroupManager } from './subscription/subscription-group-manager.ts';
-import { TopicConfigManager } from './topic/topic-config-manager.ts';
+import { type BrokerConfig, defaultBrokerConfig } from './base/broker-config.ts';
+import type { ConfigDependencies, ConfigManager } from './base/config-manager.ts';
+import { MessageRequestModeManager } from './state/assignment/message-request-mode-manager.ts';
+import { ConsumerOffsetManager } from './state/offset/consumer-offset-manager.ts';
+import { SubscriptionGroupManager } from './state/subscription/subscription-group-manager.ts';
+import { TopicConfigManager } from './state/topic/topic-config-manager.ts';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');
 

@@ -8,8 +8,8 @@ import { setImmediate } from 'node:timers/promises';
 import { FakeClock, viewOf } from '../common/index.ts';
 import { BatchMember, decodeMessages, parseProperties, parsePropertyBytes, readBatchMember } from '../message/index.ts';
 import { type JsonValue, parseJson, RequestCode } from '../remoting/index.ts';
+import { applyDelayLevel } from './base/internal-put.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from './broker-fixture.test.support.ts';
-import { applyDelayLevel } from './internal-put.ts';
 import { registerProcessors } from './simple-processors.ts';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');

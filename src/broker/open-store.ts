@@ -3,17 +3,17 @@
 import { silentLogger } from '../common/index.ts';
 import { checkTimerFiles, type FilterBits, MessageStore, type StoreDependencies } from '../store/index.ts';
 import { layoutOf, OpenTables } from '../tables/index.ts';
-import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
-import type { BrokerConfig } from './broker-config.ts';
+import type { BrokerConfig } from './base/broker-config.ts';
+import type { ConfigDependencies, ConfigManager } from './base/config-manager.ts';
 import type { BrokerContext } from './broker-context.ts';
 import type { BrokerOptions, ResolvedDependencies } from './broker-options.ts';
-import type { ConfigDependencies, ConfigManager } from './config-manager.ts';
-import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
-import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';
-import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './pop/queue-level-consumer-manager.ts';
-import { TopicQueueMappingManager } from './statictopic/topic-queue-mapping-manager.ts';
-import { SubscriptionGroupManager } from './subscription/subscription-group-manager.ts';
-import { TopicConfigManager } from './topic/topic-config-manager.ts';
+import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './consume/pop/queue-level-consumer-manager.ts';
+import { MessageRequestModeManager } from './state/assignment/message-request-mode-manager.ts';
+import { ConsumerFilterManager } from './state/filter/consumer-filter-manager.ts';
+import { ConsumerOffsetManager } from './state/offset/consumer-offset-manager.ts';
+import { TopicQueueMappingManager } from './state/statictopic/topic-queue-mapping-manager.ts';
+import { SubscriptionGroupManager } from './state/subscription/subscription-group-manager.ts';
+import { TopicConfigManager } from './state/topic/topic-config-manager.ts';
 
 interface OpenedStore {
   readonly store: MessageStore;

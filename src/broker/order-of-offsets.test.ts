@@ -6,7 +6,7 @@ import { assert as assertInvariant, silentLogger, systemClock } from '../common/
 import { RemotingClient, RequestCode, ResponseCode } from '../remoting/index.ts';
 import type { MessageStore } from '../store/index.ts';
 import { startBroker } from '../testing/index.ts';
-import { sendHeader } from './send/sender.test.support.ts';
+import { sendHeader } from './produce/send/sender.test.support.ts';
 
 const PULL = {
   consumerGroup: 'G',

@@ -5,9 +5,9 @@ import { readBrokerSettings } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
 import { readWhole, writeWhole } from '../io/index.ts';
 import { parseJson, RequestCode } from '../remoting/index.ts';
-import type { BrokerConfig } from './broker-config.ts';
+import type { BrokerConfig } from './base/broker-config.ts';
+import { RuntimeConfig } from './base/runtime-config.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from './broker-fixture.test.support.ts';
-import { RuntimeConfig } from './runtime-config.ts';
 import { registerProcessors } from './simple-processors.ts';
 
 async function open(broker: Partial<BrokerConfig> = {}): Promise<BrokerFixture> {

@@ -3,25 +3,25 @@
 
 import { UniqueIds } from '../message/index.ts';
 import type { RemotingServer } from '../remoting/index.ts';
-import { registerQueryAssignment } from './assignment/query-assignment.ts';
-import type { TopicRoutes } from './assignment/topic-routes.ts';
+import type { PullRequestHold } from './base/longpolling/pull-request-hold.ts';
 import type { BrokerContext } from './broker-context.ts';
-import type { PullRequestHold } from './longpolling/pull-request-hold.ts';
-import { AckMessageProcessor } from './pop/ack-message.ts';
-import { ChangeInvisibleTimeProcessor } from './pop/change-invisible-time.ts';
-import { NotificationProcessor } from './pop/notification.ts';
-import { PopMessageProcessor } from './pop/pop-message.ts';
-import { PullMessageProcessor } from './pull/pull-message.ts';
-import type { HandOverParts } from './replication/handover/hand-over.ts';
-import { registerFixedRole, registerHandover } from './replication/handover/handover-requests.ts';
-import { Relay } from './replication/handover/relay.ts';
-import { withRoleGuard } from './replication/role/role-guard.ts';
-import { withAdminChanges } from './replication/state/admin-changes.ts';
-import { ReplyMessageProcessor } from './send/reply-message.ts';
-import { SendDeduplication } from './send/send-deduplication.ts';
-import { SendMessageProcessor } from './send/send-message.ts';
+import type { HandOverParts } from './cluster/replication/handover/hand-over.ts';
+import { registerFixedRole, registerHandover } from './cluster/replication/handover/handover-requests.ts';
+import { Relay } from './cluster/replication/handover/relay.ts';
+import { withRoleGuard } from './cluster/replication/role/role-guard.ts';
+import { withAdminChanges } from './cluster/replication/state/admin-changes.ts';
+import { AckMessageProcessor } from './consume/pop/ack-message.ts';
+import { ChangeInvisibleTimeProcessor } from './consume/pop/change-invisible-time.ts';
+import { NotificationProcessor } from './consume/pop/notification.ts';
+import { PopMessageProcessor } from './consume/pop/pop-message.ts';
+import { PullMessageProcessor } from './consume/pull/pull-message.ts';
+import { ReplyMessageProcessor } from './produce/send/reply-message.ts';
+import { SendDeduplication } from './produce/send/send-deduplication.ts';
+import { SendMessageProcessor } from './produce/send/send-message.ts';
+import { EndTransactionProcessor } from './produce/transaction/end-transaction.ts';
 import { registerProcessors } from './simple-processors.ts';
-import { EndTransactionProcessor } from './transaction/end-transaction.ts';
+import { registerQueryAssignment } from './state/assignment/query-assignment.ts';
+import type { TopicRoutes } from './state/assignment/topic-routes.ts';
 
 /** What some processors need besides the context. */
 export interface ProcessorServices {

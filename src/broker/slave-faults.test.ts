@@ -5,8 +5,8 @@ import { encodeBatch } from '../message/index.ts';
 import { TRANS_HALF_TOPIC } from '../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
 import type { Broker } from './broker.ts';
-import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from './replication/role/group.test.support.ts';
-import { TopicConfig } from './topic/topic-config.ts';
+import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from './cluster/replication/role/group.test.support.ts';
+import { TopicConfig } from './state/topic/topic-config.ts';
 
 const ACTING = { enableSlaveActingMaster: true, enableRemoteEscape: true, totalReplicas: 2 };
 const BATCH = { '+queue.type': 'BatchCQ' };

@@ -3,13 +3,13 @@
 import { CollectingLogger, FakeClock } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
 import { OpenTables, type TableLayout } from '../tables/index.ts';
-import { defaultBrokerConfig } from './broker-config.ts';
-import type { ConfigManager } from './config-manager.ts';
-import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';
-import { defaultGroupConfig } from './subscription/subscription-group-config.ts';
-import { FORBIDDEN_READ, SubscriptionGroupManager } from './subscription/subscription-group-manager.ts';
-import { TopicConfig } from './topic/topic-config.ts';
-import { TopicConfigManager } from './topic/topic-config-manager.ts';
+import { defaultBrokerConfig } from './base/broker-config.ts';
+import type { ConfigManager } from './base/config-manager.ts';
+import { ConsumerOffsetManager } from './state/offset/consumer-offset-manager.ts';
+import { defaultGroupConfig } from './state/subscription/subscription-group-config.ts';
+import { FORBIDDEN_READ, SubscriptionGroupManager } from './state/subscription/subscription-group-manager.ts';
+import { TopicConfig } from './state/topic/topic-config.ts';
+import { TopicConfigManager } from './state/topic/topic-config-manager.ts';
 
 export const ROOT = '/store';
 export const ROW_LAYOUTS = ['v1', 'single', 'v2'] as const;

@@ -10,7 +10,7 @@ import { readWhole } from '../io/index.ts';
 import { RequestCode } from '../remoting/index.ts';
 import { type HexRows, loadRows, readRows } from '../rocksdb/rows.test.support.ts';
 import { readCopy, readTable, TABLE_NAMES, writeTable } from '../tables/index.ts';
-import { GROUP, Group, offsetOf, TOPIC } from './replication/role/group.test.support.ts';
+import { GROUP, Group, offsetOf, TOPIC } from './cluster/replication/role/group.test.support.ts';
 import { ROOT, ROW_LAYOUTS, TableWorld } from './table-layouts.test.support.ts';
 
 const GOLDEN: Record<string, Record<string, HexRows>> = JSON.parse(

@@ -2,8 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { controlledGroup, controlledPair, stateOf } from '../broker/replication/handover/elected.test.support.ts';
-import { GROUP, Group, TOPIC } from '../broker/replication/role/group.test.support.ts';
+import {
+  controlledGroup,
+  controlledPair,
+  stateOf,
+} from '../broker/cluster/replication/handover/elected.test.support.ts';
+import { GROUP, Group, TOPIC } from '../broker/cluster/replication/role/group.test.support.ts';
 import { readBrokerSettings } from '../common/config/index.ts';
 import { RequestCode } from '../remoting/index.ts';
 import { Run } from './run.test.support.ts';

@@ -1,5 +1,5 @@
 // Does the work of `gantry cluster drain`. The broker itself records that it is being drained, and counts what it has
-// yet to deliver (src/broker/drain). This command only begins the drain and polls its state.
+// yet to deliver (src/broker/operate/drain). This command only begins the drain and polls its state.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DrainState, Remainder } from '../broker/index.ts';

@@ -1,4 +1,4 @@
-// Does the work of `gantry cluster handover`. The master runs the handover itself (src/broker/replication/handover), so it comes to
+// Does the work of `gantry cluster handover`. The master runs the handover itself (src/broker/cluster/replication/handover), so it comes to
 // an end even if this command is interrupted.
 
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,5 +1,5 @@
 // Defines the events that a broker remembers for `gantry events` (docs/reference/events.md). Any part reports one
-// through its logger, with `recordEvent`, and the broker keeps them in its history (src/broker/history).
+// through its logger, with `recordEvent`, and the broker keeps them in its history (src/broker/state/history).
 
 import type { Logger } from './logger.ts';
 

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { Group } from '../broker/cluster/replication/role/group.test.support.ts';
 import type { Broker } from '../broker/index.ts';
-import { Group } from '../broker/replication/role/group.test.support.ts';
 import { readBrokerSettings } from '../common/config/index.ts';
 import { FakeClock, GantryError, silentLogger, systemClock } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';

@@ -1,11 +1,11 @@
 // The types of `Broker.context` and `Broker.ha`. They are frozen: when the broker changes, `broker-views.ts` adapts it
 // to these types. They name none of the broker's services, only values in RocketMQ's shapes.
 
-import type { BrokerConfig } from '../broker/broker-config.ts';
-import type { BrokerEvents } from '../broker/broker-events.ts';
-import type { NameServers } from '../broker/name-servers.ts';
-import type { SubscriptionGroupConfig } from '../broker/subscription/subscription-group-config.ts';
-import type { TopicConfig } from '../broker/topic/topic-config.ts';
+import type { BrokerConfig } from '../broker/base/broker-config.ts';
+import type { BrokerEvents } from '../broker/base/broker-events.ts';
+import type { NameServers } from '../broker/base/name-servers.ts';
+import type { SubscriptionGroupConfig } from '../broker/state/subscription/subscription-group-config.ts';
+import type { TopicConfig } from '../broker/state/topic/topic-config.ts';
 import type { Settings } from '../common/config/index.ts';
 import type { Clock, Logger, Random } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';

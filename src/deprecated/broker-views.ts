@@ -1,8 +1,8 @@
 // Adapts today's broker to the frozen types of `broker-types.ts`. A view is made when a program first asks for it, so a
 // broker whose context is never read pays nothing for it.
 
+import type { NameServerRegistration } from '../broker/cluster/register/name-server-registration.ts';
 import type { BrokerContext as Internals } from '../broker/index.ts';
-import type { NameServerRegistration } from '../broker/register/name-server-registration.ts';
 import { type BrokerContext, OTHER_SERVICES, type SnapshotSource } from './broker-types.ts';
 import { type Unmaintained, viewOf } from './view.ts';
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { Tenure } from '../broker/register/tenure.ts';
+import { Tenure } from '../broker/cluster/register/tenure.ts';
 import { Producer, PushConsumer } from '../client/index.ts';
 import { silentLogger, systemClock } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defaultBrokerConfig } from '../../src/broker/broker-config.ts';
-import { ConsumerFilterManager } from '../../src/broker/filter/consumer-filter-manager.ts';
+import { defaultBrokerConfig } from '../../src/broker/base/broker-config.ts';
+import { ConsumerFilterManager } from '../../src/broker/state/filter/consumer-filter-manager.ts';
 import { FakeClock, silentLogger } from '../../src/common/index.ts';
 import type { FilterBits } from '../../src/store/index.ts';
 import { FILE_STORES, goldenFiles, goldenManifest, packed } from './golden.ts';

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { committing, diskAfter } from '../../src/broker/offset/loss.test.support.ts';
-import { GROUP, Group, offsetOf, TOPIC } from '../../src/broker/replication/role/group.test.support.ts';
+import { GROUP, Group, offsetOf, TOPIC } from '../../src/broker/cluster/replication/role/group.test.support.ts';
+import { committing, diskAfter } from '../../src/broker/state/offset/loss.test.support.ts';
 import { AdminClient } from '../../src/client/index.ts';
 import { silentLogger } from '../../src/common/index.ts';
 import { writeWhole } from '../../src/io/index.ts';

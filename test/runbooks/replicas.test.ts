@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { cpSync, existsSync } from 'node:fs';
 import type { TestContext } from 'node:test';
+import { Group, stored } from '../../src/broker/cluster/replication/role/group.test.support.ts';
 import type { Broker } from '../../src/broker/index.ts';
-import { Group, stored } from '../../src/broker/replication/role/group.test.support.ts';
 import { base, Run } from '../../src/cli/run.test.support.ts';
 import { readNamesrvSettings } from '../../src/common/config/index.ts';
 import { systemClock, systemRandom } from '../../src/common/index.ts';

@@ -35,7 +35,7 @@ const TURNS = 'store/flush/turns.js';
 const TRUNCATION = 'store/truncation/truncation.js';
 const SEGMENTS = 'store/segment/segment-directory.js';
 const SAVE = 'io/whole-file.js';
-const REVIVE_QUEUE = 'broker/pop/revive/revive-queue.js';
+const REVIVE_QUEUE = 'broker/consume/pop/revive/revive-queue.js';
 
 export const MUTATIONS: readonly Mutation[] = [
   {
@@ -183,9 +183,9 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'persist consumer offsets without rename: in slices',
     changes: [
-      { file: 'broker/sliced-save.js', find: '.next`', replace: '`' },
-      { file: 'broker/sliced-save.js', find: 'if (fs.stat(this.#path) !== undefined)', replace: 'if (false)' },
-      { file: 'broker/sliced-save.js', find: 'fs.rename(this.#fresh, this.#path);', replace: '' },
+      { file: 'broker/base/sliced-save.js', find: '.next`', replace: '`' },
+      { file: 'broker/base/sliced-save.js', find: 'if (fs.stat(this.#path) !== undefined)', replace: 'if (false)' },
+      { file: 'broker/base/sliced-save.js', find: 'fs.rename(this.#fresh, this.#path);', replace: '' },
     ],
   },
   {
@@ -202,7 +202,7 @@ export const MUTATIONS: readonly Mutation[] = [
     name: "forget the directory's fsync: of a table that is saved in slices",
     changes: [
       {
-        file: 'broker/sliced-save.js',
+        file: 'broker/base/sliced-save.js',
         find: 'fs.syncDirectoryLater(folder, (failure) => this.#done(failure, this.#cancelled));',
         replace: 'this.#done(undefined, this.#cancelled);',
       },
@@ -237,7 +237,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'save the offset of a pop before its check point is synced',
     histories: '--pop',
-    changes: [{ file: 'broker/pop/pop-queue.js', find: 'ranges[done].logEnd <= flushed', replace: 'true' }],
+    changes: [{ file: 'broker/consume/pop/pop-queue.js', find: 'ranges[done].logEnd <= flushed', replace: 'true' }],
   },
   ...CLUSTER_MUTATIONS,
   ...BUCKET_MUTATIONS,

@@ -8,7 +8,7 @@
 //   * A pop that is not acknowledged makes one copy; a power cut that takes what was not flushed may make it two.
 
 import assert from 'node:assert/strict';
-import type { Popped } from '../../src/broker/pop/pop-world.test.support.ts';
+import type { Popped } from '../../src/broker/consume/pop/pop-world.test.support.ts';
 import { SeededRandom } from '../../src/common/index.ts';
 import { parseReceiptHandle } from '../../src/message/index.ts';
 import { popRetryTopicV1, popRetryTopicV2, REVIVE_GROUP } from '../../src/protocol/index.ts';

@@ -2,11 +2,11 @@
 // saves its tables as often as a real one. Unanswered requests are abandoned.
 
 import { setImmediate } from 'node:timers/promises';
-import type { BrokerConfig } from '../../src/broker/broker-config.ts';
+import type { BrokerConfig } from '../../src/broker/base/broker-config.ts';
+import { saveInTurn } from '../../src/broker/base/config-manager.ts';
 import type { Answer } from '../../src/broker/broker-fixture.test.support.ts';
 import { messageWith } from '../../src/broker/broker-fixture.test.support.ts';
-import { saveInTurn } from '../../src/broker/config-manager.ts';
-import { type Fields, type Popped, PopWorld, poppedOf } from '../../src/broker/pop/pop-world.test.support.ts';
+import { type Fields, type Popped, PopWorld, poppedOf } from '../../src/broker/consume/pop/pop-world.test.support.ts';
 import { encodeBatchAcks, parseReceiptHandle } from '../../src/message/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import type { MessageStoreConfig } from '../../src/store/index.ts';

@@ -6,9 +6,9 @@
 
 import assert from 'node:assert/strict';
 import { type ConfigManager, defaultBrokerConfig } from '../../src/broker/index.ts';
-import { ConsumerOffsetManager } from '../../src/broker/offset/consumer-offset-manager.ts';
-import { TopicConfig } from '../../src/broker/topic/topic-config.ts';
-import { TopicConfigManager } from '../../src/broker/topic/topic-config-manager.ts';
+import { ConsumerOffsetManager } from '../../src/broker/state/offset/consumer-offset-manager.ts';
+import { TopicConfig } from '../../src/broker/state/topic/topic-config.ts';
+import { TopicConfigManager } from '../../src/broker/state/topic/topic-config-manager.ts';
 import { GantryError, type Logger, type Random } from '../../src/common/index.ts';
 import { readWhole, writeWhole } from '../../src/io/index.ts';
 import { parseJson } from '../../src/remoting/index.ts';

@@ -1,6 +1,6 @@
 // Notes that the log may have lost its end, so that new messages may get queue offsets which consumers have already read.
 // Whoever learns of such a loss notes it here. The note stays in `<root>/gantry/lost-end` until a master has saved what
-// protects its consumers (broker/offset/offset-limits.ts), so a further crash does not forget it.
+// protects its consumers (broker/state/offset/offset-limits.ts), so a further crash does not forget it.
 
 import { errorText, GantryError, innerMap, type Logger } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, removeDurably, writeWhole } from '../../io/index.ts';

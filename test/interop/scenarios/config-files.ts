@@ -3,13 +3,16 @@
 import assert from 'node:assert/strict';
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { MessageRequestModeManager } from '../../../src/broker/assignment/message-request-mode-manager.ts';
-import { defaultBrokerConfig } from '../../../src/broker/broker-config.ts';
-import type { ConfigDependencies, ConfigManager } from '../../../src/broker/config-manager.ts';
-import { ConsumerOffsetManager } from '../../../src/broker/offset/consumer-offset-manager.ts';
-import { NO_ORDER_TABLES, QueueLevelConsumerManager } from '../../../src/broker/pop/queue-level-consumer-manager.ts';
-import { SubscriptionGroupManager } from '../../../src/broker/subscription/subscription-group-manager.ts';
-import { TopicConfigManager } from '../../../src/broker/topic/topic-config-manager.ts';
+import { defaultBrokerConfig } from '../../../src/broker/base/broker-config.ts';
+import type { ConfigDependencies, ConfigManager } from '../../../src/broker/base/config-manager.ts';
+import {
+  NO_ORDER_TABLES,
+  QueueLevelConsumerManager,
+} from '../../../src/broker/consume/pop/queue-level-consumer-manager.ts';
+import { MessageRequestModeManager } from '../../../src/broker/state/assignment/message-request-mode-manager.ts';
+import { ConsumerOffsetManager } from '../../../src/broker/state/offset/consumer-offset-manager.ts';
+import { SubscriptionGroupManager } from '../../../src/broker/state/subscription/subscription-group-manager.ts';
+import { TopicConfigManager } from '../../../src/broker/state/topic/topic-config-manager.ts';
 import { FakeClock, parseJson, silentLogger } from '../../../src/common/index.ts';
 import { nodeFileSystem } from '../../../src/io/index.ts';
 import type { Env, Suite } from '../runner.ts';

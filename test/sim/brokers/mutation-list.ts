@@ -4,7 +4,7 @@
 import type { Mutation } from '../mutation-list.ts';
 import type { Mode } from './set-up.ts';
 
-const STATE = 'broker/replication/state';
+const STATE = 'broker/cluster/replication/state';
 
 function fault(name: string, file: string, find: string, replace: string, mode?: Mode): Mutation {
   const histories = mode === undefined ? '--brokers' : (`--brokers --mode ${mode}` as const);

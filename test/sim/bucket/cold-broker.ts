@@ -1,5 +1,5 @@
 // One process of a broker: the real uploader, cold tier and reads of older messages, on a model of a store. They are
-// connected as in src/broker/replication/backup/broker-backup.ts.
+// connected as in src/broker/cluster/replication/backup/broker-backup.ts.
 
 import { Uploader, type UploadSizes } from '../../../src/bucket/backup/index.ts';
 import { AdaptedBucket, type Bucket, ColdTier, intercept, writerOfClaim } from '../../../src/bucket/index.ts';

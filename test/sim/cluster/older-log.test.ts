@@ -1,5 +1,5 @@
 // A slave whose next bytes have left the master's disk. An array stands in for the bucket here;
-// src/broker/replication/backup/older-log.test.ts has the real one.
+// src/broker/cluster/replication/backup/older-log.test.ts has the real one.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

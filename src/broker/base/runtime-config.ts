@@ -1,0 +1,216 @@
+// Shows and changes settings while the broker runs. A change is written into the file that the broker was started with.
+// Only the line of that setting is changed or added, so comments and order stay. A "live" setting takes effect
+// immediately, and any other at the next start.
+//
+// Unlike RocketMQ, Gantry doesn't overwrite the file with all settings, and it refuses unknown names and invalid
+// values. RocketMQ calls this Configuration.
+
+import { availableParallelism } from 'node:os';
+import { isDeepStrictEqual } from 'node:util';
+import {
+  type Change,
+  type ChangePlan,
+  decodeProperties,
+  editProperties,
+  parseProperties,
+  type Settings,
+  type SettingValue,
+  shownValue,
+} from '../../common/config/index.ts';
+import { errorText, GantryError, type Logger, lookupOf, splitEntries } from '../../common/index.ts';
+import { type FileSystem, readWhole, saveDurably } from '../../io/index.ts';
+import { DataVersion } from './data-version.ts';
+
+export interface RuntimeConfigOptions {
+  readonly fs: FileSystem;
+  readonly logger: Logger;
+  readonly nowMs: number;
+  /** The settings that the broker was started with, and their file. */
+  readonly settings: Settings;
+  /** The objects from which the parts of the broker read their settings. */
+  readonly tables: readonly object[];
+  /** Names of settings that can't be changed, separated by `;`. */
+  readonly blackList: string;
+  /**
+   * Is asked about settings that are not live. Returns whether the broker's present state lets this change take effect
+   * immediately anyway.
+   */
+  readonly isLive?: (key: string, value: SettingValue) => boolean;
+}
+
+export class RuntimeConfig {
+  readonly dataVersion: DataVersion;
+  readonly #options: RuntimeConfigOptions;
+  readonly #hasPopDatabase: boolean;
+  /** The entries of namesrvAddr at the start. A request may go back to a URL among them. */
+  readonly #firstNameServers: readonly string[];
+  #beforeChange: ((key: string, value: SettingValue) => void) | undefined;
+
+  constructor(options: RuntimeConfigOptions) {
+    this.#options = options;
+    this.#hasPopDatabase = ['popConsumerKVServiceInit', 'popConsumerKVServiceEnable'].some(
+      (key) => this.value(key) === true,
+    );
+    this.#firstNameServers = splitEntries(options.settings.text('namesrvAddr') ?? '');
+    this.dataVersion = new DataVersion(options.nowMs);
+    for (const table of options.tables) options.settings.follow(table);
+  }
+
+  /** The current value of a setting. */
+  value(name: string): string | number | boolean | null {
+    return this.#options.settings.value(name);
+  }
+
+  /** Returns all current settings as lines `name=value`, ordered by name. */
+  text(): string {
+    const { settings } = this.#options;
+    const isHidden = (name: string): boolean => settings.knows(name) && settings.setting(name).isHidden;
+    const values = new Map(settings.entries());
+    for (const table of this.#options.tables) {
+      for (const [name, value] of Object.entries(table))
+        if (value !== null && !isHidden(name)) values.set(name, String(shownValue(name, value)));
+    }
+    // As in RocketMQ, the default is the number of processors. mqadmin exportMetrics reads that number from here.
+    if (!values.has('clientCallbackExecutorThreads')) {
+      values.set('clientCallbackExecutorThreads', String(availableParallelism()));
+    }
+    return [...values.keys()]
+      .sort()
+      .map((name) => `${name}=${values.get(name)}\n`)
+      .join('');
+  }
+
+  /**
+   * Calls `listener` after each request that has changed one of the settings. The config objects have the new values.
+   */
+  onChange(keys: readonly string[], listener: () => void): void {
+    this.#options.settings.onChange(keys, listener);
+  }
+
+  /** Sets the listener that is called right before a request puts a new value of a live setting in force. */
+  beforeChange(listener: (key: string, value: SettingValue) => void): void {
+    this.#beforeChange = listener;
+  }
+
+  /** Whether changes are saved for the next start. */
+  get hasOwnFile(): boolean {
+    const { file } = this.#options.settings;
+    return file !== undefined && file.isShared !== true;
+  }
+
+  /** Does the same as `change`, and returns the names of the settings. */
+  update(body: Uint8Array, from: string, nowMs: number): string[] {
+    return this.change(body, from, nowMs).changes.map(({ key }) => key);
+  }
+
+  /**
+   * Changes all given settings, or none if one is refused. `body` has the format of a properties file. `accept` gets
+   * the changed names and all values that would then be saved for the next start, and throws to refuse them.
+   * @throws GantryError CONFIG_VALUE or CONFIG_UNSUPPORTED: responseCode 16 for a setting that can't be changed, 1 for
+   * an unknown name or an invalid value; IO or DISK_FULL if the file can't be saved, in which case the changes that
+   * take effect immediately still apply, but only until the next start
+   */
+  change(
+    body: Uint8Array,
+    from: string,
+    nowMs: number,
+    accept?: (keys: readonly string[], values: object) => void,
+  ): ChangePlan {
+    const { isLive, logger, settings } = this.#options;
+    const entries = parseProperties(decodeProperties(body).text, 'the request');
+    this.#requireAllowed(entries);
+    const plan = settings.plan(entries, from, isLive);
+    const { changes, remark } = plan;
+    for (const change of changes) this.#requireKnownAddressServer(change);
+    const values = Object.fromEntries(changes.map(({ key, value }) => [key, value]));
+    accept?.(Object.keys(values), { ...settings.saved(), ...values });
+    if (values['popConsumerKVServiceEnable'] === true && !this.#hasPopDatabase) {
+      throw refusal('popConsumerKVServiceEnable=true needs a start with popConsumerKVServiceInit=true');
+    }
+    const later = changes.filter(({ effect }) => effect === 'nextStart');
+    if (later.length > 0 && !this.hasOwnFile) {
+      const names = later.map(({ key }) => key).join(', ');
+      const file = settings.file === undefined ? 'configuration file' : 'configuration file of its own';
+      throw refusal(`only a start reads ${names}, and the broker has no ${file} to save the change in`);
+    }
+    const atOnce = changes.filter(({ effect }) => effect !== 'nextStart');
+    for (const { key, value, effect } of atOnce) if (effect === 'now') this.#beforeChange?.(key, value);
+    settings.apply(atOnce);
+    this.dataVersion.next(nowMs);
+    const failure = later.length === 0 ? 'in effect until the next start, but not saved' : 'not saved';
+    if (atOnce.length > 0)
+      logger.info('settings are changed', Object.fromEntries(atOnce.map(({ key, value }) => [key, value])));
+    this.#save(
+      changes,
+      later.length > 0 && atOnce.length > 0
+        ? `${failure}, though live settings are changed until the next start`
+        : failure,
+    );
+    settings.apply(later);
+    if (remark !== undefined) logger.warn(`settings: ${remark}`, values);
+    if (settings.file?.isShared !== true) return plan;
+    return { ...plan, remark: remark ?? `several brokers share ${settings.file.path}, so make the change there too` };
+  }
+
+  /**
+   * Saves settings that only a start reads. `accept` is called with all values that would then be saved for the next
+   * start. It may throw to refuse the change.
+   * @throws GantryError as `change` does.
+   */
+  saveForNextStart(changes: ReadonlyArray<{ key: string; value: string }>, accept: (values: object) => void): void {
+    const body = changes.reduce((before, { key, value }) => editProperties(before, key, value), '');
+    this.change(Buffer.from(body), 'a request', this.dataVersion.timestamp, (_, values) => accept(values));
+  }
+
+  #requireAllowed(changes: ReadonlyArray<{ key: string }>): void {
+    const blackList = this.#options.blackList.split(';');
+    if (changes.some(({ key }) => blackList.includes(key))) {
+      throw refusal('Can not update config in black list. (configBlackList)');
+    }
+  }
+
+  /** The broker fetches the URL of an address server, so a request that names one could reach any host behind it. */
+  #requireKnownAddressServer({ key, value }: Change): void {
+    const isNewUrl = (entry: string): boolean =>
+      lookupOf(entry)?.kind === 'http' && !this.#firstNameServers.includes(entry);
+    const isNew =
+      key === 'namesrvAddr'
+        ? splitEntries(String(value ?? '')).some(isNewUrl)
+        : key.startsWith('rmqAddressServer') && value !== this.value(key);
+    if (!isNew || this.value('gantryAddressServerChangeEnable') === true) return;
+    throw refusal(
+      `${key} names a new address server, which a request may do only with gantryAddressServerChangeEnable=true in the configuration file`,
+    );
+  }
+
+  #save(changes: readonly Change[], ifFailed: string): void {
+    const { settings, fs, logger } = this.#options;
+    const path = settings.file?.path;
+    if (settings.file?.isShared === true) {
+      logger.warn(`several brokers share ${path}, so the change is not saved there: it lasts until this one stops`);
+      return;
+    }
+    if (path === undefined) {
+      logger.warn('the broker was started without a file of settings: the change lasts until it stops');
+      return;
+    }
+    try {
+      const { text, encoding } = decodeProperties(readWhole(fs, path) ?? new Uint8Array(0));
+      const edited = changes.reduce((before, change) => editProperties(before, change.key, change.text), text);
+      const before = fs.stat(path)?.permissions;
+      saveDurably(fs, path, Buffer.from(edited, encoding));
+      if (before !== undefined && !isDeepStrictEqual(fs.stat(path)?.permissions, before)) {
+        logger.warn(`${path} is saved, but this process may not give it back to its owner ${before.uid}:${before.gid}`);
+      }
+    } catch (error) {
+      if (!(error instanceof GantryError)) throw error;
+      throw new GantryError(error.code, `${ifFailed}: ${errorText(error)}`, {
+        cause: error,
+      });
+    }
+  }
+}
+
+function refusal(text: string): GantryError {
+  return new GantryError('CONFIG_UNSUPPORTED', text, { responseCode: 16 });
+}

@@ -1,0 +1,78 @@
+// The store's read functions as promises, for rare requests. Pulls use the callbacks, which are faster.
+
+import { MATCH_ALL } from '../../filter/index.ts';
+import { decodeMessages, type StoredMessage } from '../../message/index.ts';
+import { GetMessageStatus, GetResult, type MessageStore, type TagFilter } from '../../store/index.ts';
+
+/**
+ * Calls `attempt` until it returns true. An attempt that returns false has begun a read from disk, and calls `ready`
+ * when that read is done. If all data is in memory, the first attempt succeeds.
+ */
+export async function repeated(attempt: (ready: (error?: Error) => void) => boolean): Promise<void> {
+  for (;;) {
+    let told: ((error?: Error) => void) | undefined;
+    const ready = new Promise<void>((resolve, reject) => {
+      told = (error) => (error === undefined ? resolve() : reject(error));
+    });
+    if (attempt((error) => told!(error))) return;
+    await ready;
+  }
+}
+
+/** Returns the message at a physical offset, or undefined if no record starts there. */
+export async function messageAt(store: MessageStore, offset: number): Promise<StoredMessage | undefined> {
+  const record = await store.recordAt(offset);
+  return record === undefined ? undefined : decodeMessages(record)[0];
+}
+
+/** Selects records like `MessageStore.select`, loading data from disk if necessary. Rejects if that fails. */
+export async function selectLater(
+  store: MessageStore,
+  topic: string,
+  queueId: number,
+  offset: number,
+  maxMessages: number,
+  maxBytes: number,
+  filter: TagFilter = MATCH_ALL,
+): Promise<GetResult> {
+  const result = new GetResult();
+  const request = { topic, queueId, offset, maxMessages, maxBytes, filter };
+  await repeated((ready) => store.select(request, result, ready));
+  return result;
+}
+
+/** Whether the first message of a queue is so recent that it is in memory. If so, a new group starts there. */
+export async function isYoungQueue(store: MessageStore, topic: string, queueId: number): Promise<boolean> {
+  const first = await selectLater(store, topic, queueId, 0, 1, 1);
+  return first.status === GetMessageStatus.FOUND && !first.suggestPullingFromSlave;
+}
+
+/**
+ * Copies selected records like `MessageStore.copyRecords`, loading data from disk if necessary. Rejects if that fails.
+ */
+export async function copyLater(store: MessageStore, result: GetResult, target: Uint8Array): Promise<void> {
+  await repeated((ready) => store.copyRecords(result, target, 0, ready));
+}
+
+/** Returns the selected records, without damaged ones. Rejects if they can't be read. */
+export async function recordsOf(store: MessageStore, result: GetResult): Promise<Uint8Array> {
+  const bytes = new Uint8Array(result.totalBytes);
+  await repeated((ready) => store.copyRecords(result, bytes, 0, ready));
+  return bytes.subarray(0, result.totalBytes);
+}
+
+/** Decodes the selected messages. Rejects if they can't be read. */
+export async function messagesOf(store: MessageStore, result: GetResult): Promise<StoredMessage[]> {
+  if (result.status !== GetMessageStatus.FOUND) return [];
+  return decodeMessages(await recordsOf(store, result));
+}
+
+/** Looks up a message id in the index, whenever its records were stored. */
+export async function recordsWithId(
+  store: MessageStore,
+  topic: string,
+  id: string,
+  max: number,
+): Promise<Uint8Array[]> {
+  return (await store.queryMessage(topic, id, max, 0, Number.MAX_SAFE_INTEGER, 'U')).records;
+}

@@ -1,0 +1,56 @@
+// Turns the broker's settings into its list of name servers, and keeps the list in step when they change.
+
+import { addressServerUrl, clearFinding, lookupOf, raiseFinding, splitEntries } from '../../../common/index.ts';
+import { type LookupNetwork, NameServerList } from '../../../discovery/index.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+
+export type FindNameServersDependencies = Pick<BrokerContext, 'config' | 'logger' | 'peerClock' | 'settings'>;
+
+const FINDING = 'no-name-server';
+
+/**
+ * Returns the list without having looked anything up. `given` is used until a request changes namesrvAddr. `hasOwn`
+ * says that the broker also registers with a name server in its own process, and so needs no other.
+ */
+export function findNameServers(
+  deps: FindNameServersDependencies,
+  options: { given: string; hasOwn: boolean; network: LookupNetwork | undefined },
+): NameServerList {
+  const { config, logger, peerClock, settings } = deps;
+  let named = splitEntries(options.given);
+  const entries = (): string[] => nameServerEntries(config, named);
+  const list = new NameServerList(entries(), {
+    clock: peerClock,
+    logger,
+    network: options.network,
+    periodMs: () => (named.length === 0 ? config.fetchNamesrvAddrInterval : config.updateNameServerAddrPeriod),
+  });
+  settings.onChange(['namesrvAddr'], () => {
+    named = splitEntries(String(settings.value('namesrvAddr') ?? ''));
+  });
+  settings.onChange(['namesrvAddr', 'fetchNameSrvAddrByDnsLookup'], () => {
+    void list.replace(entries());
+    if (entries().length > 0 || options.hasOwn) return clearFinding(logger, FINDING);
+    raiseFinding(logger, {
+      id: FINDING,
+      severity: 'error',
+      text: 'The setting namesrvAddr has been emptied, so clients cannot find this broker.',
+      advice: 'Set it again with gantry config set namesrvAddr HOST:PORT -b BROKER.',
+    });
+  });
+  return list;
+}
+
+/** Returns what is looked up to find the name servers. */
+export function nameServerEntries(config: BrokerContext['config'], named: string[]): string[] {
+  // As in RocketMQ, the address server is asked only if no name server is named.
+  if (named.length === 0 && config.fetchNamesrvAddrByAddressServer) {
+    return [addressServerUrl(config.rmqAddressServerDomain, config.rmqAddressServerSubGroup)];
+  }
+  return config.fetchNameSrvAddrByDnsLookup ? named.map(asDnsName) : named;
+}
+
+/** An entry that can't be a DNS name, such as an IPv6 address, stays as it is. */
+function asDnsName(entry: string): string {
+  return lookupOf(`dns://${entry}`) === undefined ? entry : `dns://${entry}`;
+}

@@ -1,0 +1,45 @@
+// What a broker's registrations say about its claim to its name and address. Gantry's name servers decide by these
+// fields between two brokers that claim the same (namesrv/claims.ts), and RocketMQ's ignore them.
+
+import type { Clock, Random } from '../../../common/index.ts';
+import { type ExtFields, type RemotingResponse, ResponseCode } from '../../../remoting/index.ts';
+
+/** A broker that no name server has taken for this long has given up its seniority. It registers at least each minute. */
+const LAPSE_MS = 120_000;
+
+export class Tenure {
+  readonly #clock: Clock;
+  readonly #runId: number;
+  readonly #electors: (() => readonly string[]) | undefined;
+  readonly #refusedAt = new Set<string>();
+  #since = 0;
+  #renewedAt = Number.NEGATIVE_INFINITY;
+
+  /** `electors` returns the addresses of those who elect the master. A broker with a fixed role has none. */
+  constructor(clock: Clock, random: Random, electors: (() => readonly string[]) | undefined) {
+    this.#clock = clock;
+    this.#runId = random.int(2 ** 31);
+    this.#electors = electors;
+  }
+
+  fields(nameServer: string): ExtFields {
+    const now = this.#clock.monotonic();
+    const gantryElectors = this.#electors?.().join(';');
+    return {
+      gantryRunId: this.#runId,
+      gantryFixedRole: this.#electors === undefined,
+      ...(gantryElectors && { gantryElectors }),
+      ...(now - this.#renewedAt < LAPSE_MS && { gantryHeldMs: Math.floor(now - this.#since) }),
+      ...(this.#refusedAt.has(nameServer) && { gantryRefused: true }),
+    };
+  }
+
+  answered(nameServer: string, { code, ext }: RemotingResponse): void {
+    if (ext['gantryRefused'] === 'true') this.#refusedAt.add(nameServer);
+    if (code !== ResponseCode.SUCCESS) return;
+    const now = this.#clock.monotonic();
+    this.#refusedAt.delete(nameServer);
+    if (now - this.#renewedAt >= LAPSE_MS) this.#since = now;
+    this.#renewedAt = now;
+  }
+}

@@ -1,0 +1,86 @@
+// Gives a master the part of its own log that has left its disk, for a slave that still lacks it.
+//
+// A slave appends these bytes to its log, so they must be of the same history as the master's disk. The bucket may hold
+// another one: that of an earlier master, of a later one, or of another store. So only a manifest that this master has
+// written is used. Before it wrote its first one, it compared the two logs and replaced what differed. If it could not
+// compare them, it put a gap between them (bucket/backup/take-over.ts).
+
+import type { Uploader } from '../../../../bucket/backup/index.ts';
+import type { BucketLog, Manifest } from '../../../../bucket/index.ts';
+import { clearFinding, errorText, GantryError, type Logger, raiseFinding } from '../../../../common/index.ts';
+import type { ReadOlder } from '../../../../replication/ha/index.ts';
+
+export interface OlderLogDependencies {
+  readonly uploader: Pick<Uploader, 'manifest' | 'status'>;
+  readonly logger: Logger;
+  /** Returns the physical offset at which the log on disk begins. */
+  localMinimum(): number;
+  /** Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. */
+  log(): Promise<BucketLog | undefined>;
+}
+
+/** The master holds this much for each such slave. A longer piece takes several GETs. */
+const MAX_READ_BYTES = 8 * 1024 * 1024;
+/** Limits the reads under way. A slave connects again if the bucket hangs, and each connection begins another read. */
+const MAX_READS = 8;
+/** A slave that still waits asks again within this time, even if each of its reads hangs until it times out. */
+const FINDING_MS = 90_000;
+const FINDING = { id: 'cold-read-failed', subject: 'slave' };
+
+export function olderLog(deps: OlderLogDependencies): ReadOlder {
+  let reads = 0;
+  return async (offset) => {
+    // The uploader is stopped for a moment while a master is elected, hands over or stops. The slave must not conclude
+    // that its bytes are gone, and the bucket is not at fault.
+    if (deps.uploader.status.state === 'standby') throw new GantryError('BUCKET', 'this master is changing its role');
+    if (reads >= MAX_READS) throw new GantryError('BUCKET', `the bucket has not answered ${MAX_READS} earlier reads`);
+    reads++;
+    try {
+      const bytes = await readPiece(deps, offset);
+      clearFinding(deps.logger, FINDING.id, FINDING.subject);
+      return bytes;
+    } catch (error) {
+      // The slave sees only that its connection ends, so the master must name the cause.
+      raiseFinding(deps.logger, {
+        ...FINDING,
+        severity: 'error',
+        text: `A slave waits for the log from ${offset} on, which only the bucket has: ${errorText(error)}.`,
+        advice: 'It catches up by itself once the bucket can be read. "gantry backup verify" checks the bucket.',
+        forMs: FINDING_MS,
+      });
+      throw error;
+    } finally {
+      reads--;
+    }
+  };
+}
+
+async function readPiece(deps: OlderLogDependencies, offset: number): Promise<Uint8Array | undefined> {
+  const log = await deps.log();
+  requireOwn(deps, log);
+  if (!leadsTo(log.manifest, offset, deps.localMinimum())) return undefined;
+  let end = offset + 1;
+  for await (const piece of log.pieces(offset, offset + 1)) end = Math.min(piece.end, offset + MAX_READ_BYTES);
+  const bytes = await log.read(offset, end);
+  // The reader may have switched to a newer manifest meanwhile.
+  requireOwn(deps, log);
+  return bytes;
+}
+
+/** @throws GantryError BUCKET */
+function requireOwn({ uploader }: OlderLogDependencies, log: BucketLog | undefined): asserts log is BucketLog {
+  if (log !== undefined && log.manifest.writer === uploader.manifest?.writer) return;
+  const { url, problem } = uploader.status;
+  throw new GantryError(
+    'BUCKET',
+    `this master does not write the backup in ${url}${problem ? `: ${problem}` : ' yet'}`,
+  );
+}
+
+/**
+ * Returns whether the bucket has all of the log from `offset` to the disk's first byte. An empty gap counts too, even
+ * right before that byte, because it separates two histories.
+ */
+function leadsTo({ start, end, gaps }: Manifest, offset: number, localMinimum: number): boolean {
+  return start <= offset && end >= localMinimum && gaps.every(([from, to]) => to <= offset || from > localMinimum);
+}

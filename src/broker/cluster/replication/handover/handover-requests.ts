@@ -1,0 +1,85 @@
+// Answers the requests about handovers, which come from the command line, from the other replicas, and from clients.
+
+import { GantryError } from '../../../../common/index.ts';
+import { type Request, RequestCode, ResponseCode, withBodyLimit } from '../../../../remoting/index.ts';
+import { answerLater } from '../../../base/requests/handler-registry.ts';
+import type { Member } from '../role/member.ts';
+import { Forwarded } from './forwarded.ts';
+import { DEFAULT_HOLD_MS, HandOver, type HandOverDependencies, type HandOverParts } from './hand-over.ts';
+import { type PlanDependencies, planHandover, whyNeeded } from './plan.ts';
+import { MAX_STEP_MS, TakeOver } from './take-over.ts';
+import type { HandoverPlan, HandoverState } from './types.ts';
+
+type Dependencies = HandOverDependencies & PlanDependencies & Pick<Member, 'brokerAddress'>;
+
+/** Version 0.4.0 passes all locks. This is room for about 100,000. */
+const MAX_LOCKS_BYTES = 15 * 1024 * 1024;
+
+/** Registers the handler for a broker whose role is fixed by its settings. Its answer only reports that state. */
+export function registerFixedRole(server: HandOverParts['server'], deps: Dependencies): void {
+  server.register(RequestCode.GANTRY_GET_HANDOVER, (request) =>
+    request.respond(ResponseCode.SUCCESS, null, null, bytesOf(stateOf(deps))),
+  );
+}
+
+export function registerHandover(deps: Dependencies, parts: Omit<HandOverParts, 'forwarded'>): void {
+  const { elector, registration, relay, server } = parts;
+  const forwarded = new Forwarded(server);
+  const handOver = new HandOver(deps, { ...parts, forwarded });
+  const takeOver = new TakeOver(deps, relay, elector, registration);
+
+  /**
+   * Answers with the state. If `act` is given, a master also makes a plan, passes it to `act`, and includes it in the
+   * answer.
+   */
+  const answer = (request: Request, act?: (plan: HandoverPlan) => void): void => {
+    const spec = { wanted: request.header.get('to'), allowsIncomplete: request.header.bool('allowIncomplete', false) };
+    const asksIfNeeded = request.header.bool('needed', false);
+    answerLater(request, async (responder) => {
+      const plan = act === undefined || deps.role.isSlave ? undefined : await planHandover(deps, elector, spec);
+      if (plan !== undefined) act?.(plan);
+      const neededBecause = asksIfNeeded ? await whyNeeded(deps, elector) : undefined;
+      const own = { neededBecause, electedBy: elector.kind, attempt: handOver.attempt, forwarding: relay.forwarding };
+      responder.respond(ResponseCode.SUCCESS, null, null, bytesOf({ ...stateOf(deps), ...own, ...(plan && { plan }) }));
+    });
+  };
+
+  server.register(RequestCode.GANTRY_GET_HANDOVER, (request) =>
+    answer(request, request.header.bool('plan', false) ? () => {} : undefined),
+  );
+  server.register(RequestCode.GANTRY_HAND_OVER, (request) => {
+    const holdMs = request.header.intOr('holdMs', DEFAULT_HOLD_MS);
+    if (holdMs < 1 || holdMs > MAX_STEP_MS) throw new GantryError('HEADER', `holdMs must be 1 to ${MAX_STEP_MS}`);
+    answer(request, ({ successor }) => {
+      // A second request joins the handover that is under way.
+      if (successor === undefined || handOver.isUnderWay) return;
+      if (takeOver.isExpecting) throw new GantryError('RESPONSE', 'this broker is just taking over; try again');
+      handOver.begin(successor.id, successor.address!, holdMs);
+    });
+  });
+  server.register(
+    RequestCode.GANTRY_TAKE_OVER,
+    withBodyLimit((request) => takeOver.handle(request), MAX_LOCKS_BYTES),
+  );
+  server.register(RequestCode.GANTRY_IS_RELAYING, (request) =>
+    request.respond(ResponseCode.SUCCESS, null, { isRelaying: relay.isRelaying }),
+  );
+  forwarded.register();
+}
+
+function stateOf({ brokerAddress, config, pop, role }: Dependencies): HandoverState {
+  return {
+    brokerName: config.brokerName,
+    address: brokerAddress,
+    electedBy: 'settings',
+    isMaster: role.isOnline && !role.isSlave,
+    isFollowing: role.hasMaster,
+    copiesPopRows: pop.rows !== undefined,
+    attempt: undefined,
+    forwarding: undefined,
+  };
+}
+
+function bytesOf(state: HandoverState): Uint8Array {
+  return Buffer.from(JSON.stringify(state));
+}

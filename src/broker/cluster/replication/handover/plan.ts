@@ -1,0 +1,97 @@
+// Finds out which replica can take over from this master, and what an operator should know beforehand.
+
+import { type Clock, errorText } from '../../../../common/index.ts';
+import { lacksOldLog, logExtentOf } from '../../../../protocol/index.ts';
+import { parseJson } from '../../../../remoting/index.ts';
+import { readObject } from '../../../base/json-fields.ts';
+import type { PopState } from '../../../consume/pop/pop-state.ts';
+import type { Elector, Replica } from '../role/elector.ts';
+import type { Member } from '../role/member.ts';
+import { PeerBroker } from '../role/peer-broker.ts';
+import type { Candidate, HandoverPlan, HandoverState } from './types.ts';
+
+export type PlanDependencies = Pick<Member, 'config' | 'reach' | 'store'> & Readonly<{ clock: Clock; pop: PopState }>;
+
+const PROBE_MS = 3000;
+const NO_POP_ROWS =
+  'it does not copy kvStore, so unacknowledged pops would not come back; upgrade it, and set popConsumerKVServiceInit=true there';
+const INCOMPLETE =
+  'it lacks old messages of this master, which consumers would skip; see "gantry doctor", or accept that with --allow-incomplete';
+const FOREIGN = "it is RocketMQ's broker or an older Gantry, which takes no forwarded requests";
+
+/** `wanted` is the address or the id of a replica. By default, the eligible replica with the lowest id is chosen. */
+type Spec = { readonly wanted: string | undefined; readonly allowsIncomplete: boolean };
+
+export async function planHandover(deps: PlanDependencies, elector: Elector, spec: Spec): Promise<HandoverPlan> {
+  const { allowsIncomplete, wanted } = spec;
+  const replicas = (await elector.replicas()).sort((a, b) => a.id - b.id);
+  const candidates = await Promise.all(
+    replicas.map(async (replica) => ({ ...replica, obstacle: await obstacleOf(deps, replica, allowsIncomplete) })),
+  );
+  const chosen = candidates.filter(({ address, id }) => [undefined, address, String(id)].includes(wanted));
+  const warnings = [...warningsOf(deps, elector, candidates)];
+  const lasting = lastingObstacle(chosen, wanted);
+  const successor = lasting === undefined ? chosen.find(({ obstacle }) => obstacle === undefined) : undefined;
+  const reasons = chosen.map(({ id, obstacle }) => `replica ${id}: ${obstacle}`).join('; ');
+  const obstacle = lasting ?? (successor === undefined ? `no replica can take over (${reasons})` : undefined);
+  const mayPass = chosen.some(({ obstacle }) => obstacle !== FOREIGN && obstacle !== INCOMPLETE);
+  return { candidates, successor, obstacle, mayPass, warnings };
+}
+
+/**
+ * Returns undefined if the group takes sends without this broker, or never could, or has no use for it now. Of a DLedger
+ * group, only the leader knows who is in sync.
+ */
+export async function whyNeeded({ role }: Pick<Member, 'role'>, elector: Elector): Promise<string | undefined> {
+  if (elector.kind === 'controller' ? !role.isInSyncSet && !role.isFollowing() : role.isSlave) return undefined;
+  const [others, needed] = [await elector.replicas(), elector.neededReplicas()];
+  const left = others.filter(({ inSync }) => inSync).length;
+  if (left >= needed || others.length < needed) return undefined;
+  return `a send needs ${needed} brokers in sync, and only ${left} would be left`;
+}
+
+function lastingObstacle(chosen: readonly Candidate[], wanted: string | undefined): string | undefined {
+  if (chosen.length === 0) return `the group has no other replica${wanted === undefined ? '' : ` ${wanted}`}`;
+  if (chosen.every(({ obstacle }) => obstacle === FOREIGN)) {
+    return (
+      `no replica can take over: ${FOREIGN}. Stopping this master moves the role all the same, ` +
+      'but sends then fail until clients have a new route'
+    );
+  }
+  return undefined;
+}
+
+async function obstacleOf(
+  { clock, config, pop, reach, store }: PlanDependencies,
+  { address, inSync }: Replica,
+  allowsIncomplete: boolean,
+): Promise<string | undefined> {
+  if (!inSync) return 'it is not in sync';
+  if (address === undefined) return 'no name server knows it';
+  try {
+    const peer = new PeerBroker(reach.invoke, address);
+    const body = await peer.ifKnown('GANTRY_GET_HANDOVER', {}, PROBE_MS);
+    if (body === undefined) return FOREIGN;
+    const { copiesPopRows, isFollowing } = parseJson(body) as unknown as HandoverState;
+    if (!copiesPopRows && (config.popConsumerKVServiceEnable || (await pop.openInRows(1)) > 0)) return NO_POP_ROWS;
+    if (!isFollowing) return 'it does not follow yet';
+    // With a bucket, a master reads from there what its disk lacks.
+    if (allowsIncomplete || config.gantryBucket !== '') return undefined;
+    const log = logExtentOf(readObject(await peer.json('GET_BROKER_RUNTIME_INFO', {}, PROBE_MS), 'table'));
+    const { fileReservedTime: hours, gantryLocalReservedBytes: bytes } = store.config;
+    return lacksOldLog(log, store.watermarks.minimum, hours, bytes, clock.now()) ? INCOMPLETE : undefined;
+  } catch (error) {
+    return errorText(error);
+  }
+}
+
+function* warningsOf({ store }: PlanDependencies, elector: Elector, others: readonly Candidate[]): Iterable<string> {
+  const { dLegerSelfId, preferredLeaderId } = store.config;
+  const left = others.filter(({ inSync }) => inSync).length;
+  const needed = elector.neededReplicas();
+  if (left < needed)
+    yield `A send needs ${needed} brokers in sync, and only ${left} would be left. Sends will fail if you stop this one.`;
+  const preferred = preferredLeaderId?.split(';').map((id) => id.trim());
+  if (elector.kind === 'dledger' && preferred?.includes(dLegerSelfId!))
+    yield 'This member is named in preferredLeaderId. It gets the lead back after 15 s, and sends can fail then.';
+}

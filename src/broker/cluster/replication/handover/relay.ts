@@ -1,0 +1,274 @@
+// Intercepts all requests that need the master, before they reach their handlers. During a handover the requests are
+// held. Afterwards the former master forwards them to the new one. RocketMQ has nothing like it: its clients keep a
+// route for 30 s, and with a single broker group their sends fail for that long.
+//
+// A request is forwarded inside GANTRY_FORWARD, which this broker signs with its own key. The client's permissions have
+// been checked here by then, and the request names its user for later checks. forwarded.ts is the other end.
+
+import { callerFields } from '../../../../auth/index.ts';
+import { errorText, GantryError } from '../../../../common/index.ts';
+import {
+  type Channel,
+  type ExtFields,
+  type HeldRequest,
+  type Request,
+  RequestCode,
+  type Responder,
+  ResponseCode,
+} from '../../../../remoting/index.ts';
+import type { HandlerRegistry } from '../../../base/requests/handler-registry.ts';
+import type { Rights } from '../../../base/rights.ts';
+import { SUBSCRIPTION } from '../../../consume/pull/pull-message.ts';
+import type { ConsumerManager } from '../../../state/client/consumer-manager.ts';
+import type { Member } from '../role/member.ts';
+import type { Forwarding } from './types.ts';
+
+type Dependencies = Pick<Member, 'peerClock' | 'reach' | 'role'> & {
+  readonly consumers: ConsumerManager;
+  readonly rights: Rights;
+};
+
+const SENDS: ReadonlySet<number> = new Set([
+  RequestCode.SEND_MESSAGE,
+  RequestCode.SEND_MESSAGE_V2,
+  RequestCode.SEND_BATCH_MESSAGE,
+]);
+const PULLS: ReadonlySet<number> = new Set([RequestCode.PULL_MESSAGE, RequestCode.LITE_PULL_MESSAGE]);
+
+/** These requests store a message, or read or change the progress of a group. */
+export const RELAYED: ReadonlySet<number> = new Set([
+  ...SENDS,
+  ...PULLS,
+  RequestCode.CONSUMER_SEND_MSG_BACK,
+  RequestCode.END_TRANSACTION,
+  RequestCode.RECALL_MESSAGE,
+  RequestCode.POP_MESSAGE,
+  RequestCode.NOTIFICATION,
+  RequestCode.ACK_MESSAGE,
+  RequestCode.BATCH_ACK_MESSAGE,
+  RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
+  RequestCode.POP_LITE_MESSAGE,
+  RequestCode.ACK_LITE_MESSAGE,
+  RequestCode.QUERY_CONSUMER_OFFSET,
+  RequestCode.UPDATE_CONSUMER_OFFSET,
+  RequestCode.LOCK_BATCH_MQ,
+  RequestCode.UNLOCK_BATCH_MQ,
+]);
+
+/**
+ * A former master forwards for this long, which is four times as long as a client keeps a route. Then it is a slave
+ * like any other.
+ */
+const FORWARD_MS = 120_000;
+/** The timeout of a forwarded request is this long, plus the time that the request asks to wait for messages. */
+const ANSWER_MS = 30_000;
+const MAX_POLL_MS = 600_000;
+/** Once held and forwarded requests exceed this many bytes, any connection that sends another is paused. */
+const MAX_BYTES = 64 * 1024 * 1024;
+/** Each request is counted as this many bytes plus its body. */
+const REQUEST_BYTES = 1024;
+/**
+ * A request is forwarded at most this many times, because for a moment two slaves may each believe that the other is
+ * the master.
+ */
+const MAX_HOPS = 3;
+
+interface Target {
+  readonly address: string;
+  readonly sinceMs: number;
+  requests: number;
+  lastSendMs: number;
+  lastSender: string | undefined;
+}
+
+export class Relay {
+  readonly #deps: Dependencies;
+  /** Undefined unless requests are being held. */
+  #held: HeldRequest[] | undefined;
+  #heldBytes = 0;
+  #awaited = 0;
+  #target: Target | undefined;
+  #forwardedBytes = 0;
+  readonly #paused = new Set<Channel>();
+  /** For each client, the brokers to which its requests were forwarded. They must be told when it disconnects. */
+  readonly #told = new WeakMap<Channel, Set<string>>();
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+  }
+
+  /** Returns a registry whose handlers get their requests through this relay. */
+  around(registry: HandlerRegistry): HandlerRegistry {
+    return {
+      register: (code, handler) => {
+        if (!RELAYED.has(code)) return registry.register(code, handler);
+        registry.register(code, (request) => {
+          if (this.#held !== undefined) return this.#hold(this.#held, request);
+          const target = this.#target && this.#liveTarget();
+          if (target === undefined) handler(request);
+          else this.#forward(target, request);
+        });
+      },
+    };
+  }
+
+  /**
+   * Whether requests are being held or forwarded. If so, a client need not abandon the requests that it has sent here.
+   */
+  get isRelaying(): boolean {
+    return this.#held !== undefined || this.#liveTarget() !== undefined;
+  }
+
+  /** The number of held requests whose senders wait for an answer. */
+  get awaited(): number {
+    return this.#awaited;
+  }
+
+  get forwarding(): Forwarding | undefined {
+    const target = this.#liveTarget();
+    if (target === undefined) return undefined;
+    const now = this.#deps.peerClock.monotonic();
+    const { lastSendMs, lastSender: from, requests, sinceMs } = target;
+    const lastSend = from === undefined ? undefined : { agoMs: Math.round(now - lastSendMs), from };
+    return { to: this.#addressOf(target), forMs: Math.round(now - sinceMs), requests, lastSend };
+  }
+
+  hold(): void {
+    this.#held ??= [];
+  }
+
+  /**
+   * Handles the held requests in their order, and returns their number. With `successor`, they and all later ones are
+   * forwarded. Handlers must not call this.
+   */
+  release(successor?: string): number {
+    const held = this.#held ?? [];
+    this.#held = undefined;
+    this.#heldBytes = 0;
+    this.#awaited = 0;
+    if (successor !== undefined) {
+      const sinceMs = this.#deps.peerClock.monotonic();
+      this.#target = { address: successor, sinceMs, requests: 0, lastSendMs: 0, lastSender: undefined };
+    }
+    this.#ease();
+    for (const request of held) request.again();
+    return held.length;
+  }
+
+  #liveTarget(): Target | undefined {
+    const { peerClock, role } = this.#deps;
+    const target = this.#target;
+    if (target !== undefined && (!role.isSlave || peerClock.monotonic() - target.sinceMs > FORWARD_MS))
+      this.#target = undefined;
+    return this.#target;
+  }
+
+  /** Returns the present master, since the successor may have handed over to another broker meanwhile. */
+  #addressOf(target: Target): string {
+    return this.#deps.role.masterAddr ?? target.address;
+  }
+
+  #hold(held: HeldRequest[], request: Request): void {
+    if (!request.oneway) this.#awaited++;
+    held.push(request.hold());
+    this.#heldBytes += REQUEST_BYTES + request.bodyEnd - request.bodyStart;
+    this.#press(request.channel);
+  }
+
+  #forward(target: Target, request: Request): void {
+    const { peerClock, reach } = this.#deps;
+    const { channel, code, header } = request;
+    const address = this.#addressOf(target);
+    const hops = header.intOr('gantryHops', 0) + 1;
+    if (hops > MAX_HOPS) return request.respond(ResponseCode.SERVICE_NOT_AVAILABLE, 'the group has no master now');
+    const pollMs = Math.max(0, header.longOr('suspendTimeoutMillis', 0), header.longOr('pollTime', 0));
+    const fields: ExtFields = {
+      ...header.toObject(),
+      ...(PULLS.has(code) && this.#subscriptionOf(request)),
+      ...callerFields(this.#deps.rights.callerOf(request)),
+      gantryCode: code,
+      gantryHops: hops,
+      gantryOneway: request.oneway,
+      gantryClient: channel.id,
+      gantryClientAddress: channel.remoteAddress,
+      gantryLanguage: header.languageCode,
+      gantryVersion: header.version,
+    };
+    target.requests++;
+    if (SENDS.has(code)) {
+      target.lastSendMs = peerClock.monotonic();
+      target.lastSender = channel.remoteAddress;
+    }
+    const body = request.bodyCopy();
+    const bytes = REQUEST_BYTES + body.length;
+    const responder = request.defer();
+    // Requests that wait for messages don't count against MAX_BYTES, or they could keep connections paused for their
+    // whole wait.
+    if (pollMs === 0) this.#forwardedBytes += bytes;
+    this.#press(channel);
+    void reach
+      .invoke(address, RequestCode.GANTRY_FORWARD, fields, body, ANSWER_MS + Math.min(pollMs, MAX_POLL_MS))
+      .then(
+        (answer) => responder.respond(answer.code, answer.remark, answer.ext, answer.body),
+        (error: unknown) => refuse(responder, address, error),
+      )
+      .finally(() => {
+        if (pollMs === 0) this.#forwardedBytes -= bytes;
+        this.#ease();
+      });
+    this.#tellWhenGone(channel, address);
+  }
+
+  /**
+   * Returns the fields that add the consumer's subscription to a forwarded pull. The new master may not know the
+   * subscription, because a consumer with an old route has not sent a heartbeat to the new master.
+   */
+  #subscriptionOf({ channel, header }: Request): ExtFields {
+    const sysFlag = header.int('sysFlag');
+    if ((sysFlag & SUBSCRIPTION) !== 0) return {};
+    const group = this.#deps.consumers.find(header.required('consumerGroup'));
+    const data = (group?.subscriptionsOf(channel) ?? group?.subscriptions)?.get(header.required('topic'))?.data;
+    if (data === undefined || data.subVersion < header.longOr('subVersion', 0)) return {};
+    return { sysFlag: sysFlag | SUBSCRIPTION, subscription: data.subString, expressionType: data.expressionType };
+  }
+
+  /**
+   * Tells the master when the client disconnects. Otherwise a pop that waits there would take messages for a client
+   * that has gone.
+   */
+  #tellWhenGone(channel: Channel, address: string): void {
+    const addresses = this.#told.get(channel) ?? new Set();
+    if (addresses.has(address)) return;
+    this.#told.set(channel, addresses.add(address));
+    channel.onClose(() => {
+      const fields = { gantryClient: channel.id, gantryGone: true };
+      // If this fails, the connection between the brokers has ended, and the master has dropped all clients that were
+      // forwarded over it.
+      this.#deps.reach.invoke(address, RequestCode.GANTRY_FORWARD, fields, null, ANSWER_MS).catch(() => {});
+    });
+  }
+
+  #press(channel: Channel): void {
+    if (this.#heldBytes + this.#forwardedBytes <= MAX_BYTES) return;
+    channel.holdInput();
+    this.#paused.add(channel);
+  }
+
+  #ease(): void {
+    if (this.#paused.size === 0 || this.#heldBytes + this.#forwardedBytes > MAX_BYTES / 2) return;
+    for (const channel of this.#paused) channel.resumeInput();
+    this.#paused.clear();
+  }
+}
+
+/**
+ * Answers a request that could not be forwarded. SERVICE_NOT_AVAILABLE makes a proxy send the request to another
+ * broker, so that code is used only if the request has certainly not reached the master.
+ */
+function refuse(responder: Responder, master: string, error: unknown): void {
+  const isUnsent = error instanceof GantryError && error.code === 'REMOTING_CONNECT';
+  responder.respond(
+    isUnsent ? ResponseCode.SERVICE_NOT_AVAILABLE : ResponseCode.SYSTEM_ERROR,
+    `this broker has handed over to ${master}, and cannot forward the request: ${errorText(error)}`,
+  );
+}

@@ -1,0 +1,17 @@
+import { waitFor } from '../../../../common/index.ts';
+import type { Member } from '../role/member.ts';
+
+/**
+ * The condition is checked this often. The interval is short because clients' requests are held during most of these
+ * waits.
+ */
+const LOOK_MS = 5;
+
+/** Returns true as soon as `isMet` does, and false after `limitMs` or when the broker stops. */
+export function reached(
+  { peerClock, role }: Pick<Member, 'peerClock' | 'role'>,
+  limitMs: number,
+  isMet: () => boolean | Promise<boolean>,
+): Promise<boolean> {
+  return waitFor(peerClock, isMet, { limitMs, everyMs: LOOK_MS, isCancelled: () => role.isStopped });
+}

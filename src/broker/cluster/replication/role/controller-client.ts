@@ -1,0 +1,155 @@
+// Sends a broker's requests to its controllers. Heartbeats go to all of them, everything else to their leader.
+
+import { endsWithin, errorText, GantryError, splitEntries, systemLookup, within } from '../../../../common/index.ts';
+import {
+  addressText,
+  type ExtFields,
+  type RemotingClient,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+} from '../../../../remoting/index.ts';
+import { refused } from '../../../base/name-servers.ts';
+import type { Member } from './member.ts';
+
+type Dependencies = Pick<Member, 'config' | 'peerClock'> & { readonly role: Pick<Member['role'], 'electors'> };
+
+const TIMEOUT_MS = 3000;
+/** While an answer is overdue, the controllers are asked for their leader after each pause of this length. */
+const OVERDUE_MS = 250;
+
+export class ControllerClient {
+  readonly #deps: Dependencies;
+  readonly #client: RemotingClient;
+  #addresses: readonly string[] = [];
+  #leader: string | undefined;
+  #leaderUntil = 0;
+  /** When the first of the requests began that have all failed since the leader last answered. */
+  #lostSince: number | undefined;
+  #answeredAt = 0;
+  #closed = false;
+
+  constructor(deps: Dependencies, client: RemotingClient) {
+    this.#deps = deps;
+    this.#client = client;
+  }
+
+  /** For how many ms no leader has answered, although it was asked. */
+  get lostMs(): number {
+    return this.#lostSince === undefined ? 0 : this.#deps.peerClock.monotonic() - this.#lostSince;
+  }
+
+  /** The controllers, as they were last looked up. */
+  get addresses(): readonly string[] {
+    return this.#addresses;
+  }
+
+  /** Returns the leader's answer, whatever its code. @throws GantryError if no leader answers. */
+  async invoke(code: number, ext: ExtFields, body: Uint8Array | null = null): Promise<RemotingResponse> {
+    const { config, peerClock } = this.#deps;
+    const beganAt = peerClock.monotonic();
+    try {
+      const leader = (peerClock.monotonic() < this.#leaderUntil && this.#leader) || (await this.#findLeader());
+      const header = {
+        clusterName: config.brokerClusterName,
+        brokerName: config.brokerName,
+        invokeTime: peerClock.now(),
+        ...ext,
+      };
+      const sent = this.#send(leader, code, header, body);
+      const successor = await this.#leaderWhileAwaiting(sent, leader);
+      if (successor !== undefined)
+        throw new GantryError('REMOTING_TIMEOUT', `${leader} is silent, and ${successor} leads`);
+      const response = await sent;
+      if (response.code === ResponseCode.CONTROLLER_NOT_LEADER) throw refused(response, `${leader}: `);
+      this.#lostSince = undefined;
+      this.#answeredAt = peerClock.monotonic();
+      return response;
+    } catch (error) {
+      this.#lostSince ??= Math.max(beganAt, this.#answeredAt);
+      this.#leader = undefined;
+      throw error;
+    }
+  }
+
+  /** Works like `invoke`, but throws if the answer is a refusal. */
+  async ask(code: number, ext: ExtFields = {}): Promise<RemotingResponse> {
+    const response = await this.invoke(code, ext);
+    if (response.code !== ResponseCode.SUCCESS) throw refused(response, `request ${code} is refused: `);
+    return response;
+  }
+
+  heartbeat(header: ExtFields): void {
+    for (const address of this.#addresses) {
+      // The failure is ignored here. Requests that need an answer report a controller that is down.
+      this.#client.invokeOneway(address, RequestCode.BROKER_HEARTBEAT, header, null).catch(() => {});
+    }
+  }
+
+  /** Closes the connections that carry the heartbeats, which makes the controller elect another master immediately. */
+  close(): void {
+    this.#closed = true;
+    for (const address of this.#addresses) this.#client.channel(address)?.close('this broker stops');
+  }
+
+  async #send(address: string, code: number, ext: ExtFields, body: Uint8Array | null): Promise<RemotingResponse> {
+    if (this.#closed) throw new GantryError('CLIENT_STATE', 'the broker stops');
+    return await this.#client.invoke(address, code, ext, body, TIMEOUT_MS);
+  }
+
+  async #findLeader(): Promise<string> {
+    const { config, peerClock } = this.#deps;
+    this.#addresses = await this.#configured();
+    const first = this.#askForLeader();
+    this.#leader = (await this.#leaderWhileAwaiting(first)) ?? (await first);
+    this.#leaderUntil = peerClock.monotonic() + config.syncControllerMetadataPeriod;
+    return this.#leader;
+  }
+
+  /**
+   * Returns a leader other than `known` that appears before `awaited` ends, or else undefined. A controller whose machine
+   * has vanished leaves each request open until its time-out, while the others elect a successor.
+   */
+  async #leaderWhileAwaiting(awaited: Promise<unknown>, known?: string): Promise<string | undefined> {
+    const { peerClock } = this.#deps;
+    const ended = awaited.then(none, none);
+    while (!(await endsWithin(peerClock, OVERDUE_MS, ended))) {
+      const found = Promise.race([this.#askForLeader().catch(none), ended]);
+      const leader = await within(peerClock, OVERDUE_MS, found, undefined);
+      // The address that a follower names may be another spelling of the known one.
+      const isOther = known === undefined || [known, leader].every((one) => this.#addresses.includes(one ?? ''));
+      if (leader !== undefined && leader !== known && isOther) return leader;
+    }
+    return undefined;
+  }
+
+  /** A follower may still name a leader that is gone. So its word counts only for a controller that is not asked itself. */
+  #askForLeader(): Promise<string> {
+    const addresses = this.#addresses;
+    const questions = addresses.map(async (address) => {
+      const { ext } = await this.#send(address, RequestCode.CONTROLLER_GET_METADATA_INFO, {}, null);
+      // The controllers' own list, of entries such as n0:host:port, is the same however a broker spells their addresses.
+      const peers = splitEntries(ext['peers'] ?? '').map((peer) => peer.slice(peer.indexOf(':') + 1));
+      this.#deps.role.electors = [...new Set([...peers, ...this.#addresses])];
+      if (ext['isLeader'] === 'true') return address;
+      const named = ext['controllerLeaderAddress'];
+      if (named && !addresses.includes(named)) return named;
+      throw new GantryError('RESPONSE', named ? `${address} follows ${named}` : `${address} knows no leader`);
+    });
+    return Promise.any(questions).catch(({ errors }: AggregateError) => {
+      throw new GantryError('REMOTING_CONNECT', errors.map((error) => errorText(error)).join('; '));
+    });
+  }
+
+  async #configured(): Promise<string[]> {
+    const { controllerAddr, fetchControllerAddrByDnsLookup } = this.#deps.config;
+    if (!fetchControllerAddrByDnsLookup) return splitEntries(controllerAddr);
+    const colon = controllerAddr.lastIndexOf(':');
+    const found = await systemLookup.addresses(controllerAddr.slice(0, colon));
+    return found.map(({ address }) => addressText(address, Number(controllerAddr.slice(colon + 1))));
+  }
+}
+
+function none(): undefined {
+  return undefined;
+}

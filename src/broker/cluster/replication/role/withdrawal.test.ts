@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FakeClock, silentLogger } from '../../../../common/index.ts';
+import { withdrawWhenCutOff } from './withdrawal.ts';
+
+type Arguments = Parameters<typeof withdrawWhenCutOff>;
+
+test('a master withdraws only while it lacks both its controllers and a slave that sends wait for', () => {
+  const peerClock = new FakeClock();
+  const store = { config: { allAckInSyncStateSet: true, inSyncReplicas: 1 }, replication: {} };
+  const state = { slaves: 2, calls: [] as boolean[] };
+  const elected = {
+    controllerLostMs: 0,
+    ha: {
+      syncStateSet: { members: [1, 2, 3], epoch: 1 },
+      runtimeInfo: () => ({ inSyncSlaveNums: state.slaves, haConnectionInfo: Array(state.slaves) }),
+    },
+  };
+  const registration = { setWithdrawn: (is: boolean) => state.calls.push(is) };
+  const deps = { peerClock, logger: silentLogger, store };
+  withdrawWhenCutOff(...([deps, elected, registration] as unknown as Arguments));
+  const after = (controllerLostMs: number, slaves: number): boolean[] => {
+    elected.controllerLostMs = controllerLostMs;
+    state.slaves = slaves;
+    peerClock.advance(1000);
+    return state.calls.splice(0);
+  };
+  assert.deepEqual(after(60_000, 2), []);
+  assert.deepEqual(after(0, 0), []);
+  assert.deepEqual(after(4000, 0), []);
+  assert.deepEqual(after(5000, 1), [true]);
+  assert.deepEqual(after(0, 1), [false]);
+  store.config.allAckInSyncStateSet = false;
+  assert.deepEqual(after(60_000, 0), []);
+  store.config.inSyncReplicas = 2;
+  assert.deepEqual(after(60_000, 0), [true]);
+});

@@ -1,0 +1,199 @@
+// Tells another Gantry broker what has changed in this broker's primary state since it last asked
+// (docs/formats/replica-requests.md). RocketMQ sends whole tables; here the cost depends only on how much has changed.
+// So a slave can ask five times a second, however large the tables are.
+
+import { type Clock, type Timer, toJson } from '../../../../common/index.ts';
+import { type Channel, type Request, ResponseCode } from '../../../../remoting/index.ts';
+import type { MessageStore } from '../../../../store/index.ts';
+import { bytesInTurns } from '../../../base/in-turns.ts';
+import { answerLater } from '../../../base/requests/handler-registry.ts';
+import type { Changes } from './changes.ts';
+import type { StateRegistry } from './registry.ts';
+
+export interface FeedDependencies {
+  readonly peerClock: Clock;
+  readonly store: MessageStore;
+  readonly registry: StateRegistry;
+  /** The queue offset in the journal up to which the state in memory is complete. */
+  journalEnd(): number;
+  maySeeSecrets(request: Request): boolean;
+}
+
+/** A broker that names no kinds in its request or answer is an older Gantry, which knows these. */
+export const FIRST_KINDS: readonly string[] = ['offsets', 'orderedPops', 'groupStarts', 'delays', 'timer', 'drain'];
+
+/**
+ * A reader says how many characters of entries an answer may have, and the kinds with unsent entries share them. For an
+ * older Gantry, which doesn't, the size doubles with each answer that leaves changes behind, so that it catches up
+ * however fast they are made.
+ */
+export const FIRST_PAGE_CHARS: number = 512 * 1024;
+export const MAX_PAGE_CHARS: number = 16 * 1024 * 1024;
+const MIN_KIND_CHARS = 16 * 1024;
+/** A reader whose connection has ended can go on over another one for this long. */
+const RETURN_MS = 60_000;
+/**
+ * Changes are kept for this many connections. Beyond that, the one that has not asked for the longest time must begin
+ * again.
+ */
+const MAX_READERS = 32;
+
+interface Reader {
+  /** The number of the answer that comes next. */
+  page: number;
+  pageChars: number;
+  readonly changes: Changes;
+  /** Names the reader across connections. */
+  readonly id: string;
+  /** The last answer, which is sent again if the reader has not got it in time. */
+  last?: Promise<Buffer>;
+}
+
+export class ChangeFeed {
+  readonly #deps: FeedDependencies;
+  /** The readers are in the order of their last requests. */
+  readonly #readers = new Map<Channel, Reader>();
+  /** The readers whose connections have ended, by id. */
+  readonly #away = new Map<string, { readonly reader: Reader; readonly timer: Timer }>();
+  readonly #watched = new WeakSet<Channel>();
+  /** With this in its id, no reader of an earlier run is taken for one of this run. */
+  readonly #bornMs: number;
+  #ids = 0;
+
+  constructor(deps: FeedDependencies) {
+    this.#deps = deps;
+    this.#bornMs = deps.peerClock.now();
+    // What was sent before may describe records that are gone.
+    deps.store.watchLog({
+      cut: () => {
+        for (const channel of this.#readers.keys()) this.#drop(channel);
+        for (const id of this.#away.keys()) this.#dropAway(id);
+      },
+    });
+  }
+
+  get hasReaders(): boolean {
+    return this.#readers.size > 0;
+  }
+
+  answer(request: Request): void {
+    const { header } = request;
+    const reader = this.#readerOf(request);
+    if (!isRepeated(reader, request)) {
+      reader.pageChars = Math.min(MAX_PAGE_CHARS, header.intOr('maxChars', reader.pageChars));
+      const pieces = this.#pieces(reader, reader.page++, header.bool('timerMetrics', false));
+      reader.last = bytesInTurns(this.#deps.peerClock, pieces);
+    }
+    const body = reader.last!;
+    answerLater(request, async (responder) => {
+      try {
+        responder.respond(ResponseCode.SUCCESS, null, null, await body);
+      } catch (error) {
+        // The entries of this answer are gone from the reader's changes.
+        reader.changes.hasOverflowed = true;
+        throw error;
+      }
+    });
+  }
+
+  /** A peer that asks for any page but the next or the last one has missed an answer, and gets everything again. */
+  #readerOf(request: Request): Reader {
+    const { maySeeSecrets, registry } = this.#deps;
+    const { channel, header } = request;
+    const readers = this.#readers;
+    this.#moveReader(request);
+    let reader = readers.get(channel);
+    const goesOn = reader !== undefined && (reader.page === header.intOr('page', 0) || isRepeated(reader, request));
+    if (reader === undefined || !goesOn || reader.changes.hasOverflowed) {
+      this.#drop(channel);
+      const names = header.get('kinds')?.split(',') ?? FIRST_KINDS;
+      const kinds = registry.copied.filter(({ isSecret, name }) => {
+        return names.includes(name) && (!isSecret || maySeeSecrets(request));
+      });
+      const id = `${this.#bornMs}-${++this.#ids}`;
+      reader = { id, page: 0, pageChars: FIRST_PAGE_CHARS, changes: registry.watch(kinds, 'everything') };
+    }
+    readers.delete(channel);
+    if (readers.size >= MAX_READERS) this.#drop(readers.keys().next().value!);
+    readers.set(channel, reader);
+    if (!this.#watched.has(channel)) channel.onClose(() => this.#left(channel));
+    this.#watched.add(channel);
+    return reader;
+  }
+
+  /** Gives a connection the reader that its request names, if that was on another connection. */
+  #moveReader(request: Request): void {
+    const { channel, header } = request;
+    const id = header.get('reader');
+    if (id === undefined || this.#readers.get(channel)?.id === id) return;
+    const [former, reader = this.#away.get(id)?.reader] = [...this.#readers].find(([, one]) => one.id === id) ?? [];
+    if (reader === undefined) return;
+    if (reader.changes.kinds.some(({ isSecret }) => isSecret) && !this.#deps.maySeeSecrets(request)) return;
+    if (former !== undefined) this.#readers.delete(former);
+    this.#away.get(id)?.timer.cancel();
+    this.#away.delete(id);
+    this.#drop(channel);
+    this.#readers.set(channel, reader);
+  }
+
+  #left(channel: Channel): void {
+    const reader = this.#readers.get(channel);
+    if (reader === undefined) return;
+    this.#readers.delete(channel);
+    if (this.#away.size >= MAX_READERS) this.#dropAway(this.#away.keys().next().value!);
+    this.#away.set(reader.id, {
+      reader,
+      timer: this.#deps.peerClock.after(RETURN_MS, () => this.#dropAway(reader.id)),
+    });
+  }
+
+  #dropAway(id: string): void {
+    const { reader, timer } = this.#away.get(id)!;
+    timer.cancel();
+    this.#deps.registry.unwatch(reader.changes);
+    this.#away.delete(id);
+  }
+
+  #drop(channel: Channel): void {
+    const reader = this.#readers.get(channel);
+    if (reader !== undefined) this.#deps.registry.unwatch(reader.changes);
+    this.#readers.delete(channel);
+  }
+
+  /**
+   * Other work runs between the pieces. The position in the journal is read first, so that the answer has all that it
+   * covers. The end of the log is read last, so that every message that the answer refers to comes before it.
+   */
+  *#pieces(reader: Reader, page: number, withStatistics: boolean): Generator<string> {
+    const { journalEnd, registry, store } = this.#deps;
+    const { changes, id, pageChars } = reader;
+    const { kinds } = changes;
+    const kindChars = Math.max(MIN_KIND_CHARS, pageChars / Math.max(1, kinds.filter((one) => changes.has(one)).length));
+    const head = { journal: journalEnd(), kinds: kinds.map(({ name }) => name), logEndBefore: store.watermarks.wrote };
+    yield toJson(head).slice(0, -1);
+    let hasMore = false;
+    for (const kind of registry.kinds.toReversed()) {
+      const isWanted = kinds.includes(kind);
+      if (isWanted && kind.entries !== undefined && !kind.feedsOnlyFields) {
+        yield `,"${kind.name}":`;
+        if (yield* changes.take(kind, kindChars)) hasMore = true;
+      }
+      // An older Gantry needs the version of the groups, although it doesn't ask for their entries.
+      if (!isWanted && kind.isSecret) continue;
+      for (const [name, text] of Object.entries(kind.fields?.(withStatistics) ?? {}))
+        if (text !== undefined) yield `,"${name}":${text}`;
+    }
+    reader.pageChars = hasMore ? 2 * pageChars : FIRST_PAGE_CHARS;
+    const { dispatched, wrote: logWritten } = store.watermarks;
+    // A reader waits until it has dispatched up to `logEnd`. Below minInSyncReplicas nothing more is confirmed until a
+    // replica joins, and a new one needs this answer to do so.
+    const isHeld = store.config.enableControllerMode && store.replication.shortage !== undefined;
+    const [logStart, logEnd] = [store.older.minimum, isHeld ? dispatched : logWritten];
+    const isMaster = store.config.brokerRole !== 'SLAVE';
+    yield `,${toJson({ hasMore, isMaster, logEnd, logStart, logWritten, page, reader: id }).slice(1)}`;
+  }
+}
+
+function isRepeated({ id, page }: Reader, { header }: Request): boolean {
+  return header.get('reader') === id && header.intOr('page', 0) === page - 1 && page > 0;
+}

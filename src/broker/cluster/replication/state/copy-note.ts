@@ -1,0 +1,64 @@
+// Says how complete this store's primary state is (gantry/state.json in docs/formats/gantry-folder.md).
+
+import { type JsonObject, type PrettyDocument, toJsonBytes } from '../../../../common/index.ts';
+import { type ConfigDependencies, ConfigManager } from '../../../base/config-manager.ts';
+import { readBoolean, readInteger, readList, readText } from '../../../base/json-fields.ts';
+
+export interface Noted {
+  /** The saved tables have the changes of all records of the journal below this queue offset. */
+  readonly journal: number;
+  /** Whether the log has begun anew, and the state that belongs to it has not been copied yet. */
+  readonly lacksSnapshot: boolean;
+  /** Whether the compaction logs were ever compared with a master's. */
+  readonly hasCompacted: boolean;
+  /**
+   * Set while a master with a fixed role has crashed, and has not compared its log with its slaves' since. It is also
+   * set while such a master copies its log back from a slave.
+   */
+  readonly awaitsSlaves?: true | undefined;
+  /** On a slave, the saved table has every topic with a record below this physical offset, unless it was deleted. */
+  readonly topicsKnownTo?: number | undefined;
+  /** Members have the same id once they have compared their users. */
+  readonly usersId: string | undefined;
+  readonly disputedUsers: readonly string[];
+}
+
+export class CopyNote extends ConfigManager {
+  #noted: Noted = { journal: 0, lacksSnapshot: false, hasCompacted: false, usersId: undefined, disputedUsers: [] };
+
+  constructor(deps: ConfigDependencies, root: string) {
+    super({ ...deps, folder: `${root}/gantry` }, 'state.json');
+  }
+
+  get noted(): Noted {
+    return this.#noted;
+  }
+
+  /** The change is not saved yet. */
+  change(news: Partial<Noted>): void {
+    const before = this.#noted;
+    this.#noted = { ...before, ...news };
+    if (Buffer.compare(toJsonBytes(before), toJsonBytes(this.#noted)) !== 0) this.markChanged();
+  }
+
+  /** Makes the next save write the file even if it has its default content. */
+  markUnsaved(): void {
+    this.markChanged();
+  }
+
+  protected override document(): PrettyDocument {
+    return { version: 1, ...this.#noted };
+  }
+
+  protected override decode(json: JsonObject): void {
+    this.#noted = {
+      journal: readInteger(json, 'journal') ?? 0,
+      lacksSnapshot: readBoolean(json, 'lacksSnapshot') ?? false,
+      hasCompacted: readBoolean(json, 'hasCompacted') ?? false,
+      awaitsSlaves: readBoolean(json, 'awaitsSlaves') || undefined,
+      topicsKnownTo: readInteger(json, 'topicsKnownTo'),
+      usersId: readText(json, 'usersId'),
+      disputedUsers: (readList(json, 'disputedUsers') ?? []).map(String),
+    };
+  }
+}

@@ -1,0 +1,99 @@
+// Declares all primary state of a broker. To add a kind, add it here, and its files to src/tables/store-files.ts.
+
+import type { AccessControl, AccountStore } from '../../../../auth/index.ts';
+import { toJson } from '../../../../common/index.ts';
+import type { Request } from '../../../../remoting/index.ts';
+import type { ConfigDependencies } from '../../../base/config-manager.ts';
+import { EntryTable } from '../../../base/entry-table.ts';
+import type { RuntimeConfig } from '../../../base/runtime-config.ts';
+import type { EventHistory } from '../../../state/history/event-history.ts';
+import { AccountKind, accountFiles } from './account-kind.ts';
+import { CopyNote } from './copy-note.ts';
+import { type DefinitionDependencies, definitionKinds } from './definition-kinds.ts';
+import { eventKind } from './event-kind.ts';
+import { JavaTierKind } from './java-tier-kind.ts';
+import type { StateKind } from './kind.ts';
+import { PrimaryState, type StateDependencies } from './primary-state.ts';
+import { type ProgressDependencies, progressKinds } from './progress-kinds.ts';
+import { queueKinds, storeFile } from './queue-kinds.ts';
+import { StateRegistry, tableKind } from './registry.ts';
+import { SettingKind } from './setting-kind.ts';
+import { TopicRecovery } from './topic-recovery.ts';
+
+type Dependencies = Omit<DefinitionDependencies, 'copyAgain'> &
+  ProgressDependencies &
+  Omit<StateDependencies, 'note' | 'recovery' | 'registry' | 'restoreSettings' | 'maySeeSecrets'> & {
+    readonly config: { readonly brokerName: string; readonly gantryBucket: string };
+    readonly backup: () => { readonly note: unknown; adoptNote(json: unknown): void } | undefined;
+    readonly settings: RuntimeConfig;
+    readonly history: EventHistory;
+    readonly schedule: { readonly cancelled: EntryTable };
+    readonly savedClients: { readonly locks: EntryTable; readonly differences: EntryTable };
+    readonly transactions: { readonly outcomes: { readonly rollbacks: EntryTable } };
+    /** It is undefined if the broker keeps no users. */
+    readonly accounts: AccountStore | undefined;
+    readonly access: Pick<AccessControl, 'enabled'> | undefined;
+  };
+
+export function createState(deps: Dependencies, files: ConfigDependencies): PrimaryState {
+  const { access, accounts, peerClock, store } = deps;
+  const { fs } = files;
+  const { enableControllerMode, storePathEpochFile, storePathRootDir: root } = store.config;
+  const note = new CopyNote(files, root);
+  const table = new EntryTable(files, 'gantrySettings.json');
+  const versions = new EntryTable(files, 'gantryUserVersions.json');
+  const isMaster = (): boolean => store.config.brokerRole !== 'SLAVE';
+  const settings = new SettingKind({
+    ...deps,
+    table,
+    isMaster,
+    copyId: () => store.replication.standing.copyId,
+    hasReplicas: () => state.hasReplicas(),
+  });
+  const backupOnly = (name: string, list: NonNullable<StateKind['files']>): StateKind => {
+    return { name, title: name, needsLog: false, files: list };
+  };
+  if (accounts !== undefined) accounts.isCopy = () => !isMaster();
+  const registry = new StateRegistry(peerClock, [
+    // A slave gets the epochs with the log.
+    backupOnly('epochs', () =>
+      enableControllerMode ? [storeFile(fs, root, 'epochFileCheckpoint', storePathEpochFile)] : [],
+    ),
+    // The name server of `gantry start` keeps its settings in the broker's store.
+    backupOnly('kvConfig', () => [{ ...storeFile(fs, root, 'gantry/kvConfig.json'), isProgress: false }]),
+    new JavaTierKind(fs, root),
+    backupOnly('accountFiles', () => accountFiles(fs, root)),
+    ...(accounts === undefined ? [] : [new AccountKind({ ...deps, accounts, note, versions })]),
+    settings,
+    ...definitionKinds({ ...deps, copyAgain: () => state.copyAgain() }),
+    tableKind(peerClock, 'queueLocks', 'queue locks', deps.savedClients.locks),
+    tableKind(peerClock, 'subscriptions', 'differing subscriptions', deps.savedClients.differences),
+    tableKind(peerClock, 'rollbacks', 'rollbacks by operators', deps.transactions.outcomes.rollbacks),
+    tableKind(peerClock, 'cancelled', 'cancelled messages', deps.schedule.cancelled),
+    ...queueKinds({ ...deps, fs, note, beginSnapshot: () => state.beginSnapshot() }),
+    ...progressKinds(deps),
+    eventKind(peerClock, deps.history),
+    ...(deps.config.gantryBucket === '' ? [] : [backupKind(deps.backup)]),
+  ]);
+  const state: PrimaryState = new PrimaryState({
+    ...deps,
+    note,
+    registry,
+    recovery: new TopicRecovery({ ...deps, note }),
+    restoreSettings: () => settings.restore(),
+    maySeeSecrets: ({ header }: Request) =>
+      access?.enabled !== true || accounts?.get(header.get('AccessKey') ?? '')?.isSuper === true,
+  });
+  return state;
+}
+
+/** Which backup in the bucket is the group's. A restore writes that itself. */
+function backupKind(backup: Dependencies['backup']): StateKind {
+  return {
+    name: 'backup',
+    title: 'note of the backup',
+    needsLog: true,
+    fields: () => ({ backupNote: toJson(backup()?.note ?? null) }),
+    adopt: ({ fields }) => backup()?.adoptNote(fields?.['backupNote']),
+  };
+}

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FakeClock, type JsonObject, silentLogger } from '../../../../common/index.ts';
+import { type SettingDependencies, SettingKind } from './setting-kind.ts';
+
+const KEY = 'timerMaxDelaySec';
+
+/** Starts a broker whose file has `inFile`, makes the given changes, and returns the value in force. */
+function start(saved: Map<string, JsonObject>, copyId: string | undefined, inFile: string, ...changes: string[]) {
+  let value = inFile;
+  let listener = (_key: string, _value: string): void => {};
+  const set = (next: string): void => {
+    listener(KEY, next);
+    value = next;
+  };
+  const settings = {
+    hasOwnFile: true,
+    value: () => value,
+    beforeChange: (given: typeof listener) => (listener = given),
+    change: (body: Uint8Array) => set(Buffer.from(body).toString().trim().split('=')[1]!),
+  };
+  const table = {
+    keys: () => saved.keys(),
+    entry: saved.get.bind(saved),
+    persistIfChanged() {},
+    adoptEntry: saved.set.bind(saved),
+  };
+  const around = { clock: new FakeClock(), logger: silentLogger, isMaster: () => true, hasReplicas: () => true };
+  new SettingKind({ ...around, settings, table, copyId: () => copyId } as unknown as SettingDependencies).restore();
+  for (const change of changes) set(change);
+  return value;
+}
+
+test('every restore with the original file gets the live setting, also of a store that was restored before', () => {
+  const saved = new Map<string, JsonObject>();
+  start(saved, undefined, '1', '2');
+  start(saved, undefined, '2', '3');
+  assert.equal(start(saved, 'first copy', '1'), '3');
+  assert.equal(start(saved, 'second copy', '1'), '3');
+});
+
+test('an edit of the file is not undone, neither in the original nor after a restore', () => {
+  const saved = new Map<string, JsonObject>();
+  start(saved, undefined, '1', '2');
+  assert.equal(start(saved, undefined, '1'), '1');
+  assert.equal(start(saved, 'copy', '7'), '7');
+  assert.equal(start(saved, 'copy', '1'), '2');
+  assert.equal(start(saved, 'copy', '1'), '1');
+});
+
+test('a former master saves an adopted value that a failed request has already put in force', () => {
+  const values = { inForce: '1', inFile: '1' };
+  let listener = (_key: string, _value: string): void => {};
+  const settings = {
+    value: () => values.inForce,
+    beforeChange: (given: typeof listener) => (listener = given),
+    change: (body: Uint8Array) => (values.inFile = Buffer.from(body).toString().trim().split('=')[1]!),
+  };
+  const saved = new Map<string, JsonObject>();
+  const table = { entry: saved.get.bind(saved), persistIfChanged() {}, adoptEntry: saved.set.bind(saved) };
+  const around = { clock: new FakeClock(), logger: silentLogger, isMaster: () => true, hasReplicas: () => true };
+  const kind = new SettingKind({ ...around, settings, table } as unknown as SettingDependencies);
+  listener(KEY, '2');
+  values.inForce = '2';
+  kind.adopt({ entries: { [KEY]: { value: '2', atMs: around.clock.now() + 1 } }, fields: undefined, isWhole: false });
+  assert.equal(values.inFile, '2');
+});

@@ -1,0 +1,142 @@
+// Live settings that a request has changed, as primary state (config/gantrySettings.json). A member adopts each change
+// once, and saves it in its own file like any other. So an operator who edits that file later is not overruled.
+
+import { editProperties, MACHINE_SETTINGS } from '../../../../common/config/index.ts';
+import { type BaseDependencies, clearFinding, errorText, GantryError, raiseFinding } from '../../../../common/index.ts';
+import type { EntryTable } from '../../../base/entry-table.ts';
+import { readInteger, readObject, readText } from '../../../base/json-fields.ts';
+import type { RuntimeConfig } from '../../../base/runtime-config.ts';
+import { SETTINGS_DIFFER } from './copy-status.ts';
+import type { Entries, Part, StateKind } from './kind.ts';
+
+export interface SettingDependencies extends BaseDependencies {
+  readonly settings: RuntimeConfig;
+  readonly table: EntryTable;
+  isMaster(): boolean;
+  /** Identifies a store that was restored or copied. */
+  copyId(): string | undefined;
+  /** Whether this broker is a master that has, or should have, replicas. */
+  hasReplicas(): boolean;
+}
+
+const FINDING = 'setting-not-copied';
+
+export class SettingKind implements StateKind {
+  readonly name = 'settings';
+  readonly title = 'live settings';
+  readonly needsLog = false;
+  readonly tables: readonly EntryTable[];
+  /** An entry has the value as text, and in `atMs` when it was set. One that an edit has superseded is not sent. */
+  readonly entries: Entries;
+  readonly #deps: SettingDependencies;
+  /** The values that this broker has started with, for the settings that have changed since. */
+  readonly #atStart = new Map<string, string>();
+  #onlyHere: readonly string[] = [];
+
+  constructor(deps: SettingDependencies) {
+    const { clock, isMaster, settings, table } = deps;
+    this.#deps = deps;
+    this.tables = [table];
+    this.entries = {
+      keys: () => table.keys(),
+      entry: (key) => (table.entry(key)?.['value'] === this.#valueOf(key) ? table.entry(key) : undefined),
+      whenChanged: (listener) => table.whenChanged(listener),
+    };
+    settings.beforeChange((key, value) => {
+      if (!this.#atStart.has(key)) this.#atStart.set(key, this.#valueOf(key));
+      if (!isMaster() || MACHINE_SETTINGS.includes(key)) return;
+      const isFirst = table.entry(key) === undefined;
+      this.#note(key, String(value), clock.now());
+      // A restore needs the original value, which the configuration file is about to lose.
+      if (isFirst) table.persistIfChanged();
+    });
+  }
+
+  /**
+   * Makes the changes again that this start has lost: in a store that was restored or copied, and on a member of a
+   * group without a file of its own. A setting that has another value than at the last start stays as it is.
+   */
+  restore(): void {
+    const { logger, settings, table } = this.#deps;
+    const copyId = this.#deps.copyId();
+    for (const key of [...table.keys()]) {
+      const entry = table.entry(key)!;
+      // Each copy makes a change only once, because its file keeps it. A copy of that copy may have another file.
+      const isRestored = copyId !== undefined && (entry['restoredIn'] !== copyId || !settings.hasOwnFile);
+      const isLost = isRestored || (!settings.hasOwnFile && entry['inGroup'] === true);
+      // The file of a restored broker may be the original one, which has none of the saved changes.
+      const bases = [readText(entry, 'atStart'), isRestored ? readText(entry, 'original') : undefined];
+      if (!isLost) continue;
+      const [saved, configured] = [readText(entry, 'value') ?? '', this.#valueOf(key)];
+      if (!bases.includes(configured)) {
+        if (saved !== configured)
+          logger.info(`${key}=${configured} is configured, so the saved value ${saved} is not used`);
+        continue;
+      }
+      this.#change(key, saved);
+      table.adoptEntry(key, isRestored ? { ...entry, restoredIn: copyId } : entry);
+    }
+  }
+
+  adopt({ entries, isWhole }: Part): void {
+    for (const key of Object.keys(entries)) {
+      const entry = readObject(entries, key);
+      const [value, atMs] = entry === undefined ? [] : [readText(entry, 'value'), readInteger(entry, 'atMs')];
+      const own = this.#deps.table.entry(key);
+      const isKnown = own !== undefined && own['atMs'] === atMs && own['value'] === value;
+      if (value === undefined || isKnown || MACHINE_SETTINGS.includes(key)) continue;
+      if (this.#change(key, value, true)) this.#note(key, value, atMs ?? 0, readText(entry!, 'original'));
+    }
+    const suspects = isWhole ? [...this.entries.keys()] : this.#onlyHere;
+    this.#report(suspects.filter((key) => this.entries.entry(key) !== undefined && !(key in entries)));
+  }
+
+  /** A master lacks a change if it ran an older version when that was made. Its own value is not known here. */
+  #report(onlyHere: readonly string[]): void {
+    const { isMaster, logger } = this.#deps;
+    this.#onlyHere = onlyHere;
+    if (onlyHere.length === 0 || isMaster()) return clearFinding(logger, SETTINGS_DIFFER);
+    raiseFinding(logger, {
+      id: SETTINGS_DIFFER,
+      severity: 'note',
+      text: `This slave has the live settings ${onlyHere.map((key) => `${key}=${this.#valueOf(key)}`).join(', ')}, of which its master has no record. A failover may change their values.`,
+      advice: 'Set each of them again with "gantry config set".',
+    });
+  }
+
+  #valueOf(key: string): string {
+    return String(this.#deps.settings.value(key));
+  }
+
+  /** A member takes the master's `original`, because its own file may have kept a change that its table has lost. */
+  #note(key: string, value: string, atMs: number, theirs?: string): void {
+    const { hasReplicas, isMaster, table } = this.#deps;
+    const atStart = this.#atStart.get(key) ?? this.#valueOf(key);
+    const original = theirs ?? readText(table.entry(key) ?? {}, 'original') ?? atStart;
+    // The change of a single broker is noted too, for its backup and for replicas that may join it.
+    table.adoptEntry(key, { value, atMs, atStart, original, inGroup: !isMaster() || hasReplicas() });
+  }
+
+  /** A setting that this member refuses holds up nothing else. @throws GantryError DISK_FULL if `isRetried` */
+  #change(key: string, value: string, isRetried = false): boolean {
+    const { clock, logger, settings } = this.#deps;
+    try {
+      // An earlier change may be in force without being in the file, if the disk was full.
+      if (value !== this.#valueOf(key) || this.#atStart.has(key))
+        settings.change(Buffer.from(editProperties('', key, value)), 'the master', clock.now());
+      clearFinding(logger, FINDING, key);
+      return true;
+    } catch (error) {
+      if (isRetried && error instanceof GantryError && error.code === 'DISK_FULL') throw error;
+      raiseFinding(logger, {
+        id: FINDING,
+        subject: key,
+        severity: 'warning',
+        text: `The group's setting ${key}=${value} could not be taken over here: ${errorText(error)}.`,
+        advice:
+          "Set it in this broker's configuration file, with the settings that it needs, and start the broker again.",
+      });
+      return false;
+    }
+  }
+}

@@ -1,0 +1,318 @@
+// Distributes news about lite topics to the clients that subscribe to them. A client may subscribe to thousands of lite
+// topics, but its next pop reads only those for which it has an event. An event is the name of a queue. It goes to one
+// client of each group. A client can hold only a limited number of events.
+//
+//   message arrives ─────┐
+//   queue is unblocked ──┼─► event for one client of the group; its waiting pop is woken
+//   new subscription ────┘       │ no client has room ─► later, all its subscriptions are checked ("full dispatch")
+//                                └ the client doesn't pop ─► its events go to another client (scan)
+//
+// A full dispatch makes up for events that could not be given to anybody: it checks all subscriptions of a client for
+// unread messages. Each planned full dispatch has its own timer, whereas RocketMQ's LiteEventDispatcher looks for due
+// ones every liteEventCheckInterval.
+
+import { type BaseDependencies, type Random, type Timer, TimeSlice } from '../../../common/index.ts';
+import type { MessageStore } from '../../../store/index.ts';
+import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
+import type { SubscriptionGroupManager } from '../../state/subscription/subscription-group-manager.ts';
+import { isLiteQueueOf } from '../../state/topic/lite-names.ts';
+import { bindTopicOf, isWildcardGroup, maxEvents } from './lite-metadata.ts';
+import type { LiteSettings } from './lite-settings.ts';
+import type { ClientGroup, LiteSubscriptions, SubscriptionListener } from './lite-subscriptions.ts';
+
+/**
+ * A client counts as blocked if it has events and doesn't pop for INACTIVE_MS, or if it doesn't pop at all for
+ * LONG_POLLING_MS.
+ */
+const INACTIVE_MS = 10_000;
+const LONG_POLLING_MS = 35_000;
+/** A client that has popped within this time counts as active. */
+const ACTIVE_MS = 5000;
+/** After a client was blocked, other clients are preferred for this time. */
+const BLACKLIST_MS = 10_000;
+/** A full dispatch adds events only if the client has fewer than this share of its limit. */
+const LOW_WATER = 0.2;
+const MIN_DELAY_MS = 50;
+/** When a wildcard group gets a new client, its full dispatch follows after this time. */
+const NEW_WILDCARD_MS = 5000;
+
+interface ClientEvents {
+  readonly group: string;
+  readonly queues: Set<string>;
+  readonly maxSize: number;
+  /** The wall-clock time in ms of the last pop. */
+  accessedAt: number;
+}
+
+export interface LiteEventsOptions extends BaseDependencies {
+  readonly config: LiteSettings;
+  readonly random: Random;
+  readonly groups: SubscriptionGroupManager;
+  readonly offsets: ConsumerOffsetManager;
+  readonly subscriptions: LiteSubscriptions;
+  readonly endOf: (queue: string) => number;
+  readonly store: MessageStore;
+  /** Wakes a waiting pop of a client. */
+  readonly wake: (clientId: string) => void;
+}
+
+export class LiteEvents implements SubscriptionListener {
+  readonly #options: LiteEventsOptions;
+  readonly #clients = new Map<string, ClientEvents>();
+  /** Clients that were blocked, with the time until which others are preferred. */
+  readonly #blacklist = new Map<string, number>();
+  /** Planned full dispatches, by client or by wildcard group. */
+  readonly #full = new Map<string, Timer>();
+  #stopped = false;
+
+  constructor(options: LiteEventsOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the number of clients that have or had events. */
+  get size(): number {
+    return this.#clients.size;
+  }
+
+  /** Returns the wall-clock time in ms of a client's last pop, or -1 if unknown. */
+  lastAccess(clientId: string): number {
+    return this.#clients.get(clientId)?.accessedAt ?? -1;
+  }
+
+  /** A message has arrived in a queue: creates an event for every group that subscribes to it. */
+  arrived(queue: string): void {
+    const { config, subscriptions } = this.#options;
+    if (!config.enableLiteEventMode || subscriptions.isEmpty) return;
+    for (const clients of subscriptions.allSubscribers(queue).values()) this.#give(queue, clients, undefined);
+  }
+
+  /** Creates an event for one group. It goes to a client other than `except`, if possible. */
+  dispatch(group: string, queue: string, except?: string): void {
+    if (!this.#options.config.enableLiteEventMode) return;
+    this.#give(queue, this.#options.subscriptions.subscribers(group, queue), except);
+  }
+
+  /** Removes and returns the next event of a client; undefined if there is none. */
+  next(clientId: string): string | undefined {
+    const events = this.#clients.get(clientId);
+    if (events === undefined) return undefined;
+    events.accessedAt = this.#options.clock.now();
+    for (const queue of events.queues) {
+      events.queues.delete(queue);
+      return queue;
+    }
+    return undefined;
+  }
+
+  hasNext(clientId: string): boolean {
+    return (this.#clients.get(clientId)?.queues.size ?? 0) > 0;
+  }
+
+  /** Records the time of a client's pop. As in RocketMQ, a client that never had an event is ignored. */
+  asked(clientId: string): void {
+    const events = this.#clients.get(clientId);
+    if (events !== undefined) events.accessedAt = this.#options.clock.now();
+  }
+
+  /** The queue of an event could not be read: plans a full dispatch for the client. */
+  failed(clientId: string, group: string): void {
+    const { config, groups } = this.#options;
+    if (isWildcardGroup(groups.find(group)))
+      this.#fullForGroupIn(group, config.liteEventFullDispatchDelayTimeForWildcardGroup);
+    else this.#fullForClientIn(clientId, group, config.liteEventFullDispatchDelayTime);
+  }
+
+  subscribed(_clientId: string, group: string, queue: string): void {
+    const { endOf, groups } = this.#options;
+    if (isWildcardGroup(groups.find(group))) this.#fullForGroupIn(group, NEW_WILDCARD_MS);
+    else if (endOf(queue) > 0) this.dispatch(group, queue);
+  }
+
+  /**
+   * Passes the event to another client. Unlike in RocketMQ, a client can't pop from a lite topic that it no longer
+   * subscribes to.
+   */
+  unsubscribed(clientId: string, group: string, queue: string): void {
+    if (this.#clients.get(clientId)?.queues.delete(queue) === true) this.dispatch(group, queue);
+  }
+
+  gone(clientId: string): void {
+    this.#full.get(clientId)?.cancel();
+    this.#full.delete(clientId);
+    this.#takeFrom(clientId);
+  }
+
+  /** Moves the events of blocked clients to others. It runs every liteEventCheckInterval. */
+  scan(): void {
+    const { clock, logger } = this.#options;
+    const now = clock.now();
+    for (const [clientId, until] of this.#blacklist) if (until <= now) this.#blacklist.delete(clientId);
+    for (const [clientId, events] of this.#clients) {
+      if (!this.#isBlocked(events)) continue;
+      if (events.queues.size > 0) {
+        logger.warn(`${clientId} does not fetch ${events.queues.size} lite topics that it was given: others get them`);
+      }
+      this.#blacklist.set(clientId, now + BLACKLIST_MS);
+      this.#takeFrom(clientId);
+    }
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    for (const timer of this.#full.values()) timer.cancel();
+    this.#full.clear();
+    this.#clients.clear();
+  }
+
+  /** Checks all subscriptions of a client for unread messages. RocketMQ calls this doFullDispatchForClient. */
+  fullForClient(clientId: string, group: string): void {
+    const { config, endOf, offsets, subscriptions } = this.#options;
+    const subscription = subscriptions.of(clientId);
+    if (!config.enableLiteEventMode || subscription === undefined || subscription.queues.size === 0) return;
+    const events = this.#eventsOf(clientId, group);
+    const again = (spreadMs: number): void =>
+      this.#fullForClientIn(clientId, group, config.liteEventFullDispatchDelayTime + this.#upTo(spreadMs));
+    const active = this.#options.clock.now() - events.accessedAt < ACTIVE_MS;
+    if (this.#isBlocked(events)) return again(15_000);
+    if (events.queues.size / events.maxSize >= LOW_WATER) return again(active ? 0 : 10_000);
+    for (const queue of subscription.queues) {
+      const end = endOf(queue);
+      if (end <= 0 || offsets.query(group, queue, 0) >= end) continue;
+      if (!add(events, queue)) {
+        again(active ? 0 : 15_000);
+        break;
+      }
+    }
+    // Wakes several waiting pops, so that they share the events.
+    for (let left = events.queues.size; left > 0; left -= 10) this.#options.wake(clientId);
+  }
+
+  fullForGroup(group: string): void {
+    const { groups, subscriptions } = this.#options;
+    if (isWildcardGroup(groups.find(group))) this.#fullForWildcard(group);
+    else for (const clientId of subscriptions.clientsOf(group)) this.fullForClient(clientId, group);
+  }
+
+  #fullForWildcard(group: string): void {
+    const { clock, config, groups, store } = this.#options;
+    const parent = bindTopicOf(groups.find(group));
+    if (!config.enableLiteEventMode || parent === undefined) return;
+    const queues = store.queues()[Symbol.iterator]();
+    const step = (): void => {
+      if (this.#stopped) return;
+      const slice = new TimeSlice(clock);
+      do {
+        const { done, value } = queues.next();
+        if (done) return;
+        if (isLiteQueueOf(value.topic, parent) && !this.#giveToWildcard(group, parent, value.topic)) return;
+      } while (!slice.step());
+      clock.soon(step);
+    };
+    step();
+  }
+
+  /** Returns false if no client of the group has room for more events. */
+  #giveToWildcard(group: string, parent: string, queue: string): boolean {
+    const { endOf, offsets, subscriptions } = this.#options;
+    const end = endOf(queue);
+    if (end <= 0 || offsets.query(group, queue, 0) >= end) return true;
+    const clients = subscriptions.wildcardSubscribers(group, parent);
+    return clients.length > 0 && this.#give(queue, clients, undefined);
+  }
+
+  /**
+   * Adds an event to one of the clients, all of the same group. Returns false if none has room. RocketMQ calls this
+   * selectAndDispatch.
+   */
+  #give(queue: string, clients: readonly ClientGroup[], except: string | undefined): boolean {
+    if (clients.length === 0) return true;
+    const { config, groups, random, wake } = this.#options;
+    const { group } = clients[0]!;
+    const wildcard = isWildcardGroup(groups.find(group));
+    const fallback: string[] = [];
+    const start = clients.length === 1 ? 0 : random.int(clients.length);
+    for (let i = 0; i < clients.length; i++) {
+      const { clientId } = clients[(start + i) % clients.length]!;
+      const isLast = clientId === except || (this.#isListed(clientId) && !wildcard);
+      if (isLast) fallback.push(clientId);
+      else if (!this.#isListed(clientId) && this.#offer(queue, clientId, group, wildcard)) {
+        wake(clientId);
+        return true;
+      }
+    }
+    for (const clientId of fallback) {
+      if (!this.#offer(queue, clientId, group, wildcard)) continue;
+      wake(clientId);
+      return true;
+    }
+    if (wildcard) this.#fullForGroupIn(group, config.liteEventFullDispatchDelayTimeForWildcardGroup);
+    return false;
+  }
+
+  #isListed(clientId: string): boolean {
+    return (this.#blacklist.get(clientId) ?? 0) > this.#options.clock.now();
+  }
+
+  #offer(queue: string, clientId: string, group: string, wildcard: boolean): boolean {
+    if (add(this.#eventsOf(clientId, group), queue)) return true;
+    if (!wildcard) {
+      const spread = this.#isListed(clientId) ? this.#upTo(15_000) : 0;
+      this.#fullForClientIn(clientId, group, this.#options.config.liteEventFullDispatchDelayTime + spread);
+    }
+    return false;
+  }
+
+  #eventsOf(clientId: string, group: string): ClientEvents {
+    let events = this.#clients.get(clientId);
+    if (events === undefined) {
+      const { clock, config, groups } = this.#options;
+      const maxSize = maxEvents(groups.find(group), config.maxClientEventCount);
+      events = { group, queues: new Set(), maxSize, accessedAt: clock.now() };
+      this.#clients.set(clientId, events);
+    }
+    return events;
+  }
+
+  /** RocketMQ calls this maybeBlock. */
+  #isBlocked({ accessedAt, queues }: ClientEvents): boolean {
+    const silent = this.#options.clock.now() - accessedAt;
+    return silent > LONG_POLLING_MS || (queues.size > 0 && silent > INACTIVE_MS);
+  }
+
+  #takeFrom(clientId: string): void {
+    const events = this.#clients.get(clientId);
+    if (events === undefined) return;
+    this.#clients.delete(clientId);
+    for (const queue of events.queues) this.dispatch(events.group, queue, clientId);
+  }
+
+  #fullForClientIn(clientId: string, group: string, delayMs: number): void {
+    this.#fullIn(clientId, delayMs, () => this.fullForClient(clientId, group));
+  }
+
+  /** Plans a full dispatch for a group, under a key that can't be equal to a client id. */
+  #fullForGroupIn(group: string, delayMs: number): void {
+    this.#fullIn(`$${group}$`, delayMs, () => this.fullForGroup(group));
+  }
+
+  #fullIn(key: string, delayMs: number, run: () => void): void {
+    if (this.#stopped || this.#full.has(key)) return;
+    const timer = this.#options.clock.after(Math.max(MIN_DELAY_MS, delayMs), () => {
+      this.#full.delete(key);
+      run();
+    });
+    this.#full.set(key, timer);
+  }
+
+  #upTo(ms: number): number {
+    return ms === 0 ? 0 : this.#options.random.int(ms);
+  }
+}
+
+/** Returns false if the client has no room for more events. */
+function add({ queues, maxSize }: ClientEvents, queue: string): boolean {
+  if (queues.has(queue)) return true;
+  if (queues.size >= maxSize) return false;
+  queues.add(queue);
+  return true;
+}

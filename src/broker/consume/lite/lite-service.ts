@@ -1,0 +1,102 @@
+// Lite topics are very many small topics below one parent topic, for example one for each chat session. A lite topic is
+// created by its first message, and can expire. Each is stored as a light queue (LMQ); see lite-names.ts. This class
+// creates the parts that work in the background, which RocketMQ keeps in BrokerController.
+//
+//   LiteSubscriptions   which client subscribes to what     LiteOrder       delivered, unacknowledged messages
+//   LiteEvents          which client must read what         LiteLifecycle   deletes expired lite topics
+//   LiteHold            pops that wait for messages         LiteLags        unread messages
+
+import { type BaseDependencies, type Clock, everyLive, type Random, type Timer } from '../../../common/index.ts';
+import type { MessageStore } from '../../../store/index.ts';
+import type { BrokerConfig } from '../../base/broker-config.ts';
+import type { PollingLimits } from '../../base/longpolling/waiting-request.ts';
+import type { NameServers } from '../../base/name-servers.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
+import { isLiteQueue } from '../../state/topic/lite-names.ts';
+import { LiteEvents } from './lite-events.ts';
+import { LiteHold } from './lite-hold.ts';
+import { LiteLags } from './lite-lag.ts';
+import { LiteLifecycle } from './lite-lifecycle.ts';
+import { LiteOrder } from './lite-order.ts';
+import type { LiteSettings } from './lite-settings.ts';
+import { LiteSharding } from './lite-sharding.ts';
+import { LiteSubscriptions } from './lite-subscriptions.ts';
+import { writeQueues } from './write-queues.ts';
+
+/** The time in ms between two cleanups of `order`. */
+const ORDER_CLEAN_MS = 5 * 60_000;
+
+export interface LiteServiceOptions extends BaseDependencies, ConsumptionTables {
+  readonly config: LiteSettings & PollingLimits & Pick<BrokerConfig, 'brokerName' | 'disappearTimeAfterStart'>;
+  /** Measures how long clients wait. */
+  readonly peerClock: Clock;
+  readonly random: Random;
+  readonly reach: NameServers;
+  readonly store: MessageStore;
+}
+
+export class LiteService {
+  readonly sharding: LiteSharding;
+  readonly order: LiteOrder;
+  readonly subscriptions: LiteSubscriptions;
+  readonly events: LiteEvents;
+  readonly hold: LiteHold;
+  readonly lifecycle: LiteLifecycle;
+  readonly lags: LiteLags;
+  readonly #options: LiteServiceOptions;
+  readonly #timers: Timer[] = [];
+
+  constructor(options: LiteServiceOptions) {
+    const { config, clock, logger } = options;
+    this.#options = options;
+    const endOf = (queue: string): number => this.endOf(queue);
+    this.sharding = new LiteSharding(config.brokerName, clock, logger, writeQueues(options.reach));
+    this.order = new LiteOrder(clock, (queue, group) => this.events.dispatch(group, queue));
+    this.subscriptions = new LiteSubscriptions({
+      ...options,
+      order: this.order,
+      listener: () => this.events,
+      isActive: (topic, queue) => this.sharding.isOwn(topic, queue) || endOf(queue) > 0,
+      endOf,
+    });
+    this.hold = new LiteHold(options.peerClock, config);
+    this.events = new LiteEvents({
+      ...options,
+      subscriptions: this.subscriptions,
+      endOf,
+      wake: (clientId) => this.hold.wake(clientId),
+    });
+    this.lags = new LiteLags({ ...options, endOf });
+    const { order, subscriptions, lags } = this;
+    this.lifecycle = new LiteLifecycle({ ...options, order, subscriptions, lags });
+  }
+
+  /** Returns the queue offset after the last message of a light queue, or 0 if it has none. */
+  endOf(queue: string): number {
+    return this.#options.store.maxOffsetInQueue(queue, 0);
+  }
+
+  start(): void {
+    const { clock, config, store } = this.#options;
+    store.onLightArrival((queue) => {
+      // Checks first whether there are subscribers, since looking at the names of very many queues is slow.
+      if (!this.subscriptions.isEmpty && isLiteQueue(queue)) this.events.arrived(queue);
+    });
+    const every = (setting: keyof LiteSettings & `${string}Interval`, work: () => void): Timer =>
+      everyLive(clock, () => config[setting], work);
+    this.#timers.push(
+      every('liteEventCheckInterval', () => this.events.scan()),
+      every('liteSubscriptionCheckInterval', () => this.subscriptions.clean()),
+      every('liteTtlCheckInterval', () => void this.lifecycle.clean()),
+      clock.every(ORDER_CLEAN_MS, () => this.order.clean()),
+    );
+  }
+
+  async stop(): Promise<void> {
+    for (const timer of this.#timers) timer.cancel();
+    this.hold.stop();
+    this.events.stop();
+    this.order.forget();
+    await this.lifecycle.stop();
+  }
+}

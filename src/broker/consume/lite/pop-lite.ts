@@ -1,0 +1,391 @@
+// Handles POP_LITE_MESSAGE (200070): returns the next messages from those lite topics of a parent that have news for
+// the client. RocketMQ calls this PopLiteMessageProcessor.
+//
+//   checks ─► events of the client ─► read each queue that is not blocked ─► record as delivered ─► response
+//               │ no messages, and the client may wait ─► wait for an event or the deadline (LiteHold)
+//
+// Only acknowledgements move the group's offset, so unacknowledged messages are never lost.
+
+import { errorText, reportBroken } from '../../../common/index.ts';
+import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
+import { LACKED_BYTES, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { GetMessageStatus, type GetResult } from '../../../store/index.ts';
+import { Polling, sentAt } from '../../base/longpolling/waiting-request.ts';
+import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
+import { ReadRequest } from '../../base/requests/read-request.ts';
+import { isYoungQueue, recordsOf, selectLater } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { type Ration, type Reader, settle } from '../../state/quota/delivery-limiter.ts';
+import { byBrokerPermission, byTopicPermission, suspendedGroup, tooManyWait } from '../../state/refusal-remarks.ts';
+import { isReadable } from '../../state/topic/topic-config.ts';
+import type { HeldPop } from './lite-hold.ts';
+import { bindTopicOf, isLiteTopic } from './lite-metadata.ts';
+import type { ClientGroup } from './lite-subscriptions.ts';
+
+type Context = Pick<
+  BrokerContext,
+  | 'clock'
+  | 'config'
+  | 'groups'
+  | 'lite'
+  | 'logger'
+  | 'offsets'
+  | 'peerClock'
+  | 'quotas'
+  | 'rights'
+  | 'stats'
+  | 'store'
+  | 'topics'
+  | 'traffic'
+>;
+
+/** `OrderInfo` notes acknowledgements in a mask of 53 bits, so this must not be more. */
+const MAX_MESSAGES = 32;
+/** A request that arrives more than this many ms after its deadline is refused. */
+const TOO_LATE_MS = 500;
+/** A pop reads no more queues once its response has this many bytes. */
+const MAX_POP_BYTES = 4 * 1024 * 1024;
+
+/** The fields of the request. */
+interface Wants extends ClientGroup {
+  readonly topic: string;
+  readonly maxMessages: number;
+  readonly invisibleTime: number;
+  readonly pollTime: number;
+  readonly bornTime: number;
+  readonly attemptId: string | undefined;
+}
+
+/** Messages from one queue. */
+interface Taken {
+  readonly bytes: Uint8Array;
+  readonly counts: readonly number[];
+}
+
+export class PopLiteProcessor {
+  readonly #context: Context;
+  /**
+   * Holds the queues that a pop is reading, by `queue@group`. A value is true if another pop wanted the same queue
+   * meanwhile.
+   */
+  readonly #busy = new Map<string, boolean>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  register(registry: HandlerRegistry): void {
+    registry.register(RequestCode.POP_LITE_MESSAGE, (request) => this.#handle(request));
+  }
+
+  #handle(request: Request): void {
+    const { header } = request;
+    const now = this.#context.peerClock.now();
+    const pop = new Pop(this, request, {
+      clientId: header.required('clientId'),
+      group: header.required('consumerGroup'),
+      topic: header.required('topic'),
+      maxMessages: header.int('maxMsgNum'),
+      invisibleTime: header.long('invisibleTime'),
+      pollTime: header.long('pollTime'),
+      bornTime: sentAt(header.longOr('bornTime', 0), now),
+      attemptId: header.get('attemptId'),
+    });
+    pop.identify(request, this.#context);
+    request.takeOver();
+    pop.resume();
+  }
+
+  /** Runs a pop: answers it or lets it wait. */
+  async step(pop: Pop): Promise<void> {
+    const { clock, config, lite, peerClock, quotas, rights } = this.#context;
+    const { caller, wants } = pop;
+    const refusal = this.#refusalOf(wants);
+    if (refusal !== undefined) {
+      pop.answer(refusal.code, refusal.remark, {});
+      return;
+    }
+    const denial = caller && rights.refusalOfRead(caller, wants.group, wants.topic, RequestCode.POP_LITE_MESSAGE);
+    if (denial !== undefined) return pop.answer(ResponseCode.NO_PERMISSION, denial);
+    const leftMs = wants.pollTime > 0 ? pop.deadline - peerClock.now() : undefined;
+    if (quotas.deliveries.isOn && !quotas.deliveries.admits(pop, wants.topic, wants.maxMessages, leftMs)) return;
+    const popTime = clock.now();
+    const taken = await this.#take(pop, popTime);
+    const body = Buffer.concat(taken.map(({ bytes }) => bytes));
+    const counts = taken.flatMap((one) => one.counts);
+    if (pop.ration !== undefined) settle(pop, counts.length, body, 0, body.length);
+    if (!pop.isWanted) {
+      pop.forget();
+      return;
+    }
+    const fields = { invisibleTime: wants.invisibleTime, popTime, reviveQid: POP_ORDER_REVIVE_QUEUE };
+    if (taken.length > 0) {
+      pop.answer(ResponseCode.SUCCESS, 'FOUND', { ...fields, orderCountInfo: counts.join(';') }, body);
+      return;
+    }
+    pop.releaseMemory();
+    if (pop.exceedsRoom(pop.lackedBytes)) {
+      const lacked = { ...fields, orderCountInfo: '', [LACKED_BYTES]: pop.lackedBytes };
+      return pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', lacked);
+    }
+    if (pop.lackedBytes > 0) {
+      pop.channel.memory!.wait(pop, pop.lackedBytes, pop.deadline - this.#context.peerClock.now());
+      return;
+    }
+    const polling = lite.hold.hold(pop, wants.pollTime);
+    if (polling === Polling.HELD) pop.channel.meter?.waits(pop.opaque);
+    if (polling !== Polling.HELD) {
+      const code = polling === Polling.FULL ? ResponseCode.POLLING_FULL : ResponseCode.POLLING_TIMEOUT;
+      const remark = polling === Polling.FULL ? tooManyWait(config) : 'NO_MESSAGE_IN_QUEUE';
+      pop.answer(code, remark, { ...fields, orderCountInfo: '' });
+    } else if (lite.events.hasNext(wants.clientId)) lite.hold.wake(wants.clientId);
+    if (config.enableLitePopLog)
+      this.#context.logger.info(`lite pop of ${wants.clientId} waits: ${polling === Polling.HELD}`);
+  }
+
+  /** Checks a pop in the same order as RocketMQ's preCheck. */
+  #refusalOf({ bornTime, group, maxMessages, pollTime, topic }: Wants): { code: number; remark: string } | undefined {
+    const { config, groups, peerClock, topics } = this.#context;
+    const broker = `the broker[${config.brokerIP1}]`;
+    if (peerClock.now() - bornTime - pollTime > TOO_LATE_MS) {
+      return { code: ResponseCode.POLLING_TIMEOUT, remark: `${broker} pop message is timeout too much` };
+    }
+    if (!isReadable(config.brokerPermission)) {
+      return {
+        code: ResponseCode.NO_PERMISSION,
+        remark: byBrokerPermission(`${broker} pop message is forbidden`, config),
+      };
+    }
+    if (maxMessages > MAX_MESSAGES) {
+      return { code: ResponseCode.INVALID_PARAMETER, remark: `${broker} pop message's num is greater than 32` };
+    }
+    const parent = topics.select(topic);
+    if (parent === undefined) {
+      const remark = `topic [${topic}] not exist, apply first please!`;
+      return { code: ResponseCode.TOPIC_NOT_EXIST, remark };
+    }
+    if (!isReadable(parent.perm)) {
+      return {
+        code: ResponseCode.NO_PERMISSION,
+        remark: byTopicPermission(`the topic [${topic}] peeking message is forbidden`, parent),
+      };
+    }
+    if (!isLiteTopic(parent)) {
+      return { code: ResponseCode.INVALID_PARAMETER, remark: `the topic [${topic}] message type not match` };
+    }
+    const known = groups.find(group);
+    if (known === undefined) {
+      const remark = `subscription group [${group}] not exist`;
+      return { code: ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, remark };
+    }
+    if (!known.consumeEnable) {
+      return { code: ResponseCode.NO_PERMISSION, remark: suspendedGroup(group) };
+    }
+    if (bindTopicOf(known) !== topic) {
+      return { code: ResponseCode.INVALID_PARAMETER, remark: `subscription bind topic not match, ${group}` };
+    }
+    return undefined;
+  }
+
+  /** Reads messages from the queues that have news for the client. RocketMQ calls this popByClientId. */
+  async #take(pop: Pop, popTime: number): Promise<Taken[]> {
+    const { clientId, group } = pop.wants;
+    const maxMessages = pop.ration?.messages ?? pop.wants.maxMessages;
+    const taken: Taken[] = [];
+    pop.lackedBytes = 0;
+    if (maxMessages <= 0) return taken;
+    const done = new Set<string>();
+    let left = maxMessages;
+    let room = Math.min(MAX_POP_BYTES, pop.maxAnswerBytes);
+    this.#context.lite.events.asked(clientId);
+    for (const queue of this.#newsOf(clientId)) {
+      // A second read in the same attempt would return the same messages.
+      if (done.has(queue)) continue;
+      const key = `${queue}@${group}`;
+      if (this.#busy.has(key)) {
+        this.#busy.set(key, true);
+        continue;
+      }
+      this.#busy.set(key, false);
+      let got: Taken | undefined;
+      try {
+        got = await this.#takeFrom(queue, pop, popTime, left, room);
+      } catch (error) {
+        if (reportBroken(this.#context.logger, error)) throw error;
+        this.#context.logger.error(`lite pop of ${key}: ${errorText(error)}`);
+        this.#context.lite.events.failed(clientId, group);
+      } finally {
+        const again = this.#busy.get(key);
+        this.#busy.delete(key);
+        if (again === true) this.#context.lite.events.dispatch(group, queue);
+      }
+      if (got !== undefined) {
+        done.add(queue);
+        taken.push(got);
+        left -= got.counts.length;
+        room -= got.bytes.length;
+      }
+      if (left <= 0 || room <= 0 || pop.lackedBytes > 0 || !pop.isWanted) break;
+    }
+    return taken;
+  }
+
+  /** Returns the queues that the client must read: those with events or, if events are off, all its subscriptions. */
+  *#newsOf(clientId: string): Generator<string> {
+    const { config, lite } = this.#context;
+    if (!config.enableLiteEventMode) {
+      for (const queue of lite.subscriptions.of(clientId)?.queues ?? []) if (lite.endOf(queue) > 0) yield queue;
+      return;
+    }
+    for (;;) {
+      const queue = lite.events.next(clientId);
+      if (queue === undefined) return;
+      yield queue;
+    }
+  }
+
+  async #takeFrom(
+    queue: string,
+    pop: Pop,
+    popTime: number,
+    maxMessages: number,
+    room: number,
+  ): Promise<Taken | undefined> {
+    const { attemptId, group, invisibleTime, topic } = pop.wants;
+    const { lite, offsets, stats, store, traffic } = this.#context;
+    // The queue may have been deleted since the event.
+    if (lite.endOf(queue) <= 0 || lite.order.isBlocked(attemptId, queue, group, invisibleTime)) return undefined;
+    const offset = await this.#offsetOf(queue, group);
+    let result = await selectLater(store, queue, 0, offset, maxMessages, room);
+    if (isElsewhere(result.status)) {
+      this.#move(queue, group, offset, result.nextBeginOffset);
+      result = await selectLater(store, queue, 0, result.nextBeginOffset, maxMessages, room);
+    }
+    if (result.status !== GetMessageStatus.FOUND) return undefined;
+    if (pop.exceedsRoom(result.totalBytes) || !pop.takeMemory(result.totalBytes)) {
+      pop.lackedBytes = result.totalBytes;
+      lite.events.dispatch(group, queue);
+      return undefined;
+    }
+    const body = await recordsOf(store, result);
+    const got = [...result.queueOffsets.subarray(0, result.count)];
+    // The queue was deleted during the read, and perhaps created again.
+    if (lite.endOf(queue) < result.nextBeginOffset) return undefined;
+    if (got.length === 0) {
+      // All records were damaged. The next pop continues after them.
+      this.#move(queue, group, offset, result.nextBeginOffset);
+      lite.events.dispatch(group, queue);
+      return undefined;
+    }
+    // The client is gone, or its group's offset was reset: leave the messages to others.
+    if (!pop.isWanted || offsets.hasReset(group, queue, 0)) {
+      lite.events.dispatch(group, queue);
+      return undefined;
+    }
+    const counts = lite.order.popped(attemptId, queue, group, popTime, invisibleTime, got);
+    stats.getFound++;
+    stats.getMessages += got.length;
+    const traffics = traffic.gets.of(`${topic}@${group}`);
+    traffics.messages += got.length;
+    traffics.bytes += body.length;
+    traffics.requests++;
+    await this.#noteLag(queue, group, topic, result, got.length === maxMessages);
+    return { bytes: body, counts };
+  }
+
+  /**
+   * Returns the group's offset in a queue. A new group starts at the first message if that is recent, and otherwise at
+   * the last one. RocketMQ calls this getPopOffset.
+   */
+  async #offsetOf(queue: string, group: string): Promise<number> {
+    const { config, lite, offsets, store } = this.#context;
+    if (offsets.query(group, queue, 0) < 0) {
+      const young =
+        store.minOffsetInQueue(queue, 0) <= 0 &&
+        config.initPopOffsetByCheckMsgInMem &&
+        (await isYoungQueue(store, queue, 0));
+      const first = young ? 0 : Math.max(0, lite.endOf(queue) - 1);
+      // The offset may have been set during the wait.
+      if (offsets.query(group, queue, 0) < 0 && lite.endOf(queue) > 0)
+        offsets.commit('getPopOffset', group, queue, 0, first);
+    }
+    const reset = offsets.takeReset(group, queue, 0);
+    if (reset < 0) return offsets.find(group, queue)?.committed.get(0) ?? 0;
+    lite.order.remove(queue, group);
+    offsets.commit('ResetOffset', group, queue, 0, reset);
+    return reset;
+  }
+
+  #move(queue: string, group: string, from: number, to: number): void {
+    if (this.#context.lite.endOf(queue) <= 0) return;
+    this.#context.logger.warn(`offset of ${queue}@${group} is corrected from ${from} to ${to}`);
+    this.#context.offsets.commit('CorrectOffset', group, queue, 0, to);
+  }
+
+  async #noteLag(queue: string, group: string, topic: string, result: GetResult, isFull: boolean): Promise<void> {
+    const { config, lite, store } = this.#context;
+    if (!config.liteLagLatencyCollectEnable) return;
+    const time = isFull ? await store.messageStoreTimestamp(queue, 0, result.nextBeginOffset) : -1;
+    lite.lags.note(group, topic, queue, time > 0 ? time : undefined);
+  }
+}
+
+/** Returns whether the group's offset was invalid; the result then contains the next valid one. */
+function isElsewhere(status: GetMessageStatus): boolean {
+  switch (status) {
+    case GetMessageStatus.OFFSET_TOO_SMALL:
+    case GetMessageStatus.OFFSET_OVERFLOW_BADLY:
+    case GetMessageStatus.OFFSET_FOUND_NULL:
+    case GetMessageStatus.NO_MATCHED_MESSAGE:
+    case GetMessageStatus.MESSAGE_WAS_REMOVING:
+    case GetMessageStatus.NO_MATCHED_LOGIC_QUEUE:
+      return true;
+    default:
+      return false;
+  }
+}
+
+/** One pop request. */
+class Pop extends ReadRequest implements HeldPop, Reader {
+  ration: Ration | undefined = undefined;
+  readonly wants: Wants;
+  /** The size of the messages that the pop has left in a queue for lack of memory. */
+  lackedBytes = 0;
+  readonly #processor: PopLiteProcessor;
+
+  constructor(processor: PopLiteProcessor, request: Request, wants: Wants) {
+    super(request);
+    this.#processor = processor;
+    this.wants = wants;
+  }
+
+  get clientId(): string {
+    return this.wants.clientId;
+  }
+
+  get deadline(): number {
+    return this.wants.bornTime + this.wants.pollTime;
+  }
+
+  giveUp(): void {
+    const fields = { invisibleTime: this.wants.invisibleTime, popTime: 0, reviveQid: POP_ORDER_REVIVE_QUEUE };
+    this.answer(ResponseCode.POLLING_TIMEOUT, 'the broker has no memory for the messages now', fields);
+  }
+
+  get group(): string {
+    return this.wants.group;
+  }
+
+  putOff(): void {
+    const fields = { invisibleTime: this.wants.invisibleTime, popTime: 0, reviveQid: POP_ORDER_REVIVE_QUEUE };
+    this.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', { ...fields, orderCountInfo: '' });
+  }
+
+  resume(): void {
+    if (!this.isWanted) {
+      this.forget();
+      return;
+    }
+    this.#processor.step(this).catch((error: unknown) => this.answer(ResponseCode.SYSTEM_ERROR, errorText(error), {}));
+  }
+}

@@ -1,0 +1,146 @@
+// Collects the acknowledgements of one event-loop turn. Consumers acknowledge messages one by one, in requests that
+// follow each other. All acknowledgements of one check point are stored as one record, in RocketMQ's format for client
+// batches.
+//
+// Only the first request is parsed completely. The following ones are compared with it, and only their offset is read.
+
+import type { ReceiptHandle } from '../../../message/index.ts';
+import { type Channel, type HeaderView, type Request, ResponseCode } from '../../../remoting/index.ts';
+import { ackCode, sendAnswer } from '../../base/requests/connection-answers.ts';
+import type { TurnAnswers } from '../../base/requests/turn-answers.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+
+type Context = Pick<BrokerContext, 'pop' | 'store' | 'traffic'>;
+
+/**
+ * One record has at most this many acknowledgements. A check point has at most 32 messages, but a client may
+ * acknowledge a message more than once.
+ */
+const MAX_OFFSETS = 64;
+/** At most this many PendingAck objects are kept for reuse. */
+const KEPT = 64;
+/**
+ * Matches the first six words of a receipt handle, which identify the check point. The remaining words are the queue id
+ * and the offset of the message.
+ */
+const NAMING_WORDS = /^(?:[^ ]* ){6}/;
+
+/** Acknowledgements of one check point. */
+export class PendingAck {
+  group = '';
+  topic = '';
+  queueId = 0;
+  handle!: ReceiptHandle;
+  /** The range of offsets that may be acknowledged, including both ends. */
+  minOffset = 0;
+  maxOffset = 0;
+  readonly offsets: number[] = [];
+  /** The requests that need a response. */
+  readonly channels: Channel[] = [];
+  readonly opaques: number[] = [];
+  /** The start of the receipt handle, which all messages of the check point share. */
+  handleStart: string | undefined;
+}
+
+export class AckBatches {
+  readonly #context: Context;
+  readonly #answers: TurnAnswers;
+  #pending: PendingAck[] = [];
+  readonly #free: PendingAck[] = [];
+
+  constructor(context: Context, answers: TurnAnswers) {
+    this.#context = context;
+    this.#answers = answers;
+  }
+
+  /** Returns the newest entry if the request acknowledges the same check point and the entry has room for it. */
+  match(header: HeaderView): PendingAck | undefined {
+    const last = this.#pending.at(-1);
+    if (last?.handleStart === undefined || last.offsets.length >= MAX_OFFSETS) return undefined;
+    if (!startsWith(header, 'extraInfo', last.handleStart)) return undefined;
+    if (header.get('consumerGroup') !== last.group || header.get('topic') !== last.topic) return undefined;
+    // Acknowledgements of lite topics are handled by lite/ack-lite.ts.
+    return header.get('liteTopic') === undefined && header.int('queueId') === last.queueId ? last : undefined;
+  }
+
+  /** Creates the entry for a request that was checked. */
+  begin(request: Request, group: string, topic: string, queueId: number, handle: ReceiptHandle): PendingAck {
+    const { store } = this.#context;
+    const { header } = request;
+    const pending = this.#free.pop() ?? new PendingAck();
+    pending.group = group;
+    pending.topic = topic;
+    pending.queueId = queueId;
+    pending.handle = handle;
+    pending.minOffset = store.minOffsetInQueue(topic, queueId);
+    pending.maxOffset = store.maxOffsetInQueue(topic, queueId);
+    pending.handleStart = NAMING_WORDS.exec(header.required('extraInfo'))?.[0];
+    this.#pending.push(pending);
+    return pending;
+  }
+
+  /** Adds a request, which is answered at the end of the turn or later. */
+  add(pending: PendingAck, request: Request, offset: number): void {
+    pending.offsets.push(offset);
+    if (request.oneway) return;
+    request.takeOver();
+    pending.channels.push(request.channel);
+    pending.opaques.push(request.opaque);
+  }
+
+  /** Stores all entries. Their responses are sent together with the others of the turn. */
+  end(): void {
+    if (this.#pending.length === 0) return;
+    const all = this.#pending;
+    this.#pending = [];
+    for (const pending of all) {
+      this.#store(pending);
+      pending.offsets.length = 0;
+      pending.channels.length = 0;
+      pending.opaques.length = 0;
+      if (this.#free.length < KEPT) this.#free.push(pending);
+    }
+  }
+
+  #store(pending: PendingAck): void {
+    const { pop, traffic } = this.#context;
+    const { queues, revive } = pop;
+    const { channels, group, handle, offsets, opaques, queueId, topic } = pending;
+    const { brokerName, invisibleTimeMs, popTime, reviveQueueId, startOffset } = handle;
+    const reviveTime = popTime + invisibleTimeMs;
+    const single = offsets.length === 1;
+    const ack = { ackOffset: single ? offsets[0]! : -1, startOffset, group, topic, queueId, popTime, brokerName };
+    const isStored = single
+      ? revive.ack(ack, reviveQueueId, reviveTime)
+      : revive.batchAck(Object.assign(ack, { ackOffsets: offsets }), reviveQueueId, reviveTime);
+    if (!isStored) {
+      this.#refuse(pending);
+      return;
+    }
+    traffic.acknowledged(topic, group, offsets.length);
+    queues.landed(topic, group, queueId, popTime, offsets.length);
+    for (let i = 0; i < channels.length; i++) {
+      this.#answers.writerOf(channels[i]!, revive.logEnd).response(ResponseCode.SUCCESS, opaques[i]!);
+    }
+  }
+
+  #refuse({ channels, opaques }: PendingAck): void {
+    const { reason, result } = this.#context.pop.revive;
+    for (let i = 0; i < channels.length; i++) {
+      sendAnswer(channels[i]!, ackCode(result.status), opaques[i]!, `the acknowledgement cannot be stored: ${reason}`);
+    }
+  }
+}
+
+/**
+ * Returns whether a field of the header begins with `text`. It compares bytes, to avoid creating a string. So it may
+ * wrongly return false if the text has non-ASCII characters; such a request is then parsed completely.
+ */
+function startsWith(header: HeaderView, name: string, text: string): boolean {
+  const index = header.indexOf(name);
+  if (index < 0 || header.escaped[index] === 1) return header.get(name)?.slice(0, text.length) === text;
+  const start = header.valueStart(index);
+  if (header.valueEnd(index) - start < text.length) return false;
+  for (let i = 0; i < text.length; i++) if (header.buffer[start + i] !== text.charCodeAt(i)) return false;
+  return true;
+}

@@ -1,0 +1,82 @@
+// Pops while the wall clock steps back, as it also does when a master with an earlier clock takes over.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { BrokerConfig } from '../../base/broker-config.ts';
+import { PopWorld } from './pop-world.test.support.ts';
+
+const RETRY = '%RETRY%G_T';
+const SHORT = { invisibleTime: 2000 };
+
+async function opened(broker: Partial<BrokerConfig> = {}): Promise<PopWorld> {
+  const w = await PopWorld.open({ broker });
+  w.context.groups.findOrCreate('G');
+  w.context.groups.persistIfChanged();
+  return w;
+}
+
+async function recreate(w: PopWorld): Promise<void> {
+  await w.settle(w.context.store.deleteTopics(['T']));
+  w.context.offsets.removeTopic('T');
+}
+
+async function revived(w: PopWorld): Promise<string[]> {
+  w.context.revive.start();
+  await w.pass(30_000, 100);
+  return w.bodies(RETRY);
+}
+
+for (const popConsumerKVServiceEnable of [false, true]) {
+  const where = popConsumerKVServiceEnable ? 'kvStore' : 'the log';
+
+  for (const step of ['pop', 'change']) {
+    test(`a message of a recreated topic comes back after a ${step} before its store time, in ${where}`, async () => {
+      const w = await opened({ popConsumerKVServiceEnable });
+      await w.send(['old']);
+      await recreate(w);
+      await w.send(['new']);
+      if (step === 'pop') w.clock.jump(-3000);
+      const [popped] = (await w.pop(SHORT)).popped;
+      if (step === 'change') {
+        w.clock.jump(-3000);
+        assert.equal((await w.change(popped!, 2000)).code, 0);
+      }
+      await w.pass(500);
+      await w.kill();
+      w.context.offsets.starts.load();
+      assert.deepEqual(await revived(w), ['new']);
+    });
+  }
+
+  test(`pops of two deleted topics bring back nothing of the third of that name, in ${where}`, async () => {
+    const w = await opened({ popConsumerKVServiceEnable });
+    for (const body of ['first', 'second']) {
+      await w.send([body]);
+      assert.equal((await w.pop({ invisibleTime: 10_000 })).popped.length, 1);
+      await recreate(w);
+    }
+    await w.send(['third']);
+    await w.ack((await w.pop(SHORT)).popped[0]!);
+    assert.deepEqual(await revived(w), []);
+  });
+}
+
+test('a message of a recreated group comes back after a change before the time of the deletion', async () => {
+  const w = await opened();
+  w.context.offsets.starts.groupDeleted('G');
+  await w.send(['m']);
+  const [popped] = (await w.pop(SHORT)).popped;
+  w.clock.jump(-3000);
+  assert.equal((await w.change(popped!, 2000)).code, 0);
+  assert.deepEqual(await revived(w), ['m']);
+});
+
+test('pops before the time of the start are no longer in flight once they are acknowledged or expired', async () => {
+  const w = await opened();
+  await w.send(['a', 'b']);
+  w.clock.jump(-3000);
+  await w.ack((await w.pop(SHORT)).popped[0]!);
+  assert.equal(w.context.pop.queues.inFlight('T', 'G', 0), 1);
+  assert.deepEqual(await revived(w), ['b']);
+  assert.equal(w.context.pop.queues.inFlight('T', 'G', 0), 0);
+});

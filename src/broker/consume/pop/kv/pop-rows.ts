@@ -1,0 +1,233 @@
+// Reads and writes the database kvStore. Changes are collected, and written with one sync for all of them. This is
+// unlike RocketMQ's PopConsumerRocksdbStore, which syncs for each request.
+
+import { type Clock, errorText, type Logger, RETRY_MS, SeldomWarning, type Timer } from '../../../../common/index.ts';
+import type { FileSystem } from '../../../../io/index.ts';
+import {
+  type Database,
+  type Family,
+  isDamage,
+  type KeyRange,
+  openDatabase,
+  WriteBatch,
+} from '../../../../rocksdb/index.ts';
+import { readableAfter } from './damaged-blocks.ts';
+import { decodeRow, dueOf, keysOf, type PopRow, timeKey, timeOfKey } from './pop-row.ts';
+
+const SCAN_KEYS = 1000;
+const MAX_WAITING_BYTES = 64 << 20;
+
+/** `row` is undefined if the value is damaged. */
+export interface FoundRow {
+  readonly key: Buffer;
+  readonly row: PopRow | undefined;
+}
+
+class Changes {
+  readonly batch = new WriteBatch();
+  /** These callbacks learn how the first try to write the changes ended. */
+  readonly onTried: Array<(failure: string | undefined) => void> = [];
+  readonly onSynced: Array<() => void> = [];
+  readonly keys: Buffer[] = [];
+}
+
+export class PopRows {
+  /**
+   * No row is due before this time, apart from those that are being revived. A scan begins here, so that RocksDB need
+   * not step over all the rows that were deleted before.
+   */
+  earliestMs = 0;
+  /** No row is due after this time. */
+  latestMs: number = Number.NEGATIVE_INFINITY;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #seldom: SeldomWarning;
+  readonly #database: Database;
+  readonly #family: Family;
+  #collected: Changes | undefined;
+  #writing: Changes | undefined;
+  #failure: string | undefined;
+  #retry: Timer | undefined;
+  #isClosed = false;
+  #onWritten: ((key: Buffer) => void) | undefined;
+
+  constructor(deps: { fs: FileSystem; clock: Clock; logger: Logger }, path: string) {
+    const families = { default: { compactionStyle: 'universal' }, popState: { compactionStyle: 'universal' } } as const;
+    this.#clock = deps.clock;
+    this.#logger = deps.logger;
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#database = openDatabase(deps, path, {
+      families,
+      damageLogger: deps.logger,
+      neededBy: 'popConsumerKVServiceInit=true',
+    });
+    this.#family = this.#database.family('popState');
+  }
+
+  /** Returns why no change should be made now, or undefined if all is well. */
+  get refusal(): string | undefined {
+    if ((this.#collected?.batch.byteLength ?? 0) > MAX_WAITING_BYTES) return 'too many changes wait for kvStore';
+    return this.#failure;
+  }
+
+  /** Stores one row for each of the offsets. All other fields come from `row`. */
+  put(row: PopRow, offsets: readonly number[]): void {
+    const dueMs = dueOf(row);
+    const keyOf = keysOf(dueMs, row.groupId, row.topicId, row.queueId);
+    for (const offset of offsets) {
+      row.offset = offset;
+      this.putBytes(keyOf(offset), Buffer.from(JSON.stringify(row)), dueMs);
+    }
+  }
+
+  putBytes(key: Buffer, value: Buffer, dueMs: number = timeOfKey(key)): void {
+    this.#batch(key).put(this.#family, key, value);
+    this.earliestMs = Math.min(this.earliestMs, dueMs);
+    this.latestMs = Math.max(this.latestMs, dueMs);
+  }
+
+  /** Returns a row's value as it has been written. */
+  get(key: Buffer): Buffer | undefined {
+    return this.#database.getSync(this.#family, key);
+  }
+
+  /** Yields the keys of all written rows. Rows may change meanwhile. */
+  *keys(): Generator<Buffer> {
+    for (let range: KeyRange = {}; ; ) {
+      const keys: Buffer[] = [];
+      this.#database.scanSync(this.#family, range, (key) => keys.push(Buffer.from(key)) < SCAN_KEYS);
+      yield* keys;
+      if (keys.length < SCAN_KEYS) return;
+      range = { from: Buffer.concat([keys.at(-1)!, Buffer.alloc(1)]) };
+    }
+  }
+
+  /** Sets the listener for the keys of rows that have been written or deleted. It is called before `whenSynced`'s. */
+  whenWritten(listener: (key: Buffer) => void): void {
+    this.#onWritten = listener;
+  }
+
+  delete(key: Buffer): void {
+    this.#batch(key).delete(this.#family, key);
+  }
+
+  /** Reads all rows at a start, and deletes those that `isStale` picks. */
+  survey(isStale: (row: PopRow) => boolean): void {
+    const stale = new WriteBatch();
+    this.#database.scanSync(this.#family, {}, (key, value) => {
+      const row = decodeRow(value);
+      if (row === undefined) return true;
+      if (isStale(row)) stale.delete(this.#family, key);
+      this.latestMs = Math.max(this.latestMs, dueOf(row));
+      return true;
+    });
+    if (stale.count > 0) this.#database.writeSync(stale, 'synced');
+  }
+
+  /**
+   * Returns the first rows that are due in [fromMs, toMs). Rows in a damaged block are skipped, and the range of their
+   * deadlines is logged.
+   */
+  async findDue(fromMs: number, toMs: number, maxRows: number): Promise<FoundRow[]> {
+    const found: FoundRow[] = [];
+    for (let atMs = fromMs; atMs < toMs; ) {
+      try {
+        return await this.find({ from: timeKey(atMs), to: timeKey(toMs) }, maxRows, found);
+      } catch (error) {
+        if (!isDamage(error)) throw error;
+        const lostMs = Math.max(atMs, found.length === 0 ? 0 : timeOfKey(found.at(-1)!.key));
+        atMs = await readableAfter(this.#database, this.#family, lostMs, toMs);
+        const [from, to] = [lostMs, atMs].map((ms) => new Date(ms).toISOString());
+        this.#logger.error(`popped messages that were due from ${from} to ${to} may not come back: ${error.message}`);
+      }
+    }
+    return found;
+  }
+
+  /** Waits until all earlier changes are written, then adds the first rows of a range to `found`. */
+  async find(range: KeyRange, maxRows: number, found: FoundRow[] = []): Promise<FoundRow[]> {
+    await this.written();
+    await this.#database.scan(
+      this.#family,
+      range,
+      (key, value) => found.push({ key: Buffer.from(key), row: decodeRow(value) }) < maxRows,
+    );
+    return found;
+  }
+
+  /** Waits until all earlier changes are written, then visits every row. The bytes are valid only during the call. */
+  async scanAll(visit: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
+    await this.written();
+    await this.#database.scan(this.#family, {}, (key, value) => {
+      visit(key, value);
+      return true;
+    });
+  }
+
+  /** Calls `done` when the changes so far are durable, or have failed. */
+  whenTried(done: (failure: string | undefined) => void): void {
+    const last = this.#collected ?? this.#writing;
+    if (last === undefined || this.#failure !== undefined) done(this.#failure);
+    else last.onTried.push(done);
+  }
+
+  written(): Promise<void> {
+    return new Promise((resolve, reject) =>
+      this.whenTried((failure) => (failure === undefined ? resolve() : reject(new Error(failure)))),
+    );
+  }
+
+  /** Calls `done` when the changes so far are durable, however many tries that takes. */
+  whenSynced(done: () => void): void {
+    const last = this.#collected ?? this.#writing;
+    if (last === undefined) done();
+    else last.onSynced.push(done);
+  }
+
+  async close(): Promise<void> {
+    await new Promise((resolve) => this.whenTried(resolve));
+    this.#isClosed = true;
+    this.#retry?.cancel();
+    await this.#database.close();
+  }
+
+  #batch(key: Buffer): WriteBatch {
+    if (this.#collected === undefined) {
+      this.#collected = new Changes();
+      if (this.#writing === undefined) this.#clock.soon(() => this.#writeNext());
+    }
+    // Callers reuse the buffer of a key.
+    this.#collected.keys.push(Buffer.from(key));
+    return this.#collected.batch;
+  }
+
+  #writeNext(): void {
+    this.#writing = this.#collected;
+    this.#collected = undefined;
+    if (this.#writing !== undefined) void this.#write(this.#writing);
+  }
+
+  async #write(changes: Changes): Promise<void> {
+    try {
+      await this.#database.write(changes.batch, 'synced');
+    } catch (error) {
+      return this.#failed(changes, errorText(error));
+    }
+    this.#failure = undefined;
+    this.#writeNext();
+    for (const key of changes.keys) this.#onWritten?.(key);
+    for (const done of changes.onSynced) done();
+    for (const done of changes.onTried) done(undefined);
+  }
+
+  /**
+   * Keeps the changes of a failed write and tries them again. The pops that made these changes get an error, but the
+   * next pop still begins after their messages. So until a restart, only these rows can bring those messages back.
+   */
+  #failed(changes: Changes, failure: string): void {
+    this.#failure = failure;
+    this.#seldom.warn('write', `pops are refused until kvStore can be written: ${failure}`);
+    if (!this.#isClosed) this.#retry = this.#clock.after(RETRY_MS, () => void this.#write(changes));
+    for (const each of [changes, this.#collected]) for (const done of each?.onTried.splice(0) ?? []) done(failure);
+  }
+}

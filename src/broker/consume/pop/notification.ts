@@ -1,0 +1,232 @@
+// NOTIFICATION (200054) waits until there is something to pop; proxies use it. POLLING_INFO (200055) counts the pops
+// that wait for a queue. RocketMQ calls this NotificationProcessor and PollingInfoProcessor.
+//
+//   checks ─► look at the queues, one after the other ─► something: hasMsg
+//                │ bytes must come from disk first        └ nothing ─► held until an arrival or its time ─► looks again
+//                └ the same queue again when they are there
+
+import type { GantryError } from '../../../common/index.ts';
+import { MATCH_ALL } from '../../../filter/index.ts';
+import { type ExtFields, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { GetResult, type TagFilter } from '../../../store/index.ts';
+import { reportFailure } from '../../base/longpolling/failed-request.ts';
+import { Polling, sentAt } from '../../base/longpolling/waiting-request.ts';
+import { type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
+import { TakenRequest } from '../../base/requests/taken-request.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
+import { deletedGroup } from '../../state/subscription/subscription-group-manager.ts';
+import type { PopWants } from './pop.ts';
+import { PopChecks } from './pop-checks.ts';
+import { PopFilters } from './pop-filters.ts';
+import type { WaitingPop } from './pop-long-polling.ts';
+import { retryTopicsToRead } from './retry-topics.ts';
+
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'groups' | 'logger' | 'orders' | 'peerClock' | 'pop' | 'random' | 'store' | 'topics'
+>;
+
+/** As in RocketMQ, primitive header fields are present even in a refusal. */
+const NOTHING: ExtFields = { hasMsg: false, pollingFull: false };
+
+export class NotificationProcessor {
+  readonly #context: Context;
+  readonly #checks: PopChecks;
+  readonly #filters: PopFilters;
+  readonly #result = new GetResult();
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.#checks = new PopChecks(context);
+    this.#filters = new PopFilters(context.clock);
+  }
+
+  register(registry: HandlerRegistry): void {
+    registry.register(RequestCode.NOTIFICATION, (request) => this.#notification(request));
+    registry.register(RequestCode.POLLING_INFO, (request) => this.#pollingInfo(request));
+  }
+
+  #notification(request: Request): void {
+    const { header } = request;
+    const { config, peerClock } = this.#context;
+    const group = header.required('consumerGroup');
+    const topic = header.required('topic');
+    const queueId = Math.max(-1, header.int('queueId'));
+    const pollTimeMs = header.long('pollTime');
+    const bornTime = sentAt(header.long('bornTime'), peerClock.now());
+    const refusal = this.#checks.refusalOfLook({ topic, group, queueId, channel: request.channel }, true);
+    if (refusal !== undefined) {
+      request.respond(refusal.code, refusal.remark, NOTHING);
+      return;
+    }
+    const type = header.get('expType') ?? '';
+    const expression = header.get('exp') ?? '';
+    const isFiltered = config.useMessageFilterForNotification && type !== '';
+    const filter = isFiltered ? this.#filters.of(topic, expression, type, request.channel) : MATCH_ALL;
+    if (filter === undefined) {
+      request.respond(ResponseCode.SUBSCRIPTION_PARSE_FAILED, "parse the consumer's subscription failed", NOTHING);
+      return;
+    }
+    const isOrder = header.bool('order', false);
+    const wants = { topic, group, queueId, filter, isOrder, attemptId: header.get('attemptId'), bornTime, pollTimeMs };
+    const notification = new Notification(this, request, wants);
+    request.takeOver();
+    this.look(notification);
+  }
+
+  #pollingInfo(request: Request): void {
+    const topic = request.header.required('topic');
+    const group = request.header.required('consumerGroup');
+    const queueId = request.header.int('queueId');
+    const refusal = this.#checks.refusalOfLook({ topic, group, queueId, channel: request.channel }, true);
+    if (refusal !== undefined) {
+      request.respond(refusal.code, refusal.remark, { pollingNum: 0 });
+      return;
+    }
+    const pollingNum = this.#context.pop.waiting.sizeOf(topic, group, queueId);
+    request.respond(ResponseCode.SUCCESS, NO_REMARK_SET, { pollingNum });
+  }
+
+  /** Resumes a waiting notification. Permissions are checked again. */
+  resume(notification: Notification): void {
+    const refusal =
+      deletedGroup(this.#context.groups, notification.group) ?? this.#checks.refusalOfLook(notification, true);
+    if (refusal !== undefined) notification.answer(refusal.code, refusal.remark, NOTHING);
+    else this.look(notification);
+  }
+
+  /** Looks at the queues; answers, or holds the notification. */
+  look(notification: Notification): void {
+    notification.places = this.#places(notification);
+    notification.at = 0;
+    notification.hasWaited = false;
+    this.#lookOn(notification);
+  }
+
+  #lookOn(notification: Notification): void {
+    try {
+      this.#lookAtRest(notification);
+    } catch (error) {
+      const { group, topic } = notification;
+      const remark = reportFailure(this.#context.logger, `a notification of ${group} for ${topic}`, error);
+      notification.answer(ResponseCode.SYSTEM_ERROR, remark, NOTHING);
+    }
+  }
+
+  #lookAtRest(notification: Notification): void {
+    const { places } = notification;
+    if (!notification.isWanted) {
+      notification.forget();
+      return;
+    }
+    for (; notification.at < places.length; notification.at++) {
+      const outcome = this.#hasMessage(notification, places[notification.at]!);
+      if (outcome === undefined) {
+        notification.hasWaited = true;
+        return;
+      }
+      if (!outcome) continue;
+      notification.answer(ResponseCode.SUCCESS, NO_REMARK_SET, { hasMsg: true, pollingFull: false });
+      return;
+    }
+    // During the disk read, a message may have arrived in a queue that was already checked.
+    if (notification.hasWaited && places.some((place) => this.#endOf(place) > place.seenEnd)) {
+      this.look(notification);
+      return;
+    }
+    const held = this.#context.pop.notifications.polling(notification, notification.pollTimeMs);
+    if (held === Polling.HELD) return notification.channel.meter?.waits(notification.opaque);
+    const pollingFull = held === Polling.FULL;
+    notification.answer(ResponseCode.SUCCESS, NO_REMARK_SET, { hasMsg: false, pollingFull });
+  }
+
+  #endOf({ topic, queueId }: Place): number {
+    return this.#context.store.maxOffsetInQueue(topic, queueId);
+  }
+
+  /**
+   * Returns the queues to look at: those of the topic, then those of the group's retry topics. The filter applies only
+   * to the topic's own queues.
+   */
+  #places(wants: Notification): Place[] {
+    const { config, random, topics } = this.#context;
+    const { topic, group, queueId } = wants;
+    const places: Place[] = [];
+    const start = random.int(100);
+    const addAll = (name: string, filter: TagFilter): void => {
+      const count = topics.select(name)?.readQueueNums ?? 0;
+      for (let i = 0; i < count; i++) places.push({ topic: name, queueId: (start + i) % count, filter, seenEnd: 0 });
+    };
+    if (queueId < 0) addAll(topic, wants.filter);
+    else places.push({ topic, queueId, filter: wants.filter, seenEnd: 0 });
+    for (const retry of retryTopicsToRead(config, topic, group))
+      addAll(retry, ownRetries(this.#context, retry, group, MATCH_ALL));
+    return places;
+  }
+
+  /** Returns whether a queue has something to pop. Returns undefined if the check continues after a disk read. */
+  #hasMessage(notification: Notification, place: Place): boolean | undefined {
+    const { topic, queueId, filter } = place;
+    const { config, orders, pop, store } = this.#context;
+    const { group, isOrder, attemptId } = notification;
+    place.seenEnd = this.#endOf(place);
+    if (isOrder && orders.isBlocked(attemptId, notification.topic, group, queueId, 0)) return false;
+    const next = pop.nextOffset(topic, group, queueId);
+    const offset = next < 0 ? store.minOffsetInQueue(topic, queueId) : next;
+    const rest = place.seenEnd - offset;
+    if (rest <= 0) return false;
+    const matchesAll = filter.all && filter.record === undefined;
+    if (matchesAll || rest >= config.maxMessageFilterNumForNotification) return true;
+    const again = (error?: GantryError): void => {
+      if (error === undefined) this.#lookOn(notification);
+      else notification.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
+    };
+    const wants = { topic, queueId, offset, maxMessages: 1, maxBytes: 1, filter };
+    return store.select(wants, this.#result, again) ? this.#result.count > 0 : undefined;
+  }
+}
+
+interface Place {
+  readonly topic: string;
+  readonly queueId: number;
+  readonly filter: TagFilter;
+  /** Where the queue ended when it was looked at. */
+  seenEnd: number;
+}
+
+type Wants = Omit<PopWants, 'maxMessages' | 'invisibleTimeMs' | 'initMode'>;
+
+/** A notification under way. */
+class Notification extends TakenRequest implements WaitingPop {
+  readonly topic: string;
+  readonly group: string;
+  readonly queueId: number;
+  readonly filter: TagFilter;
+  readonly isOrder: boolean;
+  readonly attemptId: string | undefined;
+  readonly deadline: number;
+  readonly pollTimeMs: number;
+  /** The queues to check, and the progress through them. */
+  places: readonly Place[] = [];
+  at = 0;
+  hasWaited = false;
+  readonly #processor: NotificationProcessor;
+
+  constructor(processor: NotificationProcessor, request: Request, wants: Wants) {
+    super(request);
+    this.#processor = processor;
+    this.topic = wants.topic;
+    this.group = wants.group;
+    this.queueId = wants.queueId;
+    this.filter = wants.filter;
+    this.isOrder = wants.isOrder;
+    this.attemptId = wants.attemptId;
+    this.deadline = wants.bornTime + wants.pollTimeMs;
+    this.pollTimeMs = wants.pollTimeMs;
+  }
+
+  resume(): void {
+    this.#processor.resume(this);
+  }
+}

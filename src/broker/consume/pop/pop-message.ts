@@ -1,0 +1,474 @@
+// POP_MESSAGE (200050) delivers a group's next messages, which must be acknowledged in time. RocketMQ calls this
+// PopMessageProcessor.
+//
+//   checks ─► visit each queue (queue-visit.ts) ─► answer, when the check points are safe
+//             │ retry topics come first or last
+//             └ nothing is found, and the client may wait ─► the pop is held (pop-long-polling.ts)
+//
+// This path allocates one object for each pop and each queue visit, and none for a message.
+
+import type { Caller } from '../../../auth/index.ts';
+import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
+import {
+  AnswerBody,
+  type ExtFields,
+  FrameWriter,
+  LACKED_BYTES,
+  type Request,
+  RequestCode,
+  ResponseCode,
+} from '../../../remoting/index.ts';
+import { GetResult, PutMessageStatus } from '../../../store/index.ts';
+import { reportFailure } from '../../base/longpolling/failed-request.ts';
+import { Polling, sentAt } from '../../base/longpolling/waiting-request.ts';
+import { lacksOnlyReplicas } from '../../base/requests/connection-answers.ts';
+import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { MATCH_NONE } from '../../state/filter/member-filters.ts';
+import { settle } from '../../state/quota/delivery-limiter.ts';
+import { tooManyWait } from '../../state/refusal-remarks.ts';
+import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
+import { deletedGroup } from '../../state/subscription/subscription-group-manager.ts';
+import type { TopicConfig } from '../../state/topic/topic-config.ts';
+import { MAX_OWN_BODY_BYTES, Pop, type PopRunner, type PopStage } from './pop.ts';
+import { PopChecks } from './pop-checks.ts';
+import { PopFilters } from './pop-filters.ts';
+import { QueueVisit, type VisitContext, type VisitDependencies } from './queue-visit.ts';
+import { RetryRecords } from './retry-records.ts';
+import { retryTopicsToRead } from './retry-topics.ts';
+
+type Context = VisitContext &
+  Pick<BrokerContext, 'clock' | 'peerClock' | 'quotas' | 'random' | 'rights' | 'topics' | 'unordered'>;
+
+const SPARE_RESULTS = 32;
+/** The number of body buffers kept for reuse. */
+const SPARE_BODIES = 8;
+/** A pop may wait for memory this long beyond its deadline. `PopChecks` refuses it after 500 ms. */
+const OVERTIME_MS = 250;
+const HUNDRED = 100;
+/**
+ * `#turnOf` compares two queues. It prefers the second if the first has been popped further in the log by more than
+ * MIN_LEAD_BYTES and less than MAX_LEAD_BYTES. Queues that are further apart could not share their reads from disk
+ * anyway.
+ */
+const MIN_LEAD_BYTES = 256 * 1024;
+const MAX_LEAD_BYTES = 64 * 1024 * 1024;
+/** Describes the outcome of a pop that found nothing, indexed by Polling. */
+const WAITS = ['it waits', 'too many wait', 'its time is over', 'it does not wait'] as const;
+/** A pop that waited for the disk and found nothing runs up to this many times before it waits for a message. */
+const MAX_EMPTY_RUNS = 3;
+/** Enough for a response header, not counting its strings. */
+const HEADER_ROOM = 1024;
+
+/** As in RocketMQ, the primitive fields of PopMessageResponseHeader are present even in a refusal. */
+const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0, restNum: 0 };
+
+export class PopMessageProcessor implements PopRunner, VisitDependencies {
+  readonly context: Context;
+  readonly retries: RetryRecords = new RetryRecords();
+  readonly #checks: PopChecks;
+  readonly #filters: PopFilters;
+  readonly #results: GetResult[] = [];
+  readonly #bodies: Buffer[] = [];
+  /** Counts the pops. RocketMQ calls this ckMessageNumber. */
+  #pops = 0;
+
+  constructor(context: Context) {
+    this.context = context;
+    this.#checks = new PopChecks(context);
+    this.#filters = new PopFilters(context.clock);
+    context.consumers.differences.onChange((topic, group) => context.pop.waiting.notifyEachFilter(topic, group));
+  }
+
+  register(registry: HandlerRegistry): void {
+    registry.register(RequestCode.POP_MESSAGE, (request) => this.#handle(request));
+  }
+
+  #handle(request: Request): void {
+    const { header } = request;
+    const group = header.required('consumerGroup');
+    const topic = header.required('topic');
+    const filter = this.#filters.of(topic, header.get('exp'), header.get('expType'), request.channel);
+    const pop = new Pop(this, request, {
+      group,
+      topic,
+      // As in RocketMQ, a number that the request lacks counts as 0.
+      queueId: Math.max(-1, header.intOr('queueId', 0)),
+      maxMessages: header.intOr('maxMsgNums', 0),
+      invisibleTimeMs: header.longOr('invisibleTime', 0),
+      pollTimeMs: header.longOr('pollTime', 0),
+      bornTime: sentAt(header.longOr('bornTime', 0), this.context.peerClock.now()),
+      initMode: header.intOr('initMode', 0),
+      isOrder: header.bool('order', false),
+      attemptId: header.get('attemptId'),
+      filter: filter ?? MATCH_NONE,
+    });
+    if (this.context.config.enablePopLog)
+      this.#log(pop, `of ${pop.channel.remoteAddress} for ${pop.maxMessages} messages`);
+    const refusal = this.#checks.refusalOf(pop);
+    if (refusal !== undefined) {
+      request.respond(refusal.code, refusal.remark, NO_FIELDS);
+      return;
+    }
+    if (filter === undefined) {
+      request.respond(ResponseCode.SUBSCRIPTION_PARSE_FAILED, "parse the consumer's subscription failed", NO_FIELDS);
+      return;
+    }
+    pop.identify(request, this.context);
+    request.takeOver();
+    this.#begin(pop);
+  }
+
+  /** Resumes a waiting pop. Permissions are checked again. */
+  resume(pop: Pop): void {
+    if (!pop.isWanted) {
+      pop.forget();
+      return;
+    }
+    if (this.context.config.enablePopLog) this.#log(pop, 'looks again');
+    const refusal = deletedGroup(this.context.groups, pop.group) ?? this.#checks.refusalOf(pop);
+    if (refusal !== undefined) this.#refuse(pop, refusal.code, refusal.remark);
+    else this.#begin(pop);
+  }
+
+  /** Begins a run of a pop that has passed `#checks`. */
+  #begin(pop: Pop): void {
+    const { clock, config, offsets, quotas, random, unordered } = this.context;
+    if (pop.caller !== undefined && this.#isDenied(pop, pop.caller)) return;
+    if (quotas.deliveries.isOn && !this.#isWithinQuota(pop)) return;
+    const { isOrder } = pop.wants;
+    const { group, topic } = this.#checks;
+    unordered.popped(pop.group, topic, isOrder);
+    offsets.starts.popped(pop.group, clock.now());
+    const chance = random.int(HUNDRED);
+    const byPriority =
+      topic.attributes.get('message.type') === 'PRIORITY' && !isOrder && chance < priorityFactor(group);
+    const reviveQueueId = isOrder ? POP_ORDER_REVIVE_QUEUE : this.#pops++ % config.reviveQueueNum;
+    if (pop.body.length === 0) pop.body = this.#bodies.pop() ?? pop.body;
+    // As in RocketMQ, each queue of a priority topic stands for one priority, and the highest one always comes first.
+    const turn = byPriority ? 0 : this.#turnOf(pop, topic, chance);
+    const retryChance = byPriority ? config.popFromRetryProbabilityForPriority : config.popFromRetryProbability;
+    pop.begin(clock.now(), reviveQueueId, turn, this.#stages(pop, topic, chance, chance < retryChance));
+    this.goOn(pop);
+  }
+
+  /** Refuses a pop whose user has lost its rights. The message that has woken it is for the next pop then. */
+  #isDenied(pop: Pop, caller: Caller): boolean {
+    const denial = this.context.rights.refusalOfRead(caller, pop.group, pop.topic, RequestCode.POP_MESSAGE);
+    if (denial === undefined) return false;
+    this.#refuse(pop, ResponseCode.NO_PERMISSION, denial);
+    this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
+    return true;
+  }
+
+  /** Returns false if the pop waits for its turn. */
+  #isWithinQuota(pop: Pop): boolean {
+    const { peerClock, quotas } = this.context;
+    const leftMs = pop.pollTimeMs > 0 ? pop.deadline - peerClock.now() : undefined;
+    return quotas.deliveries.admits(pop, pop.topic, pop.maxMessages, leftMs);
+  }
+
+  /** Answers a pop whose turn has not come. A message may have woken it, so another pop takes its place in the line. */
+  putOff(pop: Pop, hasWaited: boolean): void {
+    this.#refuse(pop, ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE');
+    if (hasWaited) this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
+  }
+
+  /**
+   * Chooses the queue at which a pop begins, and returns it as a value for `Pop.turn`. Normally the choice is random,
+   * as in RocketMQ. That is costly for a backlog that is larger than the read cache. The messages of all queues are
+   * mixed in the log, so if the queues drift apart, each of them reads the same blocks from disk again. So with such a
+   * backlog, two queues are compared, and the pop begins at the one whose last popped message comes earlier in the log.
+   */
+  #turnOf(pop: Pop, topic: TopicConfig, chance: number): number {
+    const { store } = this.context;
+    const { queues } = this.context.pop;
+    if (pop.queueId >= 0 || topic.readQueueNums < 2) return chance;
+    const positionOf = (turn: number): number =>
+      queues.of(pop.topic, pop.group, this.#queueAt(0, turn, topic.readQueueNums)).lastPosition;
+    const other = this.#pops % HUNDRED;
+    const otherPosition = positionOf(other);
+    if (store.watermarks.wrote - otherPosition <= store.config.gantryReadCacheBytes) return chance;
+    const lead = positionOf(chance) - otherPosition;
+    return lead > MIN_LEAD_BYTES && lead < MAX_LEAD_BYTES ? other : chance;
+  }
+
+  /**
+   * Returns the topics to visit, in order. A group can have two retry topics, with a V1 and a V2 name. As in RocketMQ,
+   * a pop reads one of them, before or after the topic itself. Unlike in RocketMQ, it also reads the other one if it
+   * finds nothing else.
+   */
+  #stages(pop: Pop, { topicName, readQueueNums }: TopicConfig, chance: number, retryFirst: boolean): PopStage[] {
+    const { config, topics } = this.context;
+    const { group, isOrder, queueId } = pop.wants;
+    const own: PopStage = { topic: topicName, isRetry: false, queues: readQueueNums, only: queueId };
+    if (isOrder) return [own];
+    const names = retryTopicsToRead(config, topicName, group);
+    if (config.enableRetryTopicV2 && chance % 2 === 0) names.reverse();
+    const retryStage = (topic: string | undefined, isLast: boolean): PopStage[] => {
+      const queues = topic === undefined ? 0 : (topics.select(topic)?.readQueueNums ?? 0);
+      return queues === 0 ? [] : [{ topic: topic!, isRetry: true, queues, only: -1, isLast }];
+    };
+    const retry = retryStage(names[0], false);
+    return [...(retryFirst ? [...retry, own] : [own, ...retry]), ...retryStage(names[1], true)];
+  }
+
+  /** Visits the remaining queues, and then answers the pop or lets it wait. */
+  goOn(pop: Pop): void {
+    try {
+      this.#visitRest(pop);
+    } catch (error) {
+      const remark = reportFailure(this.context.logger, `a pop of ${pop.group} from ${pop.topic}`, error);
+      this.#refuse(pop, ResponseCode.SYSTEM_ERROR, remark);
+    }
+  }
+
+  #visitRest(pop: Pop): void {
+    const { stages } = pop;
+    const { failStop } = this.context.logger;
+    while (pop.stage < stages.length && failStop?.failure === undefined) {
+      const stage = stages[pop.stage]!;
+      const visits = stage.only >= 0 ? 1 : stage.queues;
+      // As in RocketMQ, retry topics that come last are skipped once the pop has enough messages.
+      const isEnough = stage.isLast === true ? pop.count > 0 : pop.isFull;
+      if (pop.visit >= visits || (stage.isRetry && pop.stage > 0 && pop.visit === 0 && isEnough)) {
+        pop.stage++;
+        pop.visit = 0;
+        continue;
+      }
+      if (!this.#visit(pop, stage, this.#queueOf(pop, stage))) {
+        pop.hasWaited = true;
+        return;
+      }
+    }
+    // After a broken invariant, in this pop or elsewhere, the broker hands out nothing and lets no pop wait.
+    if (failStop?.failure === undefined) this.#end(pop);
+    else this.#refuse(pop, ResponseCode.SYSTEM_ERROR, failStop.failure.message);
+  }
+
+  #queueOf(pop: Pop, { only, queues }: PopStage): number {
+    const visit = pop.visit++;
+    return only >= 0 ? only : this.#queueAt(visit, pop.turn, queues);
+  }
+
+  /** As RocketMQ does, a pop visits the queues from the highest priority down, rotated by `turn`. */
+  #queueAt(visit: number, turn: number, queues: number): number {
+    return ((this.context.config.priorityOrderAsc ? queues - 1 - visit : visit) + turn) % queues;
+  }
+
+  /** Visits one queue. Returns false if the visit must wait; `goOn` is then called later. */
+  #visit(pop: Pop, stage: PopStage, queueId: number): boolean {
+    const { config, pop: pops, store } = this.context;
+    const { topic } = stage;
+    const queue = pops.queues.of(topic, pop.group, queueId);
+    const at = Math.max(queue.latest, queue.committed);
+    if (at >= 0 && !pop.wants.isOrder && !queue.hasReset && pops.unstored.due(queue) === undefined) {
+      // In the common case, the queue has no new messages, or the pop has enough.
+      const left = store.maxOffsetInQueue(topic, queueId) - at;
+      if (left === 0 || (left > 0 && pop.isFull)) {
+        pop.rest += left;
+        return true;
+      }
+    }
+    if (!queue.tryLock()) {
+      if (pop.wants.isOrder) {
+        // An ordered pop waits for the lock, whereas RocketMQ skips the queue. The lock may be held by an earlier
+        // attempt of this same pop, whose answer the client has given up on. Skipping would leave the client waiting
+        // for messages that were handed to that attempt.
+        pop.visit--;
+        queue.whenFree(() => this.goOn(pop));
+        return false;
+      }
+      pop.rest += this.#behind(topic, queueId, queue.latest, queue.committed);
+      queue.whenFree(() => this.#isFree(pop));
+      return true;
+    }
+    const isTooMuch = config.enablePopMessageThreshold && queue.inFlight > config.popInflightMessageThreshold;
+    if (isTooMuch && !queue.hasReset) {
+      queue.unlock();
+      pop.rest += this.#behind(topic, queueId, queue.latest, queue.committed);
+      return true;
+    }
+    return new QueueVisit(this, pop, stage, queue).run();
+  }
+
+  /**
+   * Is called when a queue that a pop has skipped is unlocked. If the pop is still running, it will look again before
+   * it waits. Otherwise one of the group's waiting pops is woken to read the queue.
+   */
+  #isFree(pop: Pop): void {
+    pop.hasWaited = true;
+    this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
+  }
+
+  /** Returns the number of messages in a queue that the group has not popped yet. */
+  #behind(topic: string, queueId: number, latest: number, committed: number): number {
+    const { store } = this.context;
+    const offset = Math.max(latest, committed);
+    return store.maxOffsetInQueue(topic, queueId) - (offset < 0 ? store.minOffsetInQueue(topic, queueId) : offset);
+  }
+
+  takeResult(): GetResult {
+    return this.#results.pop() ?? new GetResult();
+  }
+
+  giveResult(result: GetResult): void {
+    if (this.#results.length < SPARE_RESULTS) this.#results.push(result);
+  }
+
+  // --- Answers
+
+  #end(pop: Pop): void {
+    const { pop: pops, stats } = this.context;
+    if (pop.ration !== undefined) settle(pop, pop.count + pop.batched, pop.body, 0, pop.bodyBytes);
+    if (pop.count > 0) {
+      stats.getFound++;
+      if (pop.rest > 0) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
+      this.#found(pop);
+      return;
+    }
+    stats.getMissed++;
+    pop.releaseMemory();
+    if (pop.refused !== undefined) {
+      // Unlike RocketMQ, we don't deliver messages without a check point, because they would never be redelivered.
+      this.#refuse(pop, ResponseCode.SYSTEM_ERROR, `the check point of this pop cannot be stored: ${pop.refused}`);
+      return;
+    }
+    if (!pop.isWanted) {
+      this.#giveBody(pop);
+      pop.forget();
+      // Wake the next pop for the remaining messages.
+      if (pop.rest > 0) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
+      return;
+    }
+    if (pop.lackedBytes > 0) {
+      this.#giveBody(pop);
+      if (pop.exceedsRoom(pop.lackedBytes)) return this.#askForRoom(pop);
+      const leftMs = Math.min(pop.deadline - this.context.peerClock.now(), pop.pollTimeMs);
+      pop.channel.memory!.wait(pop, pop.lackedBytes, leftMs + OVERTIME_MS);
+      return;
+    }
+    if (pop.hasWaited && ++pop.emptyRuns < MAX_EMPTY_RUNS) {
+      this.resume(pop);
+      return;
+    }
+    pop.emptyRuns = 0;
+    const polling = pop.wants.maxMessages > 0 ? pops.waiting.polling(pop, pop.pollTimeMs) : Polling.NOT_POLLING;
+    if (this.context.config.enablePopLog) this.#log(pop, WAITS[polling]);
+    if (polling === Polling.HELD) {
+      pop.channel.meter?.waits(pop.opaque);
+      this.#giveBody(pop);
+      // A pop is woken immediately only if the filter has skipped messages and more follow. RocketMQ wakes one whenever
+      // messages are left, which is a busy loop while a queue is locked or has too many unacknowledged messages.
+      if (pop.hasMore) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
+      return;
+    }
+    this.#giveBody(pop);
+    if (polling === Polling.FULL)
+      pop.answer(ResponseCode.POLLING_FULL, tooManyWait(this.context.config), fieldsOf(pop));
+    else pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', fieldsOf(pop));
+  }
+
+  /** Tells a proxy how much room it needs. Its client may leave meanwhile, so another pop is woken. */
+  #askForRoom(pop: Pop): void {
+    pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', {
+      ...fieldsOf(pop),
+      [LACKED_BYTES]: pop.lackedBytes,
+    });
+    this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
+  }
+
+  /** Answers a pop for which no memory has become free. */
+  giveUp(pop: Pop): void {
+    pop.answer(ResponseCode.POLLING_TIMEOUT, 'the broker has no memory for the messages now', fieldsOf(pop));
+    this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
+  }
+
+  #found(pop: Pop): void {
+    const body = takeLongBody(pop);
+    const send = preparedAnswer(pop, body);
+    this.#giveBody(pop);
+    if (pop.logEnd === 0) {
+      send();
+      body?.release();
+      return;
+    }
+    this.context.pop.revive.log.park(pop.logEnd, true, {
+      settle: (status, reason) => {
+        if (status === PutMessageStatus.PUT_OK || lacksOnlyReplicas(status)) send();
+        else this.#refuse(pop, ResponseCode.SYSTEM_ERROR, `the check point of this pop cannot be stored: ${reason}`);
+        body?.release();
+      },
+    });
+  }
+
+  #log({ group, queueId, topic }: Pop, what: string): void {
+    this.context.logger.info(`pop of ${group} from ${topic} queue ${queueId}: ${what}`);
+  }
+
+  #refuse(pop: Pop, code: number, remark: string): void {
+    this.#giveBody(pop);
+    pop.answer(code, remark, NO_FIELDS);
+  }
+
+  #giveBody(pop: Pop): void {
+    const { body } = pop;
+    pop.body = NO_BODY;
+    if (body.length > MAX_OWN_BODY_BYTES) pop.channel.memory?.slabs.give(body);
+    else if (body.length > 0 && this.#bodies.length < SPARE_BODIES) this.#bodies.push(body);
+  }
+}
+
+/** Takes a long body from a pop, so that a socket can send it from where it lies. */
+function takeLongBody(pop: Pop): AnswerBody | undefined {
+  const { local, memory } = pop.channel;
+  if (pop.body.length <= MAX_OWN_BODY_BYTES || memory === undefined || local !== undefined) return undefined;
+  const body = new AnswerBody(memory, pop.body, pop.bodyBytes);
+  pop.body = NO_BODY;
+  pop.releaseMemory();
+  return body;
+}
+
+/** Makes the response of a pop, with `long` or with a copy of its messages. Returns the function that sends it. */
+function preparedAnswer(pop: Pop, long: AnswerBody | undefined): () => void {
+  if (long !== undefined) {
+    const head = new FrameWriter();
+    head.begin(ResponseCode.SUCCESS, pop.opaque);
+    head.fields(fieldsOf(pop));
+    head.endHeader('FOUND');
+    head.endFrame(long.bytes.length);
+    return () => pop.sendWithBody(head.take().bytes, long);
+  }
+  const found = pop.body.subarray(0, pop.bodyBytes);
+  if (pop.channel.local !== undefined) {
+    const body = Buffer.from(found);
+    return () => pop.answer(ResponseCode.SUCCESS, 'FOUND', fieldsOf(pop), body);
+  }
+  const writer = new FrameWriter(pop.channel.slabs);
+  writer.ensure(HEADER_ROOM + pop.offsets.length + pop.starts.length + pop.bodyBytes);
+  writer.response(ResponseCode.SUCCESS, pop.opaque, 'FOUND', fieldsOf(pop), found);
+  const { bytes, slab } = writer.take();
+  return () => pop.send(bytes, slab);
+}
+
+function fieldsOf(pop: Pop): ExtFields {
+  return {
+    popTime: pop.popTime,
+    invisibleTime: pop.wants.invisibleTimeMs,
+    reviveQid: pop.reviveQueueId,
+    restNum: pop.rest,
+    startOffsetInfo: pop.starts,
+    msgOffsetInfo: pop.offsets,
+    orderCountInfo: pop.wants.isOrder ? pop.orderCounts : undefined,
+  };
+}
+
+/**
+ * Returns the percentage of a priority topic's pops that follow the priorities. RocketMQ calls this
+ * SubscriptionGroupConfig#getPriorityFactor.
+ */
+function priorityFactor({ attributes }: SubscriptionGroupConfig): number {
+  return Number(attributes.get('priority.factor') ?? HUNDRED);
+}
+
+const NO_BODY = Buffer.alloc(0);

@@ -1,0 +1,177 @@
+// Everything that the broker knows about pops, in one object for all services and request processors.
+//
+// A pop delivers messages and hides them from the rest of the group for an "invisible time". The group's offset moves
+// past them immediately, so that other members can pop the next ones. The offset alone therefore can't bring back a
+// message that is never acknowledged. A check point does that: it is a record that says which messages were delivered,
+// to which group, and until when. Acknowledgements are records too. When the time is up, the revive service (revive/)
+// matches the two. It copies every message without an acknowledgement to the group's retry topic, which pops read as
+// well.
+//
+// One rule holds all of this together: the saved offset of a group passes a message only if that message is
+// acknowledged or a durable check point covers it. So a crash can deliver a message twice, but can't lose one.
+//
+// A pop is remembered in one of four ways. queue-visit.ts tries them in this order:
+//
+//   when                         field       what is kept, and where               the group's offset moves when
+//   the client asks for order    `order`     the blocked queue, in a JSON file     a message is acknowledged
+//   no master takes check points `unstored`  the whole pop, in memory only         the whole pop is acknowledged
+//   enablePopBufferMerge is on   `buffer`    the pop, in memory for some seconds   it is acknowledged, or stored
+//   otherwise                    `revive`    a check point, in the log or RocksDB  the check point is stored
+//
+// The first two need no retry topic. The group's offset has not passed their unacknowledged messages, so these are
+// popped again from their own queue. The third saves writes: only a pop that stays open for long is passed on to
+// `revive`. An acknowledgement goes to the same place as its pop. Its receipt handle shows only whether the pop was in
+// order, so `ackInMemory` asks `unstored` and `buffer` first, and an acknowledgement that neither of them accepts is
+// stored through `revive`.
+//
+// This is an example of the usual, fourth way. A group pops offsets 10 to 12 with an invisible time of 30 s:
+//
+//    0 s   The check point {10, 11, 12} is stored, and the group's offset becomes 13. Then the client gets its answer.
+//          consumerOffset.json may say 13 only once the check point is synced. A power failure before that leaves 10 in
+//          the file, so the messages are popped again.
+//    2 s   The client acknowledges 10 and 12. Like the check point, these records wait in the timer.
+//   30 s   The timer has delivered all of them to the revive topic. The revive service finds no acknowledgement for
+//          11, and copies that message to the retry topic. A later pop finds it there.
+//
+// `queues` keeps track of these offsets for each queue and group; pop-queue.ts has a diagram of them.
+//
+// A pop that finds nothing is held in `waiting`. A new message wakes it through `Arrivals`. But messages can also
+// become available without any arrival, so the constructor connects three more events to `waiting`: the block of an
+// ordered queue ends, a queue no longer has too many unacknowledged messages, or the time of a pop in `unstored` is up.
+
+import type { Clock, Logger } from '../../../common/index.ts';
+import type { FileSystem } from '../../../io/index.ts';
+import { type AckMsg, normalTopicOf } from '../../../message/index.ts';
+import type { Arrivals } from '../../base/longpolling/arrivals.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
+import type { FailingGroups } from '../../state/progress/failing-groups.ts';
+import { type KvPut, openKvStore } from './kv/kv-put.ts';
+import { PopBufferMerge } from './pop-buffer-merge.ts';
+import { PopLongPolling } from './pop-long-polling.ts';
+import { PopQueues } from './pop-queues.ts';
+import type { QueueLevelConsumerManager } from './queue-level-consumer-manager.ts';
+import { RevivePut, type RevivePutDependencies } from './revive-put.ts';
+import { UnstoredPops } from './unstored-pops.ts';
+
+export interface PopStateDependencies extends RevivePutDependencies, ConsumptionTables {
+  readonly fs: FileSystem;
+  /** Measures how long clients wait. */
+  readonly peerClock: Clock;
+  readonly logger: Logger;
+  readonly arrivals: Arrivals;
+  readonly failing: FailingGroups;
+  readonly orders: QueueLevelConsumerManager;
+}
+
+export class PopState {
+  /** How far each group has popped each queue, and how much of that may be saved. */
+  readonly queues: PopQueues;
+  /** Stores check points and acknowledgements. The service that reads them again is `BrokerContext.revive`. */
+  readonly revive: RevivePut;
+  /** Matches pops and acknowledgements in memory, if enablePopBufferMerge is on. */
+  readonly buffer: PopBufferMerge;
+  /** Keeps the pops of a slave that acts as master, while no other master takes their check points. */
+  readonly unstored: UnstoredPops;
+  /** Holds the pops that wait for a message. */
+  readonly waiting: PopLongPolling;
+  /** Holds the waiting requests that only ask whether a pop would find something. */
+  readonly notifications: PopLongPolling;
+  /** Blocks a queue that is popped in order, until its messages are acknowledged or visible again. */
+  readonly order: QueueLevelConsumerManager;
+  /** The popped messages in the RocksDB database kvStore. It is undefined unless a setting asks for that database. */
+  readonly rows: KvPut['rows'] | undefined;
+
+  readonly #deps: PopStateDependencies;
+  /** If kvStore is open, this is the same object as `revive`. */
+  readonly #kv: KvPut | undefined;
+
+  constructor(deps: PopStateDependencies) {
+    this.#deps = deps;
+    const { arrivals, clock, config, orders, peerClock, topics } = deps;
+    const queuesOf = (topic: string): number => topics.select(topic)?.readQueueNums ?? 0;
+    this.waiting = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf });
+    this.notifications = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf, notifications: true });
+    this.order = orders;
+    orders.whenFree((topic, group, queueId) => this.wakeIfAny(topic, group, queueId));
+    this.#kv = openKvStore(deps);
+    this.rows = this.#kv?.rows;
+    this.revive = this.#kv ?? new RevivePut(deps);
+    this.queues = new PopQueues({
+      ...deps,
+      log: this.revive.log,
+      threshold: () =>
+        config.enablePopMessageThreshold ? config.popInflightMessageThreshold : Number.POSITIVE_INFINITY,
+      onRelief: ({ topic, group, queueId }) => this.wakeIfAny(topic, group, queueId),
+    });
+    const { queues, revive } = this;
+    this.buffer = new PopBufferMerge({ ...deps, queues, revive });
+    this.unstored = new UnstoredPops(clock, queues, ({ topic, group, queueId }) => {
+      const asked = normalTopicOf(topic, group);
+      if (!this.waiting.notify(asked, group, queueId)) this.waiting.notify(asked, group, -1);
+    });
+  }
+
+  /** Applies the acknowledgements of a pop that is kept in memory. Returns false if they must be stored instead. */
+  ackInMemory(ack: AckMsg, offsets: readonly number[]): boolean {
+    return this.unstored.ack(ack, offsets) || this.buffer.ack(ack, offsets);
+  }
+
+  /**
+   * Returns whether this broker can have handed out a receipt handle with this queue of the revive topic. Any queue
+   * that the topic has is accepted, because `reviveQueueNum` may have been higher earlier.
+   */
+  isReviveQueue(queueId: number): boolean {
+    const { config, topics } = this.#deps;
+    const queues = Math.max(config.reviveQueueNum, topics.select(this.revive.topic)?.writeQueueNums ?? 0);
+    return queueId >= 0 && queueId < queues;
+  }
+
+  /**
+   * Returns the offset at which the group's next pop of a queue begins, or -1 if the group has no offset. That is
+   * beyond the group's offset while earlier pops still wait for their check points.
+   */
+  nextOffset(topic: string, group: string, queueId: number): number {
+    const { offsets } = this.#deps;
+    const latest = offsets.hasReset(group, topic, queueId) ? -1 : this.queues.latestOffset(topic, group, queueId);
+    return Math.max(offsets.query(group, topic, queueId), latest);
+  }
+
+  /**
+   * Wakes the requests that wait for a queue that is no longer blocked, if it has messages to pop. RocketMQ calls this
+   * notifyLongPollingRequestIfNeed.
+   */
+  wakeIfAny(topic: string, group: string, queueId: number): void {
+    if (this.#deps.store.maxOffsetInQueue(topic, queueId) <= this.nextOffset(topic, group, queueId)) return;
+    this.waiting.notifyAnyOr(topic, group, queueId);
+    this.notifications.notifyGroups(topic, queueId);
+  }
+
+  /** Counts the unacknowledged messages in kvStore, up to `max`. */
+  async openInRows(max: number): Promise<number> {
+    return (await this.#kv?.rows.findDue(0, Number.MAX_SAFE_INTEGER, max))?.length ?? 0;
+  }
+
+  /** Drops all pops and notifications that wait, and any later ones. The broker calls it before it closes its port. */
+  stopWaiting(): void {
+    this.waiting.stop();
+    this.notifications.stop();
+  }
+
+  /** Starts the work that only a master does. */
+  start(): void {
+    this.#kv?.start();
+    this.queues.start();
+    this.buffer.start();
+  }
+
+  /** Ends that work. The pops in `buffer` are stored. Those in `unstored` are forgotten, and will be popped again. */
+  stop(): void {
+    this.buffer.stop();
+    this.unstored.stop();
+    this.queues.stop();
+  }
+
+  async close(): Promise<void> {
+    await this.#kv?.rows.close();
+  }
+}

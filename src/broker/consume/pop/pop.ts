@@ -1,0 +1,187 @@
+// One pop request: what it asks for, and what it has found so far. A pop visits queues one by one, and may wait and run
+// again.
+
+import type { AnswerWaiter, Request } from '../../../remoting/index.ts';
+import type { TagFilter } from '../../../store/index.ts';
+import { ReadRequest } from '../../base/requests/read-request.ts';
+import type { Ration, Reader } from '../../state/quota/delivery-limiter.ts';
+import type { WaitingPop } from './pop-long-polling.ts';
+
+/** The fields of the request. */
+export interface PopWants {
+  readonly group: string;
+  readonly topic: string;
+  /** The id -1 stands for any queue. */
+  readonly queueId: number;
+  readonly maxMessages: number;
+  readonly invisibleTimeMs: number;
+  readonly pollTimeMs: number;
+  /** When the request was made, in ms since 1970, by the client's clock. */
+  readonly bornTime: number;
+  readonly initMode: number;
+  readonly isOrder: boolean;
+  readonly attemptId: string | undefined;
+  readonly filter: TagFilter;
+}
+
+/** The queues of one topic to visit. */
+export interface PopStage {
+  readonly topic: string;
+  readonly isRetry: boolean;
+  /** The number of queues of the topic. */
+  readonly queues: number;
+  /** The one queue that the client asked for, or -1 if all are visited. */
+  readonly only: number;
+  /** If this is true, the stage is visited only if the earlier stages have found no message. */
+  readonly isLast?: boolean;
+}
+
+export interface PopRunner {
+  resume(pop: Pop): void;
+  giveUp(pop: Pop): void;
+  putOff(pop: Pop, hasWaited: boolean): void;
+}
+
+/**
+ * If a pop has this `initMode`, a new group starts at the first message. With any other value it starts at the end.
+ * RocketMQ calls this ConsumeInitMode.
+ */
+export const INIT_MIN = 0;
+
+/** A longer body is in a buffer of the server's memory budget. */
+export const MAX_OWN_BODY_BYTES: number = 1024 * 1024;
+
+export class Pop extends ReadRequest implements AnswerWaiter, Reader, WaitingPop {
+  ration: Ration | undefined = undefined;
+  readonly wants: PopWants;
+  readonly #runner: PopRunner;
+
+  // A run is one pass over the queues. The following fields hold the progress and the results of the current run.
+  popTime = 0;
+  reviveQueueId = 0;
+  /** Decides which queue of a topic is visited first. */
+  turn = 0;
+  stages: PopStage[] = [];
+  stage = 0;
+  visit = 0;
+  /** `count` is the number of messages found. `rest` is the number of messages that remain in the visited queues. */
+  count = 0;
+  rest = 0;
+  /** The members of batch records, beyond the one that `count` has for each. */
+  batched = 0;
+  /** Messages were skipped because of the filter, and more messages follow. */
+  hasMore = false;
+  /** The run had to wait for something, so it may have missed messages that arrived meanwhile. */
+  hasWaited = false;
+  /** Consecutive runs that waited and found nothing. */
+  emptyRuns = 0;
+  /** These three become the answer's fields startOffsetInfo, msgOffsetInfo and orderCountInfo. */
+  starts = '';
+  offsets = '';
+  orderCounts = '';
+  /** The records found, back to back. */
+  body: Buffer = EMPTY;
+  bodyBytes = 0;
+  /** The size of the messages that the pop has left in a queue for lack of room, in its answer or in memory. */
+  lackedBytes = 0;
+  /** The response must wait until the log is safe up to this offset. */
+  logEnd = 0;
+  /** Why a check point could not be stored. */
+  refused: string | undefined;
+
+  constructor(runner: PopRunner, request: Request, wants: PopWants) {
+    super(request);
+    this.#runner = runner;
+    this.wants = wants;
+  }
+
+  get group(): string {
+    return this.wants.group;
+  }
+  get topic(): string {
+    return this.wants.topic;
+  }
+  get queueId(): number {
+    return this.wants.queueId;
+  }
+  get maxMessages(): number {
+    return this.wants.maxMessages;
+  }
+  get bornTime(): number {
+    return this.wants.bornTime;
+  }
+  get pollTimeMs(): number {
+    return this.wants.pollTimeMs;
+  }
+  get filter(): TagFilter {
+    return this.wants.filter;
+  }
+  get deadline(): number {
+    return this.wants.bornTime + this.wants.pollTimeMs;
+  }
+  /** The number of messages that this run may still take. */
+  get room(): number {
+    return (this.ration?.messages ?? this.wants.maxMessages) - this.count;
+  }
+  get isFull(): boolean {
+    return this.room <= 0 || this.lackedBytes > 0;
+  }
+
+  /** Starts a run. */
+  begin(popTime: number, reviveQueueId: number, turn: number, stages: PopStage[]): void {
+    this.popTime = popTime;
+    this.reviveQueueId = reviveQueueId;
+    this.turn = turn;
+    this.stages = stages;
+    this.stage = 0;
+    this.visit = 0;
+    this.count = 0;
+    this.rest = 0;
+    this.batched = 0;
+    this.hasMore = false;
+    this.hasWaited = false;
+    this.starts = '';
+    this.offsets = '';
+    this.orderCounts = '';
+    this.bodyBytes = 0;
+    this.lackedBytes = 0;
+    this.logEnd = 0;
+    this.refused = undefined;
+  }
+
+  resume(): void {
+    this.#runner.resume(this);
+  }
+
+  giveUp(): void {
+    this.#runner.giveUp(this);
+  }
+
+  /** Returns whether the answer takes messages of this size. If not, the pop is full. */
+  admits(bytes: number): boolean {
+    const fits = this.count === 0 ? !this.exceedsRoom(bytes) : this.bodyBytes + bytes <= this.maxAnswerBytes;
+    if (fits && this.takeMemory(bytes)) return true;
+    this.lackedBytes = bytes;
+    return false;
+  }
+
+  putOff(hasWaited: boolean): void {
+    this.#runner.putOff(this, hasWaited);
+  }
+
+  /** Makes room for `bytes` more in the body. Returns their position. */
+  reserve(bytes: number): number {
+    const needed = this.bodyBytes + bytes;
+    if (needed > this.body.length) {
+      const size = Math.max(needed, Math.min(2 * this.body.length, MAX_OWN_BODY_BYTES));
+      const slabs = this.channel.memory?.slabs;
+      const grown = size > MAX_OWN_BODY_BYTES && slabs !== undefined ? slabs.take(size) : Buffer.allocUnsafe(size);
+      this.body.copy(grown, 0, 0, this.bodyBytes);
+      if (this.body.length > MAX_OWN_BODY_BYTES) slabs?.give(this.body);
+      this.body = grown;
+    }
+    return this.bodyBytes;
+  }
+}
+
+const EMPTY = Buffer.alloc(0);

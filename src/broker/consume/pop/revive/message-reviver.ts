@@ -1,0 +1,115 @@
+// Decides whether a message that was not acknowledged in time comes back, and stores its copy. It handles one message
+// at a time.
+
+import { errorText } from '../../../../common/index.ts';
+import { MATCH_ALL } from '../../../../filter/index.ts';
+import { normalTopicOf, type PopCheckPoint, type StoredMessage } from '../../../../message/index.ts';
+import { GetResult, isLightQueue } from '../../../../store/index.ts';
+import { messagesOf, repeated } from '../../../base/store-reads.ts';
+import { remoteMessage } from './remote-message.ts';
+import { LATER, NEVER, type RetryPut } from './retry-put.ts';
+import type { ReviveState } from './revive-state.ts';
+
+/** `revive` returns this instead of an offset if the message no longer exists. */
+export const GONE = 0;
+/** `revive` returns this if the copy was already stored before the last restart. */
+export const DONE = -3;
+
+export class MessageReviver {
+  readonly #state: ReviveState;
+  readonly #put: RetryPut;
+  readonly #startMs: number;
+  readonly #result = new GetResult();
+
+  constructor(state: ReviveState, put: RetryPut) {
+    this.#state = state;
+    this.#put = put;
+    this.#startMs = state.deps.clock.now();
+  }
+
+  /**
+   * Returns why a check point is no longer valid, or undefined. `physicalOffset` is the position of the check point, if
+   * it is stored in the log.
+   */
+  whyDropped(ck: PopCheckPoint, physicalOffset: number = Number.POSITIVE_INFINITY): string | undefined {
+    const { config, offsets, store, topics } = this.#state.deps;
+    if (this.#isForeign(ck)) return undefined;
+    const normal = normalTopicOf(ck.topic, ck.group);
+    if (!topics.has(normal)) return `topic ${normal} is deleted`;
+    const isGroupGone = ck.popTime < offsets.starts.deletedMs(ck.group) || !this.#hasGroup(ck);
+    if (config.popReviveSkipIfGroupAbsent && isGroupGone) return 'the group is deleted';
+    if (physicalOffset < store.deletedBelow(ck.topic)) return 'its topic was deleted and made again since';
+    return undefined;
+  }
+
+  /** Returns where the copy ends in the log, or GONE, DONE, LATER or NEVER. */
+  async revive(ck: PopCheckPoint, offset: number): Promise<number> {
+    const { seldom, deps } = this.#state;
+    let message: StoredMessage | undefined;
+    let isDone: boolean;
+    try {
+      message = await (this.#isForeign(ck) ? remoteMessage(deps.reach, ck, offset) : this.#read(ck, offset));
+      if (message === undefined) return GONE;
+      // The topic comes first: after a failover, an earlier copy may be here although its topic's settings are not.
+      const topic = this.#put.retryTopicOf(ck, message);
+      if (!this.#put.isReady(topic, ck.group) && !(await this.#put.makeReady(topic, ck.group))) return LATER;
+      isDone = await this.#put.isDone(ck, message);
+    } catch (error) {
+      seldom.warn('read', `revive: ${nameOf(ck, [offset])} cannot be read (${errorText(error)}); it is tried again`);
+      return NEVER;
+    }
+    // If a topic is deleted and created again, its offsets restart at 0. So a message that was stored after the pop is
+    // not the one that was popped. The two times may come from different clocks, so they decide only if the pop is also
+    // older than all known pops of the new topic.
+    const isOld = deps.offsets.starts.isBeforeFirstPop(ck, deps.store.deletedBelow(ck.topic));
+    if (isOld && message.storeTimestamp > ck.popTime) return GONE;
+    if (isDone) {
+      this.#state.counts.done++;
+      return DONE;
+    }
+    const end = this.#put.revive(ck, message);
+    if (end > 0 && deps.config.enablePopLog) deps.logger.info(`revive: ${nameOf(ck, [offset])} comes back`);
+    return end;
+  }
+
+  /**
+   * Reads the message at exactly one offset of a queue. If it no longer exists, the next one must not take its place.
+   * This is unlike RocketMQ's EscapeBridge, which returns the next one.
+   * @throws GantryError IO if the disk can't be read now.
+   */
+  async #read({ topic, queueId }: PopCheckPoint, offset: number): Promise<StoredMessage | undefined> {
+    const { store } = this.#state.deps;
+    const result = this.#result;
+    const request = { topic, queueId, offset, maxMessages: 1, maxBytes: 1, filter: MATCH_ALL };
+    await repeated((ready) => store.select(request, result, ready));
+    if (result.count !== 1) return undefined;
+    const next = result.nextBeginOffset;
+    const [message] = await messagesOf(store, result);
+    // The record of a message holds its offset in its own topic's queue, not its offset in a light queue (LMQ).
+    const found = isLightQueue(topic) ? next - 1 : message?.queueOffset;
+    return found === offset ? message : undefined;
+  }
+
+  /**
+   * Returns whether the group exists. With configManagerVersion=v2, a Java broker doesn't save a group that a client
+   * has created. So for a pop from before this start, an offset of the group is taken as proof too.
+   */
+  #hasGroup({ group, popTime, queueId, topic }: PopCheckPoint): boolean {
+    const { config, groups, offsets } = this.#state.deps;
+    if (groups.has(group)) return true;
+    return config.configManagerVersion === 'v2' && popTime < this.#startMs && offsets.query(group, topic, queueId) >= 0;
+  }
+
+  /**
+   * Returns whether the popped messages are stored on another broker. Without enableSlaveActingMaster, no other broker
+   * sends check points here. So a different broker name can only be an earlier name of this broker.
+   */
+  #isForeign(ck: PopCheckPoint): boolean {
+    const { config } = this.#state.deps;
+    return config.enableSlaveActingMaster && ck.brokerName !== config.brokerName;
+  }
+}
+
+export function nameOf(ck: PopCheckPoint, offsets: readonly number[]): string {
+  return `${offsets.length} messages of ${ck.topic} queue ${ck.queueId} (${offsets.slice(0, 4).join()}${offsets.length > 4 ? ',...' : ''}) popped by ${ck.group}`;
+}

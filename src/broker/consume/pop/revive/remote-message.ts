@@ -1,0 +1,45 @@
+// A slave that acts as master sends the check points of its pops to other brokers. The messages stay where they are, so
+// a broker that has to revive such a message pulls it from that slave's broker group. RocketMQ calls this
+// EscapeBridge#getMessageFromRemoteAsync.
+
+import { GantryError } from '../../../../common/index.ts';
+import { decodeMessages, type PopCheckPoint, type StoredMessage } from '../../../../message/index.ts';
+import { TOOLS_GROUP } from '../../../../protocol/index.ts';
+import { RequestCode, ResponseCode, servingAddress } from '../../../../remoting/index.ts';
+import { type NameServers, refused, topicRoute } from '../../../base/name-servers.ts';
+
+const TIMEOUT_MS = 3000;
+/** The pull carries its own subscription. */
+const WITH_SUBSCRIPTION = 4;
+
+/**
+ * Returns undefined if the message no longer exists. @throws GantryError if the message's broker can't answer at the
+ * moment.
+ */
+export async function remoteMessage(
+  reach: NameServers,
+  { brokerName = '', topic, queueId }: PopCheckPoint,
+  queueOffset: number,
+): Promise<StoredMessage | undefined> {
+  const route = await topicRoute(reach, topic);
+  const address = servingAddress(route?.brokerDatas.find((broker) => broker.brokerName === brokerName));
+  if (address === undefined) throw new GantryError('RESPONSE', `no broker of ${brokerName} has the topic ${topic}`);
+  const header = {
+    consumerGroup: TOOLS_GROUP,
+    topic,
+    queueId,
+    queueOffset,
+    maxMsgNums: 1,
+    sysFlag: WITH_SUBSCRIPTION,
+    commitOffset: 0,
+    suspendTimeoutMillis: 0,
+    subscription: '*',
+    subVersion: 0,
+    expressionType: 'TAG',
+    bname: brokerName,
+  };
+  const response = await reach.invoke(address, RequestCode.PULL_MESSAGE, header, null, TIMEOUT_MS);
+  if (response.code === ResponseCode.PULL_OFFSET_MOVED) return undefined;
+  if (response.code !== ResponseCode.SUCCESS) throw refused(response, `${address}: `);
+  return decodeMessages(response.body).find((message) => message.queueOffset === queueOffset);
+}

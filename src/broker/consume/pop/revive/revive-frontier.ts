@@ -1,0 +1,54 @@
+// Finds the time up to which all acknowledgements are known. Only for pops that expired by that time is it certain
+// which messages must come back. Acknowledgements go through the timer and are due when the pop's time is up. So all
+// acknowledgements for a time are known once the timer has delivered every record that was both due and stored by that
+// time.
+//
+//   at the time t, mark the end of the timer's queue ─► the timer has read up to the mark
+//                                                       └─► it has delivered its slots up to t ─► `storedMs` = t
+//
+// This is unlike RocketMQ's PopReviveService, which estimates the time from due times with a margin of 2 s, or from a
+// queue that stays empty for 3 s. A broker that was down for a while then revives messages that had been acknowledged.
+
+import { TIMER_TOPIC } from '../../../../protocol/index.ts';
+import type { ReviveDependencies } from './revive-dependencies.ts';
+
+export class ReviveFrontier {
+  readonly #deps: ReviveDependencies;
+  /** If a record was both due and stored by this time (ms since 1970), it is in the revive topic. */
+  storedMs = 0;
+  #mark: { readonly timeMs: number; readonly timerEnd: number; neededMs: number } | undefined;
+
+  constructor(deps: ReviveDependencies) {
+    this.#deps = deps;
+  }
+
+  reset(): void {
+    this.storedMs = 0;
+    this.#mark = undefined;
+  }
+
+  /** Checks how far the timer has progressed, and sets a new mark if none is pending. */
+  look(): void {
+    const { clock, store, timer } = this.#deps;
+    const { position } = timer;
+    if (position === undefined) return;
+    const mark = this.#mark;
+    if (mark !== undefined) {
+      const { precisionMs, queueOffset, readMs, slotMs } = position;
+      if (mark.neededMs < 0 && queueOffset >= mark.timerEnd) {
+        // A message for a slot that is already being delivered goes into the next slot.
+        const last = Math.max(
+          Math.floor(mark.timeMs / precisionMs) * precisionMs,
+          slotMs < 0 ? 0 : slotMs + precisionMs,
+        );
+        mark.neededMs = last + precisionMs;
+      }
+      if (mark.neededMs < 0 || readMs < mark.neededMs) return;
+      this.storedMs = Math.max(this.storedMs, mark.timeMs);
+    }
+    // This includes messages that are not dispatched yet.
+    const timerEnd = store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
+    // The clock may be set back, but the timer's time never decreases.
+    this.#mark = { timeMs: Math.max(clock.now(), position.readMs), timerEnd, neededMs: -1 };
+  }
+}

@@ -1,0 +1,64 @@
+// What all parts of reviving share: the running state, counters and warnings. If a message was popped but not
+// acknowledged in time, reviving makes it available again.
+
+import { type NewEvent, recordDiscarded, SeldomWarning } from '../../../../common/index.ts';
+import type { PopCheckPoint, StoredMessage } from '../../../../message/index.ts';
+import { EarlierCopies } from './earlier-copies.ts';
+import { nameOf } from './message-reviver.ts';
+import { ReviveCounts, type ReviveDependencies } from './revive-dependencies.ts';
+
+/** Messages that can't be revived are logged one by one up to this number, and only counted afterwards. */
+const MAX_LOGGED = 1000;
+
+export class ReviveState {
+  readonly deps: ReviveDependencies;
+  readonly topic: string;
+  readonly counts: ReviveCounts = new ReviveCounts();
+  readonly seldom: SeldomWarning;
+  earlier: EarlierCopies;
+  running = false;
+  #logged = 0;
+
+  constructor(deps: ReviveDependencies, topic: string) {
+    this.deps = deps;
+    this.topic = topic;
+    this.earlier = new EarlierCopies(deps);
+    this.seldom = new SeldomWarning(deps.clock, deps.logger);
+  }
+
+  /** Counts one message of a pop as no longer in flight, because it is revived or no longer exists. */
+  landed(ck: PopCheckPoint, message?: StoredMessage): void {
+    this.deps.queues.expired(ck, message);
+  }
+
+  /** Logs that messages of a pop have been given up on, and records that as a loss of its group. */
+  logLostMessages(ck: PopCheckPoint, offsets: readonly number[], reason: string): void {
+    const { group, queueId, topic } = ck;
+    const ranges = offsets.map((from) => ({ queueId, from, to: from + 1 }));
+    this.logLoss(`${nameOf(ck, offsets)} come back no more: ${reason}`, {
+      topic,
+      group,
+      count: offsets.length,
+      ranges,
+    });
+  }
+
+  /** Logs that a pop's topic or group is gone. That is a loss unless a deletion is on record. */
+  logDropped(ck: PopCheckPoint, offsets: readonly number[], reason: string): void {
+    const { offsets: table, store } = this.deps;
+    const isMeant = ck.popTime < table.starts.deletedMs(ck.group) || store.deletedBelow(ck.topic) > 0;
+    if (isMeant) this.#log(`${nameOf(ck, offsets)} come back no more: ${reason}`);
+    else this.logLostMessages(ck, offsets, reason);
+  }
+
+  /** Logs that records have been given up on. By default, it is unknown whose messages they describe, and how many. */
+  logLoss(text: string, which: Partial<NewEvent> = { count: undefined }): void {
+    recordDiscarded(this.deps.logger, `revive: ${text}`, which);
+    this.#log(text);
+  }
+
+  #log(text: string): void {
+    if (++this.#logged <= MAX_LOGGED) this.deps.logger.warn(`revive: ${text}`);
+    else if (this.#logged === MAX_LOGGED + 1) this.deps.logger.warn('revive: more of this is counted but not logged');
+  }
+}

@@ -1,0 +1,141 @@
+// A slave that acts as master can't store check points. If no other master takes them, its pops are kept here in
+// memory, and the group's offset moves past a message only when it is acknowledged. A message whose time is over is
+// popped again from its own queue. So nothing is lost if the slave dies or the master returns: the group goes on at its
+// first unacknowledged message.
+//
+// This is unlike RocketMQ, which hands the messages out and loses their check points.
+
+import type { Clock, Timer } from '../../../common/index.ts';
+import { type AckMsg, offsetByIndex, type PopCheckPoint, reviveTimeOf } from '../../../message/index.ts';
+import type { PoppedRange, PopQueue } from './pop-queue.ts';
+import type { PopQueues } from './pop-queues.ts';
+
+/** A queue with this many unacknowledged messages hands out only those whose time is over. */
+export const MAX_UNACKNOWLEDGED = 10_000;
+/** The time in ms between two checks for messages whose time is over. */
+const LOOK_MS = 200;
+
+/** A message that is not acknowledged. */
+interface Open {
+  /** The pop that delivered the message. `left` is the number of its messages that are not acknowledged. */
+  readonly pop: { readonly range: PoppedRange; left: number };
+  visibleMs: number;
+  /** How often it has come back. */
+  retries: number;
+}
+
+interface OpenQueue {
+  /** The queue's `generation` at the first of these pops. */
+  readonly generation: number;
+  /** The keys are queue offsets, the lowest first. */
+  readonly messages: Map<number, Open>;
+  /** No message is due before this time. */
+  dueMs: number;
+}
+
+export class UnstoredPops {
+  readonly #clock: Clock;
+  readonly #queues: PopQueues;
+  readonly #wake: (queue: PopQueue) => void;
+  readonly #open = new Map<PopQueue, OpenQueue>();
+  #timer: Timer | undefined;
+
+  /** `wake` is called with each queue that has a message whose time is over. */
+  constructor(clock: Clock, queues: PopQueues, wake: (queue: PopQueue) => void) {
+    this.#clock = clock;
+    this.#queues = queues;
+    this.#wake = wake;
+  }
+
+  /** Keeps a pop. Returns false if its queue has too many unacknowledged messages. */
+  add(ck: PopCheckPoint, queue: PopQueue, next: number): boolean {
+    const visibleMs = reviveTimeOf(ck);
+    const open = this.#of(queue) ?? { generation: queue.generation, messages: new Map(), dueMs: visibleMs };
+    if (open.messages.size >= MAX_UNACKNOWLEDGED) return false;
+    this.#open.set(queue, open);
+    const pop = { range: this.#queues.add(queue, ck.startOffset, next, -1), left: ck.num };
+    for (let i = 0; i < ck.num; i++) open.messages.set(offsetByIndex(ck, i), { pop, visibleMs, retries: 0 });
+    open.dueMs = Math.min(open.dueMs, visibleMs);
+    this.#timer ??= this.#clock.every(LOOK_MS, () => this.#look());
+    return true;
+  }
+
+  /** Returns the first run of consecutive messages in a queue whose invisible time is over. */
+  due(queue: PopQueue): { offset: number; count: number } | undefined {
+    const open = this.#of(queue);
+    if (open === undefined) return undefined;
+    const now = this.#clock.now();
+    if (now < open.dueMs) return undefined;
+    const isDue = (offset: number): boolean => (open.messages.get(offset)?.visibleMs ?? now + 1) <= now;
+    let dueMs = Number.POSITIVE_INFINITY;
+    for (const [offset, { visibleMs }] of open.messages) {
+      dueMs = Math.min(dueMs, visibleMs);
+      let count = 0;
+      while (isDue(offset + count)) count++;
+      if (count > 0) return { offset, count };
+    }
+    open.dueMs = dueMs;
+    return undefined;
+  }
+
+  /** Hides a message that is popped again. Returns how often it has come back. */
+  poppedAgain(queue: PopQueue, offset: number, visibleMs: number): number {
+    const message = this.#hide(queue, offset, visibleMs);
+    return message === undefined ? 0 : ++message.retries;
+  }
+
+  /** Changes when a message comes back. Returns false if the message is not kept here. */
+  change(topic: string, group: string, queueId: number, offset: number, visibleMs: number): boolean {
+    return this.#hide(this.#queues.find(topic, group, queueId), offset, visibleMs) !== undefined;
+  }
+
+  /** Applies acknowledgements. Returns false if their messages are not kept here. */
+  ack({ group, queueId, topic }: Pick<AckMsg, 'group' | 'queueId' | 'topic'>, offsets: readonly number[]): boolean {
+    if (this.#open.size === 0) return false;
+    const queue = this.#queues.find(topic, group, queueId);
+    const open = this.#of(queue);
+    if (queue === undefined || open === undefined || !offsets.some((offset) => open.messages.has(offset))) return false;
+    for (const offset of offsets) {
+      const pop = open.messages.get(offset)?.pop;
+      open.messages.delete(offset);
+      if (pop !== undefined && --pop.left === 0) pop.range.logEnd = 0;
+    }
+    queue.advance();
+    return true;
+  }
+
+  /** Forgets all pops. Nothing is lost, since the groups' offsets have not moved past the unacknowledged messages. */
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#open.clear();
+  }
+
+  #hide(queue: PopQueue | undefined, offset: number, visibleMs: number): Open | undefined {
+    const open = this.#of(queue);
+    const message = open?.messages.get(offset);
+    if (open === undefined || message === undefined) return undefined;
+    message.visibleMs = visibleMs;
+    open.dueMs = Math.min(open.dueMs, visibleMs);
+    return message;
+  }
+
+  /**
+   * Returns the open pops of a queue. They are forgotten if, after they were made, the queue's offset was reset or its
+   * topic or group was deleted.
+   */
+  #of(queue: PopQueue | undefined): OpenQueue | undefined {
+    const open = queue && this.#open.get(queue);
+    if (queue === undefined || open === undefined || open.generation === queue.generation) return open;
+    this.#open.delete(queue);
+    return undefined;
+  }
+
+  #look(): void {
+    for (const [queue, { messages }] of this.#open) {
+      if (messages.size === 0) this.#open.delete(queue);
+      else if (this.due(queue) !== undefined) this.#wake(queue);
+    }
+    if (this.#open.size === 0) this.stop();
+  }
+}

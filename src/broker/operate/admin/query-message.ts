@@ -1,0 +1,95 @@
+// Finds messages by key, by unique id, by tag, and by physical offset. RocketMQ calls this QueryMessageProcessor.
+
+import { SeldomWarning } from '../../../common/index.ts';
+import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
+import { messageAt } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+
+type Context = Pick<BrokerContext, 'clock' | 'logger' | 'rights' | 'store'>;
+
+const DAY_MS = 86_400_000;
+/** Our tools assume this limit if an answer names none. */
+const DEFAULT_LIMIT = 64;
+/** Clients take frames of 16 MiB. */
+const MAX_BODY_BYTES = 15 * 1024 * 1024;
+
+export function registerQueryMessage(registry: HandlerRegistry, context: Context): void {
+  const seldom = new SeldomWarning(context.clock, context.logger);
+  registry.register(RequestCode.QUERY_MESSAGE, (request) => queryMessage(context, request, seldom));
+  registry.register(RequestCode.VIEW_MESSAGE_BY_ID, (request) => viewMessage(context, request));
+}
+
+function queryMessage(context: Context, request: Request, seldom: SeldomWarning): void {
+  const { header } = request;
+  // As in RocketMQ, a query without a topic or a key finds nothing.
+  const topic = header.get('topic') ?? '';
+  const key = header.get('key') ?? '';
+  const asked = header.long('beginTimestamp');
+  const end = header.long('endTimestamp');
+  const { rows, config } = context.store;
+  // An index in RocksDB is searched for a limited number of days. Gantry shortens a longer range to its most recent
+  // days. RocketMQ returns nothing for such a range.
+  const earliest = Math.min(end, context.clock.now()) - Math.max(1, config.maxRocksDBIndexQueryDays) * DAY_MS;
+  const begin = rows?.answersQueries ? Math.max(asked, earliest) : asked;
+  const lastKey = header.get('lastKey');
+  const unique = header.bool('_UNIQUE_KEY_QUERY', false);
+  const maxMessages = unique ? context.store.config.defaultQueryMaxNum : header.int('maxNum');
+  const indexType = unique ? 'U' : header.get('indexType') || 'K';
+  const caller = context.rights.callerOf(request);
+  answerLater(request, async (responder) => {
+    const found = await context.store.queryMessage(topic, key, maxMessages, begin, end, indexType, lastKey);
+    if (begin > asked && (await mayHaveOlder(context, begin))) {
+      const days = `maxRocksDBIndexQueryDays=${config.maxRocksDBIndexQueryDays}`;
+      seldom.warn(
+        'range',
+        `a look-up by key in ${topic} may leave out older messages (${days}); name an earlier end time`,
+      );
+    }
+    if (found.records.length === 0) {
+      // As in RocketMQ, the answer has these fields, and they are 0 whatever the index holds.
+      const ext = { indexLastUpdateTimestamp: 0, indexLastUpdatePhyoffset: 0 };
+      responder.respond(ResponseCode.QUERY_NOT_FOUND, 'can not find message, maybe time range not correct', ext);
+      return;
+    }
+    context.rights.expect(caller, RequestCode.QUERY_MESSAGE, topic, ['Sub', 'Get']);
+    // Gantry's own field tells the limit of this broker, if the answer may have been truncated by it.
+    const limit = unique ? Math.min(maxMessages, config.maxMsgsNumBatch) : config.maxMsgsNumBatch;
+    const records = newestThatFit(found.records);
+    const isCut = records.length < found.records.length;
+    if (isCut) seldom.warn('size', `a look-up by key in ${topic} leaves out older messages, which exceed one frame`);
+    const ext = {
+      ...(records.length >= Math.min(limit, DEFAULT_LIMIT) && { gantryLimit: limit }),
+      ...(isCut && { gantryLimit: records.length }),
+      indexLastUpdateTimestamp: found.indexLastUpdateTimestamp,
+      indexLastUpdatePhyoffset: found.indexLastUpdatePhyoffset,
+    };
+    responder.respond(ResponseCode.SUCCESS, null, ext, Buffer.concat(records));
+  });
+}
+
+/** `records` has the oldest first. */
+function newestThatFit(records: readonly Uint8Array[]): readonly Uint8Array[] {
+  let first = records.length - 1;
+  let bytes = records[first]!.length;
+  while (first > 0 && bytes + records[first - 1]!.length <= MAX_BODY_BYTES) bytes += records[--first]!.length;
+  return records.slice(first);
+}
+
+async function mayHaveOlder({ store }: Context, timeMs: number): Promise<boolean> {
+  if (store.older.isUsed) return true;
+  const first = await messageAt(store, store.ledger?.firstRecord ?? store.watermarks.minimum).catch(() => undefined);
+  return first !== undefined && first.storeTimestamp < timeMs;
+}
+
+function viewMessage(context: Context, request: Request): void {
+  const offset = request.header.long('offset');
+  const caller = context.rights.callerOf(request);
+  answerLater(request, async (responder) => {
+    const { rights, store } = context;
+    const record = offset < store.replication.limit ? await store.recordAt(offset) : undefined;
+    if (record === undefined) refuse(ResponseCode.SYSTEM_ERROR, `can not find message by the offset, ${offset}`);
+    if (caller !== undefined) await rights.expectAt(caller, RequestCode.VIEW_MESSAGE_BY_ID, offset, 'Get');
+    responder.respond(ResponseCode.SUCCESS, null, null, record);
+  });
+}

@@ -1,0 +1,21 @@
+// Admin requests about RocksDB.
+
+import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+
+type Context = Pick<BrokerContext, 'topics' | 'groups' | 'offsets'>;
+
+export function registerRocksDbAdmin(registry: HandlerRegistry, { topics, groups, offsets }: Context): void {
+  const tables = new Map(Object.entries({ topics, subscriptiongroups: groups, consumeroffsets: offsets }));
+  const tableOf = (type: string) => tables.get(type.trim().toLowerCase());
+  registry.register(RequestCode.EXPORT_ROCKSDB_CONFIG_TO_JSON, (request) => {
+    const types = request.header.required('configType').split(';');
+    const unknown = types.find((type) => type !== '' && tableOf(type) === undefined);
+    if (unknown !== undefined) refuse(ResponseCode.SYSTEM_ERROR, `Unknown config type: ${unknown}`);
+    answerLater(request, async (responder) => {
+      for (const table of new Set(types.map(tableOf))) await table?.exportToJson();
+      responder.respond(ResponseCode.SUCCESS, 'export done.');
+    });
+  });
+}

@@ -1,0 +1,189 @@
+// These admin requests report the sizes of queues and the progress of groups. RocketMQ has them in
+// AdminBrokerProcessor.
+
+import { GantryError, TimeSlice } from '../../../common/index.ts';
+import type { MessageQueue } from '../../../protocol/index.ts';
+import { type Request, RequestCode, ResponseCode, toJson } from '../../../remoting/index.ts';
+import { answerJson, answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { messageQueue } from '../../state/client/message-queues.ts';
+
+type Context = Pick<
+  BrokerContext,
+  | 'brokerAddress'
+  | 'clock'
+  | 'config'
+  | 'consumers'
+  | 'groups'
+  | 'mappings'
+  | 'offsets'
+  | 'store'
+  | 'topics'
+  | 'traffic'
+>;
+
+export function registerStatsAdmin(registry: HandlerRegistry, context: Context): void {
+  registry.register(RequestCode.GET_TOPIC_STATS_INFO, (request) => getTopicStats(context, request));
+  registry.register(RequestCode.GET_CONSUME_STATS, (request) => getConsumeStats(context, request));
+  registry.register(RequestCode.GET_BROKER_CONSUME_STATS, (request) => getBrokerConsumeStats(context, request));
+  registry.register(RequestCode.QUERY_CONSUME_TIME_SPAN, (request) => getConsumeTimeSpan(context, request));
+  registry.register(RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, (request) => {
+    const topic = request.header.required('topic');
+    const groups = new Set([...context.consumers.groupsOfTopic(topic), ...context.offsets.groupsOf(topic)]);
+    answerJson(request, { groupList: groups });
+  });
+  registry.register(RequestCode.QUERY_TOPICS_BY_CONSUMER, (request) => {
+    const topicList = context.offsets.topicsOf(request.header.required('group'));
+    answerJson(request, { brokerAddr: context.brokerAddress, topicList });
+  });
+  registry.register(RequestCode.VIEW_BROKER_STATS_DATA, (request) => {
+    const name = request.header.required('statsName');
+    const key = request.header.required('statsKey');
+    const view = context.traffic.view(name, key);
+    if (view === undefined) request.respond(ResponseCode.SYSTEM_ERROR, `The stats <${name}> <${key}> not exist`);
+    else answerJson(request, view);
+  });
+}
+
+function getTopicStats(context: Context, request: Request): void {
+  const name = request.header.required('topic');
+  const topic = context.topics.select(name);
+  if (topic === undefined) refuse(ResponseCode.TOPIC_NOT_EXIST, `topic[${name}] not exist`);
+  const { store, config } = context;
+  answerLater(request, async (responder) => {
+    const offsetTable = new Map<MessageQueue, object>();
+    for (let queueId = 0; queueId < Math.max(topic.readQueueNums, topic.writeQueueNums); queueId++) {
+      const maxOffset = store.maxOffsetInQueue(name, queueId);
+      const lastUpdateTimestamp = maxOffset > 0 ? await timeIfKnown(context, name, queueId, maxOffset - 1) : 0;
+      offsetTable.set(messageQueue(name, config.brokerName, queueId), {
+        lastUpdateTimestamp,
+        maxOffset,
+        minOffset: store.minOffsetInQueue(name, queueId),
+      });
+    }
+    answerJson(responder, { offsetTable, topicPutTps: context.traffic.puts.tps(name) });
+  });
+}
+
+/**
+ * Returns the store time of a message, or -1 if the message is in a bucket that can't be reached. The offsets are still
+ * worth showing then, and `gantry doctor` reports the bucket.
+ */
+function timeIfKnown({ store }: Context, topic: string, queueId: number, offset: number): Promise<number> {
+  return store.messageStoreTimestamp(topic, queueId, offset).catch((error: unknown) => {
+    if (error instanceof GantryError && error.code === 'BUCKET') return -1;
+    throw error;
+  });
+}
+
+/** The progress of a group in one queue. RocketMQ's class has the same name. */
+interface OffsetWrapper {
+  readonly brokerOffset: number;
+  readonly consumerOffset: number;
+  readonly lastTimestamp: number;
+  readonly pullOffset: number;
+}
+
+async function standOf(context: Context, group: string, topic: string, queueId: number): Promise<OffsetWrapper> {
+  const committed = context.offsets.query(group, topic, queueId);
+  // As in RocketMQ, a missing offset stays negative in a static topic. The group may be in another part of the logic
+  // queue, and 0 would be mistaken for its offset.
+  const consumerOffset = context.mappings.find(topic) === undefined ? Math.max(0, committed) : committed;
+  const time = consumerOffset > 0 ? await timeIfKnown(context, topic, queueId, consumerOffset - 1) : 0;
+  return {
+    brokerOffset: context.store.maxOffsetInQueue(topic, queueId),
+    consumerOffset,
+    lastTimestamp: Math.max(0, time),
+    pullOffset: Math.max(consumerOffset, context.offsets.queryPull(group, topic, queueId)),
+  };
+}
+
+/** Returns the topics that a request about a group names, or those that the group has offsets for. */
+function topicsAskedFor(context: Context, request: Request, group: string): string[] {
+  const list = (request.header.get('topicList') ?? '').split(';').filter((topic) => topic.trim() !== '');
+  if (list.length > 0) return list;
+  const one = request.header.get('topic') ?? '';
+  const topics = one.trim() === '' ? context.offsets.topicsOf(group) : [one];
+  return topics.filter((topic) => !context.consumers.hasLeft(group, topic));
+}
+
+function getConsumeStats(context: Context, request: Request): void {
+  const group = request.header.required('consumerGroup');
+  const topics = topicsAskedFor(context, request, group);
+  answerLater(request, async (responder) => {
+    const offsetTable = new Map<MessageQueue, OffsetWrapper>();
+    let consumeTps = 0;
+    for (const topic of topics) {
+      consumeTps += context.traffic.gets.tps(context.traffic.groupKey(topic, group));
+      const queues = context.topics.select(topic)?.readQueueNums ?? 0;
+      for (let queueId = 0; queueId < queues; queueId++) {
+        const queue = messageQueue(topic, context.config.brokerName, queueId);
+        offsetTable.set(queue, await standOf(context, group, topic, queueId));
+      }
+    }
+    answerJson(responder, { consumeTps, offsetTable });
+  });
+}
+
+function getBrokerConsumeStats(context: Context, request: Request): void {
+  const orderOnly = request.header.bool('isOrder', false);
+  const groups = [...context.groups.all()].map((group) => group.groupName);
+  answerLater(request, async (responder) => {
+    const stats: Buffer[] = [];
+    let totalDiff = 0;
+    let totalInflightDiff = 0;
+    const slice = new TimeSlice(context.clock);
+    for (const group of groups) {
+      const ofGroup: object[] = [];
+      for (const name of context.offsets.topicsOf(group)) {
+        const topic = context.topics.select(name);
+        if (topic === undefined || (orderOnly && !topic.order) || context.consumers.hasLeft(group, name)) continue;
+        const offsetTable = new Map<MessageQueue, OffsetWrapper>();
+        for (let queueId = 0; queueId < topic.writeQueueNums; queueId++) {
+          const stand = await standOf(context, group, name, queueId);
+          // Unlike Gantry, RocketMQ leaves pullOffset at 0 here, so that its total of messages in flight comes out
+          // negative.
+          offsetTable.set(messageQueue(name, context.config.brokerName, queueId), stand);
+          totalDiff += stand.brokerOffset - stand.consumerOffset;
+          totalInflightDiff += stand.pullOffset - stand.consumerOffset;
+        }
+        const consumeTps = context.traffic.gets.tps(context.traffic.groupKey(name, group));
+        ofGroup.push({ consumeTps, offsetTable });
+        if (slice.step()) await slice.next();
+      }
+      stats.push(Buffer.from(`${stats.length === 0 ? '' : ','}${toJson({ [group]: ofGroup })}`));
+      if (slice.step()) await slice.next();
+    }
+    const head = `{"brokerAddr":${toJson(context.brokerAddress)},"consumeStatsList":[`;
+    const end = `],"totalDiff":${totalDiff},"totalInflightDiff":${totalInflightDiff}}`;
+    responder.respond(ResponseCode.SUCCESS, null, null, Buffer.concat([Buffer.from(head), ...stats, Buffer.from(end)]));
+  });
+}
+
+function getConsumeTimeSpan(context: Context, request: Request): void {
+  const name = request.header.required('topic');
+  const group = request.header.required('group');
+  const topic = context.topics.select(name);
+  if (topic === undefined) refuse(ResponseCode.TOPIC_NOT_EXIST, `topic[${name}] not exist`);
+  const { store, offsets, clock, config } = context;
+  answerLater(request, async (responder) => {
+    const consumeTimeSpanSet: object[] = [];
+    for (let queueId = 0; queueId < topic.writeQueueNums; queueId++) {
+      const timeAt = (offset: number): Promise<number> => store.messageStoreTimestamp(name, queueId, offset);
+      const minTimeStamp = await store.earliestMessageTime(name, queueId);
+      const max = store.maxOffsetInQueue(name, queueId);
+      const consumed = offsets.query(group, name, queueId);
+      // A group without an offset starts at the queue's minimum. Unlike Gantry, RocketMQ reports the time since 1970 as
+      // its delay.
+      const next = Math.max(consumed, store.minOffsetInQueue(name, queueId));
+      consumeTimeSpanSet.push({
+        consumeTimeStamp: consumed > 0 ? await timeAt(consumed - 1) : minTimeStamp,
+        delayTime: next < max ? clock.now() - (await timeAt(next)) : 0,
+        maxTimeStamp: await timeAt(max - 1),
+        messageQueue: messageQueue(name, config.brokerName, queueId),
+        minTimeStamp,
+      });
+    }
+    answerJson(responder, { consumeTimeSpanSet });
+  });
+}

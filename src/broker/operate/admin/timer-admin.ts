@@ -1,0 +1,42 @@
+// Slaves and tools ask about the timer with these requests. RocketMQ has them in AdminBrokerProcessor.
+
+import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+
+type Context = Pick<BrokerContext, 'clock' | 'config' | 'settings' | 'store' | 'timer'>;
+
+/** RocketMQ's name for the header field of SWITCH_TIMER_ENGINE. The field's two values follow. */
+const ENGINE_FIELD = 'E_T';
+const FILE_ENGINE = 'F';
+const ROCKSDB_ENGINE = 'R';
+
+export function registerTimerAdmin(registry: HandlerRegistry, context: Context): void {
+  registry.register(RequestCode.GET_TIMER_CHECK_POINT, (request) => {
+    const checkpoint = context.timer.checkpoint;
+    if (checkpoint === undefined) request.respond(ResponseCode.SYSTEM_ERROR, 'The checkpoint is null');
+    else request.respond(ResponseCode.SUCCESS, null, null, checkpoint);
+  });
+  registry.register(RequestCode.GET_TIMER_METRICS, (request) => {
+    if (!context.timer.enabled) request.respond(ResponseCode.SYSTEM_ERROR, 'The timer message store is null');
+    else request.respond(ResponseCode.SUCCESS, null, null, Buffer.from(context.timer.metrics.text(), 'utf8'));
+  });
+  registry.register(RequestCode.SWITCH_TIMER_ENGINE, (request) => switchEngine(context, request));
+}
+
+function switchEngine(context: Context, request: Request): void {
+  const engine = request.header.get(ENGINE_FIELD);
+  const toRows = engine === ROCKSDB_ENGINE;
+  const { timerRocksDBEnable } = context.store.config;
+  const invalid = ResponseCode.INVALID_PARAMETER;
+  if (!context.config.timerWheelEnable) refuse(invalid, 'broker timerWheelEnable is false');
+  if (engine !== FILE_ENGINE && engine !== ROCKSDB_ENGINE) refuse(invalid, 'param error');
+  if (toRows && !timerRocksDBEnable) refuse(invalid, 'timerRocksDBEnable must be configured true when broker start');
+
+  if (timerRocksDBEnable || context.config.timerStopEnqueue) {
+    const lines = `timerStopEnqueue=${toRows}\ntimerRocksDBStopScan=${!toRows}\n`;
+    context.settings.update(Buffer.from(lines), 'switchTimerEngine', context.clock.now());
+  }
+  context.timer.noted();
+  request.respond(ResponseCode.SUCCESS, 'switch timer engine success');
+}

@@ -1,0 +1,122 @@
+// Collects the broker's own part of a snapshot. Its cost stays small, however many topics and groups there are.
+
+import { BUILD, type Histogram } from '../../../common/index.ts';
+import { allFolders, decidingDisk, logFoldersOf, privacyFindings } from '../../../store/index.ts';
+import { messageAt } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { lossStates } from './loss-checks.ts';
+import { type ReplicationSource, replicationState } from './replication.ts';
+import type { BrokerSnapshot, DiskState, Durations, LogState } from './types.ts';
+import { delayLevels, timerState, transactionState, type WaitingSource } from './waiting-messages.ts';
+
+export type SnapshotSource = WaitingSource &
+  ReplicationSource &
+  Pick<
+    BrokerContext,
+    | 'backup'
+    | 'brokerAddress'
+    | 'failing'
+    | 'fs'
+    | 'groups'
+    | 'history'
+    | 'logger'
+    | 'quotas'
+    | 'revive'
+    | 'stats'
+    | 'topics'
+  >;
+
+export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSnapshot> {
+  const { clock, config, stats, store, watch } = context;
+  const { figures, retention, times } = store;
+  const { clean, tookMs, scannedBytes, reason } = store.recovery;
+  context.failing.sweep();
+  const refusals = Object.fromEntries(store.refusals);
+  if (stats.putTooLate > 0) refusals['waitedTooLong'] = stats.putTooLate;
+  const quotas = context.quotas.uses();
+  return {
+    atMs: clock.now(),
+    bootMs: stats.bootMs,
+    build: BUILD,
+    name: config.brokerName,
+    cluster: config.brokerClusterName,
+    address: context.brokerAddress,
+    permission: config.brokerPermission,
+    topicCount: context.topics.size,
+    groupCount: context.groups.size,
+    network: watch.server?.network() ?? { listenHost: undefined, connections: 0, nameServers: [], exposure: undefined },
+    ...watch.traffic(),
+    log: await logState(context),
+    disk: diskState(context),
+    retention: {
+      hours: store.config.fileReservedTime,
+      ...(store.config.gantryLocalReservedBytes > 0 && { bytes: store.config.gantryLocalReservedBytes }),
+      removedFiles: retention.counts.files,
+      forcedFiles: retention.counts.forcedFiles,
+      obstacle: retention.obstacle,
+    },
+    ...(context.backup && { bucket: context.backup.status }),
+    unwritableReason: store.unwritableReason,
+    refusals,
+    ...(quotas.length > 0 && { quotas }),
+    coldGroup: stats.coldGroup,
+    readCache: figures.readCache,
+    stages: {
+      append: durations(times.append),
+      flush: durations(times.flush),
+      dispatch: durations(times.dispatch),
+      wake: durations(times.wake),
+    },
+    delayLevels: await delayLevels(context),
+    timer: await timerState(context),
+    transactions: await transactionState(context),
+    revive: [...context.revive.progress()],
+    replication: replicationState(context),
+    start: { clean, tookMs, scannedBytes, reason },
+    losses: lossStates(context.history),
+    standing: [
+      ...(context.logger.findings?.list() ?? []),
+      ...privacyFindings(context.fs, store.config, allFolders(logFoldersOf(store.config))),
+    ],
+  };
+}
+
+async function logState({ store, watch }: SnapshotSource): Promise<LogState> {
+  const first = await watch.learn(() => messageAt(store, store.ledger?.firstRecord ?? store.watermarks.minimum));
+  const { config, dispatchBehind, figures, watermarks } = store;
+  return {
+    folder: figures.logFolder,
+    folders: figures.logFolders(),
+    flushDiskType: config.flushDiskType,
+    watermarks,
+    ...watch.waits(),
+    dispatchBehind,
+    troubles: figures.troubles,
+    files: figures.logFiles,
+    fileBytes: config.mappedFileSizeCommitLog,
+    firstMs: first?.storeTimestamp,
+  };
+}
+
+/**
+ * The store may span several partitions. This describes the one whose usage decides whether the store refuses sends.
+ */
+function diskState({ fs, store: { config, figures } }: SnapshotSource): DiskState | undefined {
+  const root = config.storePathRootDir;
+  const writable = figures.logFolders()?.flatMap(({ path, isWritable }) => (isWritable ? path : []));
+  const { path, used } = decidingDisk(fs, root, writable ?? [figures.logFolder]);
+  if (used < 0) return undefined;
+  const bytes = fs.partitionBytes(path);
+  return {
+    ...(writable && { usedOfQueues: fs.usedFraction(root) }),
+    totalBytes: bytes < 0 ? undefined : bytes,
+    used,
+    forcedAt: config.cleanFileForciblyEnable ? figures.diskLimits.forced : undefined,
+    fullAt: figures.diskLimits.full,
+  };
+}
+
+function durations(times: Histogram): Durations {
+  const { count, maxMs } = times;
+  return { count, medianMs: times.quantile(0.5), p99Ms: times.quantile(0.99), p999Ms: times.quantile(0.999), maxMs };
+}

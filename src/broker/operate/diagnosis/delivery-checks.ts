@@ -1,0 +1,195 @@
+// Checks of messages that should have reached a consumer by now.
+
+import { countOf, durationText, findingsOfFirst, rateText, totalLag } from '../../../common/index.ts';
+import { BEHIND_MS } from './group-state.ts';
+import { isReported } from './stuck-checks.ts';
+import type { BrokerSnapshot, Finding, GroupSnapshot, TopicLag } from './types.ts';
+
+const LATE_MS = 30_000;
+/** A queue that has not moved for this long may be about to get stuck, so its consumers are not called slow. */
+const MOVING_MS = 20_000;
+/** Only the groups that are furthest behind are named. */
+const MAX_GROUPS = 10;
+const MAX_NAMED_QUEUES = 8;
+const BLOCKING: readonly string[] = ['crash-loop', 'not-polled', 'unresponsive'];
+
+export function* delayLevelStuck(broker: BrokerSnapshot): Iterable<Finding> {
+  for (const { level, delayMs, waiting, overdueMs: ms } of broker.delayLevels) {
+    const isGone = delayMs === undefined;
+    if (waiting === 0 || (!isGone && (ms ?? 0) < LATE_MS)) continue;
+    const why = isGone
+      ? 'messageDelayLevel no longer has it'
+      : `it is ${durationText(ms)} late, since ${whyLate(broker)}`;
+    yield {
+      id: 'delay-level-stuck',
+      severity: 'error',
+      figures: { level, waiting, ms },
+      text: `Delay level ${level} holds back ${countOf(waiting, 'message')}: ${why}.`,
+      advice: isGone
+        ? `Give messageDelayLevel at least ${level} levels, and restart the broker.`
+        : `Search the broker's log for "delay level ${level}". With a slow disk, set enableScheduleAsyncDeliver=true.`,
+    };
+  }
+}
+
+export function* timerBehind(broker: BrokerSnapshot): Iterable<Finding> {
+  const { timer } = broker;
+  if (timer === undefined) return;
+  const waiting = timer.waiting + timer.unread;
+  const ms = Math.max(timer.behindMs, timer.unreadMs ?? 0);
+  if (waiting === 0 || ms < LATE_MS) return;
+  yield {
+    id: 'timer-behind',
+    severity: 'warning',
+    figures: { ms, waiting },
+    text: `The timer is ${durationText(ms)} behind with ${countOf(waiting, 'message')}, since ${whyLate(broker)}.`,
+    advice: 'Check that timerStopEnqueue and timerStopDequeue are false. Spread due times over more seconds.',
+  };
+}
+
+function whyLate({ unwritableReason, log }: BrokerSnapshot): string {
+  return (
+    unwritableReason ?? (log.waitMs.confirmed >= LATE_MS ? 'the log confirms no writes' : 'delivery does not keep up')
+  );
+}
+
+export function* hangingTransactions({ transactions: { oldest, open } }: BrokerSnapshot): Iterable<Finding> {
+  if (oldest?.isOverdue !== true) return;
+  const { ageMs: ms, group, hasProducer, topic } = oldest;
+  const why = hasProducer ? `the producers of ${group} do not decide it` : `no producer of ${group} is connected`;
+  yield {
+    id: 'hanging-transactions',
+    severity: 'warning',
+    figures: { open, ms, group, topic },
+    text: `A transaction on ${topic} has been open for ${durationText(ms)}: ${why} (${open} open in all).`,
+    advice: 'Start or fix the producer. To decide yourself, use "gantry transactions list", then commit or rollback.',
+  };
+}
+
+/** Finds groups whose consumers are connected, but do not read some queues. */
+export function queuesNotRead(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  return findingsOfFirst(worst(groups, isLeftAlone), MAX_GROUPS, ({ group, topic }): Finding => {
+    const queues = topic.queues.filter(({ isNeglected }) => isNeglected);
+    const { lag, readyMs: ms } = totalLag(queues);
+    const ids = queues.slice(0, MAX_NAMED_QUEUES).map(({ queueId }) => queueId);
+    const which = `${ids.length === 1 ? 'queue' : 'queues'} ${ids.join(', ')}${queues.length > ids.length ? ' and more' : ''}`;
+    return {
+      id: 'queues-not-read',
+      severity: 'warning',
+      figures: { group: group.group, topic: topic.topic, lag, ms },
+      text: `No consumer of ${group.group} asks for ${which} of ${topic.topic}, where ${countOf(lag, 'message')} waited for up to ${durationText(ms)}.`,
+      advice:
+        'Check that none of its consumers is paused or hangs in an ordered listener, and that all subscribe to the same topics, have different client ids, and may read the topic.',
+    };
+  });
+}
+
+export function queuesNotReadable(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  return findingsOfFirst(
+    worst(groups, (_group, { unreadable = 0 }) => unreadable > 0),
+    MAX_GROUPS,
+    ({ group, topic }): Finding => {
+      return {
+        id: 'queues-not-readable',
+        severity: 'warning',
+        figures: { group: group.group, topic: topic.topic, lag: topic.unreadable },
+        text: `${group.group} cannot get ${countOf(topic.unreadable!, 'message')} of ${topic.topic}, in queues beyond its readQueueNums.`,
+        advice: `Raise it with "gantry topics set --read-queues" until it covers all queues that "gantry lag ${group.group}" lists. Lower it only when the lag is 0.`,
+      };
+    },
+  );
+}
+
+/** A queue that waits for another member of its group is asked for, although nothing of it is in flight. */
+function isLeftAlone(group: GroupSnapshot, topic: TopicLag): boolean {
+  const { difference, queues } = topic;
+  const { clients, consumeEnable, silentMs } = group;
+  if (!queues.some(({ isNeglected }) => isNeglected)) return false;
+  if (
+    difference?.protectedMs ||
+    topic.quota !== undefined ||
+    isFailingIn(group, topic) ||
+    silentMs !== undefined ||
+    isBlocked(group)
+  )
+    return false;
+  return consumeEnable && clients.length > 0;
+}
+
+/** A consumer that is stuck as a whole asks for no other queue either. */
+function isBlocked({ topics }: GroupSnapshot): boolean {
+  return topics.some(({ queues }) => queues.some(({ stuck }) => stuck !== undefined && BLOCKING.includes(stuck.cause)));
+}
+
+function isFailingIn({ topics }: GroupSnapshot, { failures, retryOf }: TopicLag): boolean {
+  return (failures ?? topics.find(({ topic }) => topic === retryOf)?.failures)?.isFailing === true;
+}
+
+/** Whether another finding gives the reason for all of a topic's old messages. */
+function isExplained(group: GroupSnapshot, topic: TopicLag): boolean {
+  if (isBlocked(group) || (isFailingIn(group, topic) && group.clients.length > 0)) return true;
+  const late = topic.queues.filter(({ lagMs = 0 }) => lagMs >= BEHIND_MS);
+  return late.length > 0 && late.every(({ stuck }) => stuck !== undefined);
+}
+
+/** Returns the pairs of a group and one of its topics that `isBad` chooses, those with most lag first. */
+function worst(
+  groups: readonly GroupSnapshot[],
+  isBad: (group: GroupSnapshot, topic: TopicLag) => boolean,
+): Array<{ group: GroupSnapshot; topic: TopicLag }> {
+  return groups
+    .filter(isReported)
+    .flatMap((group) => group.topics.filter((topic) => isBad(group, topic)).map((topic) => ({ group, topic })))
+    .sort((a, b) => b.topic.lag - a.topic.lag);
+}
+
+export function consumersBehind(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  const isBehind = (group: GroupSnapshot, topic: TopicLag): boolean =>
+    (topic.lagMs ?? 0) >= BEHIND_MS &&
+    topic.lag !== topic.unreadable &&
+    !isLeftAlone(group, topic) &&
+    !isExplained(group, topic);
+  return findingsOfFirst(worst(groups, isBehind), MAX_GROUPS, ({ group, topic }): Finding => {
+    const { lag, lagMs: ms } = topic;
+    const [why, remedy] = whyBehind(group, topic);
+    return {
+      id: 'consumers-behind',
+      severity: 'warning',
+      figures: { group: group.group, topic: topic.topic, lag, ms, clients: group.clients.length, quota: topic.quota },
+      text: `${group.group} is ${countOf(lag, 'message')} and ${durationText(ms)} behind in ${topic.topic}: ${why}.`,
+      advice: `${remedy} "gantry lag" shows the group's queues, and "gantry reset" skips messages.`,
+    };
+  });
+}
+
+function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy: string] {
+  if (!group.consumeEnable) return ['the group is suspended', 'Run "gantry groups set GROUP --consume true".'];
+  if (topic.difference?.protectedMs) {
+    const left = durationText(topic.difference.protectedMs);
+    const remedy = `Finish the deployment. Messages wait for a member that wants them, for up to ${left} more.`;
+    return ['its members differ in their subscriptions', remedy];
+  }
+  if (topic.quota !== undefined)
+    return [
+      `the quota ${topic.quota} holds it back`,
+      'Raise it with "gantry quotas set", or wait. More consumers do not help.',
+    ];
+  if (group.clients.length === 0)
+    return [
+      'no consumer is connected',
+      `Start a consumer, or run "gantry groups silence ${group.group}" if the group is abandoned.`,
+    ];
+  if (group.silentMs !== undefined) {
+    const why = `its consumers are connected, but have sent no heartbeat for ${durationText(group.silentMs)}`;
+    return [why, 'Check whether their processes are frozen or their network is down.'];
+  }
+  const standing = topic.queues.filter(({ lagMs = 0, stuck }) => lagMs >= BEHIND_MS && stuck === undefined);
+  if (standing.length > 0 && standing.every(({ standsMs = 0 }) => standsMs >= MOVING_MS)) {
+    const why = `queue ${standing[0]!.queueId} has not moved for ${durationText(standing[0]!.standsMs)}`;
+    return [why, 'Its listener is slow, or hangs. After a minute, "gantry doctor" names the message.'];
+  }
+  const faster = 'Add consumers, or make them faster.';
+  if (topic.rateOut > 0) return [`its consumers are too slow, and take only ${rateText(topic.rateOut)}`, faster];
+  if (topic.inFlight > 0) return ['its consumers are too slow for the messages that they have fetched', faster];
+  return ['its consumers ask for nothing', 'Check that all of them subscribe to the same topics.'];
+}

@@ -1,0 +1,314 @@
+// Works out how far consumer groups lag. Unlike Gantry, RocketMQ's ConsumerLagCalculator leaves out groups that are
+// offline.
+//
+//   minOffset ... consumer offset ... next to deliver ... maxOffset
+//                        └── in flight ──┘└──── ready ────┘
+//
+// A pop moves the consumer offset immediately, so for pops the messages in flight are counted separately.
+
+import { NOT_READ_MS, nextTurn, sumBy, TimeSlice, totalLag } from '../../../common/index.ts';
+import {
+  dlqTopic,
+  isLightQueue,
+  isSystemPullGroup,
+  popRetryTopicV1,
+  popRetryTopicV2,
+  REPLAY_GROUP_PREFIX,
+  retryTopic,
+} from '../../../protocol/index.ts';
+import { forEachInTurns } from '../../base/in-turns.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
+import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
+import { groupState } from './group-state.ts';
+import { silenceOf, standstillOf } from './standstill.ts';
+import { topicSnapshot } from './topic-snapshots.ts';
+import type { GroupSnapshot, QueueLag, TopicLag } from './types.ts';
+import { ageOf } from './waiting-messages.ts';
+import { type RetryCounts, retryKey } from './waiting-retries.ts';
+
+export type GroupSource = Pick<
+  BrokerContext,
+  | 'beginnings'
+  | 'clock'
+  | 'config'
+  | 'consumers'
+  | 'failing'
+  | 'groups'
+  | 'history'
+  | 'lite'
+  | 'offsets'
+  | 'orders'
+  | 'peerClock'
+  | 'pop'
+  | 'quotas'
+  | 'schedule'
+  | 'store'
+  | 'timer'
+  | 'topics'
+  | 'traffic'
+  | 'watch'
+>;
+
+const MODES = { CONSUME_ACTIVELY: 'pull', CONSUME_PASSIVELY: 'push', CONSUME_POP: 'pop' } as const;
+/** The disk reads of this many groups run together. */
+const GROUPS_AT_ONCE = 32;
+/** The search for queues that were taken away ends after this many in a row that never had a message. */
+const MAX_QUEUE_GAP = 32;
+/** A client can commit an offset for any id, so the search needs an end of its own. */
+const MAX_QUEUE_ID = 65_535;
+
+/** Returns all groups, or only the named one. */
+export async function groupSnapshots(context: GroupSource, only?: string): Promise<GroupSnapshot[]> {
+  const { clock, groups } = context;
+  const configs = [...groups.all()].filter(({ groupName }) => only === undefined || groupName === only);
+  const topics = await topicsByGroup(context, configs);
+  const retries = await context.watch.retries.count(context.schedule.offsets, context.timer.metrics);
+  if (only === undefined) context.watch.lags.keepOnly((group) => topics.has(group));
+  const snapshots = new Array<GroupSnapshot>(configs.length);
+  const waiting = configs.entries();
+  const slice = new TimeSlice(clock);
+  const lane = async (): Promise<void> => {
+    for (const [i, config] of waiting)
+      snapshots[i] = await groupSnapshot(context, config, topics.get(config.groupName)!, retries, slice);
+  };
+  await Promise.all(configs.slice(0, GROUPS_AT_ONCE).map(lane));
+  return snapshots;
+}
+
+async function topicsByGroup(
+  { clock, config: { useStaticSubscription }, consumers, groups, offsets, topics }: GroupSource,
+  configs: readonly SubscriptionGroupConfig[],
+): Promise<Map<string, Set<string>>> {
+  const byGroup = new Map(configs.map(({ groupName }) => [groupName, new Set<string>()]));
+  await forEachInTurns(clock, offsets.entries(), ({ committed, group, topic }) => {
+    const found = byGroup.get(group);
+    if (found === undefined || isLightQueue(topic) || !topics.has(topic)) return;
+    // Tools and broadcasting clients pull without ever committing.
+    if (committed.size === 0 && consumers.find(group)?.isBroadcasting !== false) return;
+    if (consumers.hasLeft(group, topic)) return;
+    found.add(topic);
+    // The retry topics of pops are added by name, since they have no offset before their first pop. The V1 name is left
+    // out if it is also that of another group's retry topic.
+    const retries = [popRetryTopicV2(topic, group)];
+    if (!groups.has(`${group}_${topic}`)) retries.push(popRetryTopicV1(topic, group));
+    for (const retry of retries) if (topics.has(retry)) found.add(retry);
+  });
+  await forEachInTurns(clock, configs, (config) => {
+    for (const { topic } of (useStaticSubscription && config.subscriptionDataSet) || []) {
+      if (topics.has(topic)) byGroup.get(config.groupName)!.add(topic);
+    }
+    const online = consumers.find(config.groupName);
+    if (online === undefined || online.isBroadcasting || bindTopicOf(config) !== undefined) return;
+    for (const topic of online.subscriptions.keys()) {
+      // Every push consumer subscribes to its retry topic, which would only clutter the lists while it is empty.
+      if (topics.has(topic) && !isLightQueue(topic) && topic !== retryTopic(config.groupName))
+        byGroup.get(config.groupName)!.add(topic);
+    }
+  });
+  return byGroup;
+}
+
+async function groupSnapshot(
+  context: GroupSource,
+  config: SubscriptionGroupConfig,
+  names: ReadonlySet<string>,
+  retries: RetryCounts,
+  slice: TimeSlice,
+): Promise<GroupSnapshot> {
+  const { groupName: group, consumeEnable } = config;
+  const topics: TopicLag[] = [];
+  if (slice.step()) await slice.next();
+  for (const topic of names) {
+    topics.push(await topicLag(context, group, topic, retries));
+    if (slice.step()) await slice.next();
+  }
+  const retry = retryTopic(group);
+  if (!names.has(retry) && retries.byQueue.size > 0) {
+    const lag = await topicLag(context, group, retry, retries);
+    if (lag.retrying !== undefined) topics.push(lag);
+  }
+  const parent = bindTopicOf(config);
+  if (parent !== undefined) topics.push(await liteLag(context, group, parent));
+  const online = context.consumers.find(group);
+  const type = online?.behaviour.consumeType;
+  const pops = topics.some(({ topic, queues }) =>
+    queues.some(({ queueId }) => context.pop.queues.find(topic, group, queueId)),
+  );
+  const dead = context.topics.select(dlqTopic(group));
+  const deadQueues = dead === undefined ? [] : topicSnapshot(context, dead).queues;
+  const replayedTo = (queueId: number): number =>
+    context.offsets.query(REPLAY_GROUP_PREFIX + group, dlqTopic(group), queueId);
+  const silences = Array.from(online?.channels.values() ?? [], (client) => silenceOf(context, client) ?? 0);
+  const silentMs = silences.length === 0 ? 0 : Math.round(Math.min(...silences));
+  const snapshot = {
+    group,
+    isSystem: isSystemPullGroup(group) || group.startsWith(REPLAY_GROUP_PREFIX),
+    consumeEnable,
+    ...(context.history.isSilenced(group) && { isSilenced: true }),
+    mode: pops ? 'pop' : type && MODES[type],
+    clients: [...(online?.channels.values() ?? [])].map(({ channel, clientId, language, version }) => ({
+      clientId,
+      address: channel.remoteAddress,
+      language,
+      version,
+    })),
+    ...(silentMs > 0 && { silentMs }),
+    deadLetters: sumBy(deadQueues, ({ maxOffset, minOffset }) => maxOffset - minOffset),
+    deadLettersWaiting: sumBy(deadQueues, ({ maxOffset, minOffset, queueId }) =>
+      Math.max(0, maxOffset - Math.max(minOffset, replayedTo(queueId))),
+    ),
+    ...(!retries.isComplete && { hasUncountedRetries: true }),
+    topics,
+    ...totalLag(topics),
+  } satisfies GroupSnapshot;
+  const lagByMinute = context.watch.lags.note(group, snapshot.lag, context.clock.monotonic());
+  // A spread would give each of thousands of snapshots a hidden class of its own, which makes every reader slow.
+  return Object.assign(snapshot, { state: groupState(snapshot) }, lagByMinute && { lagByMinute });
+}
+
+async function topicLag(context: GroupSource, group: string, topic: string, retries: RetryCounts): Promise<TopicLag> {
+  const queues: QueueLag[] = [];
+  const retry = retryTopic(group);
+  const { readQueueNums = 0 } = context.topics.select(topic) ?? {};
+  if (context.config.enableNotifyBeforePopCalculateLag) await wakePops(context, group, topic, readQueueNums);
+  for (let queueId = 0; queueId < readQueueNums; queueId++) {
+    const retrying = topic === retry ? retries.byQueue.get(retryKey(topic, queueId)) : undefined;
+    const queue = await queueLag(context, group, topic, queueId);
+    queues.push(retrying ? { ...queue, retrying } : queue);
+  }
+  let unreadable = 0;
+  for (const queueId of unreadableQueues(context, group, topic)) {
+    // No consumer can be blamed for neglecting a queue that the route doesn't show.
+    const { isNeglected, ...queue } = await queueLag(context, group, topic, queueId);
+    if (queue.lag > 0) queues.push(queue);
+    unreadable += queue.lag;
+  }
+  const isRetry = topic.startsWith(retry);
+  const retryOf = isRetry && topic !== retry ? topic.slice(retry.length + 1) : undefined;
+  const differs = context.consumers.differences.of(group, topic);
+  const difference = differs && { protectedMs: Math.ceil(differs.protectedMs), skipped: differs.skippedCount };
+  const failures = context.failing.stateOf(topic, group);
+  const lag = {
+    topic,
+    ...(failures && { failures }),
+    isRetry,
+    retryOf,
+    queues,
+    unreadable,
+    ...deliveries(context, group, topic),
+    ...totalLag(queues),
+  };
+  return difference === undefined ? lag : { ...lag, difference };
+}
+
+/**
+ * Yields the ids of the stored queues that no consumer reads: those that only take sends, and those that were taken
+ * away. The topic no longer says how many there were, so the search goes on past the highest one known.
+ */
+function* unreadableQueues({ offsets, store, topics }: GroupSource, group: string, topic: string): Iterable<number> {
+  const { readQueueNums = 0, writeQueueNums = 0 } = topics.select(topic) ?? {};
+  let highest = Math.max(readQueueNums, writeQueueNums);
+  for (const queueId of offsets.find(group, topic)?.committed.keys() ?? []) highest = Math.max(highest, queueId);
+  for (let queueId = readQueueNums; queueId <= Math.min(highest + MAX_QUEUE_GAP, MAX_QUEUE_ID); queueId++) {
+    if (!store.hasQueue(topic, queueId)) continue;
+    highest = Math.max(highest, queueId);
+    yield queueId;
+  }
+}
+
+/**
+ * Wakes the group's waiting pops, so that they move past the messages that their filter rejects. Such messages don't
+ * wake a pop when they arrive, and would otherwise count as lag.
+ */
+async function wakePops({ clock, pop }: GroupSource, group: string, topic: string, queues: number): Promise<void> {
+  const popped = Array.from({ length: queues }, (_, id) => id).filter((id) => pop.queues.find(topic, group, id));
+  for (const queueId of popped) pop.wakeIfAny(topic, group, queueId);
+  if (popped.length > 0) await nextTurn(clock);
+}
+
+/** The lag of all of a group's lite topics is reported under their parent topic. */
+async function liteLag(context: GroupSource, group: string, topic: string): Promise<TopicLag> {
+  const { total } = await context.lite.lags.byCount(group, 0);
+  const { oldest } = context.lite.lags.byTime(group, topic, 1);
+  const ageMs = oldest < 0 ? undefined : Math.max(0, context.clock.now() - oldest);
+  const lagMs = total === 0 ? 0 : ageMs;
+  const lag = { lag: total, ready: total, inFlight: 0, lagMs, readyMs: lagMs };
+  return {
+    topic,
+    isRetry: false,
+    retryOf: undefined,
+    isLite: true,
+    queues: [],
+    ...deliveries(context, group, topic),
+    ...lag,
+  };
+}
+
+function deliveries(
+  { quotas, traffic }: GroupSource,
+  group: string,
+  topic: string,
+): Pick<TopicLag, 'messagesOut' | 'quota' | 'rateOut'> {
+  const key = traffic.groupKey(topic, group);
+  const quota = quotas.slowing(group, topic);
+  return {
+    messagesOut: traffic.gets.find(key)?.messages ?? 0,
+    rateOut: traffic.gets.tps(key),
+    ...(quota && { quota }),
+  };
+}
+
+async function queueLag(context: GroupSource, group: string, topic: string, queueId: number): Promise<QueueLag> {
+  const { offsets, store } = context;
+  const maxOffset = store.maxOffsetInQueue(topic, queueId);
+  const committed = offsets.query(group, topic, queueId);
+  const position = committed < 0 ? await beginningOf(context, group, topic, queueId) : committed;
+  const first = Math.min(maxOffset, Math.max(position, store.minOffsetInQueue(topic, queueId)));
+  const isReset = offsets.hasReset(group, topic, queueId);
+  const popped = isReset ? undefined : context.pop.queues.find(topic, group, queueId);
+  const delivered =
+    popped === undefined
+      ? offsets.queryPull(group, topic, queueId)
+      : Math.max(popped.latest, context.orders.deliveredTo(topic, group, queueId));
+  const next = isReset ? first : Math.min(maxOffset, Math.max(first, delivered));
+  const inFlight = popped?.inFlight ?? next - first;
+  const ready = maxOffset - next;
+  const readyMs = ready > 0 ? await ageOf(context, topic, queueId, next) : 0;
+  const firstHeld = popped === undefined ? first : popped.open.firstHeld;
+  const isHeld = inFlight > 0 && firstHeld !== undefined;
+  const lagMs = isHeld ? await ageOf(context, topic, queueId, Math.min(first, firstHeld)) : readyMs;
+  const retrying = Math.min(inFlight, popped?.open.retrying ?? 0);
+  const consumerOffset = committed < 0 ? undefined : committed;
+  // A slow consumer that pulls always has messages in flight. One that pops may have none, but has asked lately.
+  const isAsked = inFlight > 0 || (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
+  const neglect = !isAsked && (readyMs ?? 0) >= NOT_READ_MS ? { isNeglected: true } : undefined;
+  const counts = { lag: ready + inFlight, ready, inFlight, ...(retrying > 0 && { retrying }) };
+  const flow = offsets.find(group, topic)?.flows?.get(queueId);
+  const stands = flow?.isWaiting && { standsMs: Math.round(context.clock.monotonic() - flow.sinceMs) };
+  const stuck = stands || inFlight > 0 ? await standstillOf(context, { group, topic, queueId }) : undefined;
+  return {
+    queueId,
+    maxOffset,
+    consumerOffset,
+    ...counts,
+    lagMs,
+    readyMs,
+    ...neglect,
+    ...stands,
+    ...(stuck && { stuck }),
+  };
+}
+
+/**
+ * Returns where a group without an offset will begin. If the group has never read the topic, all messages count as lag.
+ */
+async function beginningOf(context: GroupSource, group: string, topic: string, queueId: number): Promise<number> {
+  const sinceMs = context.beginnings.sinceMs(group, topic);
+  if (!sinceMs) return 0;
+  const search = () => context.store.offsetInQueueByTime(topic, queueId, sinceMs, 'LOWER');
+  // A queue that cannot be searched must not make the whole snapshot fail or wait.
+  return (
+    (await context.watch.learn(search, { topic, queueId, offset: context.store.minOffsetInQueue(topic, queueId) })) ?? 0
+  );
+}

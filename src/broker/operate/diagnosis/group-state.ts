@@ -1,0 +1,17 @@
+// Sums up in one word how a group is doing, for `gantry lag` and the dashboard.
+
+import type { GroupState } from '../../../common/index.ts';
+import type { GroupSnapshot } from './types.ts';
+
+/** A group is behind once its oldest message is this old. */
+export const BEHIND_MS = 60_000;
+
+export function groupState(group: Omit<GroupSnapshot, 'state'>): GroupState {
+  const { clients, consumeEnable, lag, lagMs, topics } = group;
+  if (topics.some(({ queues }) => queues.some(({ stuck }) => stuck !== undefined))) return 'stuck';
+  if (topics.some(({ failures }) => failures?.isFailing)) return 'failing';
+  if (!consumeEnable) return 'suspended';
+  if (clients.length === 0) return 'offline';
+  if (lagMs === undefined) return lag === 0 ? 'keeping-up' : 'unknown';
+  return lagMs >= BEHIND_MS ? 'falling-behind' : 'keeping-up';
+}

@@ -1,0 +1,113 @@
+// Decides whether a group stands still in a queue, at which message, and why. A cause is named only with evidence: from
+// the deliveries that this broker has made, or from the consumer itself. Otherwise it is `unfinished`.
+
+import { messagesOf, selectLater } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import type { ClientChannelInfo } from '../../state/client/consumer-group-info.ts';
+import { MIN_REPEATS } from '../../state/progress/failing-groups.ts';
+import type { QueueFlow } from '../../state/progress/queue-flow.ts';
+import type { Standstill } from './types.ts';
+
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'consumers' | 'offsets' | 'peerClock' | 'pop' | 'store' | 'watch'
+>;
+type Place = { readonly group: string; readonly topic: string; readonly queueId: number };
+type Found = Omit<Standstill, 'msgId'>;
+
+/** A consumer may take this long for one message. */
+const STUCK_MS = 60_000;
+/** A message that is delivered again and again is reported sooner. */
+const REPEATED_MS = 10_000;
+/** A crash loop has ended if no consumer has taken the message for this long. */
+const CRASH_LOOP_MS = 600_000;
+/** Clients send a heartbeat every 30 s. */
+const SILENT_MS = 50_000;
+/** A consumer that has gone on for this long after a message has not merely fetched ahead. */
+const GONE_ON_MS = 20_000;
+
+export async function standstillOf(context: Context, place: Place): Promise<Standstill | undefined> {
+  const { group, queueId, topic } = place;
+  const { consumers, offsets, store, watch } = context;
+  if (consumers.find(group)?.isBroadcasting) return undefined;
+  const flow = offsets.find(group, topic)?.flows?.get(queueId);
+  const found = heldByPop(context, place) ?? (flow?.isWaiting ? await heldAtHead(context, place, flow) : undefined);
+  if (found === undefined || found.offset < store.minOffsetInQueue(topic, queueId)) return undefined;
+  const read = async () => messagesOf(store, await selectLater(store, topic, queueId, found.offset, 1, 1));
+  const [message] = (await watch.learn(read, { topic, queueId, offset: found.offset })) ?? [];
+  return { ...found, msgId: message?.messageId };
+}
+
+/** Returns for how long a client has sent no heartbeat, if that is too long. */
+export function silenceOf({ peerClock }: Pick<Context, 'peerClock'>, client: ClientChannelInfo): number | undefined {
+  const ms = peerClock.monotonic() - client.lastUpdateMs;
+  return ms >= SILENT_MS ? ms : undefined;
+}
+
+function hasMembers({ consumers }: Context, group: string): boolean {
+  return (consumers.find(group)?.channels.size ?? 0) > 0;
+}
+
+function memberAt({ consumers }: Context, group: string, address: string | undefined): ClientChannelInfo | undefined {
+  for (const client of consumers.find(group)?.channels.values() ?? [])
+    if (client.channel.remoteAddress === address) return client;
+  return undefined;
+}
+
+/** An unordered pop blocks nothing. Its message counts if the consumer has finished later ones, or none for long. */
+function heldByPop(context: Context, { group, queueId, topic }: Place): Found | undefined {
+  const { clock, pop } = context;
+  const open = pop.queues.find(topic, group, queueId)?.open;
+  const now = clock.now();
+  const oldest = pop.order.lastPop(topic, group, queueId) === undefined ? open?.oldestHeld(now) : undefined;
+  if (open === undefined || oldest === undefined || now - oldest.sinceMs < STUCK_MS) return undefined;
+  if (!hasMembers(context, group)) return undefined;
+  const isOvertaken = open.newestDoneSinceMs - oldest.sinceMs >= GONE_ON_MS;
+  if (!isOvertaken && pop.queues.hasAcknowledged(topic, group, now - STUCK_MS)) return undefined;
+  const client = memberAt(context, group, oldest.consumer.remoteAddress);
+  return {
+    offset: oldest.offset,
+    ms: now - oldest.sinceMs,
+    cause: client !== undefined && silenceOf(context, client) !== undefined ? 'unresponsive' : 'unacknowledged',
+    blocks: false,
+    client: client?.clientId ?? oldest.consumer.remoteAddress,
+  };
+}
+
+async function heldAtHead(context: Context, place: Place, flow: QueueFlow): Promise<Found | undefined> {
+  const now = context.clock.monotonic();
+  const client = memberAt(context, place.group, flow.holder?.remoteAddress);
+  const isHeld = flow.holder?.isOpen === true && hasMembers(context, place.group);
+  const found = { offset: flow.head, ms: Math.round(now - flow.sinceMs), blocks: true, client: client?.clientId };
+  if (found.ms < REPEATED_MS) return undefined;
+  const heldMs = now - flow.heldSinceMs;
+  if (flow.holders >= MIN_REPEATS && heldMs < (isHeld ? STUCK_MS : CRASH_LOOP_MS))
+    return { ...found, cause: 'crash-loop', times: flow.holders };
+  // Without its consumer, the queue is a matter of lag.
+  if (!isHeld) return undefined;
+  if (flow.deliveries - flow.holders + 1 >= MIN_REPEATS)
+    return { ...found, cause: 'redelivered', times: flow.deliveries };
+  if (heldMs < STUCK_MS) return undefined;
+  return { ...found, cause: client === undefined ? 'unfinished' : await causeAt(context, place, flow, client) };
+}
+
+async function causeAt(
+  context: Context,
+  { group, queueId, topic }: Place,
+  flow: QueueFlow,
+  client: ClientChannelInfo,
+): Promise<Standstill['cause']> {
+  const { config, consumers, watch } = context;
+  const isSilent = silenceOf(context, client) !== undefined;
+  // A proxy would turn the question into a dump of the client's threads, which says nothing about a queue.
+  if (flow.pulledTo < 0) return isSilent ? 'unresponsive' : 'unfinished';
+  const report = await watch.probes.ask(client, group, { topic, queueId, brokerName: config.brokerName });
+  if (report === 'silent' || report === undefined) return report && isSilent ? 'unresponsive' : 'unfinished';
+  if (consumers.find(group)?.behaviour.consumeType === 'CONSUME_ACTIVELY') {
+    if (report.held > 0) return 'not-polled';
+    return flow.lastDeliveryMs - flow.heldSinceMs >= GONE_ON_MS ? 'not-committed' : 'unfinished';
+  }
+  if (report.held === 0) return 'not-committed';
+  if (!report.isOrderly || !report.isCalling) return 'hangs';
+  return report.hasFailed ? 'fails' : 'unfinished';
+}

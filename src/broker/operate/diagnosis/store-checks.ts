@@ -1,0 +1,180 @@
+// Checks of the log and the disk.
+
+import { bytesText, countOf, countText, durationText, percentText } from '../../../common/index.ts';
+import { isWriteable } from '../../state/topic/topic-config.ts';
+import type { BrokerSnapshot, Finding } from './types.ts';
+
+/** A watermark counts as stalled when it has lagged this long. */
+export const STALL_MS = 5000;
+/**
+ * Syncs count as slow if they take this long on average. The first value applies when senders wait for syncs, the
+ * second when they don't.
+ */
+const SLOW_SYNC_MS = 100;
+const SLOW_ASYNC_MS = 2000;
+/** The warning comes when the used fraction of the disk is within this margin of the lower of its two limits. */
+const DISK_MARGIN = 0.05;
+const COLD_BYTES_A_MINUTE = 1024 * 1024;
+const MIN_OTHER_KEYS = 20;
+const LONG_START_MS = 10_000;
+
+export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
+  if (broker.replication.role === 'SLAVE') return;
+  const isReadOnly = !isWriteable(broker.permission);
+  const reason = isReadOnly ? `brokerPermission is ${broker.permission}` : broker.unwritableReason;
+  const { refused } = broker.lastMinute;
+  if (reason !== undefined) {
+    yield {
+      id: 'sends-refused',
+      severity: 'error',
+      watermark: 'wrote',
+      figures: { reason, refused },
+      text: `The log takes no messages: ${reason}.`,
+      advice: isReadOnly
+        ? 'Run "gantry config set brokerPermission 6".'
+        : 'Sends resume when the cause is gone. After a failed sync, check the disk and restart the broker.',
+    };
+  } else if (refused > 0) {
+    const causes = Object.keys(broker.refusals).join(', ');
+    yield {
+      id: 'sends-refused',
+      severity: 'warning',
+      figures: { reason: causes, refused },
+      text: `${countOf(refused, 'write')} to the log failed in the last minute. Causes since the start: ${causes}.`,
+      advice:
+        'A send that timed out is stored, but not acknowledged. Look for a stall in the log, and watch "gantry top" to see which watermark falls behind under load.',
+    };
+  }
+}
+
+export function* slowSync({ lastMinute, log }: BrokerSnapshot): Iterable<Finding> {
+  const sendersWait = log.flushDiskType === 'SYNC_FLUSH';
+  const hangs = log.syncingMs >= STALL_MS;
+  const ms = hangs ? log.syncingMs : lastMinute.syncMs / Math.max(1, lastMinute.syncs);
+  if (ms < (sendersWait ? SLOW_SYNC_MS : SLOW_ASYNC_MS)) return;
+  const bytes = Math.max(0, log.watermarks.wrote - log.watermarks.flushed);
+  const orAsync = sendersWait
+    ? ' With flushDiskType=ASYNC_FLUSH senders do not wait, but a power failure can lose messages.'
+    : '';
+  yield {
+    id: 'slow-sync',
+    severity: hangs && sendersWait ? 'error' : 'warning',
+    watermark: 'flushed',
+    figures: { ms, bytes },
+    text: hangs
+      ? `"flushed" stands ${bytesText(bytes)} behind: the disk has not finished a sync for ${durationText(ms)}.`
+      : `"flushed" moves slowly: in the last minute the disk took ${durationText(ms)} for each sync.`,
+    advice: `Look for other users of the disk ("iostat -x 1"), or put storePathCommitLog on a faster one.${orAsync}`,
+  };
+}
+
+export function* dispatchBehind({ log: { troubles, waitMs, watermarks } }: BrokerSnapshot): Iterable<Finding> {
+  for (const watermark of ['dispatched', 'indexed'] as const) {
+    const part = watermark === 'dispatched' ? 'queues' : 'index';
+    const [ms, reason] = [waitMs[watermark], troubles[part]];
+    if (ms < STALL_MS && reason === undefined) continue;
+    const bytes = Math.max(0, watermarks.confirmed - watermarks[watermark]);
+    const [text, advice] =
+      reason === undefined
+        ? [
+            `is ${bytesText(bytes)} and ${durationText(ms)} behind: the ${part} cannot keep up with sends`,
+            'Give the broker a core of its own, or spread the load over more brokers.',
+          ]
+        : [
+            `stands still on disk, because the ${part} cannot be written: ${reason}`,
+            'Check space and permissions there, and "ulimit -n". A restart adds what is missing from the log.',
+          ];
+    const figures = { ms, bytes, reason };
+    yield { id: 'dispatch-behind', severity: 'warning', watermark, figures, text: `"${watermark}" ${text}.`, advice };
+  }
+}
+
+export function* diskNearlyFull({ disk, retention }: BrokerSnapshot): Iterable<Finding> {
+  if (disk === undefined) return;
+  const { used, forcedAt, fullAt } = disk;
+  if (used < Math.min(forcedAt ?? 1, fullAt) - DISK_MARGIN) return;
+  const forced =
+    forcedAt === undefined ? '' : ` Above ${percentText(forcedAt)} messages are removed before their time.`;
+  yield {
+    id: 'disk-nearly-full',
+    severity: used > fullAt ? 'error' : 'warning',
+    figures: { used, forcedAt, fullAt },
+    text: `The disk is ${percentText(used)} full.${forced} Above ${percentText(fullAt)} sends are refused.`,
+    advice: `Add space, or lower fileReservedTime (now ${retention.hours} hours). "gantry capacity" shows what fits.`,
+  };
+}
+
+export function* logFolders({ disk, log: { folders = [] } }: BrokerSnapshot): Iterable<Finding> {
+  for (const { path: folder, exists, files, isWritable, used = 0 } of folders) {
+    const isFull = isWritable && disk !== undefined && used > Math.min(disk.forcedAt ?? 1, disk.fullAt);
+    if (exists && !isFull) continue;
+    yield {
+      id: 'log-folder',
+      severity: !exists && files > 0 ? 'error' : 'warning',
+      figures: { folder, files, used },
+      text: exists
+        ? `The disk of ${folder} is ${percentText(used)} full. It gets no new files while another has room.`
+        : `${folder}, a folder of the log with ${countOf(files, 'file')}, is missing.`,
+      advice: exists
+        ? 'Add space, or wait until its files expire.'
+        : 'Mount its disk. If it had no files, you can take it out of the settings.',
+    };
+  }
+}
+
+export function* filesNotDeleted({ retention: { obstacle } }: BrokerSnapshot): Iterable<Finding> {
+  if (obstacle === undefined) return;
+  yield {
+    id: 'files-not-deleted',
+    severity: 'warning',
+    watermark: 'minimum',
+    figures: { reason: obstacle },
+    text: `"minimum" stands still, because an expired file cannot be deleted: ${obstacle}.`,
+    advice: obstacle.includes('needed by')
+      ? 'The file goes by itself once it is not needed any more. If that takes long, see the other findings.'
+      : 'Check the permissions of the folder.',
+  };
+}
+
+export function* coldReads({ coldGroup: group, lastMinute }: BrokerSnapshot): Iterable<Finding> {
+  const bytes = lastMinute.coldBytes;
+  if (bytes < COLD_BYTES_A_MINUTE) return;
+  yield {
+    id: 'cold-reads',
+    severity: 'warning',
+    figures: { bytes, group },
+    text:
+      `In the last minute consumers such as ${group} read ${bytesText(bytes)} of messages ` +
+      'too old for the page cache. These reads compete with sends for the disk.',
+    advice: 'Limit them with coldDataFlowControlEnable=true, or let a slave serve them with slaveReadEnable=true.',
+  };
+}
+
+export function* slowKeyLookups({ lastMinute }: BrokerSnapshot): Iterable<Finding> {
+  const { keyReads: reads, keyStrangers: others } = lastMinute;
+  if (others < MIN_OTHER_KEYS || others < reads / 2) return;
+  yield {
+    id: 'key-strangers',
+    severity: 'warning',
+    figures: { reads, strangers: others },
+    text:
+      `Look-ups by key are slow: ${countText(others)} of the ${countText(reads)} records that they read ` +
+      'in the last minute had another key with the same hash.',
+    advice:
+      'Give look-ups a time range, and avoid keys that many messages share. "gantry store verify" checks the index.',
+  };
+}
+
+export function* longRestart({ start }: BrokerSnapshot): Iterable<Finding> {
+  const { clean, reason, scannedBytes: bytes, tookMs: ms } = start;
+  if (ms < LONG_START_MS) return;
+  yield {
+    id: 'long-restart',
+    severity: 'note',
+    figures: { ms, bytes, reason },
+    text: `The last start took ${durationText(ms)}. It scanned ${bytesText(bytes)} of the log, since ${reason}.`,
+    advice: clean
+      ? 'Keep the folders consumequeue, index and gantry with the log, and delete topics that nobody uses.'
+      : 'Stop the broker with SIGTERM and let it finish ("docker stop -t", terminationGracePeriodSeconds).',
+  };
+}

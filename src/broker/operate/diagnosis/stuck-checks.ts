@@ -1,0 +1,123 @@
+// Checks of single messages that a group does not get past: one that blocks a queue, one that keeps failing, and dead
+// letters.
+
+import { countOf, durationText, firstFindings, timeText } from '../../../common/index.ts';
+import type { BrokerSnapshot, Finding, GroupSnapshot, QueueLag, Standstill, TopicLag } from './types.ts';
+
+const MAX_GROUPS = 10;
+
+const NEEDS_RESTART = 'A listener that never returns may also need a restart of its consumer.';
+const CAUSES: Readonly<Record<Standstill['cause'], (stuck: Standstill) => [why: string, remedy: string]>> = {
+  hangs: () => ['its listener has not returned', `Take a thread dump of the consumer. ${NEEDS_RESTART}`],
+  fails: () => ['its ordered listener fails each time', "Look for the listener's errors in the consumer's log."],
+  redelivered: ({ times = 0 }) => [
+    `it was delivered ${countOf(times, 'time')} and never acknowledged`,
+    "Look for the handler's errors in the consumer's log, and check that it acknowledges in time.",
+  ],
+  'crash-loop': ({ times = 0 }) => [
+    `${countOf(times, 'consumer')} in turn have fetched it and not committed it, as in a crash loop`,
+    "Look in the consumer's log for why it ends. The cause may be a later message of the same fetch.",
+  ],
+  'not-committed': () => [
+    'the consumer has taken its messages, but does not commit',
+    'Make it commit its offsets, or it gets all of them again after a restart.',
+  ],
+  'not-polled': () => [
+    'the application no longer polls, because it hangs or has paused the queue',
+    'Take a thread dump of the consumer.',
+  ],
+  unresponsive: () => [
+    'the consumer is connected, but has stopped responding',
+    'Check whether its process is frozen or its network is down, and restart it.',
+  ],
+  unacknowledged: () => [
+    'it is not acknowledged, so its handler hangs or leaves that out',
+    'Take a thread dump of the consumer. The message is delivered again when its invisible time ends.',
+  ],
+  unfinished: () => [
+    'the broker cannot tell whether its handler hangs, fails, or leaves out the commit',
+    `Read the consumer's log, and take a thread dump. ${NEEDS_RESTART}`,
+  ],
+};
+/** With these causes the message is not to blame, so moving it away would not help. */
+const NOT_THE_MESSAGE: readonly string[] = ['not-committed', 'unresponsive'];
+
+export const isReported = ({ isSilenced, isSystem }: GroupSnapshot): boolean => !isSystem && !isSilenced;
+
+export function stuckQueues({ queues }: TopicLag): QueueLag[] {
+  return queues.filter(({ stuck }) => stuck !== undefined).sort((a, b) => b.stuck!.ms - a.stuck!.ms);
+}
+
+/** Names a group's longest standstill in each topic. */
+export function consumersStuck(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  const findings = groups.filter(isReported).flatMap(({ group, topics }) =>
+    topics.flatMap((lag): Finding[] => {
+      const [first, ...others] = stuckQueues(lag);
+      // A group that acknowledges nothing has a finding that says so.
+      if (first === undefined || (lag.failures?.isFailing && !first.stuck!.blocks)) return [];
+      const [{ queueId, stuck }, { topic }] = [first, lag];
+      const { blocks, cause, client, ms, msgId, offset } = stuck!;
+      const [why, remedy] = CAUSES[cause](stuck!);
+      const message = `offset ${offset}${msgId === undefined ? '' : ` (message ${msgId})`}`;
+      const place = `queue ${queueId} of ${topic}${client === undefined ? '' : `, with client ${client}`}`;
+      const more = others.length === 0 ? '' : ` It is stuck in ${countOf(others.length, 'more queue')}, too.`;
+      const canMove = blocks && msgId !== undefined && !NOT_THE_MESSAGE.includes(cause);
+      const move = ` To let the queue go on without it, run "gantry dead-letters move ${group} ${word(msgId)}".`;
+      return [
+        {
+          id: 'consumer-stuck',
+          severity: 'warning',
+          figures: { group, topic, queueId, offset, msgId, cause, ms, lag: lag.lag, queues: others.length + 1 },
+          text: `${group} has been stuck for ${durationText(ms)} at ${message} in ${place}: ${why}.${more}`,
+          advice: `${remedy}${canMove ? move : ''}`,
+        },
+      ];
+    }),
+  );
+  return firstFindings(
+    findings.sort((a, b) => Number(b.figures['ms']) - Number(a.figures['ms'])),
+    MAX_GROUPS,
+  );
+}
+
+/** A producer chooses the id of its message, so an unusual one must not get into a command that may be pasted. */
+function word(msgId = ''): string {
+  return /^\w[\w-]{0,127}$/.test(msgId) ? msgId : 'ID';
+}
+
+/** Retries hold up nothing else, so this is a note, unless the group has finished no other message since. */
+export function messagesKeepFailing(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  const findings = groups.filter(isReported).flatMap(({ group, topics }) =>
+    topics.flatMap(({ failures, topic }): Finding[] => {
+      if (failures?.repeated === undefined || failures.isFailing) return [];
+      const { atMs, msgId, times } = failures.repeated;
+      const how = failures.how === 'expired' ? 'has not acknowledged in time' : 'has failed';
+      return [
+        {
+          id: 'message-keeps-failing',
+          severity: failures.successes > 0 ? 'note' : 'warning',
+          figures: { group, topic, msgId, times },
+          text: `${group} ${how} message ${msgId} of ${topic} ${countOf(times, 'time')}, last at ${timeText(atMs)}.`,
+          advice: `"gantry trace ${word(msgId)}" shows whether it is still being retried. Look for its id in the consumer's log.`,
+        },
+      ];
+    }),
+  );
+  return firstFindings(findings, MAX_GROUPS);
+}
+
+export function deadLettersWaiting(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  const findings = groups
+    .filter((group) => isReported(group) && (group.deadLettersWaiting ?? 0) > 0)
+    .sort((a, b) => b.deadLettersWaiting! - a.deadLettersWaiting!)
+    .map(
+      ({ deadLettersWaiting: waiting = 0, group }): Finding => ({
+        id: 'dead-letters-waiting',
+        severity: 'note',
+        figures: { group, waiting },
+        text: `${group} has failed for good at ${countOf(waiting, 'message')}, which nobody has replayed from its dead letters.`,
+        advice: `"gantry dead-letters read ${group}" shows them, and "gantry dead-letters replay ${group}" sends them again.`,
+      }),
+    );
+  return firstFindings(findings, MAX_GROUPS);
+}

@@ -1,0 +1,352 @@
+// The broker's state as plain data. Admin answers, metrics, commands and the dashboard all read it.
+// An unknown value is undefined, never 0 or -1. Rates are per second, and totals count from the broker's start.
+
+import type { UploadStatus } from '../../../bucket/backup/index.ts';
+import type { Build, GroupState, Lag, LossKind, RecordedEvent, StandingFinding } from '../../../common/index.ts';
+import type { QuotaUse } from '../../../protocol/index.ts';
+import type { FolderUsage, Watermarks } from '../../../store/index.ts';
+import type { FailureState } from '../../state/progress/failing-groups.ts';
+
+export type { Lag };
+
+export interface BrokerSnapshot {
+  readonly atMs: number;
+  readonly bootMs: number;
+  /** A broker of a release before 0.4.0 doesn't tell it. */
+  readonly build?: Build | undefined;
+  readonly name: string;
+  readonly cluster: string;
+  /** Clients are told to connect to this `ip:port`. */
+  readonly address: string;
+  readonly permission: number;
+  readonly topicCount: number;
+  readonly groupCount: number;
+  readonly network: NetworkState;
+  readonly log: LogState;
+  readonly disk: DiskState | undefined;
+  readonly retention: RetentionState;
+  /** The status of the backup. It is absent without `gantryBucket`. */
+  readonly bucket?: UploadStatus | undefined;
+  readonly totals: Totals;
+  /** The rates are those of the last ten seconds. */
+  readonly rates: Totals | undefined;
+  /** How much each total has grown in the last minute. */
+  readonly lastMinute: Totals;
+  /** Why sends are refused now. */
+  readonly unwritableReason: string | undefined;
+  /** The refused sends by cause. */
+  readonly refusals: Readonly<Record<string, number>>;
+  /** The topics, groups and users that quotas have held back. It is absent if there are none. */
+  readonly quotas?: readonly QuotaUse[] | undefined;
+  /** The last group that read messages too old for the page cache. */
+  readonly coldGroup: string | undefined;
+  readonly readCache: { readonly bytes: number; readonly limitBytes: number };
+  readonly stages: Readonly<Record<'append' | 'flush' | 'dispatch' | 'wake', Durations>>;
+  /** The levels that have ever had a message. */
+  readonly delayLevels: readonly DelayLevelState[];
+  readonly timer: TimerState | undefined;
+  readonly transactions: TransactionState;
+  /** The revive queues that have work to do. */
+  readonly revive: ReadonlyArray<{ queueId: number; position: number; behind: number; behindMs: number }>;
+  readonly replication: ReplicationState;
+  readonly start: { clean: boolean; tookMs: number; scannedBytes: number; reason: string };
+  /** What the broker's parts have raised with `raiseFinding`. */
+  readonly standing: readonly StandingFinding[];
+  /** The kinds of loss that have occurred since the start, or are not acknowledged. An older Gantry doesn't say. */
+  readonly losses?: readonly LossState[];
+}
+
+export interface LossState {
+  readonly kind: LossKind;
+  /** The messages lost since the start. */
+  readonly total: number;
+  /** The events that nobody has acknowledged, and the messages that they count. */
+  readonly openEvents: number;
+  readonly openMessages: number;
+  readonly largest: readonly RecordedEvent[];
+}
+
+export interface NetworkState {
+  readonly listenHost: string | undefined;
+  readonly connections: number;
+  readonly nameServers: ReadonlyArray<{ address: string; registered: boolean; error: string | undefined }>;
+  /** Set if other machines can use the broker without a key. */
+  readonly exposure: string | undefined;
+}
+
+/**
+ * Each of these watermarks follows another: `flushed` and `confirmed` follow `wrote`, `dispatched` follows `confirmed`,
+ * and `indexed` follows `dispatched`.
+ */
+export type Follower = 'flushed' | 'confirmed' | 'dispatched' | 'indexed';
+
+export interface LogState {
+  /** The folder of new files. Several are separated by commas. */
+  readonly folder: string;
+  /** Undefined for a log in one folder. */
+  readonly folders?: readonly FolderUsage[] | undefined;
+  readonly flushDiskType: string;
+  readonly watermarks: Readonly<Watermarks>;
+  /**
+   * For each of these watermarks, how long it has been trying to reach a position that the watermark it follows has
+   * already reached.
+   */
+  readonly waitMs: Readonly<Record<Follower, number>>;
+  /** For how long the present sync has been running; 0 if there is none. */
+  readonly syncingMs: number;
+  readonly dispatchBehind: { readonly bytes: number; readonly ms: number };
+  /** Why the queues or the index can't be written to disk, if they can't. */
+  readonly troubles: Readonly<Record<'queues' | 'index', string | undefined>>;
+  readonly files: number;
+  readonly fileBytes: number;
+  /** The store time of the oldest message. */
+  readonly firstMs: number | undefined;
+}
+
+/** Describes the partition that the limits apply to. All but `totalBytes` are fractions. */
+export interface DiskState {
+  /** The used fraction of the partition that holds the queues. It is given only if the log is in several folders. */
+  readonly usedOfQueues?: number | undefined;
+  readonly totalBytes: number | undefined;
+  readonly used: number;
+  /** Above this, files are removed before their time. Undefined if that is switched off. */
+  readonly forcedAt: number | undefined;
+  /** Above this, sends are refused. */
+  readonly fullAt: number;
+}
+
+export interface RetentionState {
+  readonly hours: number;
+  /** The value of `gantryLocalReservedBytes`. It is absent if the log has no such limit. */
+  readonly bytes?: number | undefined;
+  readonly removedFiles: number;
+  readonly forcedFiles: number;
+  /** Why an expired file is still there. */
+  readonly obstacle: string | undefined;
+}
+
+export interface Totals {
+  readonly messagesIn: number;
+  readonly bytesIn: number;
+  readonly messagesOut: number;
+  /** The growth of the CommitLog, including the broker's own records. */
+  readonly logBytes: number;
+  /** The sends of clients that the store refused, and the puts that it could not confirm. Invalid messages don't count. */
+  readonly refused: number;
+  readonly syncs: number;
+  readonly syncMs: number;
+  /** The delivered bytes that were too old for the page cache. */
+  readonly coldBytes: number;
+  /** How many records were read by look-ups by key, and how many of them turned out to have a different key. */
+  readonly keyReads: number;
+  readonly keyStrangers: number;
+}
+
+export interface Durations {
+  readonly count: number;
+  readonly medianMs: number;
+  readonly p99Ms: number;
+  readonly p999Ms: number;
+  readonly maxMs: number;
+}
+
+export interface DelayLevelState {
+  readonly level: number;
+  /** Undefined if `messageDelayLevel` no longer has this level. */
+  readonly delayMs: number | undefined;
+  readonly waiting: number;
+  /** For how long the first waiting message has been due. */
+  readonly overdueMs: number | undefined;
+}
+
+export interface TimerState {
+  /**
+   * The number of messages that wait in the timer wheel, not counting the check points and acknowledgements of pops.
+   */
+  readonly waiting: number;
+  /** The number of messages that are not in the wheel yet, and the age of the oldest of them. */
+  readonly unread: number;
+  readonly unreadMs: number | undefined;
+  /** How far delivery is behind the clock. */
+  readonly behindMs: number;
+}
+
+export interface TransactionState {
+  readonly open: number;
+  /** The transactions that were given up. */
+  readonly parked: number;
+  /** The transactions that got both a commit and a rollback. */
+  readonly contradicted?: number;
+  readonly oldest:
+    | { ageMs: number; topic: string; group: string; hasProducer: boolean; isOverdue: boolean }
+    | undefined;
+}
+
+export interface ReplicationState {
+  readonly role: string;
+  readonly brokerId: number;
+  /** The connected slaves of a master. */
+  readonly replicas: ReadonlyArray<{ address: string; behindBytes: number; inSync: boolean }>;
+  /** The number of slaves that must have a message before it is acknowledged. */
+  readonly needed: number;
+  /** Only a slave has one. */
+  readonly master: { address: string | undefined; connected: boolean; error: string | undefined } | undefined;
+  /** Whether this copy has all primary state that belongs to its log. An older Gantry doesn't say. */
+  readonly hasSnapshot?: boolean;
+}
+
+export interface TopicSnapshot {
+  readonly topic: string;
+  readonly kind: 'normal' | 'retry' | 'deadLetter' | 'system';
+  readonly perm: number;
+  /** The messages that the queues hold now. */
+  readonly messages: number;
+  readonly messagesIn: number;
+  /** The rate is that of the last minute. */
+  readonly rateIn: number;
+  readonly queues: ReadonlyArray<{ queueId: number; minOffset: number; maxOffset: number }>;
+}
+
+export interface QueueLag extends Lag {
+  readonly queueId: number;
+  readonly maxOffset: number;
+  readonly consumerOffset: number | undefined;
+  /** True if messages have been ready for a long time, but none is in flight and no consumer asks for this queue. */
+  readonly isNeglected?: boolean;
+  /** For how long the first delivered message has waited for its commit. It is absent if none does, and for most pops. */
+  readonly standsMs?: number;
+  readonly stuck?: Standstill;
+}
+
+/** A message that a group does not finish. */
+export interface Standstill {
+  /** For an unordered pop it is the first message of that pop. */
+  readonly offset: number;
+  readonly msgId: string | undefined;
+  readonly ms: number;
+  /** `unfinished` means that the cause is unknown. */
+  readonly cause:
+    | 'hangs'
+    | 'fails'
+    | 'redelivered'
+    | 'crash-loop'
+    | 'not-committed'
+    | 'not-polled'
+    | 'unresponsive'
+    | 'unacknowledged'
+    | 'unfinished';
+  /** Whether the group's offset can't pass the message. */
+  readonly blocks: boolean;
+  readonly client: string | undefined;
+  /** The number of deliveries, or in a crash loop of consumers. */
+  readonly times?: number;
+}
+
+export interface TopicLag extends Lag {
+  readonly topic: string;
+  readonly isRetry: boolean;
+  /** The topic whose popped messages come back through this retry topic. */
+  readonly retryOf: string | undefined;
+  readonly messagesOut: number;
+  /** The rate is that of the last minute. */
+  readonly rateOut: number;
+  readonly queues: readonly QueueLag[];
+  /** Names the quota that has held the group back in this topic in the last seconds. */
+  readonly quota?: string | undefined;
+  /** It is absent unless the group has failed a message of the topic in the last ten minutes. */
+  readonly failures?: FailureState | undefined;
+  /** True for the parent of lite topics, whose own queues the group does not read. */
+  readonly isLite?: boolean;
+  /** True if the group reads this topic on other brokers, and has no position on this one. */
+  readonly isUntouched?: boolean;
+  /**
+   * The part of the lag that lies in queues whose ids are beyond `readQueueNums`, where no consumer reads.
+   */
+  readonly unreadable?: number;
+  /**
+   * It is set while the group's members differ in their subscriptions to the topic. For `protectedMs` more, messages
+   * wait for a member that wants them. `skipped` counts those that were skipped after that.
+   */
+  readonly difference?: { readonly protectedMs: number; readonly skipped: number };
+}
+
+/** Its lag is the sum over `topics`. */
+export interface GroupSnapshot extends Lag {
+  readonly group: string;
+  readonly isSystem: boolean;
+  readonly consumeEnable: boolean;
+  /** True if an operator has silenced the group, and no consumer has connected since. */
+  readonly isSilenced?: boolean;
+  readonly mode: 'push' | 'pull' | 'pop' | undefined;
+  readonly clients: ReadonlyArray<{ clientId: string; address: string; language: string; version: number }>;
+  /** An older Gantry doesn't say. */
+  readonly state?: GroupState;
+  /** The lag in each of the last 15 minutes, the oldest first. It is absent if there was none. */
+  readonly lagByMinute?: readonly number[] | undefined;
+  /** If no connected client has sent a heartbeat when it was due, this is the time since the last one. */
+  readonly silentMs?: number;
+  /** The dead letters in the store, and those of them that were not replayed. */
+  readonly deadLetters: number;
+  readonly deadLettersWaiting?: number;
+  /** True if the broker has not counted all waiting retries yet, so that `retrying` may be too low. */
+  readonly hasUncountedRetries?: boolean;
+  /** The topics in which it has a position, or to which its connected consumers subscribe. */
+  readonly topics: readonly TopicLag[];
+}
+
+export type FindingId =
+  | 'sends-refused'
+  | 'slow-sync'
+  | 'dispatch-behind'
+  | 'disk-nearly-full'
+  | 'log-folder'
+  | 'backup-behind'
+  | 'cold-reads'
+  | 'delay-level-stuck'
+  | 'timer-behind'
+  | 'hanging-transactions'
+  | 'consumers-behind'
+  | 'queues-not-read'
+  | 'queues-not-readable'
+  | 'long-restart'
+  | 'files-not-deleted'
+  | 'key-strangers'
+  | 'wrong-address'
+  | 'not-registered'
+  | 'replicas-missing'
+  | 'replica-behind'
+  | 'no-master'
+  | 'open-to-all';
+
+export interface Finding {
+  /** Standing findings and those about a cluster have ids of their own. */
+  readonly id: FindingId | (string & {});
+  /** An error stops messages now, and a warning delays or endangers them. A broker that has only notes is healthy. */
+  readonly severity: 'error' | 'warning' | 'note';
+  /** True for a loss. It is reported until it is acknowledged, and says nothing about the present. */
+  readonly isPast?: boolean;
+  readonly watermark?: keyof Watermarks;
+  /** The values in `text`, for programs and translations. */
+  readonly figures: Readonly<Record<string, string | number | undefined>>;
+  /** The text says what is wrong, and why. */
+  readonly text: string;
+  /** The command or setting that helps. */
+  readonly advice: string;
+}
+
+/** What a broker tells the command line. */
+export interface BrokerReport {
+  readonly broker: BrokerSnapshot;
+  readonly groups: readonly GroupSnapshot[];
+  readonly findings: readonly Finding[];
+  /** An older Gantry doesn't say. */
+  readonly busiest?: Busiest;
+}
+
+/** The busiest comes first. */
+export interface Busiest {
+  /** The rates are messages, in the last minute. */
+  readonly topics: ReadonlyArray<{ topic: string; rateIn: number; rateOut: number }>;
+  /** The rates are bytes, in the last 10 to 20 s. A client has no id before its first heartbeat. */
+  readonly clients: ReadonlyArray<{ address: string; clientId: string | undefined; rateIn: number; rateOut: number }>;
+}

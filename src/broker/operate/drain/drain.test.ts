@@ -1,0 +1,120 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { writeWhole } from '../../../io/index.ts';
+import { parseJson, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import type { Broker } from '../../broker.ts';
+import { GROUP, Group, HOUR_MS, TOPIC } from '../../cluster/replication/role/group.test.support.ts';
+import { Readers } from '../../state/subscription/cluster-readers.test.support.ts';
+import type { DrainState } from './drain-requests.ts';
+
+async function stateOf(group: Group, broker: Broker): Promise<DrainState> {
+  const { body } = await group.ask(broker, RequestCode.GANTRY_GET_DRAIN, { routes: true });
+  return JSON.parse(Buffer.from(body).toString());
+}
+
+async function routedPermission(group: Group): Promise<number | undefined> {
+  const nameServer = { address: await group.namesrvAddr() };
+  const { body, code } = await group.ask(nameServer, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: TOPIC });
+  return code === 0 ? (parseJson(body) as { queueDatas: Array<{ perm: number }> }).queueDatas[0]?.perm : undefined;
+}
+
+test('a drain takes sends until routes have expired, outlasts a restart, reaches the slave, and can be undone', async (t) => {
+  const group = new Group(t);
+  const first = await group.start();
+  const slave = await group.startSlave();
+  assert.equal(await group.send(first), 0);
+  assert.deepEqual((await stateOf(group, first)).onlyHere, [TOPIC]);
+  assert.equal(
+    (await group.ask(slave, RequestCode.GANTRY_DRAIN, { graceMs: 0 })).code,
+    ResponseCode.SLAVE_NOT_AVAILABLE,
+  );
+  await group.ask(first, RequestCode.GANTRY_DRAIN, { graceMs: HOUR_MS });
+  await group.until(async () => (await routedPermission(group)) === 4 && slave.internals.drain.isOn);
+  assert.equal(await group.send(first), 0);
+  group.aheadMs = HOUR_MS;
+  await group.ask(first, RequestCode.GANTRY_DRAIN, { graceMs: HOUR_MS });
+  assert.equal(await group.send(first), ResponseCode.SERVICE_NOT_AVAILABLE);
+  const sendBack = { group: GROUP, offset: 0, delayLevel: 1 };
+  assert.equal((await group.ask(first, RequestCode.CONSUMER_SEND_MSG_BACK, sendBack)).code, 0);
+
+  await first.stop();
+  const again = await group.start({}, {}, first);
+  await group.until(async () => (await routedPermission(group)) === 4);
+  assert.equal(await group.send(again), ResponseCode.SERVICE_NOT_AVAILABLE);
+  await group.ask(again, RequestCode.GANTRY_DRAIN, { undo: true });
+  await group.until(async () => (await routedPermission(group)) === 6 && !slave.internals.drain.isOn);
+  assert.equal(await group.send(again), 0);
+
+  await again.stop();
+  writeWhole(again.internals.fs, '/store/gantry/drain.json', '{"closesAtMs":');
+  await assert.rejects(group.start({}, {}, again), /drain\.json is corrupt .* remove it/);
+});
+
+test('what holds a drain up is named, also a pop from before a restart', async (t) => {
+  const group = new Group(t);
+  let broker = await group.start();
+  const remains = async () => new Map((await stateOf(group, broker)).remains.map((one) => [one.name, one]));
+  assert.equal((await remains()).size, 0);
+  const half = { TRAN_MSG: 'true', PGROUP: 'P' };
+  for (const properties of [{}, {}, { DELAY: '2' }, { TIMER_DELAY_SEC: '86400' }, half])
+    assert.equal(await group.send(broker, properties), 0);
+  await group.send(broker, {}, 'Unread');
+  await group.pop(broker);
+  await broker.stop();
+  broker = await group.start({}, {}, broker);
+  const expected = [
+    'group G 1 true',
+    'topic Unread 1 true',
+    'pops pops 1 false',
+    'delayed delayed 1 false',
+    'timers timers 1 false',
+    'transactions transactions 1 true',
+  ];
+  let found = await remains();
+  const rows = () => [...found.values()].map(({ count, isStuck, kind, name }) => `${kind} ${name} ${count} ${isStuck}`);
+  // The timer may still have to read what was stored before the stop.
+  await group.until(async () => {
+    found = await remains();
+    return rows().join() === expected.join();
+  });
+  assert.match(found.get('G')!.text, /in T; no consumer is connected/);
+  assert.match(found.get('timers')!.text, /for T; one is due only at/);
+});
+
+test('unread messages hold a drain up also in a queue that was taken away', async (t) => {
+  const group = new Group(t);
+  const broker = await group.start();
+  const resize = async (queues: number): Promise<void> => {
+    const topic = { topic: TOPIC, defaultTopic: 'TBW102', perm: 6, topicFilterType: 'SINGLE_TAG', order: false };
+    const header = { ...topic, readQueueNums: queues, writeQueueNums: queues };
+    assert.equal((await group.ask(broker, RequestCode.UPDATE_AND_CREATE_TOPIC, header)).code, 0);
+  };
+  await resize(2);
+  await new Readers(group).send(broker, TOPIC, ['m'], 1);
+  await group.until(() => broker.internals.store.maxOffsetInQueue(TOPIC, 1) === 1);
+  await resize(1);
+  const { remains } = await stateOf(group, broker);
+  assert.deepEqual(
+    remains.map(({ count, name }) => [name, count]),
+    [[TOPIC, 1]],
+  );
+});
+
+for (const [where, config, store] of [
+  ['the wheel', {}, {}],
+  ["the timer's queue", { timerStopEnqueue: true }, {}],
+  ['RocksDB', {}, { timerRocksDBEnable: true }],
+] as const) {
+  test(`a message in ${where} holds a drain up while the timer is switched off`, async (t) => {
+    const group = new Group(t);
+    const first = await group.start(config, store);
+    assert.equal(await group.send(first, { TIMER_DELAY_SEC: '86400' }), 0);
+    await group.until(() => 'timerStopEnqueue' in config || first.internals.timer.metrics.count(TOPIC) === 1);
+    await first.stop();
+    const { remains } = await stateOf(group, await group.start({ timerWheelEnable: false }, store, first));
+    assert.deepEqual(
+      remains.map(({ count, isStuck, kind }) => [kind, count, isStuck]),
+      [['timers', 1, true]],
+    );
+  });
+}

@@ -1,0 +1,166 @@
+// Lists what would be lost if this broker went away now: unread messages, and those that wait in its system topics.
+
+import { countOf, listText, timeText } from '../../../common/index.ts';
+import { PropertyName } from '../../../message/index.ts';
+import {
+  REVIVE_TOPIC_PREFIX,
+  SCHEDULE_TOPIC,
+  TIMER_TOPIC,
+  TRANS_CHECK_MAX_TIME_TOPIC,
+} from '../../../protocol/index.ts';
+import { messagesOf, selectLater } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { type GroupSource, groupSnapshots } from '../diagnosis/group-snapshots.ts';
+import { topicSnapshots } from '../diagnosis/topic-snapshots.ts';
+import type { GroupSnapshot, TopicSnapshot } from '../diagnosis/types.ts';
+import { delayLevels, timerState, transactionState, type WaitingSource } from '../diagnosis/waiting-messages.ts';
+
+export type RemainsSource = GroupSource & WaitingSource & Pick<BrokerContext, 'revive'>;
+
+export interface Remainder {
+  readonly kind: 'group' | 'topic' | 'pops' | 'delayed' | 'timers' | 'transactions';
+  /** The name of the group or the topic. For the other kinds it is the kind. */
+  readonly name: string;
+  readonly count: number;
+  /** Says what these messages are waiting for. */
+  readonly text: string;
+  /** True if these messages will not go away with time, as far as the broker can tell. */
+  readonly isStuck: boolean;
+  /** The messages remain at least until this time, in ms since 1970. */
+  readonly untilMs?: number;
+}
+
+/** The search for the latest delivery time reads only the newest timed messages, up to this count and size. */
+const MAX_TIMED_READ = 256;
+const MAX_TIMED_BYTES = 4 * 1024 * 1024;
+const MAX_POP_ROWS = 1000;
+const MAX_NAMED_TOPICS = 3;
+
+const UNREAD: Readonly<Record<TopicSnapshot['kind'], string>> = {
+  normal: 'in a topic in which no group has an offset',
+  retry: 'retries that no consumer has asked for yet',
+  deadLetter: 'dead letters; see "gantry dead-letters"',
+  system: 'transactions that were given up; see "gantry transactions"',
+};
+
+export async function remainsOf(source: RemainsSource): Promise<Remainder[]> {
+  const groups = (await groupSnapshots(source)).filter(({ isSystem }) => !isSystem);
+  const remains = [
+    ...groups.map(ofGroup),
+    ...(await ofUnreadTopics(source, groups)),
+    await ofPops(source),
+    await ofDelayLevels(source),
+    await (source.timer.enabled ? ofTimers(source) : ofIdleTimer(source)),
+    await ofTransactions(source),
+  ];
+  return remains.filter(({ count }) => count > 0);
+}
+
+function ofGroup({ clients, consumeEnable, group, topics }: GroupSnapshot): Remainder {
+  const behind = topics.filter(({ lag }) => lag > 0);
+  const count = behind.reduce((sum, { lag }) => sum + lag, 0);
+  let why: string | undefined;
+  if (!consumeEnable) why = 'the group is suspended (consumeEnable)';
+  else if (clients.length === 0) why = 'no consumer is connected';
+  else if (behind.some(({ unreadable = 0 }) => unreadable > 0)) why = 'some lie beyond readQueueNums';
+  else if (behind.some(({ queues }) => queues.some(({ isNeglected }) => isNeglected))) why = 'a queue is not read';
+  const names = behind.map(({ topic }) => topic);
+  const text = `not consumed in ${listText(names, MAX_NAMED_TOPICS)}${why === undefined ? '' : `; ${why}`}`;
+  return { kind: 'group', name: group, count, text, isStuck: why !== undefined };
+}
+
+/** Broadcasting consumers keep their own offsets, so their topics count as unread too. */
+async function ofUnreadTopics(source: RemainsSource, groups: readonly GroupSnapshot[]): Promise<Remainder[]> {
+  const read = new Set(groups.flatMap(({ topics }) => topics.map(({ topic }) => topic)));
+  const unread = (await topicSnapshots(source)).filter(
+    ({ kind, topic }) => (kind !== 'system' || topic === TRANS_CHECK_MAX_TIME_TOPIC) && !read.has(topic),
+  );
+  return unread.map(({ kind, topic }) => ({
+    kind: 'topic',
+    name: topic,
+    // The store is asked, because a topic no longer lists the queues that were taken away from it.
+    count: source.store.replication.queues
+      .endsOf(topic)
+      .reduce((sum, { maxOffset, queueId }) => sum + maxOffset - source.store.minOffsetInQueue(topic, queueId), 0),
+    text: UNREAD[kind],
+    // A new retry topic is not stuck: its consumer finds it when it next fetches routes.
+    isStuck: kind !== 'retry',
+  }));
+}
+
+/**
+ * Counts the check points of pops rather than the groups' messages in flight, because only the check points survive a
+ * restart.
+ */
+async function ofPops({ pop, revive, timer }: RemainsSource): Promise<Remainder> {
+  let count = await pop.openInRows(MAX_POP_ROWS);
+  for (const { behind } of revive.progress()) count += behind;
+  for (const topic of timer.metrics.topics) {
+    if (topic.startsWith(REVIVE_TOPIC_PREFIX)) count += Math.max(0, timer.metrics.count(topic));
+  }
+  const text = 'notes of pops and acknowledgements, which end with their invisible time';
+  return { kind: 'pops', name: 'pops', count, text, isStuck: false };
+}
+
+async function ofDelayLevels(source: RemainsSource): Promise<Remainder> {
+  const { store, watch } = source;
+  let [count, untilMs] = [0, 0];
+  for (const { delayMs = 0, level, waiting } of await delayLevels(source)) {
+    if (waiting === 0) continue;
+    count += waiting;
+    const last = store.maxOffsetInQueue(SCHEDULE_TOPIC, level - 1) - 1;
+    untilMs = Math.max(untilMs, ((await watch.storeTime(SCHEDULE_TOPIC, level - 1, last)) ?? 0) + delayMs);
+  }
+  const text = `delayed messages and retries; the last is due at ${timeText(untilMs)}`;
+  return { kind: 'delayed', name: 'delayed', count, text, isStuck: false, untilMs };
+}
+
+async function ofTimers(source: RemainsSource): Promise<Remainder> {
+  const { clock, timer } = source;
+  const { unread = 0, waiting = 0 } = (await timerState(source)) ?? {};
+  const topics = [...timer.metrics.topics].filter(
+    (topic) => !topic.startsWith(REVIVE_TOPIC_PREFIX) && timer.metrics.count(topic) > 0,
+  );
+  const untilMs = waiting === 0 ? 0 : await latestTimer(source, new Set(topics));
+  const named = topics.length === 0 ? '' : ` for ${topics.slice(0, MAX_NAMED_TOPICS).join(', ')}`;
+  const more = topics.length > MAX_NAMED_TOPICS ? ` and ${countOf(topics.length - MAX_NAMED_TOPICS, 'other')}` : '';
+  const isAhead = untilMs > clock.now();
+  const text = `timed messages${named}${more}${isAhead ? `; one is due only at ${timeText(untilMs)}` : ''}`;
+  return { kind: 'timers', name: 'timers', count: waiting + unread, text, isStuck: false, ...(isAhead && { untilMs }) };
+}
+
+/** A timer that is switched off keeps no figures, but knows what it would lose with the whole log. */
+async function ofIdleTimer({ store, timer }: RemainsSource): Promise<Remainder> {
+  // The timer caches a count by its start, which must therefore differ from that of the file that retention asks about.
+  const log = { start: store.watermarks.minimum - 1, end: store.watermarks.wrote, forced: false };
+  await timer.prepare(log);
+  const [from, to] = [store.minOffsetInQueue(TIMER_TOPIC, 0), store.maxOffsetInQueue(TIMER_TOPIC, 0)];
+  let count = timer.needed({ ...log, moves: [{ topic: TIMER_TOPIC, queueId: 0, from, to }] });
+  for (const rows of store.rows?.timer.counts.values() ?? []) count += rows;
+  const text = 'timed messages and notes of pops, which wait until timerWheelEnable is true';
+  return { kind: 'timers', name: 'timers', count, text, isStuck: true };
+}
+
+/** Returns the latest time of delivery among the newest timed messages for these topics, or 0. */
+async function latestTimer({ store }: RemainsSource, topics: ReadonlySet<string>): Promise<number> {
+  const from = Math.max(
+    store.minOffsetInQueue(TIMER_TOPIC, 0),
+    store.maxOffsetInQueue(TIMER_TOPIC, 0) - MAX_TIMED_READ,
+  );
+  const messages = await selectLater(store, TIMER_TOPIC, 0, from, MAX_TIMED_READ, MAX_TIMED_BYTES)
+    .then((selected) => messagesOf(store, selected))
+    // The time is only a hint. The count is right without it.
+    .catch(() => []);
+  const times = messages
+    .filter(({ properties }) => topics.has(properties.get(PropertyName.REAL_TOPIC) ?? ''))
+    .map(({ properties }) => Number(properties.get(PropertyName.TIMER_OUT_MS)) || 0);
+  return Math.max(0, ...times);
+}
+
+async function ofTransactions(source: RemainsSource): Promise<Remainder> {
+  const { oldest, open } = await transactionState(source);
+  const isStuck = oldest?.hasProducer === false;
+  const whose = oldest === undefined ? '' : `; the oldest is of the group ${oldest.group} in ${oldest.topic}`;
+  const text = `open transactions${whose}${isStuck ? ', which has no producer here' : ''}`;
+  return { kind: 'transactions', name: 'transactions', count: open, text, isStuck };
+}

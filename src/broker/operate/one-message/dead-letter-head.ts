@@ -1,0 +1,129 @@
+// Answers GANTRY_DEAD_LETTER_MESSAGE: an operator moves the message at which a group stands to its dead letters.
+//
+//   find the queue ─► store the dead letter, durably ─► reset the queue to the next message ─► tell the consumer
+//
+// A failure in between leaves a dead letter whose message is still to be delivered, and never the reverse. Only the first
+// unfinished message of a queue can be moved, because an offset can't skip any other.
+
+import { pause, recordEvent } from '../../../common/index.ts';
+import { PropertyName, type StoredMessage, SysFlag } from '../../../message/index.ts';
+import { dlqTopic, type MovedMessage } from '../../../protocol/index.ts';
+import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
+import { PutMessageStatus } from '../../../store/index.ts';
+import { copyOf, putInternal } from '../../base/internal-put.ts';
+import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
+import { senderOf } from '../../base/requests/sender.ts';
+import { messagesOf, selectLater } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { messageQueue } from '../../state/client/message-queues.ts';
+import { noteReset } from '../../state/offset/group-positions.ts';
+import { Perm } from '../../state/topic/topic-config.ts';
+
+export type MoveContext = Pick<
+  BrokerContext,
+  'config' | 'consumers' | 'locks' | 'logger' | 'offsets' | 'peerClock' | 'pop' | 'store' | 'storeHost' | 'topics'
+>;
+
+/** A consumer that pulls or pops learns of a reset within this time. */
+const TAKEN_MS = 2000;
+const LOOK_MS = 50;
+
+export function deadLetterHead(context: MoveContext, request: Request): void {
+  const { header } = request;
+  const [group, id, isPreview] = [header.required('group'), header.required('msgId'), !header.bool('apply', false)];
+  const by = senderOf(request);
+  answerLater(request, async (responder) => {
+    if (context.consumers.find(group)?.isBroadcasting)
+      refuse(ResponseCode.SYSTEM_ERROR, `group ${group} broadcasts, so it has no dead letters`);
+    const message = (await findHead(context, group, id)) ?? refuse(ResponseCode.QUERY_NOT_FOUND, 'it blocks no queue');
+    const { messageId: msgId, queueId, queueOffset, sysFlag, topic } = message;
+    if (sysFlag & SysFlag.INNER_BATCH) refuse(ResponseCode.SYSTEM_ERROR, 'the message is stored as part of a batch');
+    const deliveredTo = context.offsets.find(group, topic)?.flows?.get(queueId)?.deliveredTo ?? 0;
+    const repeated = Math.max(0, deliveredTo - queueOffset - 1);
+    const plan = { msgId, topic, queueId, queueOffset, repeated, isOrdered: context.locks.hasLiveLock(group) };
+    const moved: MovedMessage = { ...plan, outcome: isPreview ? 'preview' : await move(context, group, message, by) };
+    responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(moved)));
+  });
+}
+
+/** Returns the offset of a queue's first unfinished message. An unordered pop has none that blocks. */
+function headOf({ offsets, pop, store }: MoveContext, group: string, topic: string, queueId: number): number {
+  if (pop.queues.find(topic, group, queueId) && pop.order.lastPop(topic, group, queueId) === undefined) return -1;
+  const flow = offsets.find(group, topic)?.flows?.get(queueId);
+  const committed = offsets.query(group, topic, queueId);
+  if (flow?.isWaiting) return Math.max(flow.head, committed);
+  return committed < 0 ? -1 : Math.max(committed, store.minOffsetInQueue(topic, queueId));
+}
+
+async function findHead(context: MoveContext, group: string, id: string): Promise<StoredMessage | undefined> {
+  const { consumers, offsets, store } = context;
+  for (const topic of new Set([...offsets.topicsOf(group), ...(consumers.find(group)?.subscriptions.keys() ?? [])])) {
+    const { committed, flows } = offsets.find(group, topic) ?? {};
+    for (const queueId of new Set([...(committed?.keys() ?? []), ...(flows?.keys() ?? [])])) {
+      const head = headOf(context, group, topic, queueId);
+      if (head < 0 || head >= store.maxOffsetInQueue(topic, queueId)) continue;
+      const [message] = await messagesOf(store, await selectLater(store, topic, queueId, head, 1, 1));
+      if (message?.messageId === id || message?.offsetMessageId === id.toUpperCase()) return message;
+    }
+  }
+  return undefined;
+}
+
+async function move(
+  context: MoveContext,
+  group: string,
+  message: StoredMessage,
+  by: string,
+): Promise<MovedMessage['outcome']> {
+  const { logger, offsets, pop } = context;
+  const { messageId, queueId, queueOffset, topic } = message;
+  await storeDeadLetter(context, group, message);
+  const text = `Message ${messageId} of ${topic} is moved to the dead letters of ${group}.`;
+  const ranges = [{ queueId, from: queueOffset, to: queueOffset + 1 }];
+  logger.warn(`${text} ${by} has asked for it`);
+  recordEvent(logger, { kind: 'dead-lettered', text, topic, group, by, count: 1, ranges, msgIds: [messageId] });
+  if (headOf(context, group, topic, queueId) > queueOffset) return 'finished-meanwhile';
+  const holder = offsets.find(group, topic)?.pullers?.get(queueId);
+  noteReset(context, group, topic, new Map([[queueId, queueOffset + 1]]));
+  offsets.assignReset(group, topic, queueId, queueOffset + 1);
+  pop.wakeIfAny(topic, group, queueId);
+  if (context.config.useServerSideResetOffset && (await isTakenSoon(context, group, message))) return 'fetched';
+  // A consumer whose cache is full no longer pulls, so it would never learn of the reset.
+  const offsetTable = new Map([[messageQueue(topic, context.config.brokerName, queueId), queueOffset + 1]]);
+  const fields = { topic, group, timestamp: -1, isForce: false, queueId: -1 };
+  for (const { channel, language } of context.consumers.find(group)?.channels.values() ?? []) {
+    if (channel.remoteAddress === holder && language !== 'CPP')
+      channel.sendOneway(RequestCode.RESET_CONSUMER_CLIENT_OFFSET, fields, toJsonBytes({ offsetTable }));
+  }
+  return 'pending';
+}
+
+/** The copy is like the one that a consumer's last send-back makes. */
+async function storeDeadLetter(context: MoveContext, group: string, message: StoredMessage): Promise<void> {
+  const { store, storeHost, topics } = context;
+  const own = { topic: dlqTopic(group), queueId: 0, reconsumeTimes: message.reconsumeTimes + 1 };
+  const copy = { ...copyOf(message), ...own, preparedTransactionOffset: 0 };
+  const { properties } = copy;
+  if (!properties.has(PropertyName.RETRY_TOPIC)) properties.set(PropertyName.RETRY_TOPIC, message.topic);
+  if (!properties.get(PropertyName.ORIGIN_MESSAGE_ID)?.trim())
+    properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.offsetMessageId);
+  properties.set(PropertyName.DELAY, '0');
+  topics.createInSendBack(copy.topic, 1, Perm.READ | Perm.WRITE, false, 0);
+  await topics.durable(copy.topic);
+  const failure = await new Promise<string | undefined>((resolve) => {
+    putInternal(store, copy, storeHost, (status, _, reason) =>
+      resolve(status === PutMessageStatus.PUT_OK ? undefined : reason),
+    );
+  });
+  if (failure !== undefined)
+    refuse(ResponseCode.SYSTEM_ERROR, `the dead letter is not stored safely, so the message stays: ${failure}`);
+}
+
+async function isTakenSoon(context: MoveContext, group: string, { queueId, topic }: StoredMessage): Promise<boolean> {
+  const { consumers, offsets, peerClock } = context;
+  for (let leftMs = consumers.find(group) ? TAKEN_MS : 0; offsets.hasReset(group, topic, queueId); leftMs -= LOOK_MS) {
+    if (leftMs <= 0) return false;
+    await pause(peerClock, LOOK_MS);
+  }
+  return true;
+}

@@ -1,0 +1,166 @@
+// Finds the stored copies of a message by their key or id. A broker stores a message again whenever it moves on: out of a
+// delay level, the timer or a transaction, or into a retry or dead-letter topic. Each copy keeps the keys and the id, and
+// is in the index under its own topic.
+
+import { errorText, type RecordedEvent, within } from '../../../common/index.ts';
+import {
+  decodeMessages,
+  decodeOffsetMessageId,
+  normalTopicOf,
+  PropertyName,
+  type StoredMessage,
+} from '../../../message/index.ts';
+import {
+  DLQ_GROUP_TOPIC_PREFIX,
+  isDeadLetterTopic,
+  isInternalTopic,
+  isRetryOrDeadLetterTopic,
+  isWaitingTopic,
+  ROCKSDB_TRANS_HALF_TOPIC,
+  SCHEDULE_TOPIC,
+  TIMER_TOPIC,
+  TRACE_TOPIC,
+  TRANS_CHECK_MAX_TIME_TOPIC,
+  TRANS_HALF_TOPIC,
+  withoutRetryPrefix,
+} from '../../../protocol/index.ts';
+import { messageAt, selectLater } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+
+export type SearchContext = Pick<BrokerContext, 'history' | 'peerClock' | 'store' | 'topics'>;
+
+/** A record, with the topic that its message was sent to. A retry or a dead letter also has its group. */
+export type Copy = StoredMessage & { readonly sentTo: string; readonly group?: string };
+
+const WAITING = [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, ROCKSDB_TRANS_HALF_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC];
+const OFFSET_ID = /^([\dA-F]{16}|[\dA-F]{40})000[\dA-F]{13}$/i;
+/** A search ends after this time, so that the answer comes within the 5 s for which clients wait. */
+const SEARCH_MS = 4000;
+const MAX_DISPATCH_MS = 1500;
+
+/** If the record's own topic is `asked`, it counts as an ordinary message of that topic. */
+export function copyIn(record: StoredMessage, asked?: string): Copy {
+  const { properties, topic } = record;
+  const home = isWaitingTopic(topic) ? (properties.get(PropertyName.REAL_TOPIC) ?? '') : topic;
+  if (topic === asked) return { ...record, sentTo: topic };
+  if (!isRetryOrDeadLetterTopic(home)) return { ...record, sentTo: home };
+  const name = isDeadLetterTopic(home) ? home.slice(DLQ_GROUP_TOPIC_PREFIX.length) : withoutRetryPrefix(home);
+  // The retry topic of a pop is named after group and topic. Other copies name their topic in a property.
+  const popping = properties.get(PropertyName.ORIGIN_GROUP) ?? name.split('+')[0]!;
+  if (normalTopicOf(home, popping) !== home) return { ...record, sentTo: normalTopicOf(home, popping), group: popping };
+  return { ...record, sentTo: normalTopicOf(properties.get(PropertyName.RETRY_TOPIC) ?? home, name), group: name };
+}
+
+export function isRecall({ properties, topic }: Copy): boolean {
+  return topic === TIMER_TOPIC && properties.has(PropertyName.TIMER_DEL_UNIQKEY);
+}
+
+/** Returns the ids of a topic's queues that have ever had a message. */
+export function usedQueues({ store, topics }: SearchContext, topic: string): number[] {
+  const { readQueueNums = 1, writeQueueNums = 1 } = topics.select(topic) ?? {};
+  return [...Array(Math.max(readQueueNums, writeQueueNums)).keys()].filter(
+    (id) => store.maxOffsetInQueue(topic, id) > 0,
+  );
+}
+
+/** One search. It collects what it could not find out, and all its reads share one time limit. */
+export class Search {
+  readonly notes: Set<string> = new Set();
+  /** False if a read has failed, or was left out for lack of time. */
+  isComplete = true;
+  readonly #context: SearchContext;
+  readonly #endMs: number;
+
+  constructor(context: SearchContext) {
+    this.#context = context;
+    this.#endMs = context.peerClock.monotonic() + SEARCH_MS;
+  }
+
+  /** Returns undefined, and leaves a note, if `read` fails or the time is over. */
+  async attempt<T>(read: () => Promise<T>): Promise<T | undefined> {
+    const { peerClock } = this.#context;
+    const leftMs = this.#endMs - peerClock.monotonic();
+    let note = 'The search took too long, and is incomplete. It is quicker with the topic and the id.';
+    const failed = (error: unknown): undefined => {
+      note = `The store could not be searched completely: ${errorText(error)}`;
+    };
+    const result = leftMs > 0 ? await within(peerClock, leftMs, read().catch(failed), undefined) : undefined;
+    return result ?? this.#lack(note);
+  }
+
+  #lack(note: string): undefined {
+    this.notes.add(note);
+    this.isComplete = false;
+  }
+
+  /** Returns the copies in the order of the log. Without a topic, all topics are searched. */
+  async copies(key: string, topic: string | undefined): Promise<Copy[]> {
+    const { peerClock, store, topics } = this.#context;
+    const indexed = store
+      .whenDispatched(store.watermarks.wrote)
+      .then(() => !store.rows?.answersQueries || store.rows.caughtUp());
+    if (!(await within(peerClock, MAX_DISPATCH_MS, indexed, false)))
+      this.#lack('The newest records are not confirmed or indexed yet, and are left out.');
+    const { indexFileReadEnable, messageIndexEnable } = store.config;
+    if (!store.rows?.answersQueries && !(messageIndexEnable && indexFileReadEnable))
+      this.#lack('This broker keeps no index of keys, so only an offset id finds a message.');
+    const names = [...topics.keys()].filter((name) => !isInternalTopic(name) && name !== TRACE_TOPIC);
+    const further = names.filter(
+      (name) => (topic === undefined || isRetryOrDeadLetterTopic(name)) && usedQueues(this.#context, name).length > 0,
+    );
+    const found = new Map<number, Copy>();
+    const take = (records: readonly StoredMessage[]): void => {
+      for (const copy of records.map((record) => copyIn(record, topic))) {
+        const isWanted = topic === undefined ? !isInternalTopic(copy.sentTo) : copy.sentTo === topic;
+        if (isWanted && copy.physicalOffset >= store.deletedBelow(copy.sentTo)) found.set(copy.physicalOffset, copy);
+      }
+    };
+    if (OFFSET_ID.test(key)) take((await this.attempt(() => this.#recordOf(key))) ?? []);
+    // The record of a recall has the id of its message, but not the keys. And where a key has more records than one
+    // look-up returns, the copies of a message may be among the rest. So these topics are searched by id too.
+    const byId = new Set([TIMER_TOPIC]);
+    for (const name of new Set([topic ?? [], WAITING, further].flat())) {
+      const records = await this.#lookUp(name, key);
+      take(records);
+      if (records.length < store.config.maxMsgsNumBatch) continue;
+      byId.add(name);
+      if (records.some(({ messageId }) => messageId !== records[0]!.messageId))
+        this.notes.add('More messages may have this key than one search returns (maxMsgsNumBatch).');
+    }
+    for (const id of new Set(Array.from(found.values(), ({ messageId }) => messageId)))
+      for (const name of id === key ? [] : byId) take(await this.#lookUp(name, id));
+    const isShortened = (queueId: number): boolean => store.minOffsetInLog(topic!, queueId) > 0;
+    if (
+      found.size === 0 &&
+      (topic === undefined ? store.watermarks.minimum > 0 : usedQueues(this.#context, topic).some(isShortened))
+    ) {
+      const isUnread = (event: RecordedEvent): boolean =>
+        ['expired-unread', 'deleted-for-space'].includes(event.kind) && (topic ?? event.topic) === event.topic;
+      const more = this.#context.history.all().some(isUnread) ? ' Some were unread; see "gantry events".' : '';
+      this.notes.add(`The message may have expired: this broker has removed old messages.${more}`);
+    }
+    return [...found.values()].sort((a, b) => a.physicalOffset - b.physicalOffset);
+  }
+
+  async #lookUp(topic: string, key: string): Promise<StoredMessage[]> {
+    const { store } = this.#context;
+    const found: StoredMessage[] = [];
+    // Only the index in RocksDB keeps ids apart from keys.
+    for (const type of store.rows?.answersQueries ? 'KU' : 'K') {
+      const query = () =>
+        store.queryMessage(topic, key, store.config.maxMsgsNumBatch, 0, Number.MAX_SAFE_INTEGER, type);
+      found.push(...((await this.attempt(query))?.records.flatMap((record) => decodeMessages(record)) ?? []));
+    }
+    return found;
+  }
+
+  /** The bytes at an offset may be a body that only looks like a record, so its queue must point to it. */
+  async #recordOf(id: string): Promise<StoredMessage[]> {
+    const { store } = this.#context;
+    const { offset } = decodeOffsetMessageId(id);
+    const record = offset < store.replication.limit ? await messageAt(store, offset) : undefined;
+    if (record?.offsetMessageId !== id.toUpperCase()) return [];
+    const listed = await selectLater(store, record.topic, record.queueId, record.queueOffset, 1, 1);
+    return listed.count > 0 && listed.positions[0] === offset ? [record] : [];
+  }
+}

@@ -1,0 +1,181 @@
+// Decides what one copy of a message shows about one group.
+//
+//   minOffset ... committed offset ... next to deliver ... maxOffset
+//     skipped, filtered, │ skipped, filtered │  waiting
+//     popped or passed   │ or in flight      │
+
+import { timeText } from '../../../common/index.ts';
+import { buildSubscription } from '../../../filter/index.ts';
+import { normalTopicOf, PropertyName, propertiesText, reviveTimeOf } from '../../../message/index.ts';
+import { type GroupFinding, isDeadLetterTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
+import { memberFilter, passes } from '../../state/filter/member-filters.ts';
+import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
+import {
+  type HistoryStep,
+  type Jump,
+  MAX_STEPS,
+  placeOf,
+  type Subscription,
+  type TopicHistory,
+} from '../../state/offset/group-history.ts';
+import { lastPull } from '../../state/offset/group-positions.ts';
+import type { Copy } from './copies.ts';
+import { findOpenPop, type PopContext } from './open-pop.ts';
+
+export type GroupContext = PopContext &
+  Pick<BrokerContext, 'consumers' | 'groups' | 'locks' | 'offsets' | 'quotas' | 'schedule'>;
+
+type Verdict = Partial<GroupFinding> & Pick<GroupFinding, 'state'>;
+
+const NOT_SEEN =
+  'The group is past it, but may not have got it. A client has either skipped it, or fetched it from a slave or before a restart or a failover.';
+
+export const unknown = (reason: string): { state: 'unknown'; reason: string } => ({ state: 'unknown', reason });
+
+/** `copy` is in its own topic, or is a retry or dead letter of the group. */
+export async function groupVerdict(context: GroupContext, copy: Copy, group: string): Promise<Verdict> {
+  const verdict = await verdictOfCopy(context, copy, group);
+  if (verdict.state !== 'passed' && verdict.state !== 'in-flight') return verdict;
+  // A reset that has delivered the copy again makes it newer than the retries and dead letters of earlier deliveries.
+  const [entry, queue] = placeOf(group, copy.topic, copy.queueId);
+  const rewind = context.offsets.history.of(entry).steps.findLast(({ from, offsets }) => {
+    return from !== undefined && offsets[queue]! <= copy.queueOffset && copy.queueOffset < from[queue]!;
+  });
+  return rewind === undefined ? verdict : { ...verdict, sinceMs: Math.max(rewind.atMs, verdict.sinceMs ?? 0) };
+}
+
+async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): Promise<Verdict> {
+  const { consumers, groups, locks, offsets, pop, schedule, store } = context;
+  const { topic, queueId, queueOffset, sentTo, storeTimestamp } = copy;
+  const config = groups.find(group);
+  if (copy.group !== undefined && isDeadLetterTopic(topic)) {
+    const to = config?.consumeMessageOrderly || locks.hasLiveLock(group) ? ` --to ${sentTo}` : '';
+    const retry = Math.max(0, copy.reconsumeTimes - 1);
+    return { state: 'dead-letter', atMs: storeTimestamp, retry, replay: `gantry dead-letters replay ${group}${to}` };
+  }
+  if (topic === SCHEDULE_TOPIC) return { state: 'retrying', atMs: storeTimestamp + schedule.delayOf(queueId + 1) };
+  if (topic === TIMER_TOPIC)
+    return { state: 'retrying', atMs: Number(copy.properties.get(PropertyName.TIMER_DELIVER_MS)) };
+  const members = consumers.find(group);
+  if (
+    members?.isBroadcasting ??
+    (offsets.find(broadcastGroup(group), topic) && !offsets.find(group, topic)?.committed.size)
+  )
+    return unknown('The members of a broadcasting group keep their offsets themselves.');
+  if (config !== undefined && bindTopicOf(config) !== undefined) return unknown('The group reads lite topics.');
+
+  const committed = offsets.query(group, topic, queueId);
+  const pulled = lastPull(context, group, topic, queueId);
+  const ordered = offsets.hasReset(group, topic, queueId) ? undefined : pop.order.lastPop(topic, group, queueId);
+  const held = pop.queues.find(topic, group, queueId)?.open.upTo(queueOffset) ?? [];
+  const clientAt = (address: string | undefined): string | undefined =>
+    [...(members?.channels.values() ?? [])].find(({ channel }) => channel.remoteAddress === address)?.clientId ??
+    address;
+  if (queueOffset >= committed && ordered?.offsets.includes(queueOffset)) {
+    const [atMs, retry] = [ordered.hiddenUntil(queueOffset), ordered.consumed?.get(queueOffset) ?? 0];
+    if (atMs === undefined) return { state: 'passed', retry };
+    const client = clientAt(held.find(({ popTime }) => popTime === ordered.popTime)?.consumer.remoteAddress);
+    if (atMs > context.clock.now()) return { state: 'in-flight', atMs, client, retry };
+  }
+  const next = Math.max(pop.nextOffset(topic, group, queueId), pulled?.offset ?? 0);
+  const isUnread = queueOffset >= next;
+  const reads = members?.subscriptions.has(sentTo) ?? false;
+  // A message that the filter rejects wakes no waiting request, so the group's offset may stay before it for a while.
+  const skip = isUnread && !reads ? undefined : skipOf(context, copy, group, isUnread);
+  // An open pop settles a doubt about whether the group got the message.
+  if (skip !== undefined && skip.state !== 'unknown') return skip;
+  if (isUnread) {
+    const ahead = Math.max(0, queueOffset - Math.max(committed, store.minOffsetInQueue(topic, queueId)));
+    const absent = reads ? undefined : 'No member that subscribes to the topic is connected.';
+    const quota = context.quotas.slowing(group, sentTo);
+    const reason = quota === undefined ? absent : `The quota ${quota} holds the group back.`;
+    return { state: 'waiting', ahead, reason: config?.consumeEnable === false ? 'The group is suspended.' : reason };
+  }
+  if (queueOffset >= committed && pulled !== undefined)
+    return skip ?? { state: 'in-flight', client: clientAt(pulled.address) };
+
+  // A pop that only memory has keeps the committed offset before its messages.
+  const unstored = queueOffset >= committed ? held.at(-1) : undefined;
+  const { open, isCertain } = await findOpenPop(context, copy, group);
+  if (open === undefined && unstored)
+    return { state: 'in-flight', atMs: unstored.untilMs, client: clientAt(unstored.consumer.remoteAddress) };
+  if (!isCertain && pulled === undefined) return unknown('There are too many records of pops to read them all.');
+  if (open === undefined) return skip ?? doubtOf(context, copy, group) ?? { state: 'passed' };
+  const [atMs, sinceMs] = [reviveTimeOf(open), open.popTime];
+  const known = held.find(({ popTime }) => popTime === open.popTime);
+  if (atMs > context.clock.now() && !known?.hasFailed)
+    return { state: 'in-flight', atMs, sinceMs, client: clientAt(known?.consumer.remoteAddress) };
+  return { state: 'retrying', atMs, sinceMs, retry: copy.reconsumeTimes + (open.suspend ? 0 : 1) };
+}
+
+function jumpOver({ jumps }: TopicHistory, queue: string, offset: number): Jump | undefined {
+  return jumps?.findLast(({ from, queueId, to }) => `${queueId}` === queue && from <= offset && offset < to);
+}
+
+/** Returns whether an offset lies before the one at which the group began, and no reset has gone back to it. */
+function isBeforeBeginning({ began, steps }: TopicHistory, queue: string, offset: number): boolean {
+  return offset < (began?.[queue] ?? 0) && !steps.some(({ from, offsets }) => from && offsets[queue]! <= offset);
+}
+
+/** Returns undefined if the group's offset being past the copy shows that the group got it. */
+function doubtOf({ offsets }: GroupContext, copy: Copy, group: string): Verdict | undefined {
+  const [entry, queue] = placeOf(group, copy.topic, copy.queueId);
+  const history = offsets.history.of(entry);
+  if (jumpOver(history, queue, copy.queueOffset) !== undefined) return unknown(NOT_SEEN);
+  if (isBeforeBeginning(history, queue, copy.queueOffset))
+    return unknown('The group was past it already when this broker first saw its offsets.');
+  if (copy.storeTimestamp > (history.jumpsDroppedMs ?? 0)) return undefined;
+  return unknown('Clients have moved the offsets too often since then.');
+}
+
+/** Returns why the group did not, or will not, get the copy. The result is undefined if no reason is known. */
+function skipOf(
+  { consumers, offsets }: GroupContext,
+  copy: Copy,
+  group: string,
+  isUnread: boolean,
+): Verdict | undefined {
+  const { topic, queueId, queueOffset } = copy;
+  const [entry, queue] = placeOf(group, topic, queueId);
+  const history = offsets.history.of(entry);
+  const { steps } = history;
+  const isAtOrAfter = (offset: number | undefined): boolean => offset !== undefined && queueOffset >= offset;
+  // The last step that put the group at or before the copy, or that moved it past the copy, decides.
+  const step = steps.findLast(
+    ({ from, offsets, unfinished }) =>
+      isUnread ||
+      (from === undefined
+        ? isAtOrAfter(offsets[queue] ?? 0)
+        : isAtOrAfter(offsets[queue]) || isAtOrAfter(unfinished?.[queue] ?? from[queue])),
+  );
+  if (!isUnread) {
+    if (step?.from !== undefined && !isAtOrAfter(step.offsets[queue])) {
+      if (isAtOrAfter(step.from[queue])) return { state: 'skipped-by-reset', atMs: step.atMs };
+      const when = `when a reset moved the group past it at ${timeText(step.atMs)}`;
+      return unknown(`A consumer had fetched it and not committed it ${when}, so it may never have been handled.`);
+    }
+    const jump = jumpOver(history, queue, queueOffset);
+    if (jump !== undefined && !jump.isUncertain)
+      return { state: 'skipped-by-reset', atMs: jump.atMs, reason: 'A client moved the offset without fetching it.' };
+    const startMs = offsets.starts.sinceMs(group, topic) ?? 0;
+    if (isBeforeBeginning(history, queue, queueOffset) && copy.storeTimestamp <= startMs)
+      return { state: 'before-start', atMs: startMs };
+    if (step === undefined && steps.length === MAX_STEPS) return unknown('The group has changed too often since then.');
+  }
+  const live = consumers.subscription(group, normalTopicOf(topic, group))?.data;
+  const filters: HistoryStep['filters'] = step?.filters.length ? step.filters : live ? [live] : [];
+  const bytes = Buffer.from(propertiesText(copy.properties));
+  const rejects = ({ subString, expressionType }: Subscription): boolean =>
+    !passes(memberFilter(buildSubscription(topic, subString, expressionType)), bytes, 0, bytes.length);
+  if (filters.length > 0 && filters.every(rejects))
+    return { state: 'filtered', filter: filters.map(({ subString }) => subString).join('; ') };
+  if (isUnread || step === undefined) return undefined;
+  if (step.isApproximate && copy.storeTimestamp <= step.atMs && steps[steps.indexOf(step) - 1]?.filters.every(rejects))
+    return unknown('An earlier filter rejected the message, and a member may have read it from another replica then.');
+  if (!step.isUnprotected || !filters.some(rejects)) return undefined;
+  return unknown(
+    'Only some members wanted the message, and it did not wait for them (gantrySubscriptionGracePeriodMs).',
+  );
+}

@@ -1,0 +1,195 @@
+// Answers GANTRY_TRACE_MESSAGE: what this broker knows of the messages with a key or id (docs/design/delivery.md). The
+// answer is worked out from the store and the offsets when it is asked for. The client joins the answers of all brokers.
+
+import { groupNeed, type Need, topicNeed } from '../../../auth/index.ts';
+import { innerList } from '../../../common/index.ts';
+import { PropertyName } from '../../../message/index.ts';
+import {
+  type BrokerTrace,
+  BUILT_IN_GROUP,
+  type FateEvent,
+  type GroupFinding,
+  isDeadLetterTopic,
+  isHalfTopic,
+  isWaitingTopic,
+  keepOf,
+  type MessageFinding,
+  SCHEDULE_TOPIC,
+  TIMER_TOPIC,
+  TRANS_CHECK_MAX_TIME_TOPIC,
+  TRANS_HALF_TOPIC,
+} from '../../../protocol/index.ts';
+import { RequestCode, ResponseCode, splitAddress } from '../../../remoting/index.ts';
+import { answerLater, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { checkTimesOf } from '../../produce/transaction/half-message.ts';
+import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
+import { type Copy, isRecall, Search } from './copies.ts';
+import { hasEndRecord } from './ended-transaction.ts';
+import { type GroupContext, groupVerdict, unknown } from './group-fate.ts';
+
+type Context = GroupContext & Pick<BrokerContext, 'access' | 'role' | 'timer'>;
+
+type State = Pick<MessageFinding, 'atMs' | 'checks' | 'reason' | 'state'>;
+type Allows = (need: Need) => boolean;
+
+const NOT_ALL_COPIES = unknown('Not all copies of the message could be looked up.');
+const READ = ['Sub', 'Get'] as const;
+/** A broker works on at most this many traces at a time. */
+const MAX_RUNNING = 8;
+const MAX_REPEATS = 3;
+
+export function registerTraceMessage(registry: HandlerRegistry, context: Context): void {
+  const { access } = context;
+  const code = RequestCode.GANTRY_TRACE_MESSAGE;
+  let running = 0;
+  registry.register(code, (request) => {
+    const [key, topic] = [request.header.required('key'), request.header.get('topic')];
+    if (running >= MAX_RUNNING) return request.respond(ResponseCode.SYSTEM_BUSY, 'too many traces are under way');
+    // The signature of a request on the whitelist is not checked, so its user could be anybody.
+    const user = access?.config.authentication.whitelist.has(String(code)) ? '' : request.header.get('AccessKey');
+    const { host } = splitAddress(request.channel.remoteAddress);
+    running++;
+    answerLater(request, async (responder) => {
+      const allows = (need: Need): boolean => access?.allows(user ?? '', need, host) ?? true;
+      const trace = await traceOnBroker(context, key, topic, allows).finally(() => running--);
+      responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(trace)));
+    });
+  });
+}
+
+/** Leaves out the topics and groups on which the user has neither Sub nor Get. */
+export async function traceOnBroker(
+  context: Context,
+  key: string,
+  topic: string | undefined,
+  allows: Allows = () => true,
+): Promise<BrokerTrace> {
+  const { brokerName } = context.config;
+  if (topic !== undefined && !allows(topicNeed(topic, READ)))
+    return { brokerName, messages: [], notes: [`The user needs the permission Sub or Get on Topic:${topic}.`] };
+  const search = new Search(context);
+  if (context.role.isSlave) search.notes.add('A slave has answered, which may lack the latest changes.');
+  const find = async (): Promise<MessageFinding[]> => {
+    const byMessage = new Map<string, Copy[]>();
+    for (const copy of await search.copies(key, topic)) {
+      const id = `${copy.sentTo} ${copy.properties.get(PropertyName.UNIQ_KEY) ?? `${copy.bornTimestamp} ${copy.bodyCrc}`}`;
+      if (allows(topicNeed(copy.sentTo, READ))) innerList(byMessage, id).push(copy);
+    }
+    const messages: MessageFinding[] = [];
+    for (const copies of byMessage.values()) messages.push(await findingOf(context, search, copies, key, allows));
+    return messages;
+  };
+  let [before, messages] = ['', await find()];
+  for (let left = MAX_REPEATS; left > 0 && mayBeStale(context, messages) && statesOf(messages) !== before; left--)
+    [before, messages] = [statesOf(messages), await find()];
+  // The note doesn't depend on whether such a topic has the key, which the user must not learn.
+  if (messages.length === 0 && topic === undefined && !allows(topicNeed('*', READ)))
+    search.notes.add('Topics on which the user has neither Sub nor Get are left out.');
+  return { brokerName, messages, notes: [...search.notes] };
+}
+
+/** Some states rest on the absence of a copy, which may have been stored during the search. Two searches must agree. */
+function mayBeStale({ pop }: Context, messages: readonly MessageFinding[]): boolean {
+  const isAbsent = messages.some(({ state }) => state === 'rolled-back' || state === 'unknown');
+  // kvStore replaces the row of a pop by its retry.
+  const isPassed = messages.some(({ groups }) => groups.some(({ state }) => state === 'passed'));
+  return isAbsent || (isPassed && pop.rows !== undefined);
+}
+
+/** The number of copies counts too, since each of two searches may have missed another new one. */
+function statesOf(messages: readonly MessageFinding[]): string {
+  return messages
+    .flatMap(({ events, groups, state }) => [state, events.length, ...groups.map((group) => group.state)])
+    .join();
+}
+
+/** `copies` are those of one message. */
+async function findingOf(
+  context: Context,
+  search: Search,
+  copies: Copy[],
+  key: string,
+  allows: Allows,
+): Promise<MessageFinding> {
+  const { config, groups, offsets } = context;
+  const [{ sentTo, messageId: msgId }, { brokerName }] = [copies[0]!, config];
+  const own = copies.filter(({ group }) => group === undefined);
+  const visible = own.findLast((copy) => !isWaitingTopic(copy.topic));
+  const findings: GroupFinding[] = [];
+  for (const group of groups.keys()) {
+    const reads =
+      [group, broadcastGroup(group)].some((name) => offsets.find(name, sentTo)?.committed.size) ||
+      (offsets.history.entry(`${sentTo}@${group}`) ?? context.consumers.subscription(group, sentTo));
+    const judged = [(reads && visible) || [], copies.findLast((copy) => copy.group === group) ?? []].flat();
+    for (const copy of BUILT_IN_GROUP.test(group) ? [] : judged) {
+      if (!allows(groupNeed(group, READ))) {
+        search.notes.add('Groups on which the user has neither Sub nor Get are left out.');
+        continue;
+      }
+      let verdict = await search.attempt(() => groupVerdict(context, copy, group));
+      // A retry can be ruled out only if all copies were found. An offset id finds just one.
+      const isSure = search.isComplete && copy.offsetMessageId !== key.toUpperCase();
+      if (verdict === undefined || (verdict.state === 'passed' && !isSure)) verdict = NOT_ALL_COPIES;
+      const lastError = copy.group && copy.properties.get(PropertyName.LAST_ERROR);
+      if (lastError) verdict = { ...verdict, lastError };
+      findings.push({ group, retry: copy.group ? copy.reconsumeTimes : 0, sinceMs: copy.storeTimestamp, ...verdict });
+    }
+  }
+  const newest = visible ?? own.findLast((copy) => !isRecall(copy));
+  let state: State = newest === undefined ? { state: 'expired' } : stateOf(context, newest, own);
+  // After a start, the records of ended transactions are read only with the next round of checks.
+  if (state.state === 'transaction-open' && newest?.topic === TRANS_HALF_TOPIC) {
+    const hasEnded = await search.attempt(() => hasEndRecord(context, newest));
+    if (hasEnded !== false) state = hasEnded ? stateOf(context, newest, own, true) : NOT_ALL_COPIES;
+  }
+  if (!search.isComplete && (state.state === 'expired' || state.state === 'rolled-back')) state = NOT_ALL_COPIES;
+  const events = copies
+    .filter(({ group }) => group === undefined || allows(groupNeed(group, READ)))
+    .map((copy) => ({ atMs: copy.storeTimestamp, kind: kindOf(copy), brokerName, group: copy.group }));
+  const offsetMsgId = (newest ?? copies[0]!).offsetMessageId;
+  return { topic: sentTo, msgId, ...state, brokerName, offsetMsgId, events, groups: findings };
+}
+
+function kindOf(copy: Copy): FateEvent['kind'] {
+  const { group, topic } = copy;
+  if (group !== undefined) return isDeadLetterTopic(topic) ? 'dead-letter' : isWaitingTopic(topic) ? 'failed' : 'retry';
+  if (isHalfTopic(topic)) return checkTimesOf(copy) > 0 ? 'checked' : 'prepared';
+  if (topic === TRANS_CHECK_MAX_TIME_TOPIC) return 'parked';
+  return isRecall(copy) ? 'recalled' : isWaitingTopic(topic) ? 'scheduled' : 'visible';
+}
+
+/** `copy` is the visible copy of a message, or else its newest one. */
+function stateOf(context: Context, copy: Copy, all: readonly Copy[], hasEnded = false): State {
+  const { clock, role, schedule, timer, topics, transactions } = context;
+  const { physicalOffset, properties, queueId, queueOffset, storeTimestamp, topic } = copy;
+  if (!isWaitingTopic(topic)) return { state: 'visible', atMs: storeTimestamp };
+  const checks = context.store.rows?.trans?.open.get(physicalOffset)?.checks ?? checkTimesOf(copy);
+  if (topic === TRANS_CHECK_MAX_TIME_TOPIC) return { state: 'transaction-parked', atMs: storeTimestamp, checks };
+  let atMs = storeTimestamp;
+  if (topic === SCHEDULE_TOPIC) {
+    const cancelledMs = schedule.cancelled.atMs(copy);
+    if (cancelledMs !== undefined) return { state: 'recalled', atMs: cancelledMs };
+    atMs += schedule.delayOf(queueId + 1);
+    if (queueOffset >= schedule.offsets.of(queueId + 1)) return { state: 'scheduled', atMs };
+  } else if (topic === TIMER_TOPIC) {
+    const slot = properties.get(PropertyName.TIMER_OUT_MS);
+    const recall = all.find((one) => isRecall(one) && one.properties.get(PropertyName.TIMER_OUT_MS) === slot);
+    if (recall !== undefined) return { state: 'recalled', atMs: recall.storeTimestamp };
+    atMs = Number(properties.get(PropertyName.TIMER_DELIVER_MS)) || Number(slot) + timer.precisionMs;
+    const { readMs = 0, queueOffset: unread = 0 } = timer.position ?? {};
+    if (Number(slot) >= readMs || queueOffset >= unread) return { state: 'scheduled', atMs };
+  } else {
+    if (role.isSlave) return unknown('Only a master knows whether a transaction has ended.');
+    const isOpen =
+      topic === TRANS_HALF_TOPIC
+        ? transactions.queue(queueId).isOpen(queueOffset)
+        : !transactions.rows?.hasEnded(physicalOffset);
+    if (isOpen && !hasEnded) return { state: 'transaction-open', checks };
+  }
+  // The message no longer waits, and has no visible copy here. A topic's own retention time may hide that copy.
+  const keep = keepOf(topics.select(copy.sentTo)?.attributes ?? new Map());
+  if (keep?.appliesToLog && clock.now() - atMs > keep.ms) return { state: 'expired' };
+  if (isHalfTopic(topic)) return { state: 'rolled-back', checks };
+  return unknown('The message was due, but is not in its topic. The log of the broker says if it was set aside.');
+}

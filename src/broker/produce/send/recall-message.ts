@@ -1,0 +1,192 @@
+// RECALL_MESSAGE (370) cancels a timer message that is not due yet. The request carries the recall handle that the
+// answer to the send contained. The broker stores a delete order, which is a timer message for the same time slot that
+// names the message to drop. So the recall survives a restart. The timer service is also told directly, so that a
+// recall works until just before the message is due.
+//
+// The answer is success (also for a repeated recall), or 604 with "already delivered". As in RocketMQ, a handle that
+// names no waiting message is accepted too; the remark says so. Access control checks only the topic that the handle
+// names. So, unlike in RocketMQ, a handle can't recall a message of another topic.
+
+import { endsWithin } from '../../../common/index.ts';
+import {
+  decodeMessages,
+  decodeRecallHandle,
+  PropertyName,
+  type RecallHandle,
+  type StoredMessage,
+} from '../../../message/index.ts';
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { isLost, PutMessageStatus } from '../../../store/index.ts';
+import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
+import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
+import { recordsWithId } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { isWriteable } from '../../state/topic/topic-config.ts';
+import { deleteKey, toTimerTopic } from '../timer/timer-put.ts';
+import type { Refusal } from './send-outcome.ts';
+
+type Context = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 'timer' | 'topics'>;
+
+const UNKNOWN_REMARK = 'no message of this handle is known to wait';
+const RECALL_TAG = '_RECALL_TAG_';
+const RECALL_BODY = Buffer.from('0');
+/**
+ * At most this many records are read for one key: the message, the copies that the timer makes of a message with a long
+ * delay, and delete orders.
+ */
+const MAX_RECORDS = 32;
+/** The wait for the index has this limit, because indexing stalls for as long as the replicas confirm nothing. */
+const MAX_INDEX_WAIT_MS = 3000;
+
+export function registerRecallMessage(registry: HandlerRegistry, context: Context): void {
+  registry.register(RequestCode.RECALL_MESSAGE, (request) => recall(context, request));
+}
+
+function recall(context: Context, request: Request): void {
+  const topic = request.header.get('topic') ?? '';
+  const producerGroup = request.header.get('producerGroup') ?? '';
+  const common = { MSG_REGION: context.config.regionId };
+  const refusal = refusalOf(context, topic);
+  if (refusal !== undefined) return request.respond(refusal.code, refusal.remark, common);
+  const handle = decodeRecallHandle(request.header.get('recallHandle') ?? '');
+  if (handle === undefined) return request.respond(ResponseCode.ILLEGAL_OPERATION, 'recall handle is invalid', common);
+  // The time in the broker's own handles is the start of the slot plus 1 ms, hence the `- 1` below. Any later time
+  // within the slot maps to the same slot.
+  const { precisionMs } = context.timer;
+  const slotMs = Math.floor((Number(handle.timestamp) - 1) / precisionMs) * precisionMs;
+  const wrong = wrongHandle(context, topic, handle, slotMs);
+  if (wrong !== undefined) return request.respond(ResponseCode.ILLEGAL_OPERATION, wrong, common);
+  const bornHost = request.channel.remoteHost;
+  answerLater(request, async (responder) => {
+    const fate = await fateOf(context, handle, slotMs);
+    if (fate === 'foreign') {
+      const remark = 'recall failed, topic not match (the message belongs to another topic)';
+      return responder.respond(ResponseCode.ILLEGAL_OPERATION, remark, common);
+    }
+    // RocketMQ reports success for a delete order that is not synced or replicated. Such an order may be lost, but takes
+    // effect if it survives.
+    const answer = (status: PutMessageStatus, reason: string): void => {
+      if (status !== PutMessageStatus.PUT_OK)
+        return responder.respond(ResponseCode.SYSTEM_ERROR, `recall failed, execute error (${reason})`, common);
+      const remark = fate === 'unknown' ? UNKNOWN_REMARK : NO_REMARK_SET;
+      responder.respond(ResponseCode.SUCCESS, remark, { ...common, msgId: handle.messageId });
+    };
+    const key = deleteKey(context.config, handle.topic, handle.messageId);
+    const isInTime = context.timer.cancel(slotMs, key);
+    // The order of an earlier try may not be durable yet.
+    if (fate === 'cancelled') return context.store.whenDurable(context.store.watermarks.wrote, true, answer);
+    if (!isInTime) {
+      const why = fate === 'unknown' ? 'its time has passed' : 'the message is already delivered';
+      return responder.respond(ResponseCode.ILLEGAL_OPERATION, `recall failed, timestamp invalid (${why})`, common);
+    }
+    const order = orderOf(context, handle, key, slotMs, producerGroup, bornHost);
+    putInternal(context.store, order, context.storeHost, (status, result, reason) => {
+      if (isLost(status, result)) context.timer.uncancel(slotMs, key);
+      answer(status, reason);
+    });
+    context.timer.noted();
+  });
+}
+
+/** Makes RocketMQ's checks, in its order. */
+function refusalOf({ config, topics, clock, timer }: Context, topic: string): Refusal | undefined {
+  if (!config.recallMessageEnable) {
+    return {
+      code: ResponseCode.NO_PERMISSION,
+      remark: 'recall failed, operation is forbidden (recallMessageEnable is false)',
+    };
+  }
+  const unavailable = (why: string): Refusal => ({
+    code: ResponseCode.SERVICE_NOT_AVAILABLE,
+    remark: `recall failed, broker service not available (${why})`,
+  });
+  if (clock.now() < config.startAcceptSendRequestTimeStamp)
+    return unavailable('startAcceptSendRequestTimeStamp lies ahead');
+  if (!isWriteable(config.brokerPermission) && !config.allowRecallWhenBrokerNotWriteable) {
+    return unavailable(
+      `brokerPermission is ${config.brokerPermission}, and allowRecallWhenBrokerNotWriteable is false`,
+    );
+  }
+  if (!timer.enabled) return unavailable('timerWheelEnable is false');
+  if (!topics.has(topic)) {
+    return { code: ResponseCode.TOPIC_NOT_EXIST, remark: `recall failed, the topic[${topic}] not exist` };
+  }
+  return undefined;
+}
+
+function wrongHandle(
+  { config, clock }: Context,
+  topic: string,
+  handle: RecallHandle,
+  slotMs: number,
+): string | undefined {
+  if (topic !== handle.topic) return 'recall failed, topic not match';
+  if (config.brokerName !== handle.brokerName) return 'recall failed, broker service not available';
+  const valid = /^\d{1,15}$/.test(handle.timestamp);
+  if (!valid || slotMs - clock.now() >= config.timerMaxDelaySec * 1000) return 'recall failed, timestamp invalid';
+  return undefined;
+}
+
+/** Looks up the message's state in the index. Without an index every handle is trusted, as in RocketMQ. */
+async function fateOf(
+  context: Context,
+  handle: RecallHandle,
+  slotMs: number,
+): Promise<'there' | 'cancelled' | 'foreign' | 'unknown'> {
+  const { clock, config, store } = context;
+  const { messageIndexEnable, indexFileWriteEnable, indexFileReadEnable } = store.config;
+  const hasFiles = messageIndexEnable && indexFileWriteEnable && indexFileReadEnable;
+  // The send may have been answered before its message was indexed, so this waits for dispatch to catch up.
+  await endsWithin(clock, MAX_INDEX_WAIT_MS, store.whenDispatched(store.watermarks.wrote));
+  if (!(store.rows?.answersQueries ? await store.rows.caughtUp() : hasFiles)) return 'there';
+  const records = await recordsWithId(store, TIMER_TOPIC, handle.messageId, MAX_RECORDS);
+  const sameId = records.flatMap((record) => decodeMessages(record)).filter((message) => isOf(message, handle, slotMs));
+  const waiting = sameId.filter(({ properties }) => properties.get(PropertyName.REAL_TOPIC) === handle.topic);
+  // A message with this id and time may wait for another topic. Unless appendTopicForTimerDeleteKey is on, the key of a
+  // delete order has no topic in it, so the order would delete that message.
+  if (waiting.length === 0) return sameId.length > 0 && !config.appendTopicForTimerDeleteKey ? 'foreign' : 'unknown';
+  return waiting.some((message) => message.properties.has(PropertyName.TIMER_DEL_UNIQKEY)) ? 'cancelled' : 'there';
+}
+
+function isOf({ properties }: StoredMessage, handle: RecallHandle, slotMs: number): boolean {
+  return (
+    properties.get(PropertyName.UNIQ_KEY) === handle.messageId &&
+    properties.get(PropertyName.TIMER_OUT_MS) === String(slotMs)
+  );
+}
+
+/** Returns the delete order, in the form in which RocketMQ stores it. */
+export function orderOf(
+  { clock }: Pick<Context, 'clock'>,
+  handle: RecallHandle,
+  key: string,
+  slotMs: number,
+  producerGroup: string,
+  bornHost: Uint8Array,
+): InternalMessage {
+  const now = clock.now();
+  const properties = new Map([
+    [PropertyName.TAGS, RECALL_TAG],
+    [PropertyName.TIMER_DEL_UNIQKEY, key],
+    [PropertyName.UNIQ_KEY, handle.messageId],
+    [PropertyName.TIMER_DELIVER_MS, handle.timestamp],
+    [PropertyName.BORN_TIMESTAMP, String(now)],
+    [PropertyName.PGROUP, producerGroup],
+  ] as Array<[string, string]>);
+  const order: InternalMessage = {
+    topic: handle.topic,
+    queueId: 0,
+    flag: 0,
+    sysFlag: 0,
+    bornTimestamp: now,
+    bornHost,
+    reconsumeTimes: 0,
+    preparedTransactionOffset: 0,
+    body: RECALL_BODY,
+    properties,
+    waitStoreMsgOK: true,
+  };
+  toTimerTopic(order, slotMs);
+  return order;
+}

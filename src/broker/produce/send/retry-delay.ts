@@ -1,0 +1,42 @@
+// Makes a retry wait for the time that its consumer has chosen. RocketMQ knows only delay levels here.
+
+import { PropertyName } from '../../../message/index.ts';
+import { applyDelayLevel, type Destination } from '../../base/internal-put.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { timerSlotOf, toTimerTopic } from '../timer/timer-put.ts';
+
+export type RetryDelayContext = Pick<BrokerContext, 'clock' | 'config' | 'random' | 'schedule' | 'timer'>;
+
+/** An earlier wait has left these in the message, and they would decide the next one too. */
+const OF_EARLIER_WAITS = [
+  PropertyName.DELAY,
+  PropertyName.TIMER_DELAY_SEC,
+  PropertyName.TIMER_DELAY_MS,
+  PropertyName.TIMER_DELIVER_MS,
+  PropertyName.TIMER_OUT_MS,
+  PropertyName.TIMER_ENQUEUE_MS,
+  PropertyName.TIMER_DEQUEUE_MS,
+  PropertyName.TIMER_ROLL_TIMES,
+];
+
+/**
+ * Redirects a retry to the timer, or to a delay level of exactly that length. If the timer is off or refuses it, the
+ * retry takes the shortest level that is long enough, or else the longest.
+ */
+export function delayRetry(context: RetryDelayContext, retry: Destination, delayMs: number): void {
+  const { clock, schedule } = context;
+  for (const name of OF_EARLIER_WAITS) retry.properties.delete(name);
+  if (delayMs <= 0) return;
+  const levels = Array.from({ length: schedule.maxDelayLevel }, (_, at) => at + 1);
+  levels.sort((a, b) => schedule.delayOf(a) - schedule.delayOf(b));
+  const level = levels.find((one) => schedule.delayOf(one) >= delayMs) ?? levels.at(-1) ?? 0;
+  const now = clock.now();
+  const slot = schedule.delayOf(level) === delayMs ? undefined : timerSlotOf(context, now + delayMs, now);
+  if (typeof slot === 'number') {
+    retry.properties.set(PropertyName.TIMER_DELIVER_MS, String(now + delayMs));
+    toTimerTopic(retry, slot);
+  } else {
+    retry.properties.set(PropertyName.DELAY, String(level));
+    applyDelayLevel(retry, schedule.maxDelayLevel);
+  }
+}

@@ -1,0 +1,203 @@
+// A consumer returns a message that failed. A delayed copy goes to the group's retry topic, or after too
+// many tries to its dead-letter topic. RocketMQ calls this AbstractSendMessageProcessor#consumerSendMsgBack.
+
+import { normalTopicOf, PropertyName, type StoredMessage, SysFlag, setLastError } from '../../../message/index.ts';
+import { dlqTopic, retryTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
+import { PeerVersion, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { PutMessageStatus, type PutResult, putStatusName } from '../../../store/index.ts';
+import { applyDelayLevel, copyOf, type InternalMessage, putInternal } from '../../base/internal-put.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
+import { messageAt } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { byBrokerPermission, byMissingGroup, byTopicPermission } from '../../state/refusal-remarks.ts';
+import { mayBeRetryTopicOf } from '../../state/subscription/shared-retry-topics.ts';
+import { isWriteable, Perm, TopicSysFlag } from '../../state/topic/topic-config.ts';
+import { delayRetry, type RetryDelayContext } from './retry-delay.ts';
+
+type Context = RetryDelayContext &
+  Pick<
+    BrokerContext,
+    | 'config'
+    | 'failing'
+    | 'groups'
+    | 'logger'
+    | 'pop'
+    | 'random'
+    | 'rights'
+    | 'schedule'
+    | 'stats'
+    | 'store'
+    | 'storeHost'
+    | 'topics'
+    | 'traffic'
+  >;
+
+const DLQ_QUEUES = 1;
+/** The ids that clients and brokers generate have this form. */
+const GENERATED_ID = /^[0-9A-F]{32,}$/;
+
+export function registerSendBack(registry: HandlerRegistry, context: Context): void {
+  registry.register(RequestCode.CONSUMER_SEND_MSG_BACK, (request) => sendBack(context, request));
+}
+
+/** The request's fields, read before the first await. */
+interface Spec {
+  readonly group: string;
+  readonly offset: number;
+  readonly delayLevel: number;
+  /** Only Gantry's client sends these two. The delay takes precedence over a positive level. */
+  readonly delayMs: number | undefined;
+  readonly lastError: string | undefined;
+  readonly maxReconsumeTimes: number;
+  /** Taken from the request, and used only to count dead letters. */
+  readonly owner: string | null;
+  readonly originTopic: string | null;
+}
+
+function sendBack(context: Context, request: Request): void {
+  const { header } = request;
+  const name = header.required('group');
+  const offset = header.long('offset');
+  const delayLevel = header.int('delayLevel');
+  const ownMax = header.intOr('maxReconsumeTimes', Number.NaN);
+  const originId = header.get('originMsgId')?.toUpperCase() ?? '';
+  const group = context.groups.findOrCreate(name);
+  if (group === undefined) {
+    refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, byMissingGroup(`subscription group not exist, ${name}`, name));
+  }
+  if (!isWriteable(context.config.brokerPermission)) {
+    const text = `the broker[${context.config.brokerIP1}] sending message is forbidden`;
+    refuse(ResponseCode.NO_PERMISSION, byBrokerPermission(text, context.config));
+  }
+  if (group.retryQueueNums <= 0) {
+    request.respond(ResponseCode.SUCCESS);
+    return;
+  }
+  const retry = retryTopic(name);
+  const sysFlag = header.bool('unitMode', false) ? TopicSysFlag.UNIT_SUB : 0;
+  const topic = context.topics.createInSendBack(retry, group.retryQueueNums, Perm.READ | Perm.WRITE, false, sysFlag);
+  if (!isWriteable(topic.perm)) {
+    refuse(ResponseCode.NO_PERMISSION, byTopicPermission(`the topic[${retry}] sending message is forbidden`, topic));
+  }
+  const spec: Spec = {
+    group: name,
+    offset,
+    delayLevel,
+    delayMs: header.get('gantryDelayMs') === undefined ? undefined : header.long('gantryDelayMs'),
+    lastError: header.get('gantryLastError'),
+    maxReconsumeTimes: header.version >= PeerVersion.V3_4_9 && !Number.isNaN(ownMax) ? ownMax : group.retryMaxTimes,
+    owner: header.get('Owner') ?? null,
+    originTopic: header.get('originTopic') ?? null,
+  };
+  // Pick only a queue that the retry topic really has. RocketMQ goes by the group's retryQueueNums even if the topic
+  // was created earlier with fewer queues, and nobody reads the extra ones.
+  const queueId = context.random.int(Math.max(1, Math.min(group.retryQueueNums, topic.readQueueNums)));
+  const caller = context.rights.callerOf(request);
+  answerLater(request, async (responder) => {
+    if (caller !== undefined)
+      await context.rights.expectAt(caller, RequestCode.CONSUMER_SEND_MSG_BACK, offset, 'Sub', name);
+    const message = await messageAt(context.store, spec.offset);
+    if (message === undefined || isOtherMessage(message, originId))
+      refuse(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${spec.offset}`);
+    const copy = makeCopy(context, message, spec, queueId);
+    for (const name of [retry, copy.topic]) await context.topics.durable(name);
+    putInternal(context.store, copy, context.storeHost, (status, result, reason) => {
+      if (status !== PutMessageStatus.PUT_OK) {
+        context.logger.warn(`message ${message.messageId} of group ${name} is not taken back: ${reason}`);
+        responder.respond(ResponseCode.SYSTEM_ERROR, putStatusName(status));
+        return;
+      }
+      if (copy.topic === TIMER_TOPIC) context.timer.noted();
+      count(context, spec, message, copy, result);
+      noteFailure(context, name, message, copy.topic === dlqTopic(name));
+      responder.respond(ResponseCode.SUCCESS);
+    });
+  });
+}
+
+/**
+ * Returns whether the consumer certainly means another message, whose offset was used again after a truncation.
+ * RocketMQ does not check this. Clients fill the id differently or leave it out, so every doubtful case passes. That
+ * includes an inner batch, whose members have ids of their own.
+ */
+function isOtherMessage({ messageId, offsetMessageId, properties, sysFlag }: StoredMessage, id: string): boolean {
+  // The last 16 digits of a broker's id are the offset. Clients may encode the host before them in another way.
+  if (!GENERATED_ID.test(id) || id.endsWith(offsetMessageId.slice(-16)) || sysFlag & SysFlag.INNER_BATCH) return false;
+  return ![messageId, properties.get(PropertyName.ORIGIN_MESSAGE_ID)].some((own) => own?.toUpperCase().includes(id));
+}
+
+/**
+ * Adds a stored copy to the statistics. As in RocketMQ, a delayed copy counts as a send to the schedule topic, and any
+ * other counts only in the broker's totals.
+ */
+function count(
+  { stats, traffic }: Context,
+  { group, owner, originTopic }: Spec,
+  message: StoredMessage,
+  copy: InternalMessage,
+  result: PutResult,
+): void {
+  if (copy.topic === SCHEDULE_TOPIC) {
+    stats.stored(traffic.puts.of(copy.topic), result);
+    traffic.delayed(copy.queueId, result.wroteBytes);
+  } else {
+    stats.putMessages++;
+    stats.putBytes += result.wroteBytes;
+    if (copy.topic === dlqTopic(group)) {
+      traffic.deadLettered(owner, originTopic, group);
+      stats.events?.deadLettered(originTopic ?? message.topic, group);
+    }
+  }
+  traffic.sendBacks.add(traffic.groupKey(message.properties.get(PropertyName.RETRY_TOPIC) ?? message.topic, group));
+}
+
+function noteFailure({ failing, pop }: Context, group: string, message: StoredMessage, isDead: boolean): void {
+  const { messageId, properties, queueId, reconsumeTimes } = message;
+  const topic = normalTopicOf(properties.get(PropertyName.RETRY_TOPIC) ?? message.topic, group);
+  if (pop.queues.inFlight(message.topic, group, queueId) > 0) failing.gaveUp(topic, group, reconsumeTimes);
+  else failing.sentBack(topic, group, reconsumeTimes);
+  failing.repeats(topic, group, messageId, isDead ? 0 : reconsumeTimes + 1);
+}
+
+/**
+ * Returns the copy to store: directly in the dead-letter topic, or delayed on its way to the retry topic.
+ */
+function makeCopy(context: Context, message: StoredMessage, spec: Spec, queueId: number): InternalMessage {
+  const copy = copyOf(message);
+  const { properties } = copy;
+  if (!properties.has(PropertyName.RETRY_TOPIC)) properties.set(PropertyName.RETRY_TOPIC, message.topic);
+  properties.set(PropertyName.WAIT, 'false');
+  setLastError(properties, spec.lastError);
+  const dead = message.reconsumeTimes >= spec.maxReconsumeTimes || spec.delayLevel < 0;
+  const level = spec.delayLevel === 0 ? 3 + message.reconsumeTimes : spec.delayLevel;
+  properties.set(PropertyName.DELAY, dead ? '0' : String(level));
+  copy.reconsumeTimes = message.reconsumeTimes + 1;
+  copy.preparedTransactionOffset = 0;
+  const origin = properties.get(PropertyName.ORIGIN_MESSAGE_ID);
+  if (origin === undefined || origin.trim() === '') {
+    properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.offsetMessageId);
+  }
+  // Unlike Gantry, RocketMQ doesn't wait for the flush, so a power failure can lose the copy after the consumer has
+  // moved on.
+  copy.waitStoreMsgOK = true;
+  if (!dead) {
+    copy.topic = retryTopic(spec.group);
+    // A producer may have copied the properties of another group's retry into its message. If ORIGIN_GROUP stayed, that
+    // group would get this copy.
+    const named = properties.get(PropertyName.ORIGIN_GROUP);
+    if (named !== undefined && mayBeRetryTopicOf(copy.topic, named))
+      properties.set(PropertyName.ORIGIN_GROUP, spec.group);
+    copy.queueId = queueId;
+    if (spec.delayMs === undefined) applyDelayLevel(copy, context.schedule.maxDelayLevel);
+    else delayRetry(context, copy, spec.delayMs);
+    return copy;
+  }
+  copy.topic = dlqTopic(spec.group);
+  copy.queueId = 0;
+  context.topics.createInSendBack(copy.topic, DLQ_QUEUES, Perm.READ | Perm.WRITE, false, 0);
+  context.logger.info(
+    `message ${message.messageId} goes to ${copy.topic} after ${message.reconsumeTimes} failures of group ${spec.group}`,
+    { topic: properties.get(PropertyName.RETRY_TOPIC) },
+  );
+  return copy;
+}

@@ -1,0 +1,402 @@
+// Send de-duplication (`gantrySendDeduplication...`, off by default): a message whose UNIQ_KEY (or KEYS) was already
+// sent to the same topic within the last minutes is not stored again. The response names the position of the first
+// message, once that is as durable as the request demands. So a producer can safely repeat a send if it got no
+// response. RocketMQ has no such feature.
+//
+// What is remembered always matches the log: an append adds an entry, a failed write removes it, and a start rebuilds
+// the entries from the end of the log. Retry and dead-letter topics are excluded, because clients send the same
+// UNIQ_KEY there after each failure.
+
+import { type Clock, copyBytes, viewOf } from '../../../common/index.ts';
+import {
+  BatchMember,
+  createOffsetMessageId,
+  decodeMessages,
+  type NameBytes,
+  nameBytes,
+  PropertyName,
+  PropertyTable,
+  type RecordView,
+  readBatchMember,
+  recallHandleOf,
+  SysFlag,
+} from '../../../message/index.ts';
+import {
+  DLQ_GROUP_TOPIC_PREFIX,
+  isRetryTopic,
+  ROCKSDB_TRANS_HALF_TOPIC,
+  SCHEDULE_TOPIC,
+  TIMER_TOPIC,
+  TRANS_HALF_TOPIC,
+} from '../../../protocol/index.ts';
+import type { Request, Responder } from '../../../remoting/index.ts';
+import { PutMessageStatus, PutRequest, PutResult } from '../../../store/index.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { logicPlaceOf } from '../../state/statictopic/mapping-context.ts';
+import type { TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
+import type { SendHeader } from './send-header.ts';
+import { answerPut, refuseStatus } from './send-outcome.ts';
+import type { SendTopic } from './send-topics.ts';
+import { type FirstSend, SendWindow } from './send-window.ts';
+
+type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'random' | 'role' | 'stats' | 'store' | 'storeHost'>;
+
+/** The messages of these system topics wait to be stored in another topic. */
+const WAITING_TOPICS: readonly string[] = [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_HALF_TOPIC, ROCKSDB_TRANS_HALF_TOPIC];
+const TIMER_PROPERTIES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS];
+/** This bit is set for both commits and rollbacks. */
+const TRANSACTION_ENDED = SysFlag.TRANSACTION_COMMIT & SysFlag.TRANSACTION_ROLLBACK;
+
+/** The keys of a batch, in order. A member without a key has undefined. */
+export interface BatchKeys {
+  topic: string;
+  keys: ReadonlyArray<Uint8Array | undefined>;
+}
+
+interface Members extends BatchKeys {
+  /** The start of each member in the body, followed by the end of the last. */
+  starts: number[];
+}
+
+export class SendDeduplication {
+  readonly #context: Context;
+  readonly #clock: Clock;
+  readonly #window: SendWindow;
+  readonly #key: NameBytes;
+  readonly #uniqKey: NameBytes = nameBytes(PropertyName.UNIQ_KEY);
+  readonly #wait: NameBytes = nameBytes(PropertyName.WAIT);
+  readonly #realTopic: NameBytes = nameBytes(PropertyName.REAL_TOPIC);
+  readonly #realQueue: NameBytes = nameBytes(PropertyName.REAL_QID);
+  readonly #timers: readonly NameBytes[] = TIMER_PROPERTIES.map((name) => nameBytes(name));
+  readonly #table = new PropertyTable();
+  readonly #member = new BatchMember();
+  /** What to remember once the current send is appended: the key of the last lookup, or a batch. */
+  #isPending = false;
+  #batch: BatchKeys | undefined;
+
+  private constructor(context: Context) {
+    const { config, clock, random } = context;
+    this.#context = context;
+    this.#clock = clock;
+    this.#window = new SendWindow({
+      windowMs: config.gantrySendDeduplicationWindowMs,
+      maxBytes: config.gantrySendDeduplicationMaxBytes,
+      seed: random.int(0x7fffffff),
+    });
+    this.#key = nameBytes(config.gantrySendDeduplicationKey === 'KEYS' ? PropertyName.KEYS : PropertyName.UNIQ_KEY);
+  }
+
+  /**
+   * Reads recent messages from the end of the log. Returns undefined if the feature is off. Must run before the first
+   * put.
+   * @throws GantryError IO.
+   */
+  static async open(context: Context): Promise<SendDeduplication | undefined> {
+    const { config, role, store } = context;
+    if (!config.gantrySendDeduplicationEnable) return undefined;
+    const own = new SendDeduplication(context);
+    if (!role.isSlave) await own.#readLog();
+    // Producers resend to a new master the messages that the old one did not answer.
+    role.beforeLeading(() => own.#readLog());
+    store.watchLog({
+      cut: (offset) => own.#window.forgetFrom(offset),
+      topicDeleted: (topic) => own.#window.forgetTopic(topic),
+    });
+    return own;
+  }
+
+  async #readLog(): Promise<void> {
+    const { config, store, clock, logger } = this.#context;
+    const began = clock.monotonic();
+    this.#window.forgetFrom(0);
+    await store.scanSince(clock.now() - config.gantrySendDeduplicationWindowMs, (bytes, record) => {
+      this.#learn(bytes, record);
+    });
+    const ms = (clock.monotonic() - began).toFixed(0);
+    logger.info(`send de-duplication: ${this.size} messages are remembered, read from the log in ${ms} ms`);
+  }
+
+  /** Number of remembered messages, and the memory they take in bytes. */
+  get size(): number {
+    return this.#window.size;
+  }
+
+  get bytes(): number {
+    return this.#window.bytes;
+  }
+
+  /**
+   * Checks a send before it is stored; `table` contains its properties. Returns true if it is a duplicate, which gets
+   * its response here. Otherwise it must be stored, and then remembered with `ended` or `keep`.
+   */
+  begin(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): boolean {
+    this.#isPending = false;
+    this.#batch = undefined;
+    if (isLeftOut(topic.name)) return false;
+    if (header.batch && !(topic.config!.isBatchQueue && table.find(this.#uniqKey) >= 0)) {
+      return this.#beginBatch(request, header, topic, table);
+    }
+    const index = table.find(this.#key);
+    if (index < 0) return false;
+    const first = this.#find(topic.name, table.sourceOf(index), table.valueStart(index), table.valueEnd(index));
+    this.#isPending = first === undefined;
+    if (first === undefined) return false;
+    const uniqKey = table.get(this.#uniqKey);
+    if (!header.batch && this.#timers.some((name) => table.find(name) >= 0)) {
+      this.#answerTimer(request.defer(), topic.mapping, first, this.#waits(table), uniqKey);
+    } else this.#answer(request, topic, table, [first], header.batch ? { batchUniqId: uniqKey } : {});
+    return true;
+  }
+
+  /** Called after each send. Remembers the message or batch of the last `begin`, if it was stored. */
+  ended(result: PutResult, queueId: number): void {
+    const batch = this.takeBatch();
+    if (batch !== undefined) this.keepBatch(batch, result, queueId);
+    else this.keep(result, queueId);
+  }
+
+  /** Remembers the single message of the last `begin` if it was stored. */
+  keep(result: PutResult, queueId: number): void {
+    if (!this.#isPending || result.status !== PutMessageStatus.PUT_OK) return;
+    this.#isPending = false;
+    this.#window.keep(result.wroteOffset, result.wroteBytes, result.queueOffset, queueId, this.#clock.now());
+  }
+
+  /**
+   * Hands over the keys of the batch of the last `begin`. The caller passes them to `keepBatch` when it has stored the
+   * batch.
+   */
+  takeBatch(): BatchKeys | undefined {
+    const batch = this.#batch;
+    this.#batch = undefined;
+    return batch;
+  }
+
+  /** Returns the positions of a waiting batch's members, if all of them were stored meanwhile. */
+  foundBatch({ topic, keys }: BatchKeys): FirstSend[] | undefined {
+    const firsts: FirstSend[] = [];
+    for (const key of keys) {
+      const first = key === undefined ? undefined : this.#find(topic, key, 0, key.length);
+      if (first === undefined) return undefined;
+      firsts.push(first);
+    }
+    return firsts;
+  }
+
+  keepBatch({ topic, keys }: BatchKeys, result: PutResult, queueId: number): void {
+    if (result.status !== PutMessageStatus.PUT_OK) return;
+    const { batchOffsets, wroteOffset, wroteBytes, queueOffset } = result;
+    for (const [i, key] of keys.entries()) {
+      if (key === undefined || this.#find(topic, key, 0, key.length) !== undefined) continue;
+      const offset = batchOffsets[i]!;
+      const bytes = (batchOffsets[i + 1] ?? wroteOffset + wroteBytes) - offset;
+      this.#window.keep(offset, bytes, queueOffset + i, queueId, this.#clock.now());
+    }
+  }
+
+  /**
+   * Answers a repeated send with the positions of the messages that were stored the first time. If `waits` is true, the
+   * answer waits until they are durable. `mapping` is given for a static topic.
+   */
+  answerFirsts(
+    responder: Responder,
+    mapping: TopicQueueMappingDetail | undefined,
+    firsts: readonly FirstSend[],
+    waits: boolean,
+    transactionId: string | undefined,
+    more: Record<string, string | undefined> = {},
+  ): void {
+    this.#whenDurable(firsts, waits, (status, reason) => {
+      this.#answerPlace(responder, mapping, firsts, status, reason, { transactionId, ...more });
+    });
+  }
+
+  #whenDurable(
+    firsts: readonly FirstSend[],
+    waits: boolean,
+    done: (status: PutMessageStatus, reason: string) => void,
+  ): void {
+    const { store, stats } = this.#context;
+    stats.putDuplicates += firsts.length;
+    let end = 0;
+    for (const first of firsts) end = Math.max(end, first.physicalOffset + first.bytes);
+    store.whenDurable(end, waits, done);
+  }
+
+  #answerPlace(
+    responder: Responder,
+    mapping: TopicQueueMappingDetail | undefined,
+    firsts: readonly FirstSend[],
+    status: PutMessageStatus,
+    reason: string,
+    more: Record<string, string | undefined>,
+  ): void {
+    const { storeHost } = this.#context;
+    const [head] = firsts;
+    answerPut(this.#context, responder, status, reason, () => ({
+      msgId: firsts.map((first) => createOffsetMessageId(storeHost, first.physicalOffset)).join(','),
+      ...logicPlaceOf(mapping, head!.queueId, head!.queueOffset),
+      ...more,
+    }));
+  }
+
+  /**
+   * Does the same as `answerFirsts` for a timer message, and adds its recall handle. The handle is made from the stored
+   * record, because the repeated send may ask for another delivery time.
+   */
+  #answerTimer(
+    responder: Responder,
+    mapping: TopicQueueMappingDetail | undefined,
+    first: FirstSend,
+    waits: boolean,
+    transactionId: string | undefined,
+  ): void {
+    const { config, store } = this.#context;
+    this.#whenDurable([first], waits, (status, reason) => {
+      const answer = (record: Uint8Array | undefined): void => {
+        const properties = record === undefined ? undefined : decodeMessages(record)[0]?.properties;
+        const recallHandle = properties === undefined ? undefined : recallHandleOf(properties, config.brokerName);
+        this.#answerPlace(responder, mapping, [first], status, reason, { transactionId, recallHandle });
+      };
+      store.recordAt(first.physicalOffset).then(answer, () => answer(undefined));
+    });
+  }
+
+  #answer(
+    request: Request,
+    { mapping }: SendTopic,
+    table: PropertyTable,
+    firsts: readonly FirstSend[],
+    more: Record<string, string | undefined> = {},
+  ): void {
+    this.answerFirsts(request.defer(), mapping, firsts, this.#waits(table), table.get(this.#uniqKey), more);
+  }
+
+  #waits(table: PropertyTable): boolean {
+    return table.get(this.#wait)?.toLowerCase() !== 'false';
+  }
+
+  #find(topic: string, key: Uint8Array, start: number, end: number): FirstSend | undefined {
+    return this.#window.find(topic, key, start, end, this.#clock.now());
+  }
+
+  #beginBatch(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): boolean {
+    const body = request.buffer.subarray(request.bodyStart, request.bodyEnd);
+    const members = this.#membersOf(topic.name, body);
+    // An invalid batch is refused later, when it is stored.
+    if (members === undefined) return false;
+    const firsts = members.keys.map((key) =>
+      key === undefined ? undefined : this.#find(topic.name, key, 0, key.length),
+    );
+    const known = firsts.filter((first) => first !== undefined);
+    if (known.length === 0) {
+      this.#batch = members;
+      return false;
+    }
+    if (known.length === firsts.length) this.#answer(request, topic, table, known);
+    else this.#putRest(request, header, topic, table, members, firsts, body);
+    return true;
+  }
+
+  #membersOf(topic: string, body: Uint8Array): Members | undefined {
+    const view = viewOf(body);
+    const member = this.#member;
+    const keys: Array<Uint8Array | undefined> = [];
+    const starts: number[] = [];
+    let at = 0;
+    for (; at < body.length; at = member.end) {
+      if (readBatchMember(view, at, body.length, member) !== undefined) return undefined;
+      this.#table.read(body, member.propertiesStart, member.propertiesEnd);
+      const index = this.#table.find(this.#key);
+      keys.push(index < 0 ? undefined : this.#valueOf(index));
+      starts.push(at);
+    }
+    starts.push(at);
+    return { topic, keys, starts };
+  }
+
+  #valueOf(index: number): Uint8Array {
+    const table = this.#table;
+    return copyBytes(table.sourceOf(index), table.valueStart(index), table.valueEnd(index));
+  }
+
+  /**
+   * Stores the new messages of a batch whose other messages are known already. That happens if a crash has lost the end
+   * of the first batch, or if the producer has put some of its messages into a new batch.
+   */
+  #putRest(
+    request: Request,
+    header: SendHeader,
+    topic: SendTopic,
+    table: PropertyTable,
+    members: Members,
+    firsts: Array<FirstSend | undefined>,
+    body: Uint8Array,
+  ): void {
+    const { store, storeHost, stats } = this.#context;
+    const missing = [...firsts.keys()].filter((i) => firsts[i] === undefined);
+    const known = firsts.find((first) => first !== undefined)!;
+    const put = new PutRequest();
+    put.topic = topic.name;
+    put.topicBytes = topic.bytes;
+    put.queueId = header.queueId < 0 ? known.queueId : header.queueId;
+    put.flag = header.flag;
+    put.sysFlag = topic.isMultiTag ? header.sysFlag | SysFlag.MULTI_TAGS : header.sysFlag;
+    put.bornTimestamp = header.bornTimestamp;
+    put.bornHost = request.channel.remoteHost;
+    put.storeHost = storeHost;
+    put.reconsumeTimes = header.reconsumeTimes;
+    put.batch = true;
+    put.waitStoreMsgOK = this.#waits(table);
+    put.body = Buffer.concat(missing.map((i) => body.subarray(members.starts[i]!, members.starts[i + 1]!)));
+    put.bodyEnd = put.body.length;
+    const result = new PutResult();
+    store.put(put, result);
+    if (result.status !== PutMessageStatus.PUT_OK) {
+      refuseStatus(this.#context, request, result.status, result.reason);
+      return;
+    }
+    stats.stored(topic.puts, result);
+    stats.events?.stored(topic.name, 'normal', result);
+    // `#answer` below counts all members as duplicates, so the new ones are subtracted here.
+    stats.putDuplicates -= missing.length;
+    this.keepBatch({ topic: topic.name, keys: missing.map((i) => members.keys[i]) }, result, put.queueId);
+    const all = firsts.map((first, i) => {
+      if (first !== undefined) return first;
+      const place = missing.indexOf(i);
+      const physicalOffset = result.batchOffsets[place]!;
+      const bytes = result.wroteOffset + result.wroteBytes - physicalOffset;
+      return { physicalOffset, bytes, queueOffset: result.queueOffset + place, queueId: put.queueId };
+    });
+    this.#answer(request, topic, table, all);
+  }
+
+  /** Adds a record from the end of the log. */
+  #learn(bytes: Uint8Array, record: RecordView): void {
+    // This record ends a transaction. What the client sent is the half message.
+    if ((record.sysFlag & TRANSACTION_ENDED) !== 0) return;
+    const table = this.#table;
+    table.read(bytes, record.propertiesStart, record.propertiesEnd);
+    const index = table.find(this.#key);
+    if (index < 0) return;
+    let topic = Buffer.from(bytes.subarray(record.topicStart, record.topicEnd)).toString('utf8');
+    let { queueId } = record;
+    const realTopic = table.get(this.#realTopic);
+    if (WAITING_TOPICS.includes(topic)) {
+      if (realTopic === undefined) return;
+      topic = realTopic;
+      queueId = Number(table.get(this.#realQueue)) | 0;
+    } else if (realTopic === topic) {
+      // This is the broker's own copy of a message that waited in a system topic.
+      return;
+    }
+    if (isLeftOut(topic)) return;
+    const [start, end] = [table.valueStart(index), table.valueEnd(index)];
+    if (this.#window.find(topic, table.sourceOf(index), start, end, record.storeTimestamp) !== undefined) return;
+    this.#window.keep(record.physicalOffset, record.totalSize, record.queueOffset, queueId, record.storeTimestamp);
+  }
+}
+
+function isLeftOut(topic: string): boolean {
+  return isRetryTopic(topic) || topic.startsWith(DLQ_GROUP_TOPIC_PREFIX);
+}

@@ -1,0 +1,579 @@
+// Answers SEND_MESSAGE (10), SEND_MESSAGE_V2 (310) and SEND_BATCH_MESSAGE (320). This is the hot path. RocketMQ calls
+// it SendMessageProcessor.
+//
+//   header ─► topic ─► checks of broker, topic and body ─► properties ─► checks of the properties ─┐
+//                                                                                                  │
+//      ┌─ a message like an earlier one: that one's completed properties, with new values ◄────────┤ send-pattern.ts
+//      ├─ any other message: its properties are completed, and it may be redirected ◄──────────────┤ send-rules.ts
+//      ├─ a batch: stored as it came; above 256 KiB, in steps between other work ◄─────────────────┘
+//      ▼
+//   store.put ─► the answer is encoded immediately, and leaves when the message is safe
+//
+// All kinds of sends pass the same checks before their paths divide, so a check that is added to `#handle` or `#admits`
+// holds for every send. A normal message allocates no objects: the processor reuses its header, properties, request and
+// result.
+
+import { bufferOf, viewOf } from '../../../common/index.ts';
+import {
+  BatchMember,
+  delayFault,
+  delayProperty,
+  MAX_PROPERTIES_BYTES,
+  messageTypeIn,
+  nameBytes,
+  PropertyName,
+  PropertyTable,
+  parsePropertyBytes,
+  readBatchMember,
+  SysFlag,
+  type UniqueIds,
+} from '../../../message/index.ts';
+import { isHalfTopic, MAX_TOPIC_LENGTH, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
+import {
+  type Channel,
+  type ExtFields,
+  type HeldInput,
+  type Request,
+  RequestCode,
+  type RequestHandler,
+  ResponseCode,
+} from '../../../remoting/index.ts';
+import { isBlankKey, PutMessageStatus, PutRequest, PutResult } from '../../../store/index.ts';
+import { parseDelayLevel } from '../../base/internal-put.ts';
+import { type ConnectionAnswers, ConnectionAnswersPool, rewriteRetry } from '../../base/requests/connection-answers.ts';
+import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
+import { TurnAnswers } from '../../base/requests/turn-answers.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import type { SendLimiter } from '../../state/quota/send-limiter.ts';
+import { byBrokerPermission } from '../../state/refusal-remarks.ts';
+import { type LogicQueue, logicQueueOf, notLeaderText } from '../../state/statictopic/mapping-context.ts';
+import { looseLogicOffset } from '../../state/statictopic/topic-queue-mapping.ts';
+import { isWriteable } from '../../state/topic/topic-config.ts';
+import { BatchAnswer } from './batch-answer.ts';
+import { withBatchProperties } from './batch-properties.ts';
+import { HeldSends } from './held-sends.ts';
+import { LONG_BATCH_BYTES, LongBatchSends } from './long-batch-sends.ts';
+import { SendAnswer } from './send-answer.ts';
+import type { SendDeduplication } from './send-deduplication.ts';
+import { SendHeader } from './send-header.ts';
+import { isTooLate, refuse, refuseStatus } from './send-outcome.ts';
+import { SendPattern, SHARDING_KEY } from './send-pattern.ts';
+import { badDelayLevel, SendRules, type SendRulesContext } from './send-rules.ts';
+import { type SendTopic, SendTopics } from './send-topics.ts';
+
+type Context = SendRulesContext &
+  Pick<
+    BrokerContext,
+    'drain' | 'logger' | 'mappings' | 'producers' | 'quotas' | 'rights' | 'storeHost' | 'traffic' | 'transactions'
+  >;
+
+const KEYS = nameBytes(PropertyName.KEYS);
+const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
+const WAIT = nameBytes(PropertyName.WAIT);
+const DELAY = nameBytes(PropertyName.DELAY);
+const REPLY_TO_CLIENT = nameBytes(PropertyName.REPLY_TO_CLIENT);
+const CORRELATION_ID = nameBytes(PropertyName.CORRELATION_ID);
+
+export class SendMessageProcessor {
+  readonly #context: Context;
+  readonly #header = new SendHeader();
+  readonly #table = new PropertyTable();
+  readonly #put = new PutRequest();
+  readonly #result = new PutResult();
+  readonly #topics: SendTopics;
+  readonly #rules: SendRules;
+  readonly #held: HeldInput;
+  readonly #limiter: SendLimiter;
+  readonly #unsaved: HeldSends;
+  readonly #once: SendDeduplication | undefined;
+  /** The queue id that the answer to the last message or batch names. */
+  #queueId = 0;
+  /** Metrics need to know whether the current message has a sharding key. */
+  #isFifo = false;
+  /** The logic queue of the current send, if its topic is static. */
+  #logic: LogicQueue | undefined;
+
+  #answer: SendAnswer;
+  #batchAnswer: BatchAnswer;
+  readonly #longBatches: LongBatchSends;
+
+  readonly #acks: TurnAnswers;
+  /** These answers wait for the flush. */
+  readonly #waitingAcks: TurnAnswers;
+  /** These answer a consumer that stores a failed message in its retry topic. */
+  readonly #retryAcks: TurnAnswers;
+
+  /** `held` says how long requests waited for the store. `once` recognises repeated sends. */
+  constructor(
+    context: Context,
+    uniqueIds: UniqueIds,
+    held: HeldInput = { heldMs: 0, heldConnections: 0 },
+    once?: SendDeduplication,
+  ) {
+    this.#context = context;
+    this.#once = once;
+    this.#held = held;
+    this.#limiter = context.quotas.sends;
+    this.#topics = new SendTopics(context);
+    this.#unsaved = new HeldSends(context);
+    this.#rules = new SendRules(context, uniqueIds, this.#unsaved);
+    this.#longBatches = new LongBatchSends(context, this.#topics, once);
+    [this.#answer, this.#batchAnswer] = answerWriters(context);
+    context.settings.onChange(['regionId', 'traceOn'], () => {
+      [this.#answer, this.#batchAnswer] = answerWriters(context);
+    });
+    const pool = new ConnectionAnswersPool();
+    this.#acks = new TurnAnswers(context.store, pool, false);
+    this.#waitingAcks = new TurnAnswers(context.store, pool, true);
+    this.#retryAcks = new TurnAnswers(context.store, new ConnectionAnswersPool(rewriteRetry), true);
+  }
+
+  register(registry: HandlerRegistry): void {
+    const once = this.#once;
+    const handle = (v2: boolean): RequestHandler =>
+      once === undefined
+        ? (request) => this.#handle(request, v2)
+        : (request) => {
+            this.#result.status = PutMessageStatus.UNKNOWN_ERROR;
+            this.#handle(request, v2);
+            once.ended(this.#result, this.#queueId);
+          };
+    registry.register(RequestCode.SEND_MESSAGE, handle(false));
+    registry.register(RequestCode.SEND_MESSAGE_V2, handle(true));
+    registry.register(RequestCode.SEND_BATCH_MESSAGE, handle(true));
+  }
+
+  #handle(request: Request, v2: boolean): void {
+    if (this.#held.heldMs !== 0 && isTooLate(this.#context, request, this.#held)) return;
+    const header = this.#header;
+    header.read(request.header, v2);
+    const topic = this.#topics.find(header);
+    if (topic.mapping !== undefined && !this.#toPhysicalQueue(request, header, topic)) return;
+    if (!this.#check(request, header, topic)) return;
+    if (request.bodyEnd === request.bodyStart) {
+      refuse(this.#context, request, ResponseCode.MESSAGE_ILLEGAL, 'the message body is empty');
+      return;
+    }
+    let queueId = header.queueId;
+    if (queueId < 0) queueId = this.#context.random.int(Math.max(1, topic.config!.writeQueueNums));
+
+    const cached = header.notes?.pattern;
+    const pattern = cached && cached.topic === topic && cached.version === topic.version ? cached : undefined;
+    const table = pattern === undefined ? this.#readProperties(request, header) : pattern.fill(header);
+    if (table === undefined || !this.#admits(request, header, topic, table)) return;
+
+    const sysFlag = topic.isMultiTag ? header.sysFlag | SysFlag.MULTI_TAGS : header.sysFlag;
+    if (header.batch) {
+      this.#sendBatch(request, header, topic, queueId, sysFlag);
+      return;
+    }
+    this.#fill(this.#put, request, header, topic, queueId, sysFlag);
+    if (pattern === undefined) this.#sendByRules(request, header, topic, table);
+    else this.#sendByPattern(request, pattern, queueId);
+  }
+
+  /** Parses the properties of a send into `#table`. Returns undefined if it has refused the send. */
+  #readProperties(request: Request, header: SendHeader): PropertyTable | undefined {
+    header.readProperties();
+    const sentBytes = header.propertiesEnd - header.propertiesStart;
+    // A send that fits a pattern needs no such check: its properties are as long as those of an earlier send that
+    // passed.
+    if (sentBytes > MAX_PROPERTIES_BYTES) {
+      const reason = `the properties have ${sentBytes} bytes, the limit is ${MAX_PROPERTIES_BYTES}`;
+      refuseStatus(this.#context, request, PutMessageStatus.PROPERTIES_SIZE_EXCEEDED, reason);
+      return undefined;
+    }
+    this.#table.read(header.properties, header.propertiesStart, header.propertiesEnd);
+    this.#isFifo = this.#context.stats.events !== undefined && this.#table.find(SHARDING_KEY) >= 0;
+    return this.#table;
+  }
+
+  /** Checks the properties of a send. Returns false if it has refused the send, or has recognised it as a repeat. */
+  #admits(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): boolean {
+    const expected = topic.expectedType;
+    if (expected !== undefined && messageTypeIn(table) !== expected) {
+      const types = `the expected type is ${expected}, but actual type is ${messageTypeIn(table)}`;
+      return this.#refuse(request, ResponseCode.MESSAGE_ILLEGAL, `TopicMessageType validate failed, ${types}`);
+    }
+    if (this.#once?.begin(request, header, topic, table) === true) return false;
+    if (topic.needsKey && !header.batch && isBlankKey(table.get(KEYS))) {
+      return this.#refuse(request, ResponseCode.MESSAGE_ILLEGAL, 'Required message key is missing');
+    }
+    return true;
+  }
+
+  /** Refuses the send and returns false, so that a check can end with this call. */
+  #refuse(request: Request, code: number, remark: string): false {
+    refuse(this.#context, request, code, remark);
+    return false;
+  }
+
+  /** Completes the properties of the message in `#put`, stores it, and leaves a pattern for the next one if it can. */
+  #sendByRules(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): void {
+    const put = this.#put;
+    const rules = this.#rules;
+    put.waitStoreMsgOK = topic.isRetry || this.#waits();
+    // A request leaves no pattern, since other connections could use it without being noted.
+    const requester = table.get(REPLY_TO_CLIENT);
+    if (requester !== undefined) this.#noteRequest(request, requester, topic, table);
+    if (!rules.apply(request, header, topic, put, table)) return;
+    const { uniqKey } = rules;
+    const { notes } = header;
+    const isPlain = !rules.isSpecial && requester === undefined;
+    if (isPlain && this.#once === undefined && notes !== undefined && notes.pattern !== null) {
+      notes.pattern = SendPattern.of(header, topic, table, put.waitStoreMsgOK, uniqKey, rules.ids);
+    }
+    const id = table.sourceOf(uniqKey);
+    this.#putOne(request, topic, rules.queueId, id, table.valueStart(uniqKey), table.valueEnd(uniqKey), rules.more);
+  }
+
+  /** Notes who waits for the reply to a message. */
+  #noteRequest(request: Request, clientId: string, topic: SendTopic, table: PropertyTable): void {
+    const { producers, rights } = this.#context;
+    const caller = rights.callerOf(request);
+    // A consumer that sends a request back for a retry keeps the requester's properties.
+    if (topic.isRetry) return;
+    producers.noteRequester(clientId, request.channel);
+    if (caller === undefined) return;
+    producers.replies.claim(clientId, request.channel, caller);
+    producers.replies.noteRequest(table.get(CORRELATION_ID), caller, topic.name);
+  }
+
+  /** Stores the message in `#put` with the properties of a pattern that has just been filled. */
+  #sendByPattern(request: Request, pattern: SendPattern, queueId: number): void {
+    const put = this.#put;
+    const { topic, text } = pattern;
+    pattern.writeId(request.now);
+    put.propertyTable = undefined;
+    put.properties = text;
+    put.propertiesStart = 0;
+    put.propertiesEnd = text.length;
+    put.batch = false;
+    put.plain = true;
+    put.waitStoreMsgOK = pattern.waits;
+    this.#isFifo = pattern.hasShardingKey;
+    this.#putOne(request, topic, queueId, text, pattern.idStart, pattern.idEnd, undefined);
+  }
+
+  /** Stores `#put` and answers. `id[idStart, idEnd)` is its UNIQ_KEY; `more` are extra fields of the answer. */
+  #putOne(
+    request: Request,
+    topic: SendTopic,
+    queueId: number,
+    id: Uint8Array,
+    idStart: number,
+    idEnd: number,
+    more: Record<string, string> | undefined,
+  ): void {
+    const put = this.#put;
+    const result = this.#result;
+    this.#queueId = queueId;
+    this.#context.store.put(put, result);
+    if (result.status !== PutMessageStatus.PUT_OK) {
+      refuseStatus(this.#context, request, result.status, result.reason);
+      return;
+    }
+    if (put.topic === topic.name) this.#context.stats.stored(topic.puts, result);
+    else this.#storedElsewhere();
+    this.#context.stats.events?.stored(put.topic, this.#isFifo ? 'fifo' : 'normal', result);
+    if (request.oneway) return;
+    request.takeOver();
+    const { channel, opaque } = request;
+    const { queueOffset, wroteBytes, wroteOffset } = result;
+    const answers = topic.isRetry
+      ? this.#retryAcks.writerOf(channel, wroteOffset + wroteBytes)
+      : this.#answersOf(channel);
+    const isUsual = more === undefined && topic.mapping === undefined && channel.local === undefined;
+    if (isUsual && this.#answer.write(answers.writer, opaque, wroteOffset, queueId, queueOffset, id, idStart, idEnd))
+      return;
+    const fields = this.#fieldsOf(topic, queueId, bufferOf(id).toString('utf8', idStart, idEnd));
+    answers.response(ResponseCode.SUCCESS, opaque, null, more === undefined ? fields : { ...fields, ...more });
+  }
+
+  /**
+   * Builds the answer that SendAnswer can't write: for a client in this process, with extra fields, for a static topic,
+   * or with an id that needs escapes.
+   */
+  #fieldsOf(topic: SendTopic, queueId: number, transactionId: string): ExtFields {
+    const { config } = this.#context;
+    const { queueOffset, wroteOffset } = this.#result;
+    const logic = this.#logicOf(topic);
+    return {
+      MSG_REGION: config.regionId,
+      TRACE_ON: config.traceOn,
+      msgId: this.#answer.messageId(wroteOffset),
+      queueId: logic?.globalId ?? queueId,
+      queueOffset: logic === undefined ? queueOffset : looseLogicOffset(logic.leader!, queueOffset),
+      transactionId,
+    };
+  }
+
+  /** Counts a message that was redirected to another topic, and wakes the service that reads that topic. */
+  #storedElsewhere(): void {
+    const { stats, timer, traffic, transactions } = this.#context;
+    const { queueId, topic } = this.#put;
+    const result = this.#result;
+    stats.stored(traffic.puts.of(topic), result);
+    if (isHalfTopic(topic)) {
+      transactions.metrics.add(this.#rules.topic, 1);
+      transactions.halfStored();
+    } else if (topic === SCHEDULE_TOPIC) traffic.delayed(queueId, result.wroteBytes);
+    else if (topic === TIMER_TOPIC) timer.noted();
+  }
+
+  /**
+   * Checks broker and topic for a send that another handler stores, such as a reply. Returns the topic, or undefined if
+   * the send was refused, or is held until its topic is saved.
+   */
+  topicOf(request: Request, header: SendHeader): SendTopic | undefined {
+    if (this.#held.heldMs !== 0 && isTooLate(this.#context, request, this.#held)) return undefined;
+    const topic = this.#topics.find(header);
+    return this.#check(request, header, topic) ? topic : undefined;
+  }
+
+  /** Maps a static topic's logic queue to its physical queue. Returns false if the send was refused. */
+  #toPhysicalQueue(request: Request, header: SendHeader, topic: SendTopic): boolean {
+    this.#logic = undefined;
+    if (!request.header.bool('lo', true)) return true;
+    const logic = logicQueueOf(topic.mapping!, header.queueId, true);
+    if (logic.leader === undefined) {
+      request.respond(ResponseCode.NOT_LEADER_FOR_QUEUE, notLeaderText(logic));
+      return false;
+    }
+    this.#logic = logic;
+    header.queueId = logic.leader.queueId;
+    return true;
+  }
+
+  #logicOf(topic: SendTopic): LogicQueue | undefined {
+    return topic.mapping === undefined ? undefined : this.#logic;
+  }
+
+  /**
+   * Checks a send in the order of RocketMQ's msgCheck. Returns false if it has refused the send, or holds it until its
+   * topic is saved or its quota allows it.
+   */
+  #check(request: Request, header: SendHeader, topic: SendTopic): boolean {
+    const { config, topics, clock } = this.#context;
+    if (config.startAcceptSendRequestTimeStamp > 0 && clock.now() < config.startAcceptSendRequestTimeStamp) {
+      const start = new Date(config.startAcceptSendRequestTimeStamp).toISOString();
+      return this.#refuse(
+        request,
+        ResponseCode.SYSTEM_ERROR,
+        `broker unable to service, until ${start} (startAcceptSendRequestTimeStamp)`,
+      );
+    }
+    if (request.now >= this.#context.drain.closesAtMs) {
+      const remark = `${config.brokerName} is being drained, and takes no more messages (gantry cluster drain)`;
+      return this.#refuse(request, ResponseCode.SERVICE_NOT_AVAILABLE, remark);
+    }
+    if (!isWriteable(config.brokerPermission) && topics.isOrderTopic(topic.name)) {
+      return this.#refuse(
+        request,
+        ResponseCode.NO_PERMISSION,
+        byBrokerPermission(`the broker[${config.brokerIP1}] sending message is forbidden`, config),
+      );
+    }
+    if (topic.fault !== undefined) {
+      return this.#refuse(request, topic.fault.code, topic.fault.remark);
+    }
+    if (topic.config === undefined && this.#topics.create(request, header, topic) !== undefined) {
+      this.#unsaved.hold(topic.name, request);
+      return false;
+    }
+    if (topic.config === undefined) {
+      const why = config.autoCreateTopicEnable
+        ? `default topic ${header.defaultTopic} does not exist here or may not be inherited from`
+        : 'autoCreateTopicEnable is false';
+      return this.#refuse(
+        request,
+        ResponseCode.TOPIC_NOT_EXIST,
+        `topic[${topic.name}] not exist, apply first please! (it is not created by a send: ${why}; ` +
+          `create it with "gantry topics create ${topic.name}")`,
+      );
+    }
+    if (header.queueId >= topic.queueNums) {
+      return this.#refuse(
+        request,
+        ResponseCode.INVALID_PARAMETER,
+        `request queueId[${header.queueId}] is illegal, ${topic.config} Producer: ${request.channel.remoteAddress}`,
+      );
+    }
+    return !this.#limiter.isOn || this.#limiter.admits(request, topic.name, header.batch);
+  }
+
+  #sendBatch(request: Request, header: SendHeader, topic: SendTopic, queueId: number, sysFlag: number): void {
+    if (topic.name.length > MAX_TOPIC_LENGTH) {
+      this.#refuse(request, ResponseCode.MESSAGE_ILLEGAL, `message topic length too long ${topic.name.length}`);
+      return;
+    }
+    if (topic.isRetry) {
+      this.#refuse(request, ResponseCode.MESSAGE_ILLEGAL, `batch request does not support retry group ${topic.name}`);
+      return;
+    }
+    const delay = this.#table.find(DELAY);
+    if (delay >= 0) {
+      const text = this.#table.valueText(delay);
+      const level = parseDelayLevel(text);
+      if (level === undefined) {
+        const { code, remark } = badDelayLevel(text);
+        refuse(this.#context, request, code, remark);
+        return;
+      }
+    }
+    if (delayProperty(header.properties, header.propertiesStart, header.propertiesEnd) !== undefined) {
+      refuseStatus(this.#context, request, PutMessageStatus.MESSAGE_ILLEGAL, 'a batch cannot be delayed');
+      return;
+    }
+    const body = this.#bodyWithProperties(request, header);
+    const put = this.#put;
+    this.#fill(put, request, header, topic, queueId, sysFlag);
+    if (body !== undefined) {
+      put.body = body;
+      put.bodyStart = 0;
+      put.bodyEnd = body.length;
+    }
+    if (topic.config!.isBatchQueue && this.#table.find(UNIQ_KEY) >= 0) {
+      this.#sendInnerBatch(request, topic, queueId);
+      return;
+    }
+    if (put.bodyEnd - put.bodyStart > LONG_BATCH_BYTES) {
+      this.#sendLongBatch(request, header, topic, queueId, sysFlag, body);
+      return;
+    }
+    put.propertyTable = undefined;
+    put.batch = true;
+    put.waitStoreMsgOK = this.#waits();
+    this.#queueId = queueId;
+    const result = this.#result;
+    this.#context.store.put(put, result);
+    if (result.status !== PutMessageStatus.PUT_OK) {
+      refuseStatus(this.#context, request, result.status, result.reason);
+      return;
+    }
+    this.#context.stats.stored(topic.puts, result);
+    this.#context.stats.events?.stored(topic.name, this.#isFifo ? 'fifo' : 'normal', result);
+    if (request.oneway) return;
+    request.takeOver();
+    const transactionId = this.#table.get(UNIQ_KEY);
+    const { writer } = this.#answersOf(request.channel);
+    const logic = this.#logicOf(topic);
+    if (logic === undefined) this.#batchAnswer.write(writer, request.opaque, queueId, result, transactionId);
+    else {
+      const queueOffset = looseLogicOffset(logic.leader!, result.queueOffset);
+      this.#batchAnswer.write(writer, request.opaque, logic.globalId, result, transactionId, queueOffset);
+    }
+  }
+
+  /** Stores the batch in `#put` as one record, for a topic with batch queues. */
+  #sendInnerBatch(request: Request, topic: SendTopic, queueId: number): void {
+    const put = this.#put;
+    const table = this.#table;
+    const members = put.body.subarray(put.bodyStart, put.bodyEnd);
+    const view = viewOf(members);
+    const member = new BatchMember();
+    let count = 0;
+    for (let at = 0; at < members.length; at = member.end) {
+      const fault = readBatchMember(view, at, members.length, member) ?? delayFault(members, member);
+      if (fault !== undefined) {
+        refuseStatus(this.#context, request, PutMessageStatus.MESSAGE_ILLEGAL, `batch member ${count}: ${fault}`);
+        return;
+      }
+      count++;
+    }
+    put.waitStoreMsgOK = this.#waits();
+    this.#rules.applyToInnerBatch(put, table, count);
+    const uniqKey = table.find(UNIQ_KEY);
+    const id = table.sourceOf(uniqKey);
+    this.#putOne(request, topic, queueId, id, table.valueStart(uniqKey), table.valueEnd(uniqKey), this.#rules.more);
+  }
+
+  /**
+   * Returns the body with the batch's properties added to each message, or undefined if there is nothing to add, as is
+   * usual.
+   */
+  #bodyWithProperties(request: Request, header: SendHeader): Uint8Array | undefined {
+    const table = this.#table;
+    const usual = (table.find(UNIQ_KEY) >= 0 ? 1 : 0) + (table.find(WAIT) >= 0 ? 1 : 0);
+    if (table.count === usual) return undefined;
+    const own = parsePropertyBytes(header.properties, header.propertiesStart, header.propertiesEnd);
+    return withBatchProperties(own, request.buffer.subarray(request.bodyStart, request.bodyEnd));
+  }
+
+  /** Sends a batch so large that it would block other requests. `body` replaces the request's body. */
+  #sendLongBatch(
+    request: Request,
+    header: SendHeader,
+    topic: SendTopic,
+    queueId: number,
+    sysFlag: number,
+    body: Uint8Array | undefined,
+  ): void {
+    const put = new PutRequest();
+    this.#fill(put, request, header, topic, queueId, sysFlag);
+    // The batch is stored some turns later. So it must not use the request's time, the reused buffer of the topic's
+    // name, or the queues that the topic has now.
+    put.now = 0;
+    put.topicBytes = topic.bytes;
+    put.queues = undefined;
+    put.batch = true;
+    put.waitStoreMsgOK = this.#waits();
+    const transactionId = this.#table.get(UNIQ_KEY);
+    this.#longBatches.send(request, put, topic, transactionId, this.#once?.takeBatch(), this.#logicOf(topic), body);
+  }
+
+  /** Sets what single sends and batches share. */
+  #fill(
+    put: PutRequest,
+    request: Request,
+    header: SendHeader,
+    topic: SendTopic,
+    queueId: number,
+    sysFlag: number,
+  ): void {
+    put.now = request.now;
+    put.topic = topic.name;
+    put.topicBytes = this.#topics.nameOf(header, topic);
+    put.queues = topic.queues;
+    put.queueId = queueId;
+    put.flag = header.flag;
+    put.sysFlag = sysFlag;
+    put.bornTimestamp = header.bornTimestamp;
+    put.bornHost = request.channel.remoteHost;
+    put.storeHost = this.#context.storeHost;
+    put.reconsumeTimes = header.reconsumeTimes;
+    put.preparedTransactionOffset = 0;
+    put.body = request.buffer;
+    put.bodyStart = request.bodyStart;
+    put.bodyEnd = request.bodyEnd;
+  }
+
+  /** Whether the answer waits for the flush. It does unless the message has the property WAIT=false. */
+  #waits(): boolean {
+    const index = this.#table.find(WAIT);
+    if (index < 0) return true;
+    const source = this.#table.sourceOf(index);
+    const start = this.#table.valueStart(index);
+    // Clients send "true". Any other value is decoded as a string.
+    if (source[start] === 0x74) return true;
+    return this.#table.valueText(index).toLowerCase() === 'true';
+  }
+
+  /** Returns the output to which the answer to the current put is written. */
+  #answersOf(channel: Channel): Pick<ConnectionAnswers, 'response' | 'writer'> {
+    const { wroteOffset, wroteBytes } = this.#result;
+    const acks = this.#put.waitStoreMsgOK ? this.#waitingAcks : this.#acks;
+    return acks.writerOf(channel, wroteOffset + wroteBytes);
+  }
+
+  /** Called at the end of each turn of the server. */
+  endTurn(): void {
+    this.#acks.endTurn();
+    this.#waitingAcks.endTurn();
+    this.#retryAcks.endTurn();
+  }
+}
+
+function answerWriters({ config: { regionId, traceOn }, storeHost }: Context): [SendAnswer, BatchAnswer] {
+  return [new SendAnswer(regionId, traceOn, storeHost), new BatchAnswer(regionId, traceOn, storeHost)];
+}

@@ -1,0 +1,98 @@
+// Responses to sends outside the fast path: the message's position, or a refusal. A refusal has RocketMQ's text,
+// followed by measured values.
+
+import { type ExtFields, type HeldInput, type Request, type Responder, ResponseCode } from '../../../remoting/index.ts';
+import { isStored, PutMessageStatus } from '../../../store/index.ts';
+import { ackCode } from '../../base/requests/connection-answers.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { timerRemark } from '../timer/timer-put.ts';
+
+type Context = Pick<BrokerContext, 'config' | 'stats' | 'store'>;
+
+const NOT_STORED_REMARK =
+  "service not available now. It may be caused by one of the following reasons: the broker's disk is full, messages are put to the slave, message store has been shut down, etc.";
+
+/** Why a send is not done. */
+export interface Refusal {
+  readonly code: number;
+  readonly remark: string;
+}
+
+/** Answers a send whose put has finished. Includes `place` if the message is stored. */
+export function answerPut(
+  context: Context,
+  responder: Responder,
+  status: PutMessageStatus,
+  reason: string,
+  place: () => ExtFields,
+): void {
+  const code = ackCode(status);
+  if (isStored(status)) responder.respond(code, reason === '' ? null : reason, { ...common(context), ...place() });
+  else refuse(context, responder, code, remarkOf(context, status, reason));
+}
+
+export function refuse(context: Context, responder: Responder, code: number, remark: string): void {
+  responder.respond(code, remark, common(context));
+}
+
+/** Returns the fields that every answer to a send has. */
+function common({ config }: Context): ExtFields {
+  return { MSG_REGION: config.regionId, TRACE_ON: config.traceOn };
+}
+
+/**
+ * Refuses a send that has waited too long, if the store is still lagging. Returns true if it did. Unlike Gantry,
+ * RocketMQ refuses it even if the store has caught up.
+ */
+export function isTooLate(context: Context, request: Request, held: HeldInput): boolean {
+  const { config, store, stats } = context;
+  const { waitTimeMillsInSendQueue: limit } = config;
+  if (!config.brokerFastFailureEnable || held.heldMs < limit || !store.pressed) return false;
+  stats.putFailed++;
+  stats.putTooLate++;
+  const remark =
+    `[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while, period in queue: ${held.heldMs}ms, ` +
+    `size of queue: ${held.heldConnections} (waitTimeMillsInSendQueue is ${limit} ms; ${store.pressedBy})`;
+  refuse(context, request, ResponseCode.SYSTEM_BUSY, remark);
+  return true;
+}
+
+/** Refuses a send with the store's put status. */
+export function refuseStatus(context: Context, request: Request, status: PutMessageStatus, reason: string): void {
+  context.stats.failed(status);
+  // RocketMQ checks for an exhausted transient store pool before it decodes a send (rejectRequest). So this refusal
+  // takes precedence over every other status.
+  if (context.store.remainTransientStoreBufferNumbs === 0) {
+    const remark = `[REJECTREQUEST]system busy, start flow control for a while (${reason})`;
+    return refuse(context, request, ResponseCode.SYSTEM_BUSY, remark);
+  }
+  refuse(context, request, ackCode(status), remarkOf(context, status, reason));
+}
+
+/** Returns RocketMQ's remark, followed by the measured values. */
+function remarkOf(context: Context, status: PutMessageStatus, reason: string): string {
+  switch (status) {
+    case PutMessageStatus.MESSAGE_ILLEGAL:
+    case PutMessageStatus.PROPERTIES_SIZE_EXCEEDED:
+      return (
+        'the message is illegal, maybe msg body or properties length not matched. ' +
+        `msg body length limit ${context.store.config.maxMessageSize}B, msg properties length limit 32KB. (${reason})`
+      );
+    case PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL:
+    case PutMessageStatus.WHEEL_TIMER_FLOW_CONTROL:
+    case PutMessageStatus.WHEEL_TIMER_NOT_ENABLE:
+      return `${timerRemark(context.config, status)} (${reason})`;
+    case PutMessageStatus.SERVICE_NOT_AVAILABLE:
+      return `${NOT_STORED_REMARK} (${reason})`;
+    case PutMessageStatus.LMQ_CONSUME_QUEUE_NUM_EXCEEDED:
+      return `[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]lmq consume queue num exceeded. (${reason})`;
+    case PutMessageStatus.CREATE_MAPPED_FILE_FAILED:
+      return `create mapped file failed, server is busy or broken. (${reason})`;
+    case PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH:
+      return `in-sync replicas not enough (${reason})`;
+    case PutMessageStatus.OS_PAGE_CACHE_BUSY:
+      return `[PC_SYNCHRONIZED]broker busy, start flow control for a while (${reason})`;
+    default:
+      return reason === '' ? 'UNKNOWN_ERROR' : `UNKNOWN_ERROR (${reason})`;
+  }
+}

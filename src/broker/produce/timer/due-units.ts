@@ -1,0 +1,118 @@
+// Holds the units of one slot of the timer wheel, oldest first. Each unit points to one waiting message. They are kept
+// in typed arrays, one for each field, because a slot may have a million.
+
+import type { TimeSlice } from '../../../common/index.ts';
+import { type TimerLog, TimerMagic, TimerSlot, TimerUnit, type TimerWheel } from '../../../store/index.ts';
+
+/** A step of a time slice follows this many links of a chain. Each may need a read of the log. */
+const STEP_UNITS = 64;
+
+const FIRST_CAPACITY = 64;
+
+export class DueUnits {
+  count = 0;
+  /** The first `rows` entries come from rows in RocksDB, not from the timer log. */
+  rows = 0;
+  positions: Float64Array = new Float64Array(FIRST_CAPACITY);
+  offsets: Float64Array = new Float64Array(FIRST_CAPACITY);
+  writeTimes: Float64Array = new Float64Array(FIRST_CAPACITY);
+  sizes: Int32Array = new Int32Array(FIRST_CAPACITY);
+  magics: Int32Array = new Int32Array(FIRST_CAPACITY);
+
+  push(position: number, unit: TimerUnit): void {
+    if (this.count === this.positions.length) this.#grow();
+    const i = this.count++;
+    this.positions[i] = position;
+    this.offsets[i] = unit.offset;
+    this.writeTimes[i] = unit.writeTime;
+    this.sizes[i] = unit.size;
+    this.magics[i] = unit.magic;
+  }
+
+  pushRow(offset: number, size: number): void {
+    if (this.count === this.positions.length) this.#grow();
+    this.positions[this.count] = -1;
+    this.offsets[this.count] = offset;
+    this.sizes[this.count] = size;
+    this.magics[this.count] = TimerMagic.DEFAULT;
+    this.rows = ++this.count;
+  }
+
+  append(other: DueUnits): void {
+    while (this.count + other.count > this.positions.length) this.#grow();
+    const sources = other.#columns();
+    for (const [i, column] of this.#columns().entries()) column.set(sources[i]!.subarray(0, other.count), this.count);
+    this.count += other.count;
+  }
+
+  /** Returns the units whose magic has a bit of `TimerMagic`. */
+  having(bit: number): DueUnits {
+    const [some, unit] = [new DueUnits(), new TimerUnit()];
+    for (let i = 0; i < this.count; i++) {
+      unit.magic = this.magics[i]!;
+      unit.offset = this.offsets[i]!;
+      unit.size = this.sizes[i]!;
+      unit.writeTime = this.writeTimes[i]!;
+      if ((unit.magic & bit) !== 0) some.push(this.positions[i]!, unit);
+    }
+    return some;
+  }
+
+  reverse(): void {
+    for (const column of this.#columns()) column.subarray(0, this.count).reverse();
+  }
+
+  #columns(): [Float64Array, Float64Array, Float64Array, Int32Array, Int32Array] {
+    return [this.positions, this.offsets, this.writeTimes, this.sizes, this.magics];
+  }
+
+  #grow(): void {
+    const length = this.positions.length * 4;
+    const sources = this.#columns();
+    this.positions = new Float64Array(length);
+    this.offsets = new Float64Array(length);
+    this.writeTimes = new Float64Array(length);
+    this.sizes = new Int32Array(length);
+    this.magics = new Int32Array(length);
+    for (const [i, column] of this.#columns().entries()) column.set(sources[i]!);
+  }
+}
+
+/**
+ * Reads the units of the slot at `timeMs`, by following their chain through the timer log. If the chain is broken,
+ * calls `broken` with the position, and searches the log from the slot's first unit on.
+ * @throws GantryError IO.
+ */
+export async function dueUnits(
+  { log, wheel }: { readonly log: TimerLog; readonly wheel: TimerWheel },
+  slice: TimeSlice,
+  timeMs: number,
+  broken: (position: number) => void,
+): Promise<DueUnits> {
+  const due = new DueUnits();
+  const slot = new TimerSlot();
+  if (!wheel.read(timeMs, slot)) return due;
+  const unit = new TimerUnit();
+  let position = slot.lastPos;
+  while (position >= log.first && position >= 0) {
+    if (!log.read(position, unit) || unit.slotTime !== timeMs || unit.prevPos >= position) {
+      broken(position);
+      return lookThrough(log, slice, Math.max(log.first, slot.firstPos), timeMs);
+    }
+    due.push(position, unit);
+    position = unit.prevPos;
+    if (due.count % STEP_UNITS === 0 && slice.step()) await slice.next();
+  }
+  due.reverse();
+  return due;
+}
+
+async function lookThrough(log: TimerLog, slice: TimeSlice, from: number, timeMs: number): Promise<DueUnits> {
+  const due = new DueUnits();
+  const visit = (position: number, unit: TimerUnit): boolean => {
+    if (unit.slotTime === timeMs) due.push(position, unit);
+    return true;
+  };
+  await log.scanInSlices(from, visit, slice, () => {});
+  return due;
+}

@@ -1,0 +1,60 @@
+// Reads the timer log to recount the waiting messages of each topic. RocketMQ calls this
+// TimerMessageStore#checkAndReviseMetrics.
+
+import { errorText, javaStringHash, TimeSlice } from '../../../common/index.ts';
+import { TimerMagic, type TimerUnit } from '../../../store/index.ts';
+import { messagesOfRows } from './row-rolling.ts';
+import type { TimerState } from './timer-state.ts';
+
+export class MetricsRevision {
+  readonly #state: TimerState;
+  #day = '';
+
+  constructor(state: TimerState) {
+    this.#state = state;
+  }
+
+  /** Recounts once a day, in the hours of `timerCheckMetricsWhen`. */
+  reviseIfDue(): void {
+    const { config, clock } = this.#state;
+    const date = new Date(clock.now());
+    const day = date.toISOString().slice(0, 10);
+    const hours = config.timerCheckMetricsWhen.split(';').map(Number);
+    if (!config.timerEnableCheckMetrics || this.#day === day || !hours.includes(date.getHours())) return;
+    this.#day = day;
+    this.revise().catch((error: unknown) => {
+      this.#state.seldom.warn('revise', `timer: what waits for each topic is not counted again (${errorText(error)})`);
+    });
+  }
+
+  /**
+   * Recounts topics with fewer messages than `timerMetricSmallThreshold`, between other work.
+   * @throws GantryError IO.
+   */
+  async revise(): Promise<void> {
+    const { log, readMs, metrics, config, timeline } = this.#state;
+    const { end } = log;
+    const [rowsMs, logEnd] = [timeline?.doneMs ?? 0, this.#state.store.watermarks.wrote];
+    const before = new Map([...metrics.topics].map((topic) => [topic, metrics.count(topic)]));
+    const counts = new Map<number, number>();
+    const visit = (position: number, unit: TimerUnit): boolean => {
+      if (position >= end || !this.#state.running) return false;
+      if (unit.slotTime >= readMs) {
+        const count = counts.get(unit.topicHash) ?? 0;
+        counts.set(unit.topicHash, count + ((unit.magic & TimerMagic.DELETE) !== 0 ? -1 : 1));
+      }
+      return true;
+    };
+    await log.scanInSlices(log.first, visit, new TimeSlice(this.#state.clock));
+    for await (const { realTopic } of timeline ? messagesOfRows(this.#state, timeline, rowsMs, logEnd) : []) {
+      counts.set(realTopic.hash, (counts.get(realTopic.hash) ?? 0) + 1);
+    }
+    if (!this.#state.running) return;
+    for (const topic of [...metrics.topics]) {
+      if (metrics.count(topic) >= config.timerMetricSmallThreshold) continue;
+      // Adds what has changed during the count.
+      const since = metrics.count(topic) - (before.get(topic) ?? 0);
+      metrics.set(topic, (counts.get(javaStringHash(topic)) ?? 0) + since);
+    }
+  }
+}

@@ -1,0 +1,97 @@
+// Keeps track of recalls. A client recalls a timed message to delete it before it is due. The recall is noted here in
+// memory, so that it takes effect immediately. It is also stored as a "delete order": a message in the timer's topic
+// that names the recalled message and goes into the same slot. The delete order makes the recall survive a restart.
+
+import { nameBytes, PropertyName } from '../../../message/index.ts';
+import { TimerMagic } from '../../../store/index.ts';
+import type { DueUnits } from './due-units.ts';
+import type { RecordFetch } from './record-fetch.ts';
+import { NO_TOPIC, TimerRecord } from './timer-record.ts';
+import type { TimerState } from './timer-state.ts';
+
+const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
+const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
+
+export interface SlotOrders {
+  /** The indexes of the orders among the slot's units. An order that is on its way to a later slot is not one of them. */
+  readonly units: ReadonlySet<number>;
+  readonly keys: ReadonlySet<string>;
+  /** The topic of each order that was read. */
+  readonly topics: readonly string[];
+  /** The last order that the bucket can't deliver now lies at this physical offset, and may name any message before it. */
+  readonly unreadAt: number;
+  /** Whether an unreadable order is due in a later slot. Its message may be there already. */
+  readonly hasUnreadRoll: boolean;
+}
+
+export class RecallOrders {
+  readonly #state: TimerState;
+  readonly #fetch: RecordFetch;
+  /** The keys of recalled messages that are not due yet, by slot. */
+  readonly #cancelled = new Map<number, Set<string>>();
+
+  constructor(state: TimerState, fetch: RecordFetch) {
+    this.#state = state;
+    this.#fetch = fetch;
+  }
+
+  /** Notes a recall. Returns false if the slot is being delivered or already done. */
+  cancel(slotMs: number, key: string): boolean {
+    if (slotMs < this.#state.openFrom) return false;
+    const keys = this.#cancelled.get(slotMs) ?? new Set();
+    this.#cancelled.set(slotMs, keys.add(key));
+    return true;
+  }
+
+  uncancel(slotMs: number, key: string): void {
+    this.#cancelled.get(slotMs)?.delete(key);
+  }
+
+  /** Returns the keys in a slot that were recalled by handle. */
+  cancelledIn(slotMs: number): ReadonlySet<string> | undefined {
+    return this.#cancelled.get(slotMs);
+  }
+
+  /** Removes the recalls of a slot that is delivered. */
+  forget(slotMs: number): void {
+    this.#cancelled.delete(slotMs);
+  }
+
+  /** Reads the keys that the delete orders of a slot name; undefined if the slot has no orders. */
+  async keysOf(due: DueUnits): Promise<SlotOrders | undefined> {
+    const only = due.having(TimerMagic.DELETE);
+    if (only.count === 0) return undefined;
+    const keys = new Set<string>();
+    const topics: string[] = [];
+    const units = new Set<number>();
+    let [unreadAt, hasUnreadRoll] = [-1, false];
+    const message = new TimerRecord();
+    for (let from = 0, i = -1; from < only.count; ) {
+      const batch = await this.#fetch.read(only, from);
+      for (let k = 0; k < batch.length; k++) {
+        const missing = batch.open(k, message);
+        i = due.positions.indexOf(only.positions[from + k]!, i + 1);
+        const [offset, magic] = [due.offsets[i]!, due.magics[i]!];
+        const isRoll = (magic & TimerMagic.ROLL) !== 0;
+        if (missing === undefined ? rollsOn(this.#state, magic, message) : isRoll && !missing.isCold) continue;
+        units.add(i);
+        if (missing?.isCold) unreadAt = Math.max(unreadAt, offset);
+        if (missing?.isCold && isRoll) hasUnreadRoll = true;
+        if (missing !== undefined) continue;
+        const key = message.properties.get(TIMER_DEL_UNIQKEY);
+        if (key !== undefined) keys.add(key);
+        if (message.realTopic !== NO_TOPIC) topics.push(message.realTopic.name);
+      }
+      from += batch.length;
+    }
+    return { units, keys, topics, unreadAt, hasUnreadRoll };
+  }
+}
+
+/**
+ * Returns whether a message or an order needs another round. One that was postponed past its due time does not: its
+ * copy would be delivered without the wheel, where no order reaches it.
+ */
+export function rollsOn(state: TimerState, magic: number, record: TimerRecord): boolean {
+  return (magic & TimerMagic.ROLL) !== 0 && !(record.number(TIMER_OUT_MS) < state.openFrom);
+}

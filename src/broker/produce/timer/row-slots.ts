@@ -1,0 +1,51 @@
+// Knows which slots have rows in RocksDB, and how many. So the timer can sleep until the next such slot without asking
+// the database.
+
+import { firstReached, sumBy } from '../../../common/index.ts';
+export interface RowSlot {
+  count: number;
+  /**
+   * The ids of recalled messages. row-rolling.ts may have stored a copy of such a message before the recall, and that
+   * copy must not get a new row.
+   */
+  recalled: Set<string> | undefined;
+}
+
+export class RowSlots {
+  readonly #slots = new Map<number, RowSlot>();
+  /** The keys of `#slots`, rising. */
+  readonly #times: number[] = [];
+
+  find(slotMs: number): RowSlot | undefined {
+    return this.#slots.get(slotMs);
+  }
+
+  /** Creates the slot if it is missing. */
+  at(slotMs: number): RowSlot {
+    let slot = this.#slots.get(slotMs);
+    if (slot === undefined) {
+      slot = { count: 0, recalled: undefined };
+      this.#slots.set(slotMs, slot);
+      this.#times.splice(firstFrom(this.#times, slotMs), 0, slotMs);
+    }
+    return slot;
+  }
+
+  /** Returns the first slot from `fromMs` on, or Infinity. */
+  next(fromMs: number): number {
+    return this.#times[firstFrom(this.#times, fromMs)] ?? Number.POSITIVE_INFINITY;
+  }
+
+  countFrom(fromMs: number): number {
+    return sumBy(this.#slots, ([slotMs, { count }]) => (slotMs >= fromMs ? count : 0));
+  }
+
+  forgetBefore(timeMs: number): void {
+    for (const slotMs of this.#times.splice(0, firstFrom(this.#times, timeMs))) this.#slots.delete(slotMs);
+  }
+}
+
+/** Returns the index of the first of the rising numbers that is at least `value`. */
+export function firstFrom(numbers: readonly number[], value: number): number {
+  return firstReached(0, numbers.length, (i) => numbers[i]! >= value);
+}

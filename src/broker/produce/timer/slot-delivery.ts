@@ -1,0 +1,228 @@
+// Delivers the messages of a slot whose time is over, oldest first. A message is left out if a delete order in the same
+// slot names it.
+
+import { errorText, RETRY_MS, TimeSlice } from '../../../common/index.ts';
+import { nameBytes, PropertyName } from '../../../message/index.ts';
+import { TimerSlot } from '../../../store/index.ts';
+import { type DueUnits, dueUnits } from './due-units.ts';
+import { Pace } from './pace.ts';
+import { type RecallOrders, rollsOn, type SlotOrders } from './recall-orders.ts';
+import type { Fetched, Missing, RecordFetch } from './record-fetch.ts';
+import { DROPPED, RETRY, type TimerDelivery } from './timer-delivery.ts';
+import { deleteKey } from './timer-put.ts';
+import type { TimerQueue } from './timer-queue.ts';
+import { TimerRecord } from './timer-record.ts';
+import type { TimerState } from './timer-state.ts';
+
+/** A stop waits this long for the slot in progress. */
+const STOP_MS = 1500;
+const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
+const REAL_QID = nameBytes(PropertyName.REAL_QID);
+const TIMER_ROLL_TIMES = nameBytes(PropertyName.TIMER_ROLL_TIMES);
+const MAY_BE_RECALLED: Missing = { isLater: true, reason: 'an order to recall it may be unreadable' };
+
+export interface SlotDependencies {
+  readonly state: TimerState;
+  readonly queue: TimerQueue;
+  readonly delivery: TimerDelivery;
+  readonly orders: RecallOrders;
+  readonly fetch: RecordFetch;
+}
+
+export class SlotDelivery {
+  readonly #deps: SlotDependencies;
+  readonly #record = new TimerRecord();
+  /** A slot that was interrupted by a stop, and where its rest begins. */
+  #partial: { slotMs: number; due: DueUnits; done: number } | undefined;
+  readonly #pace: Pace;
+  /** The slot in which all postponed messages wait. There is only one, so that delete orders can follow them. */
+  #laterMs: number | undefined;
+  /** Since this slot, an order for a later slot is unreadable. It may name any older message that has had a round. */
+  #unreadRollMs: number | undefined;
+  /** Identifies the messages of the current slot that were delivered from rows in RocksDB. `#isRepeat` uses it. */
+  readonly #ofRows = new Set<string>();
+
+  constructor(deps: SlotDependencies) {
+    this.#deps = deps;
+    this.#pace = new Pace(deps.state, deps.state.store.config.timerRocksDBTimeExpiredMaxTps);
+  }
+
+  /**
+   * Returns true when the whole slot is delivered, false if a stop interrupted it.
+   * @throws GantryError IO; try the slot again.
+   */
+  async deliver(slotMs: number): Promise<boolean> {
+    const { state, delivery, orders, fetch } = this.#deps;
+    const { logger, clock } = state;
+    const slice = new TimeSlice(clock);
+    const units = await dueUnits(state, slice, slotMs, (position) => {
+      logger.error(
+        `timer: the chain of ${slotMs} is broken at ${position} of the timer log, which is looked through instead`,
+      );
+    });
+    const due = state.timeline === undefined ? units : await state.timeline.withRows(slotMs, units);
+    this.#ofRows.clear();
+    if (slotMs >= (this.#laterMs ?? 0)) this.#laterMs = undefined;
+    const ordered = await orders.keysOf(due);
+    if (ordered?.hasUnreadRoll) {
+      this.#unreadRollMs ??= slotMs;
+      this.#laterMs ??= state.slots.laterSlot();
+    } else if (this.#laterMs === undefined) this.#unreadRollMs = undefined;
+    const { keys: deletes, unreadAt = -1 } = ordered ?? {};
+    const cancelled = orders.cancelledIn(slotMs);
+    const lateFrom = slotMs + state.precisionMs;
+    let stopAt = Number.POSITIVE_INFINITY;
+    for (let from = 0; from < due.count; ) {
+      const batch = await fetch.read(due, from, from < due.rows ? this.#pace.burst : undefined);
+      const ends: number[] = new Array(batch.length).fill(0);
+      for (let k = 0; k < batch.length; ) {
+        if (!state.running) {
+          if (stopAt === Number.POSITIVE_INFINITY) stopAt = clock.now() + STOP_MS;
+          if (deletes === undefined || clock.now() >= stopAt) return this.#leaveRest(deletes, slotMs, due, from + k);
+        }
+        const missing = due.offsets[from + k]! < unreadAt ? MAY_BE_RECALLED : this.#open(batch, k);
+        const isOrder = ordered?.units.has(from + k);
+        const end = isOrder ? DROPPED : this.#handleUnit(due, from + k, missing, deletes, cancelled, lateFrom);
+        if (end !== RETRY) ends[k++] = end;
+        if (end !== RETRY && k < batch.length) continue;
+        const lost = await delivery.firstLost(ends);
+        if (lost >= 0) {
+          this.#takeBack(batch, ends, lost);
+          k = lost;
+        } else if (end !== RETRY) break;
+        ends.fill(0);
+        if (!state.running) return this.#leaveRest(deletes, slotMs, due, from + k);
+        await state.pause(RETRY_MS);
+      }
+      if (from < due.rows && state.running) await this.#pace.after(batch.length);
+      from += batch.length;
+      await slice.next();
+    }
+    if (ordered !== undefined) this.#finishOrders(due, ordered);
+    return true;
+  }
+
+  /** Opens the record of unit `k`. Returns the reason if its message can't be delivered. */
+  #open(batch: Fetched, k: number): Missing | undefined {
+    const message = this.#record;
+    const missing = batch.open(k, message);
+    if (missing !== undefined || this.#unreadRollMs === undefined) return missing;
+    const hasRolled = message.properties.find(TIMER_ROLL_TIMES) >= 0;
+    return hasRolled && message.record.bornTimestamp < this.#unreadRollMs ? MAY_BE_RECALLED : undefined;
+  }
+
+  /** Delete orders apply only within their slot, so they follow the messages that were postponed, here or earlier. */
+  #finishOrders(due: DueUnits, { topics, units }: SlotOrders): void {
+    const { state } = this.#deps;
+    if (this.#laterMs !== undefined) {
+      for (const i of units) state.slots.postpone(due, i, this.#laterMs, -1);
+      return;
+    }
+    // An order reduced the count of waiting messages when it arrived. That is undone here, because each message that it
+    // has deleted has reduced the count again.
+    for (const topic of topics) state.metrics.add(topic, 1);
+  }
+
+  /** These deliveries were lost, so the messages are waiting again. */
+  #takeBack(batch: Fetched, ends: number[], lost: number): void {
+    const message = this.#record;
+    for (let k = lost; k < batch.length; k++) {
+      if (ends[k] === 0 || batch.open(k, message) !== undefined) continue;
+      this.#deps.state.metrics.add(message.realTopic.name, 1);
+    }
+  }
+
+  /**
+   * Handles unit `i`, whose record is open. Returns where the delivered message ends in the CommitLog, DROPPED, or
+   * RETRY.
+   */
+  #handleUnit(
+    due: DueUnits,
+    i: number,
+    missing: Missing | undefined,
+    deletes: ReadonlySet<string> | undefined,
+    cancelled: ReadonlySet<string> | undefined,
+    lateFrom: number,
+  ): number {
+    const { state, queue, delivery } = this.#deps;
+    const { metrics, figures, slots } = state;
+    if (missing !== undefined) {
+      if (missing.isLater) {
+        const place = `the message at ${due.offsets[i]} of the log`;
+        state.seldom.warn('read', `timer: ${place} cannot be read now (${missing.reason}); it waits`);
+        this.#laterMs ??= slots.laterSlot();
+        slots.postpone(due, i, this.#laterMs, 1);
+        return DROPPED;
+      }
+      const place = { queueOffset: -1, physicalOffset: due.offsets[i]!, messageId: `of unit ${due.positions[i]}` };
+      state.setAside(place, missing.reason);
+      return DROPPED;
+    }
+    const message = this.#record;
+    const topic = message.realTopic.name;
+    const roll = rollsOn(state, due.magics[i]!, message);
+    if (!roll && message.isOrder) return DROPPED;
+    if (!roll && (deletes !== undefined || cancelled !== undefined)) {
+      const key = deleteKey(state.config, topic, message.properties.get(UNIQ_KEY) ?? '');
+      if (deletes?.has(key) || cancelled?.has(key)) {
+        figures.deleted++;
+        metrics.add(topic, -1);
+        return DROPPED;
+      }
+    }
+    const isRow = i < due.rows;
+    const isRepeat = due.rows > 0 && due.rows < due.count && this.#isRepeat(isRow);
+    const end = isRepeat ? DROPPED : delivery.deliver(message, isRow ? undefined : String(due.writeTimes[i]), roll);
+    if (end === RETRY) return RETRY;
+    metrics.add(topic, -1);
+    if (end === DROPPED) return DROPPED;
+    if (roll) queue.noted();
+    else figures.lateness.add(Math.max(0, state.clock.now() - lateFrom));
+    return end;
+  }
+
+  /**
+   * Returns whether the current message was already delivered from its row in RocksDB. After a loss of files, it can be
+   * both in a row and in the wheel.
+   */
+  #isRepeat(isRow: boolean): boolean {
+    const { properties, realTopic, record } = this.#record;
+    const place = `${realTopic.name} ${properties.get(REAL_QID)}`;
+    const identity = `${properties.get(UNIQ_KEY)} ${place} ${record.bornTimestamp} ${record.bodyCrc}`;
+    if (isRow) this.#ofRows.add(identity);
+    return !isRow && this.#ofRows.has(identity);
+  }
+
+  /**
+   * Remembers where a stop has interrupted the slot. A slot with delete orders starts again from the beginning, since
+   * they apply to all of it.
+   */
+  #leaveRest(deletes: ReadonlySet<string> | undefined, slotMs: number, due: DueUnits, count: number): boolean {
+    if (count > 0 && deletes === undefined) this.#partial = { slotMs, due, done: count };
+    return false;
+  }
+
+  /** An interrupted slot begins anew if the timer starts again in the same process. */
+  forgetRest(): void {
+    this.#partial = undefined;
+  }
+
+  /** Removes delivered messages from the chain of an interrupted slot, so that the next start continues after them. */
+  async shortenSlot(): Promise<void> {
+    if (this.#partial === undefined) return;
+    const { wheel, log, logger, timeline } = this.#deps.state;
+    const { slotMs, due, done } = this.#partial;
+    const [position, count] = [due.positions[done]!, done - due.rows];
+    const slot = new TimerSlot();
+    try {
+      if (due.rows > 0) await timeline?.shorten(slotMs, count < 0 ? due.offsets[done]! : Number.POSITIVE_INFINITY);
+      if (count <= 0 || !wheel.read(slotMs, slot)) return;
+      log.endChain(position);
+      slot.firstPos = position;
+      slot.num -= count;
+      wheel.write(slotMs, slot);
+    } catch (error) {
+      logger.error(`timer: ${done} messages due at ${slotMs} come again after the start (${errorText(error)})`);
+    }
+  }
+}

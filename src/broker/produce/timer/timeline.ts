@@ -1,0 +1,205 @@
+// Timed messages can wait in two places: in the timer wheel, or in rows of RocksDB, which are called the timeline. A
+// setting chooses where new messages go. Both places are filled by the same TimerQueue and emptied by the same
+// SlotDelivery, with one clock. So each message goes to exactly one of them, no matter when the setting is changed.
+//
+// By contrast, RocketMQ's TimerMessageRocksDBStore and Timeline are a second timer, which delivers early and also runs
+// on slaves.
+
+import { nameBytes, PropertyName } from '../../../message/index.ts';
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import { type MessageRows, type RecoveredTimer, TimerMagic, TimerUnit } from '../../../store/index.ts';
+import { DueUnits } from './due-units.ts';
+import { firstFrom, RowSlots } from './row-slots.ts';
+import type { TimerRecord } from './timer-record.ts';
+import type { TimerState } from './timer-state.ts';
+
+const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
+const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
+const TIMER_ROLL_LABEL = nameBytes(PropertyName.TIMER_ROLL_LABEL);
+/** With this many unwritten rows, the reader of the queue waits for the database. */
+const MAX_UNWRITTEN = 8192;
+
+export class Timeline {
+  readonly rows: MessageRows;
+  readonly slots: RowSlots = new RowSlots();
+  /** Whether a delivery waits for the database. */
+  isReading = false;
+  readonly #state: TimerState;
+  /**
+   * Rows before this time are delivered. A Java broker runs two separate timers, so in a store that was last used by a
+   * Java broker, this time can differ from the wheel's.
+   */
+  #fromMs: number;
+  /** Messages before this queue offset were already read before the last restart. */
+  readonly #knownOffset: number;
+  /** The sorted physical offsets of those messages that went into the wheel. They must not get a row as well. */
+  readonly #inWheel: number[] = [];
+
+  /**
+   * Returns undefined if no message can wait in RocksDB. `isCut` says that the log was truncated while the timer ran.
+   */
+  static open(state: TimerState, recovered: RecoveredTimer, isCut: boolean): Timeline | undefined {
+    const { rows, config } = state.store;
+    if (rows === undefined || !(config.timerRocksDBEnable || rows.timer.isUsed || rows.wasLost)) return undefined;
+    const timeline = new Timeline(state, rows, recovered, isCut);
+    if (state.config.timerStopEnqueue && !timeline.isChosen) {
+      state.logger.warn('no engine takes new timer messages, so they wait: set timerStopEnqueue=false');
+    }
+    return timeline;
+  }
+
+  /** Also sets `state.queueOffset` back to the first message that may be missing from the rows or the wheel. */
+  private constructor(state: TimerState, rows: MessageRows, recovered: RecoveredTimer, isCut: boolean) {
+    const { counts, doneMs, queueOffset: saved = 0 } = rows.timer;
+    this.rows = rows;
+    this.#state = state;
+    for (const [timeMs, count] of counts) this.slots.at(state.tick(timeMs)).count += count;
+    counts.clear();
+    this.#fromMs = doneMs ?? Math.min(this.slots.next(0), state.readMs);
+    this.#knownOffset = Math.max(recovered.knownOffset, recovered.queueOffset);
+    const from = isCut ? 0 : Math.min(saved, recovered.isWhole ? state.catchUpTo : recovered.queueOffset);
+    state.queueOffset = Math.max(from, state.store.minOffsetInQueue(TIMER_TOPIC, 0));
+    state.changed = true;
+    if (state.queueOffset < recovered.queueOffset) this.#listWheel();
+    rows.retain();
+  }
+
+  #listWheel(): void {
+    const { log, readMs } = this.#state;
+    const visit = (_position: number, { offset, slotTime, magic }: TimerUnit): boolean => {
+      if (slotTime >= readMs || (magic & TimerMagic.ROLL) !== 0) this.#inWheel.push(offset);
+      return true;
+    };
+    log.scan(log.first, visit, new TimerUnit(), () => {});
+    this.#inWheel.sort((a, b) => a - b);
+  }
+
+  /** Returns whether new messages go here, and not into the wheel. */
+  get isChosen(): boolean {
+    const { timerRocksDBEnable, timerRocksDBStopScan } = this.#state.store.config;
+    return timerRocksDBEnable && !timerRocksDBStopScan;
+  }
+
+  get isFull(): boolean {
+    return this.rows.timer.unwritten >= MAX_UNWRITTEN;
+  }
+
+  /** Returns the first slot that has undelivered rows, or Infinity. It may be earlier than `state.readMs`. */
+  get nextMs(): number {
+    return this.slots.next(this.#state.tick(this.#fromMs));
+  }
+
+  /** All rows before this time are delivered. */
+  get doneMs(): number {
+    return Math.max(this.#fromMs, Math.min(this.nextMs, this.#state.readMs));
+  }
+
+  /** Takes a message whose slot is still to come. Returns false if it is left to the wheel. */
+  take(message: TimerRecord, dueMs: number): boolean {
+    const isKnown = message.queueOffset < this.#knownOffset;
+    if (!isKnown) this.#inWheel.length = 0;
+    const isInWheel = this.#inWheel[firstFrom(this.#inWheel, message.physicalOffset)] === message.physicalOffset;
+    if (dueMs < this.#fromMs) return isInWheel;
+    if (message.isOrder) return this.#recall(message, dueMs, isKnown) || isInWheel;
+    return isInWheel || this.#add(message, dueMs, isKnown);
+  }
+
+  #add(message: TimerRecord, dueMs: number, isKnown: boolean): boolean {
+    const state = this.#state;
+    const id = message.properties.get(UNIQ_KEY);
+    if (!id) return false;
+    const slotMs = state.tick(dueMs);
+    const isCopy = message.properties.find(TIMER_ROLL_LABEL) >= 0;
+    const present = this.#find(dueMs, id);
+    if (present >= message.physicalOffset || (isCopy && this.slots.find(slotMs)?.recalled?.has(id))) return true;
+    // A second message with the same id and time would replace the first one's row.
+    if (!isCopy && (present >= 0 || !(this.isChosen || isKnown))) return false;
+    this.rows.timer.put(dueMs, id, message);
+    if (present >= 0) return true;
+    this.slots.at(slotMs).count++;
+    state.slots.count(message.realTopic.name, slotMs, isKnown ? 0 : 1);
+    state.stats.events?.timerEnqueued(message.realTopic.name, dueMs - message.record.bornTimestamp);
+    return true;
+  }
+
+  /** Applies a delete order to the rows. Returns false if the wheel needs the order too. */
+  #recall(order: TimerRecord, dueMs: number, isKnown: boolean): boolean {
+    const state = this.#state;
+    const { timerRecallToTimelineEnable, timerRecallToTimeWheelEnable } = state.store.config;
+    if (!this.isChosen && !timerRecallToTimelineEnable) return false;
+    const key = order.properties.get(TIMER_DEL_UNIQKEY) ?? '';
+    const id = key.slice(key.indexOf('+') + 1);
+    if (this.#find(dueMs, id) < 0) return this.isChosen && !timerRecallToTimeWheelEnable;
+    // A second message with this id and time is in the wheel: in its own slot, or in an intermediate one.
+    const isAlone = state.wheel.next(state.readMs, dueMs + state.precisionMs) < 0;
+    // A row doesn't name its topic. The delivery compares that, and applies the wheel's orders to rows too.
+    if (!isAlone && state.config.appendTopicForTimerDeleteKey) return false;
+    const slot = this.slots.at(state.tick(dueMs));
+    this.rows.timer.remove(dueMs, id, order);
+    slot.count--;
+    slot.recalled = (slot.recalled ?? new Set()).add(id);
+    state.figures.deleted++;
+    if (!isKnown && !state.follows) state.metrics.add(order.realTopic.name, -1);
+    return isAlone && dueMs - state.writeMs < state.slots.windowMs;
+  }
+
+  #fail(error: unknown): never {
+    this.rows.report(error);
+    throw error;
+  }
+
+  #find(dueMs: number, id: string): number {
+    return this.slots.find(this.#state.tick(dueMs)) === undefined ? -1 : this.rows.timer.find(dueMs, id);
+  }
+
+  /** Returns the rows that are due by the end of a slot, oldest first, followed by the wheel's units. */
+  async withRows(slotMs: number, units: DueUnits): Promise<DueUnits> {
+    if (this.nextMs > slotMs) return units;
+    const [found, due] = [new DueUnits(), new DueUnits()];
+    this.isReading = true;
+    try {
+      await this.rows.timer.write();
+      await this.rows.timer.scan(this.#fromMs, slotMs + this.#state.precisionMs, (_timeMs, offset, size) => {
+        found.pushRow(offset, size);
+        return true;
+      });
+    } catch (error) {
+      this.#fail(error);
+    } finally {
+      this.isReading = false;
+    }
+    const order = Array.from({ length: found.count }, (_, i) => i).sort(
+      (a, b) => found.offsets[a]! - found.offsets[b]!,
+    );
+    for (const i of order) due.pushRow(found.offsets[i]!, found.sizes[i]!);
+    due.append(units);
+    return due;
+  }
+
+  /** The slots before `readMs` are delivered. */
+  pass(readMs: number): void {
+    this.#fromMs = Math.max(this.#fromMs, readMs);
+  }
+
+  /**
+   * Takes over the progress of another broker of the group. If that broker has made less progress, the rows between the
+   * two times count as undelivered again.
+   */
+  adopt(readMs: number): void {
+    if (readMs < this.#fromMs) this.slots.at(this.#state.tick(this.#fromMs - 1));
+    this.#fromMs = readMs;
+  }
+
+  /** Removes the delivered rows of an interrupted slot, which are those whose records are before `offset`. */
+  shorten(slotMs: number, offset: number): Promise<void> {
+    return this.rows.timer.removeBefore(this.#fromMs, slotMs + this.#state.precisionMs, offset);
+  }
+
+  async save(doneMs: number, queueOffset: number = this.rows.timer.queueOffset ?? 0): Promise<void> {
+    await this.rows.timer.save(queueOffset, doneMs).catch((error: unknown) => {
+      this.#state.changed = true;
+      this.#fail(error);
+    });
+    this.slots.forgetBefore(this.#state.tick(Math.min(doneMs, this.#fromMs)));
+  }
+}

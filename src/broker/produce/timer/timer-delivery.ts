@@ -1,0 +1,178 @@
+// Stores a due message in its real topic. A message that is due beyond the wheel's range is stored in the timer's topic
+// again, for another round ("roll"). RocketMQ calls this TimerMessageStore#convert and doPut.
+
+import { copyBytes } from '../../../common/index.ts';
+import { type NameBytes, nameBytes, PropertyName } from '../../../message/index.ts';
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import { PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../../store/index.ts';
+import type { TimerRecord } from './timer-record.ts';
+import type { TimerState } from './timer-state.ts';
+
+/** `deliver` returns this instead of an offset if the message is left out for good. */
+export const DROPPED = 0;
+/** `deliver` returns this if the message must be tried again. */
+export const RETRY = -1;
+/** A queue id and a time have at most this many digits. */
+const QUEUE_DIGITS = 9;
+const TIME_DIGITS = 20;
+const CRC32 = nameBytes(PropertyName.CRC32);
+const REAL_QID = nameBytes(PropertyName.REAL_QID);
+const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
+const TIMER_ROLL_LABEL = nameBytes(PropertyName.TIMER_ROLL_LABEL);
+const ROLLED = Buffer.from('R');
+const TIMER_ROLL_TIMES = nameBytes(PropertyName.TIMER_ROLL_TIMES);
+
+/** A property that every delivery sets. */
+class Stamp {
+  readonly name: NameBytes;
+  readonly pair: Buffer;
+  readonly #valueAt: number;
+
+  constructor(name: string) {
+    this.name = nameBytes(name);
+    this.#valueAt = this.name.bytes.length + 1;
+    this.pair = Buffer.alloc(this.#valueAt + TIME_DIGITS, `${name}\u0001`);
+  }
+
+  /** Sets the value. Returns the end of the pair. */
+  set(value: string): number {
+    return this.#valueAt + this.pair.write(value, this.#valueAt, 'latin1');
+  }
+}
+
+export class TimerDelivery {
+  readonly #state: TimerState;
+  readonly #enqueued = new Stamp(PropertyName.TIMER_ENQUEUE_MS);
+  readonly #dequeued = new Stamp(PropertyName.TIMER_DEQUEUE_MS);
+  readonly #timerTopic: Uint8Array = Buffer.from(TIMER_TOPIC, 'utf8');
+  readonly #request = new PutRequest();
+  readonly #result = new PutResult();
+  #text: Uint8Array = new Uint8Array(1024);
+
+  constructor(state: TimerState) {
+    this.#state = state;
+    const request = this.#request;
+    request.storeHost = state.storeHost;
+    request.waitStoreMsgOK = false;
+    request.isOwn = true;
+  }
+
+  /**
+   * Delivers a message. Returns where its record ends in the CommitLog, DROPPED, or RETRY. Changes the properties of
+   * `message`. `enqueueMs` is undefined for a message that has waited in RocksDB.
+   */
+  deliver(message: TimerRecord, enqueueMs: string | undefined, roll: boolean): number {
+    const state = this.#state;
+    const request = this.#request;
+    const result = this.#result;
+    const { realTopic, record } = message;
+    request.topic = TIMER_TOPIC;
+    request.topicBytes = this.#timerTopic;
+    request.queueId = record.queueId;
+    if (!roll) {
+      if (!realTopic.isGood || !hasQueue(message)) {
+        const queue = message.properties.get(REAL_QID) ?? '';
+        state.setAside(message, `its real topic is ${realTopic.name}, queue ${queue}`);
+        return DROPPED;
+      }
+      request.topic = realTopic.name;
+      request.topicBytes = realTopic.bytes;
+      request.queueId = message.number(REAL_QID);
+    }
+    this.#stamp(message, enqueueMs, roll);
+    request.flag = record.flag;
+    request.sysFlag = record.sysFlag;
+    request.bornTimestamp = record.bornTimestamp;
+    request.bornHost = copyBytes(message.bytes, record.bornHostStart, record.bornHostEnd);
+    request.reconsumeTimes = record.reconsumeTimes;
+    request.body = message.bytes;
+    request.bodyStart = record.bodyStart;
+    request.bodyEnd = record.bodyEnd;
+    result.reason = '';
+    state.sink.put(request, result);
+    switch (result.status) {
+      case PutMessageStatus.PUT_OK:
+        state.changed = true;
+        if (roll) state.figures.rolled++;
+        else {
+          state.figures.delivered++;
+          state.stats.events?.timerDelivered(realTopic.name);
+        }
+        // After a downtime the copy's own slot may be over already. It must not be passed before the copy is in it,
+        // or the copy would be delivered without the delete order that waits there.
+        if (roll && enqueueMs !== undefined) state.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
+        state.deliveredEnd = result.wroteOffset + result.wroteBytes;
+        return state.deliveredEnd;
+      case PutMessageStatus.MESSAGE_ILLEGAL:
+      case PutMessageStatus.PROPERTIES_SIZE_EXCEEDED:
+        state.setAside(message, `${request.topic} cannot take it: ${result.reason}`);
+        return DROPPED;
+      case PutMessageStatus.UNKNOWN_ERROR:
+        if (!state.config.timerSkipUnknownError) return RETRY;
+        state.setAside(message, result.reason);
+        return DROPPED;
+      default:
+        state.seldom.warn('put', `timer messages wait: ${putStatusName(result.status)} ${result.reason}`);
+        return RETRY;
+    }
+  }
+
+  /** Writes the properties, including those of this delivery, into the request. */
+  #stamp(message: TimerRecord, enqueueMs: string | undefined, roll: boolean): void {
+    const request = this.#request;
+    const { properties } = message;
+    // The checksum is valid only for the original record.
+    properties.removeNamed(CRC32);
+    if (enqueueMs !== undefined) this.#stampTimes(message, enqueueMs, roll);
+    else if (roll) properties.put(TIMER_ROLL_LABEL, ROLLED);
+    else for (const name of [REAL_TOPIC, REAL_QID, TIMER_ROLL_LABEL]) properties.removeNamed(name);
+    const bytes = properties.bytes();
+    if (bytes > this.#text.length) this.#text = new Uint8Array(2 * bytes);
+    request.properties = this.#text;
+    request.propertiesEnd = properties.write(this.#text, 0);
+  }
+
+  /**
+   * Adds the properties of a message that has waited in the wheel. As in RocketMQ, it keeps REAL_TOPIC and REAL_QID.
+   */
+  #stampTimes(message: TimerRecord, enqueueMs: string, roll: boolean): void {
+    const enqueued = this.#enqueued;
+    const dequeued = this.#dequeued;
+    const { properties } = message;
+    properties.putPair(enqueued.name, enqueued.pair, enqueued.set(enqueueMs));
+    if (roll) {
+      const times = message.number(TIMER_ROLL_TIMES);
+      properties.put(TIMER_ROLL_TIMES, Buffer.from(String((Number.isNaN(times) ? 0 : times) + 1)));
+    }
+    properties.putPair(dequeued.name, dequeued.pair, dequeued.set(String(this.#state.clock.now())));
+  }
+
+  /**
+   * Waits until deliveries are written, given their ends in the CommitLog. Returns the index of the first lost one, or
+   * -1. It must be called before any pause, since other records take the offsets of lost ones.
+   */
+  async firstLost(ends: readonly number[]): Promise<number> {
+    const { sink, seldom } = this.#state;
+    const end = ends.reduce((a, b) => Math.max(a, b), 0);
+    if (end === 0) return -1;
+    const [status, reason] = await new Promise<[PutMessageStatus, string]>((resolve) =>
+      sink.whenDurable(end, false, (...outcome) => resolve(outcome)),
+    );
+    if (status === PutMessageStatus.PUT_OK) return -1;
+    seldom.warn('lost', `timer messages that were due are not written and are delivered again: ${reason}`);
+    const { committed } = sink.watermarks;
+    return ends.findIndex((one) => one > committed);
+  }
+}
+
+/** Returns whether REAL_QID is a valid queue id: one to nine digits, without a sign. */
+function hasQueue({ properties }: TimerRecord): boolean {
+  const index = properties.find(REAL_QID);
+  if (index < 0) return false;
+  const bytes = properties.sourceOf(index);
+  const start = properties.valueStart(index);
+  const end = properties.valueEnd(index);
+  if (end - start > QUEUE_DIGITS) return false;
+  for (let at = start; at < end; at++) if (bytes[at]! < 0x30 || bytes[at]! > 0x39) return false;
+  return true;
+}

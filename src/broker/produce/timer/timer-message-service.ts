@@ -1,0 +1,579 @@
+// Delivers timed messages: those with an arbitrary delay or delivery time. When such a message is stored, it is
+// redirected to the timer's own topic (timer-put.ts). This service reads that topic, sorts the messages into the slots
+// of a timer wheel, and stores each in its real topic when it is due.
+//
+//   timer-queue    timer's topic ─► message ─► unit in the timer log, linked to a slot of the wheel
+//                                   └ a message that is already late is delivered immediately
+//   slot-delivery  slot is over ─► its units, oldest first ─► real topic
+//                                                             └ or another round, if due beyond the wheel's range
+//   timer-saving   once a second, after changes: sync log ─► sync wheel ─► checkpoint, never ahead of what is synced
+//
+// With RocksDB, a message can wait in a row instead of the wheel (timeline.ts).
+//
+// A slot covers one tick (`timerPrecisionMs`, by default a second) and is delivered when its tick is over. So messages
+// are never early, and at most one tick late. The service sleeps until the next slot that has messages.
+//
+// RocketMQ's TimerMessageStore uses six polling threads. It drops a message after three failed puts, whereas here the
+// message waits. In RocketMQ a damaged message stops all others; here it is set aside, logged and counted.
+
+import {
+  errorText,
+  everyLive,
+  GantryError,
+  type JsonObject,
+  RETRY_MS,
+  SeldomWarning,
+  type Timer,
+  waitFor,
+} from '../../../common/index.ts';
+import { decodeMessages } from '../../../message/index.ts';
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import { type Removal, type RetentionFloor, readIdleTimer, recoverTimer } from '../../../store/index.ts';
+import type { Adoption, ConfigDependencies } from '../../base/config-manager.ts';
+import { OwnLog } from '../../base/own-log.ts';
+import { MetricsRevision } from './metrics-revision.ts';
+import { decodeProgress, encodeLiveProgress, encodeProgress } from './peer-progress.ts';
+import { RecallOrders } from './recall-orders.ts';
+import { RecordFetch } from './record-fetch.ts';
+import { RollCheck } from './roll-check.ts';
+import { RowRolling } from './row-rolling.ts';
+import { SlotDelivery, type SlotDependencies } from './slot-delivery.ts';
+import { TimerDelivery } from './timer-delivery.ts';
+import { TimerFigures } from './timer-figures.ts';
+import { TimerMetrics } from './timer-metrics.ts';
+import { timerPrecision } from './timer-put.ts';
+import { TimerQueue } from './timer-queue.ts';
+import { TimerRetention } from './timer-retention.ts';
+import { TimerSaving } from './timer-saving.ts';
+import { type TimerDependencies, TimerState } from './timer-state.ts';
+
+/** This many ticks are searched for the next slot with messages. */
+const HORIZON_TICKS = 4096;
+/** A new copy waits at most this many ms for its wheel before it counts as in sync. */
+const ADOPTION_MS = 2000;
+
+/** The parts of a running timer. */
+interface Work extends SlotDependencies {
+  readonly slotDelivery: SlotDelivery;
+  readonly saving: TimerSaving;
+  readonly revision: MetricsRevision;
+  readonly rolling: RowRolling;
+}
+
+/** Where the CommitLog and the timer's queue ended right after a truncation. */
+interface Cut {
+  readonly logEnd: number;
+  readonly queueMax: number;
+}
+
+/** The timer's progress. */
+export interface TimerPosition {
+  /** All messages before this queue offset are in the wheel, or were late and are delivered. */
+  readonly queueOffset: number;
+  /** All slots before this time, in ms since 1970, are delivered. */
+  readonly readMs: number;
+  /** The slot that is being delivered, or -1. New messages for it go into the next slot. */
+  readonly slotMs: number;
+  readonly precisionMs: number;
+}
+
+export class TimerMessageService implements RetentionFloor {
+  readonly name = 'timer messages';
+  readonly metrics: TimerMetrics;
+  readonly log: OwnLog;
+  readonly figures: TimerFigures = new TimerFigures();
+  readonly precisionMs: number;
+  readonly #configDeps: ConfigDependencies;
+  readonly #deps: TimerDependencies;
+  #work: Work | undefined;
+  #retention: TimerRetention | undefined;
+  #rollCheck: RollCheck | undefined;
+  #slotDone: Promise<void> = Promise.resolve();
+  /** Before the slot `#drainFor` is delivered, the queue must be read up to `#drainTo`. */
+  #drainFor = -1;
+  #drainTo = 0;
+  /** Nothing is delivered before this time, in ms since 1970. */
+  #startAt = 0;
+  #wakeTimer: Timer | undefined;
+  #wakeMs = Number.POSITIVE_INFINITY;
+  #beatTimer: Timer | undefined;
+  /** The time of the last progress line in the log. */
+  #loggedMs = 0;
+
+  constructor(configDeps: ConfigDependencies, deps: TimerDependencies) {
+    this.#configDeps = configDeps;
+    this.#deps = deps;
+    this.log = new OwnLog(deps.store);
+    this.precisionMs = timerPrecision(deps.config);
+    this.metrics = new TimerMetrics(configDeps);
+  }
+
+  /** Returns whether the timer is switched on and loaded. */
+  get enabled(): boolean {
+    return this.#work !== undefined;
+  }
+
+  /** Returns undefined if the timer is off. */
+  get position(): TimerPosition | undefined {
+    if (this.#work === undefined) return undefined;
+    const { state } = this.#work;
+    const readMs = state.appendedMs();
+    const { queueOffset, slotMs } = state;
+    return { queueOffset, readMs, slotMs, precisionMs: this.precisionMs };
+  }
+
+  /** Returns whether a delivery waits for RocksDB. */
+  get readsRows(): boolean {
+    return this.#work?.state.timeline?.isReading === true;
+  }
+
+  /** Returns the number of messages that are due in the tick starting at `timeMs`. */
+  pendingAt(timeMs: number): number {
+    return this.#work?.state.slots.pendingAt(timeMs) ?? 0;
+  }
+
+  /**
+   * Groups the waiting messages into intervals by their due times. `timesMs` are the ascending ends of the intervals,
+   * and the result has the number of messages in each.
+   */
+  dueBefore(timesMs: readonly number[]): number[] {
+    if (this.#work === undefined) return [];
+    const { state } = this.#work;
+    let from = state.readMs;
+    return timesMs.map((timeMs) => {
+      const to = state.tick(timeMs);
+      let count = 0;
+      for (let at = state.next(from, to); at >= 0; at = state.next(at + this.precisionMs, to)) {
+        count += Math.max(0, this.pendingAt(at));
+      }
+      from = Math.max(from, to);
+      return count;
+    });
+  }
+
+  /** Returns the checkpoint file's content, for a slave, or undefined if the timer is off. */
+  get checkpoint(): Uint8Array | undefined {
+    return this.#work && encodeProgress(this.#work.state);
+  }
+
+  /**
+   * Works like `checkpoint`, but includes progress that is not saved yet. A slave may use the result only once it has
+   * copied the log up to where it ends now.
+   */
+  liveProgress(): Uint8Array | undefined {
+    return this.#work && encodeLiveProgress(this.#work.state, this.#work.queue.isRecovering);
+  }
+
+  get dataVersion(): { stateVersion: number } | undefined {
+    return this.#work?.state.checkpoint;
+  }
+
+  /** Returns the figures for the runtime information, under RocketMQ's names. */
+  runtime(): Record<string, string> {
+    const rates = this.figures.rates();
+    if (this.#work === undefined) {
+      return { timerReadBehind: '0', timerOffsetBehind: '0', timerCongestNum: '0', ...rates };
+    }
+    const { state } = this.#work;
+    state.advance();
+    return {
+      timerReadBehind: String(Math.floor((state.clock.now() - state.readMs) / 1000)),
+      timerOffsetBehind: String(state.store.maxOffsetInQueue(TIMER_TOPIC, 0) - state.queueOffset),
+      timerCongestNum: String(
+        state.wheel.countFrom(state.readMs) + (state.timeline?.slots.countFrom(state.readMs) ?? 0),
+      ),
+      ...rates,
+      ...this.figures.own(),
+      ...(state.timeline && { gantryTimerEngine: state.timeline.isChosen ? 'ROCKSDB_TIMELINE' : 'FILE_TIME_WHEEL' }),
+    };
+  }
+
+  /**
+   * Opens and repairs the timer's files. With `timerWheelEnable` off, they are only read, to find out what retention
+   * must keep.
+   * @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, IO, DISK_FULL.
+   */
+  async load(cut?: Cut): Promise<void> {
+    const { config, store } = this.#deps;
+    const { clock, fs, logger } = this.#configDeps;
+    if (!config.timerWheelEnable) {
+      this.#retention = this.#retentionOfIdle();
+      return;
+    }
+    try {
+      this.metrics.load();
+    } catch (error) {
+      logger.warn(`the timer's figures start from 0: ${errorText(error)}`);
+    }
+    const root = store.config.storePathRootDir;
+    const options = { fs, logger, root, precisionMs: this.precisionMs, logFileBytes: config.mappedFileSizeTimerLog };
+    const { rows } = store;
+    const files = await recoverTimer(options, {
+      logEnd: store.watermarks.wrote,
+      queueMin: store.minOffsetInQueue(TIMER_TOPIC, 0),
+      queueMax: store.maxOffsetInQueue(TIMER_TOPIC, 0),
+      ...cut,
+      nowMs: clock.now(),
+      ordinalOf: (offset, size) => this.#queueOffsetOf(offset, size),
+    });
+    const recovered = { ...files, knownOffset: Math.max(files.knownOffset, rows?.timer.knownOffset ?? 0) };
+    const queueMax = store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    const state: TimerState = new TimerState(this.#configDeps, this.#deps, this, recovered, queueMax, {
+      isCut: cut !== undefined,
+      wakeBy: (timeMs) => {
+        if (timeMs < this.#wakeMs) this.#sleepUntil(state, timeMs);
+      },
+    });
+    const { timeline } = state;
+    // A full disk does not prevent the start. The failure is logged, and the next save tries again.
+    await timeline?.save(timeline.doneMs, state.queueOffset).catch(() => {});
+    const delivery = new TimerDelivery(state);
+    const queue = new TimerQueue(state, delivery, recovered, () => this.#wake());
+    const fetch = new RecordFetch(store, clock);
+    const deps = { state, queue, delivery, fetch, orders: new RecallOrders(state, fetch) };
+    const revision = new MetricsRevision(state);
+    const saving = new TimerSaving(state, queue, recovered, () => {
+      this.figures.sample(clock.now());
+      revision.reviseIfDue();
+    });
+    this.#retention = new TimerRetention(saving, clock, state.seldom);
+    this.#work = {
+      ...deps,
+      slotDelivery: new SlotDelivery(deps),
+      saving,
+      revision,
+      rolling: new RowRolling(state, delivery),
+    };
+    this.figures.sample(clock.now());
+  }
+
+  /**
+   * Returns the progress of a timer that is switched off. If its files are unreadable, retention doesn't wait for the
+   * messages in them.
+   */
+  #retentionOfIdle(): TimerRetention | undefined {
+    const { clock, fs, logger } = this.#configDeps;
+    const { config, store } = this.#deps;
+    try {
+      const { log, queueOffset, readMs } = readIdleTimer(
+        fs,
+        store.config.storePathRootDir,
+        config.mappedFileSizeTimerLog,
+      );
+      const progress = { log, queueOffset, doneMs: readMs };
+      return new TimerRetention(progress, clock, new SeldomWarning(clock, logger));
+    } catch (error) {
+      if (!(error instanceof GantryError)) throw error;
+      logger.warn(`what waits in the timer's files is not known, and is not kept from removal: ${error.message}`);
+      return undefined;
+    }
+  }
+
+  async #queueOffsetOf(offset: number, size: number): Promise<number | undefined> {
+    const { store } = this.#deps;
+    // A start must not depend on the bucket. So a record before the start of the local log is not fetched, and reading
+    // resumes where the checkpoint says.
+    const record = offset < store.watermarks.minimum ? undefined : await store.recordAt(offset);
+    if (record === undefined || record.length !== size) return undefined;
+    const [message] = decodeMessages(record);
+    if (message?.topic !== TIMER_TOPIC) return undefined;
+    const isQueued = message.queueOffset < store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    return isQueued || offset >= store.watermarks.dispatched ? message.queueOffset : undefined;
+  }
+
+  /** Starts to read and deliver. */
+  start(): void {
+    if (this.#work === undefined) return;
+    const { state } = this.#work;
+    // A slave that becomes master first reads the rest of the queue, before it delivers anything. That rest may hold
+    // delete orders for messages that are already due.
+    if (state.follows) state.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    state.follows = false;
+    this.#run(this.#work);
+  }
+
+  /**
+   * Starts as the timer of a slave. It delivers nothing, and its progress moves only when `adopt` is called with the
+   * master's progress.
+   */
+  follow(): void {
+    if (this.#work === undefined) return;
+    this.#work.state.follows = true;
+    this.#run(this.#work);
+  }
+
+  /**
+   * Finds out how much of its master's progress a slave may adopt. Returns false if a truncation or a change of role has
+   * made that progress void meanwhile.
+   * @internal
+   * @throws GantryError RESPONSE.
+   */
+  async checkRolls(checkpoint: Uint8Array): Promise<boolean> {
+    const [state, check] = [this.#work?.state, this.#rollCheck];
+    if (!state?.running) return false;
+    const { readMs, queueOffset } = decodeProgress(checkpoint);
+    await check?.run({ readMs: state.tick(Math.min(readMs, state.clock.now())), queueOffset });
+    return check === this.#rollCheck;
+  }
+
+  /**
+   * Takes over the progress of another broker of the group: all of it while this timer follows that broker, or what is
+   * further, which a master does before its timer starts.
+   * @throws GantryError RESPONSE.
+   */
+  adopt(checkpoint: Uint8Array, metrics: JsonObject | undefined, what: Adoption, isForeign = false): void {
+    if (this.#work === undefined || !(this.#work.state.running || what === 'further')) return;
+    const { state, queue } = this.#work;
+    const progress = decodeProgress(checkpoint);
+    state.hasForeignMaster = isForeign;
+    const passedMs = state.tick(Math.min(progress.readMs, state.clock.now()));
+    const readMs = what === 'all' ? (this.#rollCheck?.limit(passedMs) ?? passedMs) : passedMs;
+    if (readMs === 0 || (what === 'further' && readMs <= state.readMs)) return;
+    // The other broker has never seen some messages of this wheel, so its time says nothing about them.
+    if (what === 'further' && progress.queueOffset < state.queueOffset) return;
+    if (metrics !== undefined) this.metrics.replace(metrics);
+    if (readMs === state.readMs && progress.queueOffset === state.queueOffset) return;
+    Object.assign(state.checkpoint, progress.version);
+    state.readMs = readMs;
+    state.timeline?.adopt(readMs);
+    state.changed = true;
+    queue.adopt(Math.min(progress.queueOffset, state.store.maxOffsetInQueue(TIMER_TOPIC, 0)), readMs);
+    queue.noted(0);
+  }
+
+  /**
+   * Saves the progress that a new copy has adopted. Without it, a start after a crash would deliver all timed messages
+   * of the log again. A long queue is not waited for: the regular saves cover it.
+   * @throws GantryError IO, DISK_FULL
+   */
+  async saveAdopted(): Promise<void> {
+    if (this.#work === undefined) return;
+    const { state, queue, saving } = this.#work;
+    const isCancelled = (): boolean => !state.running || !state.follows;
+    await waitFor(state.clock, () => queue.hasReadKnown, { limitMs: ADOPTION_MS, everyMs: 5, isCancelled });
+    if (!isCancelled()) await saving.saveNow();
+  }
+
+  /**
+   * The queue was truncated at `queueMax`. Returns true if the wheel names messages that are gone; `reload` must
+   * follow.
+   */
+  pauseAbove(queueMax: number): boolean {
+    if (this.#work === undefined) return this.#deps.config.timerWheelEnable;
+    const { state, queue, saving } = this.#work;
+    queue.adopt(Math.min(state.queueOffset, queueMax), state.readMs);
+    state.catchUpTo = Math.min(state.catchUpTo, queueMax);
+    this.#drainFor = -1;
+    this.#rollCheck = new RollCheck(state);
+    saving.forgetPending();
+    if (Math.max(state.queueOffset, queue.linked.to) <= queueMax) return false;
+    state.running = false;
+    return true;
+  }
+
+  /** Repairs the timer's files after a truncation of the log, and continues. @throws GantryError as `load`. */
+  async reload(cut: Cut): Promise<void> {
+    if (this.#work === undefined) return;
+    const { state } = this.#work;
+    await this.stop();
+    await this.#reopen(this.#work, cut);
+    if (state.follows) this.follow();
+    else this.start();
+  }
+
+  /**
+   * Is called after `stop`, when another broker becomes master. If that broker may lack some deliveries, the timer goes
+   * back to its last save. Otherwise it would skip those messages if it became master again.
+   * @throws GantryError as `load` does.
+   */
+  async forget(): Promise<void> {
+    if (this.#work === undefined) return;
+    const { state, saving } = this.#work;
+    if (state.deliveredEnd > this.log.keptEnd) return this.#reopen(this.#work);
+    state.deliveredEnd = 0;
+    saving.forgetPending();
+  }
+
+  async #reopen({ saving }: Work, cut?: Cut): Promise<void> {
+    await saving.close();
+    this.release();
+    // The timeline finds only rows that were counted, and the counts have gone with the timer that is closed.
+    const { store } = this.#deps;
+    const queueMax = cut?.queueMax ?? store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    await store.rows?.timer.load(cut?.logEnd ?? store.watermarks.wrote, queueMax);
+    await this.load(cut);
+  }
+
+  #run({ state, queue, slotDelivery }: Work): void {
+    slotDelivery.forgetRest();
+    this.#drainFor = -1;
+    this.#rollCheck = new RollCheck(state);
+    state.running = true;
+    this.#startAt = state.clock.now() + state.config.disappearTimeAfterStart;
+    this.#beatTimer = everyLive(
+      state.clock,
+      () => state.config.timerFlushIntervalMs,
+      () => this.#beat(),
+    );
+    queue.noted(0);
+  }
+
+  /** Stops reading and delivering. Resolves when the current slot is finished or interrupted. */
+  async stop(): Promise<void> {
+    if (this.#work === undefined) return;
+    this.#work.state.running = false;
+    this.#work.queue.stop();
+    this.#beatTimer?.cancel();
+    this.#wakeTimer?.cancel();
+    this.#wakeTimer = undefined;
+    this.#wakeMs = Number.POSITIVE_INFINITY;
+    await this.#slotDone;
+  }
+
+  /** Saves the exact progress. It is called after the store has closed, when all deliveries are on disk. */
+  async close(): Promise<void> {
+    if (this.#work === undefined) return;
+    const { state, saving, slotDelivery } = this.#work;
+    await saving.close(() => slotDelivery.shortenSlot());
+    await this.metrics.persistLast();
+    state.log.close();
+    this.#work = undefined;
+    await state.timeline?.rows.release();
+  }
+
+  /** Closes the timer's files unchanged, after a failed start. */
+  release(): void {
+    this.#work?.state.log.close();
+    void this.#work?.state.timeline?.rows.release();
+    this.#work = undefined;
+  }
+
+  /** Call this after a message was stored in the timer's topic. */
+  noted(): void {
+    this.#work?.queue.noted();
+  }
+
+  /**
+   * Recalls a message by the slot and key in its handle, with immediate effect. The caller stores the delete order that
+   * makes it permanent. Returns false if the slot is being delivered or already done.
+   */
+  cancel(slotMs: number, key: string): boolean {
+    return this.#work?.orders.cancel(slotMs, key) ?? false;
+  }
+
+  /** Undoes `cancel`, if its delete order could not be stored. */
+  uncancel(slotMs: number, key: string): void {
+    this.#work?.orders.uncancel(slotMs, key);
+  }
+
+  /** Counts in advance, between other work, what `needed` will return. */
+  async prepare(file: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void> {
+    await this.#retention?.prepare(file);
+  }
+
+  /** Returns how many of the messages that a removal would delete are still in the wheel or not read yet. */
+  needed(removal: Removal): number {
+    return this.#retention?.needed(removal) ?? 0;
+  }
+
+  /** Recounts how many messages wait for each topic. @throws GantryError IO. */
+  async reviseMetrics(): Promise<void> {
+    await this.#work?.revision.revise();
+  }
+
+  // --- When slots are delivered
+
+  #sleepUntil(state: TimerState, wakeMs: number): void {
+    if (!state.running) return;
+    this.#wakeTimer?.cancel();
+    this.#wakeMs = wakeMs;
+    this.#wakeTimer = state.clock.after(Math.max(0, wakeMs - state.clock.now()), () => {
+      this.#wakeTimer = undefined;
+      this.#wakeMs = Number.POSITIVE_INFINITY;
+      this.#wake();
+    });
+  }
+
+  /** Delivers the next slot that is over, or sleeps until there is one. */
+  #wake(): void {
+    const work = this.#work;
+    if (work === undefined) return;
+    const { state } = work;
+    if (!state.running || state.follows || state.slotMs >= 0 || state.config.timerStopDequeue || state.catchingUp)
+      return;
+    if (state.clock.now() < this.#startAt) {
+      this.#sleepUntil(state, this.#startAt);
+      return;
+    }
+    state.advance();
+    if (state.readMs < state.writeMs) {
+      if (this.#drained(work)) this.#slotDone = this.#deliverSlot(work);
+      return;
+    }
+    const horizonMs = state.readMs + HORIZON_TICKS * this.precisionMs;
+    const next = state.next(state.readMs, horizonMs);
+    this.#sleepUntil(state, next >= 0 ? next + this.precisionMs : horizonMs);
+  }
+
+  /**
+   * Returns whether the next slot may be delivered. First the queue must be read up to where it ended when the slot's
+   * time was over, because it may still contain messages and delete orders for this slot.
+   */
+  #drained({ state, queue }: Work): boolean {
+    if (this.#drainFor !== state.readMs) {
+      this.#drainFor = state.readMs;
+      this.#drainTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    }
+    if (state.queueOffset >= this.#drainTo || queue.blocked || state.takesNothing) return true;
+    queue.noted(0);
+    return false;
+  }
+
+  async #deliverSlot({ state, slotDelivery, orders }: Work): Promise<void> {
+    const slotMs = state.readMs;
+    state.slotMs = slotMs;
+    let done = false;
+    try {
+      done = await slotDelivery.deliver(slotMs);
+    } catch (error) {
+      state.seldom.warn(
+        'slot',
+        `timer: messages due at ${slotMs} cannot be delivered now (${errorText(error)}); they wait`,
+      );
+    }
+    state.slotMs = -1;
+    state.changed = true;
+    if (done) {
+      state.readMs = slotMs + this.precisionMs;
+      state.timeline?.pass(state.readMs);
+      orders.forget(slotMs);
+      this.#wake();
+    } else if (state.running) {
+      state.clock.after(RETRY_MS, () => this.#wake());
+    }
+  }
+
+  /** Runs every `timerFlushIntervalMs`. */
+  #beat(): void {
+    if (this.#work === undefined) return;
+    const { state, queue, saving, rolling } = this.#work;
+    if (state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset) queue.noted();
+    // The wake-up timer measures a duration, so it doesn't notice if the wall clock is set ahead.
+    if (state.slotMs < 0 && (this.#wakeTimer === undefined || state.clock.now() >= this.#wakeMs)) this.#wake();
+    saving.begin();
+    this.metrics.persistInSlices();
+    rolling.rollIfDue();
+    this.#logProgress(state);
+  }
+
+  /** Logs the progress. RocketMQ calls this line "Timer progress-check", and logs it at level info. */
+  #logProgress(state: TimerState): void {
+    const now = state.clock.now();
+    if (now - this.#loggedMs < state.config.timerProgressLogIntervalMs) return;
+    this.#loggedMs = now;
+    const behind = state.store.maxOffsetInQueue(TIMER_TOPIC, 0) - state.queueOffset;
+    state.logger.debug(
+      `the timer has come to ${new Date(state.readMs).toISOString()} and to message ${state.queueOffset} of its queue, ${behind} before its end`,
+    );
+  }
+}

@@ -1,0 +1,129 @@
+// Redirects a message with a timer property to the timer's topic when it is stored, or refuses it. RocketMQ calls this
+// HookUtils#checkIfTimerMessage and transformTimerMessage.
+
+import type { Clock, Random } from '../../../common/index.ts';
+import { isCounted, PropertyName } from '../../../message/index.ts';
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import { PutMessageStatus } from '../../../store/index.ts';
+import type { BrokerConfig } from '../../base/broker-config.ts';
+import { type Destination, delayLevelOf } from '../../base/internal-put.ts';
+
+const { TIMER_DELAY_SEC, TIMER_DELAY_MS, TIMER_DELIVER_MS, TIMER_DEL_UNIQKEY, TIMER_OUT_MS } = PropertyName;
+const PRECISIONS = [1000, 500, 200];
+const MIN_PRECISION = 100;
+
+/** The parts of the broker that are needed to redirect a message. */
+export interface TimerPutDependencies {
+  readonly config: BrokerConfig;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly timer: { pendingAt(timeMs: number): number };
+}
+
+/** Why a message is refused. */
+export interface TimerRefusal {
+  readonly status: PutMessageStatus;
+  readonly reason: string;
+}
+
+/** Returns the length of a tick in ms. As in RocketMQ, the setting is rounded down to 100, 200, 500 or 1000. */
+export function timerPrecision(config: BrokerConfig): number {
+  return PRECISIONS.find((precision) => config.timerPrecisionMs >= precision) ?? MIN_PRECISION;
+}
+
+/**
+ * Redirects a message with a timer property. Leaves other messages unchanged, as well as those that are already due. A
+ * delay level takes precedence (`applyDelayLevel`). After the put, `TimerMessageService.noted` must be called.
+ */
+export function applyTimer(deps: TimerPutDependencies, message: Destination): TimerRefusal | undefined {
+  const { properties } = message;
+  if (!isCounted(message.sysFlag) || message.topic === TIMER_TOPIC) return undefined;
+  if (delayLevelOf(properties) > 0 || properties.has(TIMER_OUT_MS)) return undefined;
+  const property = [TIMER_DELAY_SEC, TIMER_DELAY_MS, TIMER_DELIVER_MS].find((name) => properties.has(name));
+  if (property === undefined) return undefined;
+  const { config, clock } = deps;
+  if (!config.timerWheelEnable) return notEnabled(property);
+  const text = properties.get(property)!;
+  const value = /^[+-]?\d{1,19}$/.test(text) ? Number(text) : Number.NaN;
+  if (Number.isNaN(value)) return illegal(`${property} is ${JSON.stringify(text.slice(0, 40))}, a number is expected`);
+  const now = clock.now();
+  const deliver = property === TIMER_DELAY_SEC ? now + value * 1000 : property === TIMER_DELAY_MS ? now + value : value;
+  if (deliver <= now) {
+    return properties.has(TIMER_DEL_UNIQKEY) ? illegal(`${property}=${text} is ${now - deliver} ms ago`) : undefined;
+  }
+  const out = timerSlotOf(deps, deliver, now);
+  if (typeof out !== 'number') return out;
+  toTimerTopic(message, out);
+  return undefined;
+}
+
+/**
+ * Returns the slot for a message that is due at `deliver`, which must be later than `now`, or the reason for a refusal.
+ */
+export function timerSlotOf(deps: TimerPutDependencies, deliver: number, now: number): number | TimerRefusal {
+  const { config, timer } = deps;
+  if (!config.timerWheelEnable) return notEnabled(TIMER_DELIVER_MS);
+  const maxMs = config.timerMaxDelaySec * 1000;
+  if (deliver - now > maxMs)
+    return illegal(`the delay is ${deliver - now} ms, and timerMaxDelaySec is ${config.timerMaxDelaySec}`);
+  const precision = timerPrecision(config);
+  const out = deliver % precision === 0 ? deliver - precision : Math.floor(deliver / precision) * precision;
+  return congested(deps, timer.pendingAt(out)) ?? out;
+}
+
+/** Redirects a message to the timer's topic, with the slot `out`. */
+export function toTimerTopic(message: Destination, out: number): void {
+  const { properties } = message;
+  properties.set(TIMER_OUT_MS, String(out));
+  properties.set(PropertyName.REAL_TOPIC, message.topic);
+  properties.set(PropertyName.REAL_QID, String(message.queueId));
+  message.topic = TIMER_TOPIC;
+  message.queueId = 0;
+}
+
+/** Returns the key by which a delete order names a message. RocketMQ calls this buildDeleteKey. */
+export function deleteKey(config: BrokerConfig, topic: string, uniqKey: string): string {
+  return config.appendTopicForTimerDeleteKey ? `${topic}+${uniqKey}` : uniqKey;
+}
+
+/**
+ * Refuses some messages, chosen at random, when a slot has more than the limit, and all messages once it has twice the
+ * limit. The formula is that of RocketMQ's isReject: between the two bounds, the refused share falls as the slot fills.
+ */
+function congested({ config, random }: TimerPutDependencies, pending: number): TimerRefusal | undefined {
+  const limit = config.timerCongestNumEachSlot;
+  if (pending <= limit) return undefined;
+  const refused = pending >= limit * 2 || random.int(1000) > (1000 * (pending - limit)) / (limit + 0.1);
+  if (!refused) return undefined;
+  return {
+    status: PutMessageStatus.WHEEL_TIMER_FLOW_CONTROL,
+    reason: `${pending} messages are due then, and timerCongestNumEachSlot is ${limit}`,
+  };
+}
+
+function notEnabled(property: string): TimerRefusal {
+  return { status: PutMessageStatus.WHEEL_TIMER_NOT_ENABLE, reason: `property ${property}; delay levels work` };
+}
+
+function illegal(reason: string): TimerRefusal {
+  return { status: PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL, reason };
+}
+
+/** Returns RocketMQ's text for a refusal. */
+export function timerRemark(config: BrokerConfig, status: PutMessageStatus): string {
+  const limit = config.timerCongestNumEachSlot;
+  switch (status) {
+    case PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL:
+      return (
+        'timer message illegal, the delay time should not be bigger than the max delay ' +
+        `${config.timerMaxDelaySec * 1000}ms; or if set del msg, the delay time should be bigger than the current time`
+      );
+    case PutMessageStatus.WHEEL_TIMER_FLOW_CONTROL:
+      return (
+        `timer message is under flow control, max num limit is ${limit * 2} or the current value is greater than ${limit} ` +
+        `and less than ${limit * 2}, trigger random flow control`
+      );
+    default:
+      return `accurate timer message is not enabled, timerWheelEnable is ${config.timerWheelEnable}`;
+  }
+}

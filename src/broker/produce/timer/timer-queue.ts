@@ -1,0 +1,323 @@
+// Reads the messages of the timer's topic in order, and puts them into the timer wheel.
+
+import { assert, errorText, RETRY_MS, type Timer } from '../../../common/index.ts';
+import { MATCH_ALL } from '../../../filter/index.ts';
+import { nameBytes, PropertyName } from '../../../message/index.ts';
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import { GetMessageStatus, GetResult, type RecoveredTimer } from '../../../store/index.ts';
+import { RolledCopies } from './rolled-copies.ts';
+import { RETRY, type TimerDelivery } from './timer-delivery.ts';
+import { NO_TOPIC, TimerRecord } from './timer-record.ts';
+import type { TimerState } from './timer-state.ts';
+
+/** The time in ms between a put and the next read. */
+const LOOK_MS = 5;
+/** These two limit one read. */
+const LOOK_MESSAGES = 256;
+const LOOK_BYTES = 1024 * 1024;
+/** As in RocketMQ, TIMER_ENQUEUE_MS has this value for a message that was never in the wheel. */
+const NEVER_ENQUEUED = '9223372036854775807';
+/** Larger read buffers are not kept for the next read. */
+const KEPT_BYTES = 256 * 1024;
+const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
+const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
+const NO_BYTES = Buffer.alloc(0);
+
+export class TimerQueue {
+  /** The messages in [from, to) are read again, but are in the wheel already. */
+  readonly linked: { readonly from: number; readonly to: number };
+  readonly #state: TimerState;
+  readonly #delivery: TimerDelivery;
+  readonly #wake: () => void;
+  readonly #result = new GetResult();
+  /**
+   * Messages before this offset have been read once already, before the last restart or by the master. Those whose slot
+   * is before `#handledMs` were also delivered, and are skipped now.
+   */
+  #knownOffset: number;
+  #handledMs: number;
+  /**
+   * This is used for messages that the master has read, and for those that are read again after a start. One that was
+   * due beyond the wheel's range may have been stored again since, for another round. That copy comes later in the
+   * queue, and only one of the two may go into the wheel. So the first such message starts a search for copies.
+   * Retention, recovery and RocketMQ rely on units in the order of the queue, so nothing is linked until it has ended.
+   */
+  #copies: RolledCopies;
+  #isRecovering: boolean;
+  #isSearching = false;
+  #looking = false;
+  #blocked = false;
+  #timer: Timer | undefined;
+  readonly #record = new TimerRecord();
+  /** This buffer is reused for every read. */
+  #bytes: Buffer = NO_BYTES;
+  /** Messages of the current read that were already late, and where their deliveries end in the CommitLog. */
+  #late: Uint8Array[] = [];
+  #lateEnds: number[] = [];
+
+  /** `wake` is called when slots may be delivered. */
+  constructor(state: TimerState, delivery: TimerDelivery, recovered: RecoveredTimer, wake: () => void) {
+    this.#state = state;
+    this.#delivery = delivery;
+    this.#knownOffset = recovered.knownOffset;
+    this.#handledMs = recovered.readMs;
+    this.linked = { from: recovered.queueOffset, to: recovered.linkedOffset ?? 0 };
+    this.#wake = wake;
+    this.#copies = new RolledCopies(state);
+    this.#isRecovering = state.catchingUp;
+  }
+
+  /**
+   * Returns whether reading is stuck at a message. Either its place in the wheel still holds undelivered messages from
+   * the wheel's previous revolution, or the message could not be stored.
+   */
+  get blocked(): boolean {
+    return this.#blocked;
+  }
+
+  /** Whether the queue is being read up to where it ended at the start. The saved progress stays as it is meanwhile. */
+  get isRecovering(): boolean {
+    return this.#isRecovering;
+  }
+
+  /** Whether the wheel has all messages that the master had read, as far as `adopt` has told. */
+  get hasReadKnown(): boolean {
+    return this.#state.queueOffset >= this.#knownOffset && !this.isRecovering;
+  }
+
+  /** Reads the queue after a delay of `ms`, unless a read is in progress or planned. */
+  noted(ms: number = LOOK_MS): void {
+    if (this.#state.running && this.#timer === undefined && !this.#looking) this.#lookSoon(ms);
+  }
+
+  /**
+   * Takes another broker's progress: it has read the messages before `offset`, and delivered those due before `readMs`.
+   */
+  adopt(offset: number, readMs: number): void {
+    // What was found beyond that offset may have been truncated.
+    if (offset < Math.max(this.#knownOffset, this.#copies.to)) this.#copies = new RolledCopies(this.#state);
+    this.#knownOffset = offset;
+    this.#handledMs = readMs;
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #lookSoon(ms: number): void {
+    this.#timer?.cancel();
+    this.#timer = this.#state.clock.after(ms, () => {
+      this.#timer = undefined;
+      this.#look();
+    });
+  }
+
+  #look(): void {
+    const state = this.#state;
+    if (!state.running || this.#looking) return;
+    if (state.takesNothing) {
+      state.catchUpTo = 0;
+      // No progress is saved during a recovery, so it must not wait for messages that were never read.
+      if (state.queueOffset >= this.#knownOffset) this.#caughtUp();
+      return this.#wake();
+    }
+    if (state.follows && state.queueOffset >= this.#knownOffset) return this.#caughtUp();
+    this.#looking = true;
+    try {
+      this.#step();
+    } catch (error) {
+      this.#lookFailed(error);
+    }
+  }
+
+  #lookFailed(error: unknown): void {
+    const { running, queueOffset, seldom } = this.#state;
+    this.#looking = false;
+    seldom.warn('look', `the timer's queue cannot be read at ${queueOffset} (${errorText(error)}); it is tried again`);
+    if (running) this.#lookSoon(RETRY_MS);
+  }
+
+  #step(): void {
+    const state = this.#state;
+    const { store } = state;
+    const result = this.#result;
+    const again = (error?: unknown): void => {
+      if (error !== undefined) return this.#lookFailed(error);
+      this.#looking = false;
+      this.#look();
+    };
+    if (state.timeline?.isFull) return void state.timeline.rows.timer.write().then(() => again(), again);
+    if (this.#isSearching) return void this.#search(this.#copies).then(() => again(), again);
+    const request = {
+      topic: TIMER_TOPIC,
+      queueId: 0,
+      offset: state.queueOffset,
+      maxMessages: state.follows ? Math.min(LOOK_MESSAGES, this.#knownOffset - state.queueOffset) : LOOK_MESSAGES,
+      maxBytes: LOOK_BYTES,
+      filter: MATCH_ALL,
+    };
+    if (!store.select(request, result, again)) return;
+    const next = result.nextBeginOffset;
+    if (result.status === GetMessageStatus.FOUND) {
+      assert(next > request.offset, "the timer's queue is read in the order of its offsets", state.logger);
+      if (this.#bytes.length < result.totalBytes) this.#bytes = Buffer.allocUnsafe(result.totalBytes);
+      if (!store.copyRecords(result, this.#bytes, 0, again)) return;
+      const reached = this.#take(this.#bytes, next);
+      if (this.#bytes.length > KEPT_BYTES) this.#bytes = NO_BYTES;
+      const goesOn = reached === next || this.#isSearching;
+      if (this.#late.length === 0) return this.#taken(reached, goesOn);
+      void this.#settleLate().then((settled) => {
+        if (settled) this.#taken(reached, goesOn);
+        else this.#looking = false;
+      });
+    } else if (next > state.queueOffset) {
+      state.logger.warn(`timer: messages ${state.queueOffset} to ${next - 1} of its queue are gone or corrupt`);
+      this.#taken(next, true);
+    } else {
+      state.queueOffset = next;
+      this.#looking = false;
+      // There are messages that are stored but not readable yet.
+      const hasMore = store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset;
+      if (!hasMore || !state.catchingUp) this.#caughtUp();
+      if (hasMore) this.#lookSoon(LOOK_MS);
+      this.#wake();
+    }
+  }
+
+  /**
+   * Ends a read that has handled all messages before `offset`. If `whole` is false, the next message must be tried
+   * again.
+   */
+  #taken(offset: number, whole: boolean): void {
+    const state = this.#state;
+    state.queueOffset = offset;
+    state.changed = true;
+    this.#looking = false;
+    this.#blocked = !whole;
+    if (!whole) this.#lookSoon(RETRY_MS);
+    else {
+      if (!state.catchingUp) this.#caughtUp();
+      state.clock.soon(() => this.#look());
+    }
+    if (!state.catchingUp) this.#wake();
+  }
+
+  /** Everything that was in the queue at startup has been read. */
+  #caughtUp(): void {
+    this.#state.catchUpTo = 0;
+    this.#isRecovering = false;
+    // This frees the copies once none of them comes after the next message.
+    this.#copies.cover(this.#state.queueOffset + 1);
+  }
+
+  /**
+   * Handles the messages of a read in order. Returns the next offset, or that of a message that must be tried again.
+   * Invalid messages don't stop the others.
+   */
+  #take(bytes: Uint8Array, next: number): number {
+    const { count, sizes, positions } = this.#result;
+    const message = this.#record;
+    this.#state.advance();
+    for (let i = 0, at = 0; i < count; at += sizes[i++]!) {
+      if (!message.open(bytes, at, at + sizes[i]!)) {
+        this.#state.setAside({ queueOffset: -1, physicalOffset: positions[i]!, messageId: '' }, 'it is no message');
+      } else if (!this.#takeOne(message)) return message.queueOffset;
+    }
+    return next;
+  }
+
+  #takeOne(message: TimerRecord): boolean {
+    const state = this.#state;
+    const dueMs = message.number(TIMER_OUT_MS);
+    if (Number.isNaN(dueMs) || message.realTopic === NO_TOPIC) {
+      const text = message.properties.get(TIMER_OUT_MS);
+      const topic = message.realTopic === NO_TOPIC ? undefined : message.realTopic.name;
+      state.setAside(message, `TIMER_OUT_MS is ${text}, REAL_TOPIC is ${topic}`);
+      return true;
+    }
+    const slotMs = state.tick(dueMs);
+    const known = message.queueOffset < this.#knownOffset;
+    if (known && slotMs < this.#handledMs) return true;
+    try {
+      if (slotMs >= state.openFrom && state.timeline?.take(message, dueMs)) return true;
+    } catch (error) {
+      state.timeline?.rows.report(error);
+      state.catchUpTo = 0;
+      return false;
+    }
+    if ((known || this.#isRecovering) && this.#mayBeRolled(message, slotMs)) {
+      if (this.#copies.has(message)) return true;
+      this.#isSearching = this.#copies.to < this.#searchEnd;
+      if (this.#isSearching) return false;
+    }
+    if (slotMs < state.openFrom) {
+      if (message.isOrder) return true;
+      if (slotMs !== state.slotMs) return this.#deliverLate(message);
+      // Its slot is being delivered, so the message goes into the next one.
+      state.slots.link(message, slotMs + state.precisionMs);
+      state.noteMove(slotMs + state.precisionMs, true);
+      return true;
+    }
+    if (message.queueOffset >= this.linked.from && message.queueOffset < this.linked.to) return true;
+    if (state.slots.isOccupied(message, slotMs)) {
+      state.catchUpTo = 0;
+      return false;
+    }
+    state.slots.link(message, slotMs);
+    state.stats.events?.timerEnqueued(message.realTopic.name, dueMs - message.record.bornTimestamp);
+    return true;
+  }
+
+  /** Delivers a late message without the wheel. Returns false if it must be tried again. */
+  #deliverLate(message: TimerRecord): boolean {
+    const end = this.#delivery.deliver(message, NEVER_ENQUEUED, false);
+    if (end > 0) {
+      this.#late.push(message.copy());
+      this.#lateEnds.push(end);
+    }
+    return end !== RETRY;
+  }
+
+  /**
+   * Waits until late messages are written, and repeats lost ones, before the queue's next messages are read. Returns
+   * false if a stop interrupted it.
+   */
+  async #settleLate(): Promise<boolean> {
+    for (const again: Uint8Array[] = []; ; ) {
+      const lost = await this.#delivery.firstLost(this.#lateEnds);
+      if (lost >= 0) again.unshift(...this.#late.slice(lost));
+      this.#late = [];
+      this.#lateEnds = [];
+      if (again.length === 0) return true;
+      await this.#state.pause(RETRY_MS);
+      if (!this.#state.running || this.#state.follows) return false;
+      while (again.length > 0 && this.#deliverLate(this.#opened(again[0]!))) again.shift();
+    }
+  }
+
+  #opened(bytes: Uint8Array): TimerRecord {
+    this.#record.open(bytes, 0, bytes.length);
+    return this.#record;
+  }
+
+  /** Without an id, equal messages can't be told from each other. They count as not rolled, which may repeat them. */
+  #mayBeRolled({ properties, storeTimestamp }: TimerRecord, slotMs: number): boolean {
+    const { precisionMs, slots } = this.#state;
+    return slotMs - storeTimestamp >= slots.windowMs - precisionMs && properties.find(UNIQ_KEY) >= 0;
+  }
+
+  /** A copy that came from a master which has not read it may still be truncated. */
+  get #searchEnd(): number {
+    const { catchUpTo, follows } = this.#state;
+    return follows || !this.#isRecovering ? this.#knownOffset : catchUpTo;
+  }
+
+  /** Takes one step of the search for copies. */
+  async #search(copies: RolledCopies): Promise<void> {
+    const end = this.#searchEnd;
+    copies.cover(this.#state.queueOffset);
+    this.#isSearching = await copies.readOn(end);
+    if (!this.#isSearching) copies.to = Math.max(copies.to, end);
+  }
+}

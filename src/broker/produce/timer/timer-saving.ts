@@ -1,0 +1,226 @@
+// Saves the timer's progress: first the timer log, then the wheel, then the checkpoint. Each is on disk before the next
+// one refers to it, and none is ahead of the CommitLog (I5).
+
+import { saveFailed, saveSucceeded } from '../../../common/index.ts';
+import { type RecoveredTimer, type TimerLog, TimerUnit } from '../../../store/index.ts';
+import type { TimerQueue } from './timer-queue.ts';
+import type { TimerProgress } from './timer-retention.ts';
+import type { TimerState } from './timer-state.ts';
+
+/** The timer's positions at one moment. They may be saved once the CommitLog is flushed up to `end`. */
+interface Mark {
+  readonly readMs: number;
+  readonly queueOffset: number;
+  readonly end: number;
+  /** The end of the timer log. */
+  readonly logEnd: number;
+  /** The rows in RocksDB before this time are delivered. */
+  readonly rowsMs: number;
+}
+
+const SAVED = 'the timer';
+
+export class TimerSaving implements TimerProgress {
+  readonly #state: TimerState;
+  readonly #queue: TimerQueue;
+  readonly #saved: () => void;
+  readonly #unit = new TimerUnit();
+  #flushing: Promise<void> | undefined;
+  /** The time of the last snapshot of the wheel, and the end of the timer log at that time. */
+  #snapshotMs: number;
+  #snapshotEnd: number;
+  /** The checkpoint could not be written at startup and must be written first. */
+  #checkpointWaits: boolean;
+  /** True until the wheel has been written in place for the first time. */
+  #isFirst = true;
+  #safe: Mark;
+  #pending: Mark | undefined;
+
+  /** `saved` is called after each save. */
+  constructor(state: TimerState, queue: TimerQueue, recovered: RecoveredTimer, saved: () => void) {
+    this.#state = state;
+    this.#queue = queue;
+    this.#saved = saved;
+    this.#snapshotMs = state.clock.now();
+    this.#checkpointWaits = recovered.checkpointWaits;
+    const { readMs, queueOffset, knownOffset, log } = recovered;
+    this.#snapshotEnd = log.end;
+    this.#safe = { ...this.#mark(0), readMs, queueOffset: Math.max(queueOffset, knownOffset) };
+  }
+
+  /** All slots before this time are done, with their deliveries on disk. */
+  get doneMs(): number {
+    return this.#state.beforeMoves(Math.min(this.#safe.readMs, this.#state.readMs));
+  }
+
+  get log(): TimerLog {
+    return this.#state.log;
+  }
+
+  get queueOffset(): number {
+    return this.#state.queueOffset;
+  }
+
+  /** Saves changes, unless a save is in progress. */
+  begin(): void {
+    if (this.#flushing === undefined && (this.#state.changed || this.#isSnapshotDue)) this.#track(this.#save());
+  }
+
+  /** Keeps other saves from starting until this one has ended, and has a failed one repeated. */
+  #track(save: Promise<void>): void {
+    this.#flushing = save
+      .then(
+        () => saveSucceeded(this.#state.logger, SAVED),
+        (error: unknown) => {
+          this.#state.changed = true;
+          saveFailed(this.#state.logger, SAVED, error);
+        },
+      )
+      .finally(() => {
+        this.#flushing = undefined;
+      });
+  }
+
+  /**
+   * Saves the progress that a slave has adopted. Its log is durable and confirmed as far as that progress needs, whereas
+   * a regular save would also wait for the records that have arrived since.
+   * @throws GantryError IO, DISK_FULL
+   */
+  async saveNow(): Promise<void> {
+    while (this.#flushing !== undefined) await this.#flushing;
+    if (!this.#state.running) return;
+    this.forgetPending();
+    if (!this.#queue.isRecovering) this.#safe = this.#mark(0);
+    const save = this.#save();
+    this.#track(save);
+    await save;
+  }
+
+  /** Saves the exact progress, after all deliveries are on disk. `leave` first cleans up an interrupted slot. */
+  async close(leave?: () => Promise<void>): Promise<void> {
+    const state = this.#state;
+    await this.#flushing;
+    this.#settlePending();
+    this.#pending = undefined;
+    // If the last sync failed, or the queue is still being read after a loss, the last safe positions are saved.
+    if (state.sink.isSafe && !this.#queue.isRecovering) {
+      await leave?.();
+      state.advance();
+      this.#safe = this.#mark(0);
+    }
+    try {
+      await this.#write(true);
+      saveSucceeded(state.logger, SAVED);
+    } catch (error) {
+      saveFailed(state.logger, SAVED, error);
+    }
+  }
+
+  async #save(): Promise<void> {
+    const state = this.#state;
+    const { wrote } = state.sink.watermarks;
+    this.#settlePending();
+    if (this.#pending === undefined) {
+      state.advance();
+      const mark = this.#queue.isRecovering ? { ...this.#safe, end: wrote } : this.#mark(wrote);
+      if (state.sink.isSafe) {
+        this.#safe = mark;
+        state.changed = false;
+      } else this.#pending = mark;
+    }
+    if (this.#pending !== undefined) state.sink.requestFlush();
+    await this.#write();
+    state.log.removeBelow(state.store.older.minimum, this.#unit);
+    this.#saved();
+  }
+
+  /**
+   * Drops the positions that wait for a sync. It is called after a truncation or a change of role, when the offset that
+   * they wait for may belong to other records.
+   */
+  forgetPending(): void {
+    this.#pending = undefined;
+    this.#state.changed = true;
+  }
+
+  #settlePending(): void {
+    if (this.#pending === undefined || this.#state.sink.safeEnd < this.#pending.end) return;
+    this.#safe = this.#pending;
+    this.#pending = undefined;
+  }
+
+  /** The current positions. */
+  #mark(end: number): Mark {
+    const { slotMs, readMs, queueOffset, log, timeline } = this.#state;
+    return { readMs: slotMs >= 0 ? slotMs : readMs, queueOffset, end, logEnd: log.end, rowsMs: timeline?.doneMs ?? 0 };
+  }
+
+  async #write(isLast = false): Promise<void> {
+    const { checkpoint, clock, config, queueOffset, timeline } = this.#state;
+    const safe = this.#safe;
+    const rowsOffset = this.#queue.isRecovering ? undefined : Math.min(safe.queueOffset, queueOffset);
+    if (timeline !== undefined) await timeline.save(safe.rowsMs);
+    if (this.#checkpointWaits) await checkpoint.flush();
+    this.#checkpointWaits = false;
+    if (config.timerWheelSnapshotFlush) await this.#writeSnapshot(isLast);
+    else await this.#writeInPlace();
+    if (
+      checkpoint.lastReadTimeMs !== safe.readMs ||
+      checkpoint.lastTimerQueueOffset !== safe.queueOffset ||
+      checkpoint.lastTimerLogFlushPos !== safe.logEnd
+    ) {
+      checkpoint.counter++;
+      checkpoint.timestamp = clock.now();
+    }
+    checkpoint.lastReadTimeMs = safe.readMs;
+    checkpoint.lastTimerLogFlushPos = safe.logEnd;
+    checkpoint.lastTimerQueueOffset = safe.queueOffset;
+    checkpoint.masterTimerQueueOffset = safe.queueOffset;
+    await checkpoint.flush();
+    // A start doesn't read the messages before `rowsOffset` again. Some of them went into the wheel, so this offset is
+    // saved only after the wheel.
+    await timeline?.save(safe.rowsMs, rowsOffset);
+  }
+
+  async #writeInPlace(): Promise<void> {
+    const { wheel, log } = this.#state;
+    const pages = wheel.takeDirty();
+    try {
+      await log.flush();
+      await wheel.flush(pages);
+    } catch (error) {
+      wheel.giveBack(pages);
+      throw error;
+    }
+    if (this.#isFirst) wheel.removeSnapshots();
+    this.#isFirst = false;
+  }
+
+  /**
+   * Saves a snapshot of the wheel, as RocketMQ's TimerFlushService does. The last save also writes the wheel itself,
+   * in case the next start has timerWheelSnapshotFlush off.
+   */
+  async #writeSnapshot(isLast: boolean): Promise<void> {
+    const { wheel, log, clock } = this.#state;
+    if (isLast) await this.#writeInPlace();
+    const position = log.end;
+    const pages = isLast || this.#isSnapshotDue ? wheel.takeAll() : undefined;
+    await log.flush();
+    if (pages === undefined) return;
+    await wheel.snapshot(pages, position);
+    this.#snapshotMs = clock.now();
+    this.#snapshotEnd = position;
+  }
+
+  /**
+   * Returns whether there are changes and the last snapshot is old enough. `Math.abs` keeps a clock that was set back
+   * from delaying the next snapshot.
+   */
+  get #isSnapshotDue(): boolean {
+    const { log, clock, config, wheel } = this.#state;
+    if (!config.timerWheelSnapshotFlush || log.end === this.#snapshotEnd) return false;
+    // The checkpoint must not get ahead of a wheel that does not say how much of the log it covers.
+    if (wheel.isFileNewest) return true;
+    return Math.abs(clock.now() - this.#snapshotMs) >= config.timerWheelSnapshotIntervalMs;
+  }
+}

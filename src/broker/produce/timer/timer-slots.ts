@@ -1,0 +1,121 @@
+// Chooses the slot of the timer wheel for a message, and links the message to it through a unit in the timer log.
+// RocketMQ calls this TimerMessageStore#doEnqueue.
+
+import { rollSlot, rollWindow, TimerMagic, TimerSlot, TimerUnit } from '../../../store/index.ts';
+import type { DueUnits } from './due-units.ts';
+import type { TimerRecord } from './timer-record.ts';
+import type { TimerState } from './timer-state.ts';
+
+/** Messages that are overdue by more than this (seven days) all go into one slot. */
+const MAX_LATE_MS = 604_800_000;
+/** A store time counts up to this far in the future. The clock of the master that set it may be ahead. */
+const MAX_SKEW_MS = 60_000;
+/** An unreadable message is tried again after this many ticks. */
+const POSTPONE_TICKS = 10;
+
+export class TimerSlots {
+  /** From this position of the timer log on, no unit is in an intermediate slot. */
+  rollsEnd: number;
+  readonly #state: TimerState;
+  readonly #wakeBy: (timeMs: number) => void;
+  readonly #slot = new TimerSlot();
+  readonly #unit = new TimerUnit();
+  #rolls = false;
+
+  /** `wakeBy` is called for each new message, with the time at which its slot is over. */
+  constructor(state: TimerState, wakeBy: (timeMs: number) => void) {
+    this.#state = state;
+    this.#wakeBy = wakeBy;
+    this.rollsEnd = state.log.end;
+  }
+
+  /** Returns the number of messages that are due in the tick starting at `timeMs`. */
+  pendingAt(timeMs: number): number {
+    const { wheel, timeline } = this.#state;
+    return (wheel.read(timeMs, this.#slot) ? this.#slot.num : 0) + (timeline?.slots.find(timeMs)?.count ?? 0);
+  }
+
+  /** Returns the range of the wheel in ms. Messages due later need another round. */
+  get windowMs(): number {
+    return rollWindow(this.#state.config.timerRollWindowSlot, this.#state.precisionMs);
+  }
+
+  /**
+   * Returns the slot for a due time. Beyond the wheel's range it is an intermediate slot, and `#rolls` is true.
+   *
+   * A slave whose intermediate slot is earlier than its master's must wait there (roll-check.ts). Any member may become
+   * the master, so all compute that slot from the store time, whenever they read the message.
+   */
+  #slotOf(dueMs: number, storeMs: number): number {
+    const state = this.#state;
+    const { writeMs, precisionMs } = state;
+    // The limit matters after a long downtime, since a unit stores its delay in 32 bits.
+    const firstMs = writeMs - MAX_LATE_MS;
+    const fromMs = Math.min(state.tick(storeMs), writeMs + MAX_SKEW_MS);
+    const shared = rollSlot(dueMs, fromMs, this.windowMs, precisionMs);
+    this.#rolls = shared >= Math.max(state.openFrom, firstMs) && !(state.follows && state.hasForeignMaster);
+    if (this.#rolls) return shared;
+    const onTheWay = shared < 0 ? -1 : rollSlot(dueMs, writeMs, this.windowMs, precisionMs);
+    this.#rolls = onTheWay >= 0;
+    if (!this.#rolls) return Math.max(dueMs, firstMs);
+    // The master's slot is not known here, but it is never later than the last slot of the window.
+    return state.follows ? writeMs + this.windowMs : onTheWay;
+  }
+
+  /** Returns whether the slot for a due time still holds undelivered messages from the wheel's previous revolution. */
+  isOccupied({ storeTimestamp }: TimerRecord, dueMs: number): boolean {
+    const { wheel, readMs, writeMs } = this.#state;
+    const slotMs = this.#slotOf(dueMs, storeTimestamp);
+    const occupant = wheel.occupant(slotMs);
+    return occupant >= readMs && occupant < writeMs && occupant !== slotMs;
+  }
+
+  /** Puts a message into its slot. */
+  link({ isOrder, physicalOffset, realTopic, storeSize, storeTimestamp }: TimerRecord, dueMs: number): void {
+    const slotMs = this.#slotOf(dueMs, storeTimestamp);
+    const magic = TimerMagic.DEFAULT | (this.#rolls ? TimerMagic.ROLL : 0) | (isOrder ? TimerMagic.DELETE : 0);
+    const count = isOrder ? -1 : 1;
+    this.#append(slotMs, magic, physicalOffset, storeSize, realTopic.hash, count);
+    this.count(realTopic.name, slotMs, count);
+  }
+
+  /** Counts a message that has come into a slot, and makes sure that the timer wakes for it. */
+  count(topic: string, slotMs: number, count: number): void {
+    const { metrics, figures, precisionMs } = this.#state;
+    if (!this.#state.follows) metrics.add(topic, count);
+    figures.enqueued++;
+    this.#wakeBy(slotMs + precisionMs);
+  }
+
+  /** Returns the slot, some ticks later, for messages that can't be read now. */
+  laterSlot(): number {
+    const state = this.#state;
+    state.advance();
+    return Math.max(state.openFrom, state.writeMs) + POSTPONE_TICKS * state.precisionMs;
+  }
+
+  /** Moves a unit to a later slot. `count` is 1 for a message, and -1 for a delete order. */
+  postpone(due: DueUnits, i: number, slotMs: number, count: number): void {
+    this.#state.noteMove(slotMs, false);
+    this.#append(slotMs, due.magics[i]!, due.offsets[i]!, due.sizes[i]!, 0, count);
+  }
+
+  #append(slotMs: number, magic: number, offset: number, size: number, topicHash: number, count: number): void {
+    const { wheel, log, writeMs } = this.#state;
+    const slot = this.#slot;
+    const unit = this.#unit;
+    wheel.read(slotMs, slot);
+    unit.prevPos = slot.lastPos;
+    unit.magic = magic;
+    unit.writeTime = writeMs;
+    unit.delay = slotMs - writeMs;
+    unit.offset = offset;
+    unit.size = size;
+    unit.topicHash = topicHash;
+    slot.lastPos = log.append(unit);
+    if ((magic & TimerMagic.ROLL) !== 0) this.rollsEnd = log.end;
+    if (slot.firstPos < 0) slot.firstPos = slot.lastPos;
+    slot.num += count;
+    wheel.write(slotMs, slot);
+  }
+}

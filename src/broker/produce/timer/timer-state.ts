@@ -1,0 +1,187 @@
+// What the parts of the running timer share: broker parts, the timer's files and its progress.
+
+import { type Clock, type Logger, pause, recordDiscarded, SeldomWarning } from '../../../common/index.ts';
+import type { StoredMessage } from '../../../message/index.ts';
+import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../../store/index.ts';
+import type { BrokerConfig } from '../../base/broker-config.ts';
+import type { BrokerStats } from '../../base/broker-stats.ts';
+import type { ConfigDependencies } from '../../base/config-manager.ts';
+import type { OwnLog } from '../../base/own-log.ts';
+import type { PutDependencies } from '../../state/dependencies.ts';
+import { Timeline } from './timeline.ts';
+import type { TimerFigures } from './timer-figures.ts';
+import type { TimerMetrics } from './timer-metrics.ts';
+import { TimerSlots } from './timer-slots.ts';
+
+export interface TimerDependencies extends PutDependencies {
+  readonly stats: BrokerStats;
+}
+
+export class TimerState {
+  readonly config: BrokerConfig;
+  readonly store: MessageStore;
+  readonly storeHost: Uint8Array;
+  readonly stats: BrokerStats;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly seldom: SeldomWarning;
+  readonly metrics: TimerMetrics;
+  readonly figures: TimerFigures;
+  readonly wheel: TimerWheel;
+  readonly slots: TimerSlots;
+  readonly log: TimerLog;
+  readonly checkpoint: RecoveredTimer['checkpoint'];
+  /** Where due messages are stored. */
+  readonly sink: OwnLog;
+  /** Undefined unless messages can wait in RocksDB. */
+  readonly timeline: Timeline | undefined;
+  /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
+  follows = false;
+  /** Whether the master is Java or an older Gantry, which chooses an intermediate slot when it reads the message. */
+  hasForeignMaster = false;
+  /**
+   * A message is moved to a later slot if it can't be read now, or if it arrives while its own slot is being delivered.
+   * The keys are the slots that have received such messages. Each value is the earliest slot that one of them came
+   * from.
+   */
+  readonly #moves: Map<number, number>;
+  readonly #startMs: number;
+  /** Where the last delivery ends in `sink`. */
+  deliveredEnd = 0;
+  /** Whether messages are read and delivered. */
+  running = false;
+  /** Whether there is something to save. */
+  changed = false;
+  /** The next message of the queue to read. */
+  queueOffset: number;
+  /** Nothing is delivered until the queue has been read up to this offset. */
+  catchUpTo: number;
+  /** The first slot that is not done. */
+  readMs: number;
+  /** The slot that is being delivered, or -1. */
+  slotMs = -1;
+  /** The start of the current tick. It never goes back, even if the clock does. */
+  writeMs: number;
+
+  constructor(
+    { clock, logger }: ConfigDependencies,
+    { config, stats, store, storeHost }: TimerDependencies,
+    { metrics, figures, log }: { metrics: TimerMetrics; figures: TimerFigures; log: OwnLog },
+    recovered: RecoveredTimer,
+    queueMax: number,
+    { isCut, wakeBy }: { isCut: boolean; wakeBy: (timeMs: number) => void },
+  ) {
+    this.config = config;
+    this.store = store;
+    this.storeHost = storeHost;
+    this.stats = stats;
+    this.clock = clock;
+    this.logger = logger;
+    this.seldom = new SeldomWarning(clock, logger);
+    this.metrics = metrics;
+    this.figures = figures;
+    this.sink = log;
+    this.wheel = recovered.wheel;
+    this.log = recovered.log;
+    this.checkpoint = recovered.checkpoint;
+    this.queueOffset = recovered.queueOffset;
+    this.catchUpTo = queueMax;
+    this.readMs = recovered.readMs;
+    this.#moves = new Map(recovered.moves);
+    this.#startMs = recovered.readMs;
+    this.writeMs = this.tick(clock.now());
+    // These two come last, because they get this object. The timeline may set `queueOffset` back.
+    this.slots = new TimerSlots(this, wakeBy);
+    this.timeline = Timeline.open(this, recovered, isCut);
+  }
+
+  get precisionMs(): number {
+    return this.wheel.precisionMs;
+  }
+
+  /** Returns whether the messages that were in the queue at startup are still being read. */
+  get catchingUp(): boolean {
+    return this.queueOffset < this.catchUpTo;
+  }
+
+  /** Returns the first slot that still accepts messages. */
+  get openFrom(): number {
+    return this.slotMs >= 0 ? this.slotMs + this.precisionMs : this.readMs;
+  }
+
+  /**
+   * Returns whether reading the queue is switched off. `timerStopEnqueue` does that only while new messages go into the
+   * wheel, not into RocksDB.
+   */
+  get takesNothing(): boolean {
+    return this.config.timerStopEnqueue && this.timeline?.isChosen !== true;
+  }
+
+  /**
+   * Returns the first slot in [fromMs, toMs) that has messages, or -1. Overdue rows are treated as part of the slot
+   * `readMs`.
+   */
+  next(fromMs: number, toMs: number): number {
+    const { timeline } = this;
+    if (timeline === undefined) return this.wheel.next(fromMs, toMs);
+    const rowsMs = fromMs === this.readMs ? Math.max(fromMs, timeline.nextMs) : timeline.slots.next(fromMs);
+    const wheelMs = this.wheel.next(fromMs, Math.min(toMs, rowsMs));
+    return wheelMs < 0 && rowsMs < toMs ? rowsMs : wheelMs;
+  }
+
+  tick(timeMs: number): number {
+    return Math.floor(timeMs / this.precisionMs) * this.precisionMs;
+  }
+
+  /** Notes that a message of the slot in progress is delivered with the slot `toMs` instead. */
+  noteMove(toMs: number, isFirstMove: boolean): void {
+    const fromMs = isFirstMove ? this.slotMs : this.beforeMoves(this.slotMs);
+    this.#moves.set(toMs, Math.min(fromMs, this.#moves.get(toMs) ?? fromMs));
+    for (const slotMs of this.#moves.keys()) if (slotMs < this.checkpoint.lastReadTimeMs) this.#moves.delete(slotMs);
+  }
+
+  /**
+   * Lowers a time that is reported as delivered. Slaves, retention and pops don't know that a message was moved to a
+   * later slot. So while such a message waits, the reported time must not pass its original slot.
+   */
+  beforeMoves(readMs: number): number {
+    let timeMs = readMs;
+    for (const [toMs, fromMs] of this.#moves) if (toMs >= readMs) timeMs = Math.min(timeMs, fromMs);
+    return timeMs;
+  }
+
+  /** Returns a time such that all messages that were due before it are delivered, and the deliveries are on disk. */
+  deliveredMs(): number {
+    // An idle timer saves nothing, so the saved time may be old, or 0. It is advanced here, or a Java slave would go
+    // through every tick since then.
+    this.advance();
+    const next = this.next(this.checkpoint.lastReadTimeMs || this.#startMs, this.readMs);
+    return this.beforeMoves(next < 0 ? this.readMs : next);
+  }
+
+  /** Works like `deliveredMs`, but also counts deliveries that are not synced yet. */
+  appendedMs(): number {
+    this.advance();
+    return this.beforeMoves(this.readMs);
+  }
+
+  /** Moves past empty slots. */
+  advance(): void {
+    this.writeMs = Math.max(this.writeMs, this.tick(this.clock.now()));
+    if (this.slotMs >= 0 || this.catchingUp || this.follows) return;
+    const next = this.next(this.readMs, this.writeMs);
+    this.readMs = next < 0 ? Math.max(this.readMs, this.writeMs) : next;
+  }
+
+  /** Logs and counts an invalid message that is left out. */
+  setAside(message: Pick<StoredMessage, 'queueOffset' | 'physicalOffset' | 'messageId'>, reason: string): void {
+    this.figures.setAside++;
+    const text = `timer message ${message.messageId} (number ${message.queueOffset}, offset ${message.physicalOffset} of the log) is set aside: ${reason}`;
+    this.logger.error(text);
+    recordDiscarded(this.logger, text, { msgIds: [message.messageId] });
+  }
+
+  pause(ms: number): Promise<void> {
+    return pause(this.clock, ms);
+  }
+}

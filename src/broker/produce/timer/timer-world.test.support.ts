@@ -1,0 +1,50 @@
+// A broker with timed messages, and a clock that is moved by hand.
+
+import type { MessageStoreConfig } from '../../../store/index.ts';
+import type { BrokerConfig } from '../../base/broker-config.ts';
+import { messageWith } from '../../broker-fixture.test.support.ts';
+import { ClockWorld } from '../../clock-world.test.support.ts';
+import { applyTimer, type TimerRefusal } from './timer-put.ts';
+
+export class TimerWorld extends ClockWorld {
+  constructor(config: Partial<BrokerConfig> = {}, store: Partial<MessageStoreConfig> = {}, seed?: number) {
+    super({ mappedFileSizeTimerLog: 52 * 20 + 20, recallMessageEnable: true, ...config }, store, seed);
+  }
+
+  async start(): Promise<this> {
+    await this.open();
+    await this.broker.context.timer.load();
+    this.broker.context.timer.start();
+    await this.pass(0);
+    return this;
+  }
+
+  /** An orderly stop. */
+  async stop(): Promise<void> {
+    const { timer, store } = this.broker.context;
+    await this.settle(timer.stop());
+    await this.settle(store.close());
+    await this.settle(timer.close());
+  }
+
+  /** Stores a message as a send does. Returns the reason if it is refused. */
+  async send(properties: Record<string, string>, body: string, topic = 'T'): Promise<TimerRefusal | undefined> {
+    const message = messageWith({
+      topic,
+      flag: 7,
+      body: Buffer.from(body),
+      properties: new Map(Object.entries({ UNIQ_KEY: body, ...properties })),
+    });
+    const refusal = applyTimer(this.broker.context, message);
+    if (refusal !== undefined) return refusal;
+    const stored = this.broker.put(message);
+    this.broker.context.timer.noted();
+    await stored;
+    return undefined;
+  }
+
+  /** Sends a message that is due at `timeMs`. */
+  async at(timeMs: number, body: string, topic = 'T'): Promise<void> {
+    await this.send({ TIMER_DELIVER_MS: String(timeMs) }, body, topic);
+  }
+}

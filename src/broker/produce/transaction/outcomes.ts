@@ -1,0 +1,97 @@
+// Remembers how transactions have ended, after a rollback, a check, a restart or a failover. Two ends
+// can contradict each other, since a check may come while the local transaction still runs and find nothing yet.
+//
+//   first end                then                      result
+//   a check's rollback       a client's commit         the message is delivered, as in RocketMQ
+//   any other rollback       a commit                  the commit is refused
+//   a commit                 a rollback                the commit stands
+
+import { type Clock, countOf, type Logger, raiseFinding } from '../../../common/index.ts';
+import type { StoredMessage } from '../../../message/index.ts';
+import type { ConfigDependencies } from '../../base/config-manager.ts';
+import { EntryTable } from '../../base/entry-table.ts';
+import { nameOf } from './half-message.ts';
+
+/** At most this many outcomes are kept in memory, and this many rollbacks by operators on disk. */
+const MAX_OUTCOMES = 20_000;
+const MAX_ROLLBACKS = 1000;
+const FINDING_MS = 600_000;
+
+export type Decider = 'producer' | 'check' | 'operator';
+
+export interface Outcome {
+  readonly commit: boolean;
+  /** It is undefined for a commit that only the index tells of. */
+  readonly by: Decider | undefined;
+}
+
+const DECIDERS = { producer: 'its producer', check: 'the answer to a check', operator: 'an operator' } as const;
+
+export class Outcomes {
+  /**
+   * The rollbacks by operators, which refuse later commits. They are saved, because no record of the log says who ended a
+   * transaction. Their events can't serve for that: an operator's answer waits until every copy has this table, but
+   * nothing waits for an event, and events of other kinds push it out.
+   */
+  readonly rollbacks: EntryTable;
+  /** The number of contradictions since the start. */
+  contradictions = 0;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  /** The outcomes by `identityOf`, the oldest first. */
+  readonly #recent = new Map<string, Outcome>();
+
+  constructor(deps: ConfigDependencies) {
+    this.#clock = deps.clock;
+    this.#logger = deps.logger;
+    this.rollbacks = new EntryTable(deps, 'gantryRollbacks.json');
+  }
+
+  of(half: StoredMessage): Outcome | undefined {
+    const identity = identityOf(half);
+    return this.rollbacks.entry(identity) ? { commit: false, by: 'operator' } : this.#recent.get(identity);
+  }
+
+  /** Records an outcome; undefined forgets it. */
+  set(half: StoredMessage, outcome: Outcome | undefined): void {
+    const identity = identityOf(half);
+    if (outcome === undefined) this.#recent.delete(identity);
+    else if (outcome.by === 'operator' && !outcome.commit) {
+      this.rollbacks.set(identity, { atMs: this.#clock.now() });
+      const keys = [...this.rollbacks.keys()];
+      if (keys.length > MAX_ROLLBACKS) this.rollbacks.set(keys[0]!, undefined);
+    } else {
+      if (this.#recent.size >= MAX_OUTCOMES) this.#recent.delete(this.#recent.keys().next().value!);
+      this.#recent.set(identity, outcome);
+    }
+  }
+
+  /** Is called when the log is truncated, which may have removed committed messages. */
+  forgetCommits(): void {
+    for (const [identity, { commit }] of this.#recent) if (commit) this.#recent.delete(identity);
+  }
+
+  /** Logs and counts two ends of one transaction that disagree. */
+  contradicted(half: StoredMessage, first: Outcome, second: Outcome, isDelivered: boolean): void {
+    const result = isDelivered ? 'The message is delivered.' : 'The message is not delivered.';
+    const text = `${nameOf(half)} was ${textOf(first)}, and then ${textOf(second)}. ${result}`;
+    this.#logger.warn(text);
+    raiseFinding(this.#logger, {
+      id: 'transaction-contradicted',
+      severity: 'warning',
+      text: `${countOf(++this.contradictions, 'transaction')} got both a commit and a rollback. The log names each.`,
+      advice:
+        'Let the checker answer UNKNOW while the local transaction may still run, or raise transactionTimeOut above its duration.',
+      forMs: FINDING_MS,
+    });
+  }
+}
+
+function textOf({ commit, by }: Outcome): string {
+  return `${commit ? 'committed' : 'rolled back'}${by === undefined ? '' : ` by ${DECIDERS[by]}`}`;
+}
+
+/** Returns a key that is the same for all copies of a half message and for the committed message. */
+export function identityOf(message: StoredMessage): string {
+  return `${message.messageId} ${message.bornTimestamp} ${message.bornHost} ${message.bodyCrc}`;
+}

@@ -1,0 +1,292 @@
+// The slow way to end a transaction, for everything that end-transaction.ts can't handle: reads the half message from
+// disk if needed, decodes it, and reports problems. RocketMQ calls this EndTransactionProcessor.
+
+import type { Caller } from '../../../auth/index.ts';
+import { recordEvent } from '../../../common/index.ts';
+import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../../../message/index.ts';
+import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
+import { type Request, type Responder, ResponseCode } from '../../../remoting/index.ts';
+import { isLost, isStored, PutMessageStatus, putStatusName } from '../../../store/index.ts';
+import { putInternal } from '../../base/internal-put.ts';
+import { answerLater, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
+import { messageAt, recordsWithId } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { refusalOf } from './end-outcome.ts';
+import { isListedLater } from './half-listing.ts';
+import { committed, type HalfOrigin, immunityOf, nameOf, originOf } from './half-message.ts';
+import { type Decider, identityOf, type Outcome } from './outcomes.ts';
+import type { RowTransactions } from './row-transactions.ts';
+
+type Context = Pick<
+  BrokerContext,
+  | 'clock'
+  | 'config'
+  | 'logger'
+  | 'rights'
+  | 'schedule'
+  | 'state'
+  | 'stats'
+  | 'store'
+  | 'storeHost'
+  | 'traffic'
+  | 'transactions'
+>;
+
+/** At most this many records are compared when looking for a message that may already be stored. */
+const MAX_CANDIDATES = 32;
+const NOT_FOUND = 'Find prepared transaction message failed';
+
+/** The fields of the request. They are copied before the first `await`, because the request object is reused. */
+export interface End {
+  readonly caller: Caller | undefined;
+  readonly group: string | undefined;
+  readonly queueOffset: number;
+  readonly commitLogOffset: number;
+  readonly commit: boolean;
+  readonly fromCheck: boolean;
+  /** `gantry transactions` sets this, together with `fromCheck`. */
+  readonly fromOperator: boolean;
+  /** Names the operator, for the history of events. */
+  readonly by: string | undefined;
+}
+
+export class SlowEnds {
+  readonly #context: Context;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** The producer doesn't know the outcome yet, or has sent an invalid one. */
+  notEnded(request: Request, outcome: number): void {
+    if (outcome !== 0) {
+      request.respond(ResponseCode.SYSTEM_ERROR, `commitOrRollback field wrong: ${outcome} is none of 0, 8 and 12`);
+      return;
+    }
+    // As RocketMQ does, we send no response. The producer will be asked later.
+    request.takeOver();
+    request.channel.drop(1);
+  }
+
+  end(request: Request, end: End): void {
+    answerLater(request, async (responder) => {
+      const { store } = this.#context;
+      const found = await messageAt(store, end.commitLogOffset);
+      const isHalf =
+        found && (found.topic === TRANS_HALF_TOPIC || (await this.#rowsOf(found)?.knows(found.physicalOffset)));
+      const half = isHalf && (await isListedLater(store, found)) ? found : undefined;
+      const refusal = this.#refusalOf(half, end);
+      if (refusal !== undefined) {
+        this.#refuse(responder, refusal.code, refusal.remark, end);
+        return;
+      }
+      // An operator must not be told that a rollback is done, if the message was committed before a failover.
+      const doubtful =
+        (end.commit || end.fromOperator) &&
+        (this.#isDoubtful(half!) || this.#isChecked(half!) || (end.fromCheck && this.#rowsOf(half!) !== undefined));
+      const isInIndex = doubtful && (await this.#isInIndex(half!));
+      await this.#settle(responder, half!, end, isInIndex);
+    });
+  }
+
+  /** Returns undefined unless the transaction is kept in RocksDB. */
+  #rowsOf(half: StoredMessage): RowTransactions | undefined {
+    return half.topic === ROCKSDB_TRANS_HALF_TOPIC ? this.#context.transactions.rows : undefined;
+  }
+
+  /**
+   * Returns whether the message may have been stored by a commit that we don't remember. That commit could have come
+   * before a restart, a failover or a round of checks, or could have named an earlier copy of the half message.
+   */
+  #isDoubtful(half: StoredMessage): boolean {
+    const { transactions } = this.#context;
+    if (half.topic === TRANS_HALF_TOPIC && half.queueOffset < transactions.queue(half.queueId).scanned) return true;
+    return half.physicalOffset < transactions.masterSince || half.properties.has(PropertyName.TRANSACTION_CHECK_TIMES);
+  }
+
+  /** Returns whether the index contains a message that was stored by an earlier commit of this transaction. */
+  async #isInIndex(half: StoredMessage): Promise<boolean> {
+    const { store } = this.#context;
+    const topic = half.properties.get(PropertyName.REAL_TOPIC);
+    if (topic === undefined) return false;
+    const records = await recordsWithId(store, topic, half.messageId, MAX_CANDIDATES);
+    const identity = identityOf(half);
+    return records.some((record) => {
+      const [message] = decodeMessages(record);
+      return message !== undefined && isCommitted(message) && identityOf(message) === identity;
+    });
+  }
+
+  #refusalOf(half: StoredMessage | undefined, end: End): { code: number; remark: string } | undefined {
+    const { config, clock, rights } = this.#context;
+    if (half === undefined) {
+      return { code: ResponseCode.SYSTEM_ERROR, remark: NOT_FOUND };
+    }
+    const topic = half.properties.get(PropertyName.REAL_TOPIC) ?? half.topic;
+    const denial = end.caller && rights.refusalOfEnd(end.caller, topic, end.fromOperator);
+    if (denial !== undefined) return { code: ResponseCode.NO_PERMISSION, remark: denial };
+    const { transactionTimeOut } = config;
+    const immunity = end.fromCheck ? undefined : immunityOf(half, transactionTimeOut);
+    if (immunity !== undefined && clock.now() - half.bornTimestamp > Math.max(immunity, transactionTimeOut)) {
+      return { code: ResponseCode.ILLEGAL_OPERATION, remark: NO_REMARK_SET };
+    }
+    const fault = faultOf(half, end);
+    return fault === undefined ? undefined : { code: ResponseCode.SYSTEM_ERROR, remark: fault };
+  }
+
+  async #settle(responder: Responder, half: StoredMessage, end: End, isInIndex: boolean): Promise<void> {
+    const { store, transactions } = this.#context;
+    const { outcomes } = transactions;
+    const rows = this.#rowsOf(half);
+    const hasEnded = rows?.hasEnded(half.physicalOffset) ?? transactions.queue(half.queueId).hasEnded(half.queueOffset);
+    const outcome: Outcome = { commit: end.commit, by: deciderOf(half, end) };
+    const first = isInIndex ? { commit: true, by: outcomes.of(half)?.by } : outcomes.of(half);
+    // If the first end is forgotten and the index has no committed message, a check may have rolled it back.
+    const mayBeByCheck = first === undefined ? this.#isDoubtful(half) || this.#isChecked(half) : first.by === 'check';
+    // Who sends the commit is only a hint: Flink's sink marks each of its own as the answer to a check.
+    const overrules = end.commit && !end.fromOperator && !first?.commit && mayBeByCheck;
+    if (first !== undefined && first.commit !== end.commit) {
+      outcomes.contradicted(half, first, outcome, first.commit || overrules);
+    }
+    // A transaction that has already ended is not stored again. RocketMQ stores the message for every commit, for
+    // example once for the producer's late commit and once for its answer to a check.
+    if ((hasEnded || first !== undefined) && !overrules) {
+      // If another copy has ended, this one is marked too, so that it is not checked again.
+      if (!hasEnded && rows !== undefined) rows.end(half);
+      else if (!hasEnded) transactions.passOver(half.queueId, half.queueOffset);
+      const refusal = refusalAfter(first, outcome);
+      if (refusal !== undefined) return responder.respond(ResponseCode.ILLEGAL_OPERATION, refusal);
+      // The first end may be in memory alone, and what an operator is told must outlast a failover.
+      if (end.fromOperator) outcomes.set(half, outcome);
+      if (!end.commit || store.ledger === undefined) return this.#succeed(responder, half, end);
+      // The message of the first commit may still lack its majority.
+      const { wrote } = store.watermarks;
+      return store.whenDurable(wrote, false, (...settled) => this.#answerCommit(responder, half, end, ...settled));
+    }
+    const origin = originOf(half);
+    if (origin === undefined) {
+      this.#refuse(responder, ResponseCode.SYSTEM_ERROR, `${NOT_FOUND} (it does not tell its topic)`, end);
+      return;
+    }
+    if (!transactions.ops.hasRoom(half.queueId)) {
+      this.#refuse(responder, ResponseCode.SYSTEM_ERROR, 'the end of the transaction cannot be noted', end);
+      return;
+    }
+    const mayEndAgain = hasEnded || outcome.by !== 'producer' || this.#isDoubtful(half) || this.#isChecked(half);
+    // A rollback is always remembered, so that a later commit is not taken for a repeat and answered with success.
+    if (mayEndAgain || !end.commit) outcomes.set(half, outcome);
+    if (end.commit) return this.#commit(responder, half, origin, end, hasEnded, first);
+    if (!this.#endInRows(half, origin)) transactions.ended(half.queueId, half.queueOffset, origin.topic);
+    this.#context.stats.events?.rolledBack(origin.topic);
+    this.#succeed(responder, half, end);
+  }
+
+  /** For an operator, the record of the end is written before that of the journal. So the next master has it. */
+  #succeed(responder: Responder, half: StoredMessage, { by, commit, fromOperator }: End): void {
+    const { clock, logger, transactions } = this.#context;
+    const respond = (): void => responder.respond(ResponseCode.SUCCESS, commit ? null : NO_REMARK_SET);
+    if (!fromOperator) return respond();
+    recordEvent(logger, {
+      kind: commit ? 'committed' : 'rolled-back',
+      text: `An operator has ${commit ? 'committed' : 'rolled back'} a transaction.`,
+      topic: half.properties.get(PropertyName.REAL_TOPIC),
+      msgIds: [half.messageId],
+      by,
+    });
+    // The store may be finishing its turn, in which nothing can be stored.
+    clock.soon(() => {
+      transactions.pending.note();
+      if (this.#rowsOf(half)?.noteEnd(half) ?? transactions.ops.flush()) return respond();
+      const remark = 'the transaction has ended here, but the log refuses that record, so a failover may reopen it';
+      responder.respond(ResponseCode.SYSTEM_ERROR, remark);
+    });
+  }
+
+  #isChecked(half: StoredMessage): boolean {
+    const rows = this.#rowsOf(half);
+    return (
+      rows?.isChecked(half.physicalOffset) ?? this.#context.transactions.queue(half.queueId).isRenewed(half.queueOffset)
+    );
+  }
+
+  /** `hasEnded` is true if the commit overrules a rollback. If it fails, the outcome is `first` again. */
+  #commit(
+    responder: Responder,
+    half: StoredMessage,
+    origin: HalfOrigin,
+    end: End,
+    hasEnded: boolean,
+    first?: Outcome,
+  ): void {
+    const { transactions, store, storeHost, schedule, stats, traffic, logger } = this.#context;
+    const message = committed(half, origin, schedule.maxDelayLevel);
+    // A producer's commit that is lost is asked for again. An operator's is not, so it waits for the disk as a send does.
+    message.waitStoreMsgOK = end.fromOperator && !this.#context.state.hasReplicas();
+    const result = putInternal(store, message, storeHost, (status, put, reason) => {
+      if (isLost(status, put)) {
+        transactions.outcomes.set(half, first);
+        logger.warn(`${nameOf(half)} is not committed: ${putStatusName(status)} ${reason}`);
+      }
+      this.#answerCommit(responder, half, end, status, reason);
+    });
+    if (result.status !== PutMessageStatus.PUT_OK) return;
+    stats.stored(traffic.puts.of(origin.topic), result);
+    stats.events?.committed(origin.topic, half.bornTimestamp);
+    const logEnd = result.wroteOffset + result.wroteBytes;
+    if (!hasEnded && !this.#endInRows(half, origin))
+      transactions.pending.addAlone(half.queueId, half.queueOffset, origin.topic, logEnd);
+  }
+
+  #answerCommit(responder: Responder, half: StoredMessage, end: End, status: PutMessageStatus, reason: string): void {
+    if (!isStored(status)) {
+      const { code, remark } = refusalOf(status, this.#context.store.config.maxMessageSize);
+      responder.respond(code, remark);
+    } else if (status === PutMessageStatus.PUT_OK || !end.fromOperator) this.#succeed(responder, half, end);
+    else responder.respond(ResponseCode.SYSTEM_ERROR, `the commit is stored, but not durable: ${reason}`);
+  }
+
+  /** Returns false if the transaction is not kept in RocksDB. */
+  #endInRows(half: StoredMessage, origin: HalfOrigin): boolean {
+    const rows = this.#rowsOf(half);
+    if (rows === undefined) return false;
+    rows.end(half);
+    this.#context.transactions.metrics.add(origin.topic, -1);
+    return true;
+  }
+
+  /** Also logs the refusal, since most of these requests are one-way. */
+  #refuse(responder: Responder, code: number, remark: string, end: End): void {
+    const what = end.commit ? 'commit' : 'rollback';
+    const who = `group ${end.group}, ${responder.channel.remoteAddress}`;
+    const why = code === ResponseCode.ILLEGAL_OPERATION ? 'its time is over' : remark;
+    this.#context.logger.warn(`${what} of the half message at ${end.commitLogOffset} is refused: ${why} (${who})`);
+    responder.respond(code, remark);
+  }
+}
+
+/** Only a check tells a producer of a copy. The gRPC client for Go doesn't mark its answers to checks. */
+function deciderOf(half: StoredMessage, { fromCheck, fromOperator }: End): Decider {
+  if (fromOperator) return 'operator';
+  return fromCheck || half.properties.has(PropertyName.TRANSACTION_CHECK_TIMES) ? 'check' : 'producer';
+}
+
+/** Returns why an end fails: a commit that stores nothing, or an end that contradicts or is sent by an operator. */
+function refusalAfter(first: Outcome | undefined, second: Outcome): string | undefined {
+  // A commit that its producer has sent in time is not remembered.
+  if (first === undefined) return second.by === 'operator' ? 'the transaction has already ended' : undefined;
+  if (first.commit === second.commit) return undefined;
+  if (!second.commit && first.by !== 'operator' && second.by !== 'operator') return undefined;
+  return `the transaction is already ${first.commit ? 'committed' : 'rolled back'}${first.by === 'operator' ? ' by an operator' : ''}`;
+}
+
+function isCommitted({ sysFlag }: StoredMessage): boolean {
+  return (sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_COMMIT;
+}
+
+/** Returns why the request doesn't match the half message, or undefined. RocketMQ calls this checkPrepareMessage. */
+function faultOf(half: StoredMessage, end: End): string | undefined {
+  if (half.properties.get(PropertyName.PGROUP) !== end.group) return 'The producer group wrong';
+  if (half.queueOffset !== end.queueOffset) return 'The transaction state table offset wrong';
+  if (half.physicalOffset !== end.commitLogOffset) return 'The commit log offset wrong';
+  return undefined;
+}

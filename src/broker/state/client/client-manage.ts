@@ -1,0 +1,177 @@
+// Handles heartbeats, unregistration, and the subscription check before a consumer starts. RocketMQ calls this
+// ClientManageProcessor.
+
+import { errorText } from '../../../common/index.ts';
+import { isTagType } from '../../../filter/index.ts';
+import { retryTopic } from '../../../protocol/index.ts';
+import { type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
+import { readObject, readText } from '../../base/json-fields.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { compileExpression } from '../filter/expression-filter.ts';
+import { heavyExpressions, prepareInTurns, restAfter } from '../filter/heavy-expressions.ts';
+import { noPropertyFilter } from '../refusal-remarks.ts';
+import { Perm, TopicSysFlag } from '../topic/topic-config.ts';
+import type { ClientChannelInfo, ConsumerGroupInfo } from './consumer-group-info.ts';
+import { bodyObject, type ConsumerData, type HeartbeatData, readHeartbeat } from './heartbeat-data.ts';
+import { takeHeartbeatFindings } from './heartbeat-findings.ts';
+
+type Context = Pick<
+  BrokerContext,
+  | 'clock'
+  | 'config'
+  | 'consumers'
+  | 'filters'
+  | 'groups'
+  | 'history'
+  | 'logger'
+  | 'peerClock'
+  | 'producers'
+  | 'rights'
+  | 'topics'
+  | 'traffic'
+>;
+
+export function registerClientManage(registry: HandlerRegistry, context: Context): void {
+  const processor = new ClientManageProcessor(context);
+  registry.register(RequestCode.HEART_BEAT, (request) => processor.heartbeat(request));
+  registry.register(RequestCode.UNREGISTER_CLIENT, (request) => processor.unregister(request));
+  registry.register(RequestCode.CHECK_CLIENT_CONFIG, (request) => processor.checkClientConfig(request));
+}
+
+class ClientManageProcessor {
+  readonly #context: Context;
+  /**
+   * The fingerprint of each group's last heartbeat. In version 2 of the heartbeat, a client sends this hash of its
+   * subscriptions, and leaves the subscriptions out until an answer has IS_SUB_CHANGE. An entry goes with the group's
+   * last member.
+   */
+  readonly #fingerprints = new WeakMap<ConsumerGroupInfo, number>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  heartbeat(request: Request): void {
+    const { clock, filters, peerClock } = this.#context;
+    const { channel } = request;
+    const heartbeat = readHeartbeat(request.bodyCopy());
+    const client: ClientChannelInfo = {
+      channel,
+      clientId: heartbeat.clientId,
+      caller: this.#context.rights.callerOf(request),
+      language: request.header.language,
+      version: request.header.version,
+      properties: heartbeat.properties,
+      isGrpc: heartbeat.isGrpc ?? false,
+      lastUpdateMs: peerClock.monotonic(),
+    };
+    takeHeartbeatFindings(this.#context.logger, request);
+    const heavy = heavyExpressions(filters, heartbeat.consumers);
+    if (heavy.length === 0) {
+      this.#take(request, heartbeat, client);
+      return;
+    }
+    // Pause the input: the client's next requests depend on what this heartbeat registers.
+    channel.holdInput();
+    answerLater(request, async (responder) => {
+      try {
+        const prepared = await prepareInTurns(clock, heavy);
+        if (channel.isOpen) filters.withPrepared(prepared, () => this.#take(responder, heartbeat, client));
+      } finally {
+        channel.resumeInput();
+      }
+    });
+  }
+
+  #take(request: Responder, heartbeat: HeartbeatData, client: ClientChannelInfo): void {
+    const fingerprint = heartbeat.heartbeatFingerprint;
+    let changed = false;
+    for (const consumer of heartbeat.consumers) {
+      if (this.#context.config.rejectPullConsumerEnable && consumer.behaviour.consumeType === 'CONSUME_ACTIVELY') {
+        continue;
+      }
+      // Store nothing for groups that don't exist.
+      if (!this.#registerConsumer(consumer, { ...client }, fingerprint !== 0 && heartbeat.withoutSub)) continue;
+      const group = this.#context.consumers.find(consumer.groupName)!;
+      if ((this.#fingerprints.get(group) ?? fingerprint) !== fingerprint) changed = true;
+      // After a restart of the broker, a client may still leave out its subscriptions, so the answer asks for them.
+      // Unlike Gantry, RocketMQ doesn't ask, and the client then reads nothing.
+      if (!group.hasNamedTopics(client.channel)) changed = true;
+      this.#fingerprints.set(group, fingerprint);
+    }
+    this.#registerProducers(heartbeat.producerGroups, client);
+    request.respond(ResponseCode.SUCCESS, null, {
+      IS_SUPPORT_HEART_BEAT_V2: true,
+      IS_SUB_CHANGE: fingerprint === 0 ? true : changed,
+    });
+  }
+
+  #registerProducers(groups: readonly string[], client: ClientChannelInfo): void {
+    const { clock, config, producers, traffic } = this.#context;
+    if (groups.length === 0) return;
+    const began = clock.monotonic();
+    // Producers need not be registered if transactions are rejected, because no transaction is checked then.
+    const isKept = config.enableRegisterProducer || !config.rejectTransactionMessage;
+    for (const group of groups) {
+      if (isKept || producers.has(group, client.channel)) producers.register(group, { ...client });
+    }
+    traffic.producerRegistrations.add(config.brokerClusterName, Math.trunc(clock.monotonic() - began));
+  }
+
+  /** Returns false if there is no such group and none may be made. */
+  #registerConsumer(consumer: ConsumerData, client: ClientChannelInfo, keepSubscriptions: boolean): boolean {
+    const { clock, config, topics, groups, consumers, traffic } = this.#context;
+    const group = groups.findOrCreate(consumer.groupName);
+    if (group === undefined) return false;
+    const ordered = consumer.subscriptions.some((subscription) => topics.isOrderTopic(subscription.topic));
+    topics.createInSendBack(
+      retryTopic(consumer.groupName),
+      group.retryQueueNums,
+      Perm.READ | Perm.WRITE,
+      ordered,
+      consumer.unitMode ? TopicSysFlag.UNIT_SUB : 0,
+    );
+    const began = clock.monotonic();
+    consumers.register(
+      consumer.groupName,
+      client,
+      consumer.behaviour,
+      keepSubscriptions ? undefined : consumer.subscriptions,
+      group.notifyConsumerIdsChangedEnable,
+    );
+    this.#context.history.consumerConnected(consumer.groupName);
+    traffic.consumerRegistrations.add(config.brokerClusterName, Math.trunc(clock.monotonic() - began));
+    return true;
+  }
+
+  unregister(request: Request): void {
+    const { producers, consumers, groups } = this.#context;
+    const producerGroup = request.header.get('producerGroup');
+    if (producerGroup !== undefined) producers.unregister(producerGroup, request.channel);
+    const consumerGroup = request.header.get('consumerGroup');
+    if (consumerGroup !== undefined) {
+      const notify = groups.find(consumerGroup)?.notifyConsumerIdsChangedEnable ?? true;
+      consumers.unregister(consumerGroup, request.channel, notify);
+    }
+    request.respond(ResponseCode.SUCCESS);
+  }
+
+  checkClientConfig(request: Request): void {
+    const subscription = readObject(bodyObject(request.bodyCopy()), 'subscriptionData');
+    const type = subscription === undefined ? undefined : readText(subscription, 'expressionType');
+    if (subscription === undefined || isTagType(type)) {
+      request.respond(ResponseCode.SUCCESS);
+      return;
+    }
+    if (!this.#context.config.enablePropertyFilter) refuse(ResponseCode.SYSTEM_ERROR, noPropertyFilter(type));
+    const expression = readText(subscription, 'subString') ?? '';
+    try {
+      compileExpression(type!, expression);
+      request.respond(ResponseCode.SUCCESS);
+    } catch (error) {
+      request.respond(ResponseCode.SUBSCRIPTION_PARSE_FAILED, errorText(error));
+    }
+    restAfter(request.channel, this.#context.clock, expression.length);
+  }
+}

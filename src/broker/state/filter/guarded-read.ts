@@ -1,0 +1,107 @@
+// Reads a queue for one member of a group whose members have different filters. A group has one offset per queue, so a
+// message that one member's filter passes over is lost to all of them. A guarded read therefore selects twice:
+//
+//   the queue          10    11    12    13    14
+//   any member wants   10          12    13            first select
+//   this member wants  10                13            second select
+//   the answer         10    ─ ends before 12, which waits for another member
+//
+// Once the protection has ended, the answer has 10 and 13, and 12 is counted as skipped.
+
+import type { GantryError } from '../../../common/index.ts';
+import {
+  GetMessageStatus,
+  type GetRequest,
+  type GetResult,
+  type MessageStore,
+  type TagFilter,
+} from '../../../store/index.ts';
+
+/** What a guarded read needs to know of the members' subscriptions. */
+export interface ReadGuard {
+  /** Whether a read must stop at a message that only other members want. */
+  readonly isProtecting: boolean;
+  /** Counts messages of a queue that only other members want. The offsets are ascending. */
+  skipped(topic: string, queueId: number, offsets: readonly number[]): void;
+}
+
+/** The outcome of the first select, which covers the offsets from `from` up to, but not including, `to`. */
+interface Wanted {
+  readonly from: number;
+  readonly to: number;
+  readonly offsets: readonly number[];
+}
+
+export class GuardedRead {
+  /** True if the last select has found nothing because the first message is for another member. */
+  isBlocked = false;
+  readonly #guard: ReadGuard;
+  readonly #ofGroup: TagFilter;
+  readonly #own: TagFilter;
+  /** It is kept while the second select waits. The cold tier holds a result for only one turn. */
+  #wanted: Wanted | undefined;
+
+  /** @param ofGroup matches at least those messages that other members want and `own` rejects */
+  constructor(guard: ReadGuard, ofGroup: TagFilter, own: TagFilter) {
+    this.#guard = guard;
+    this.#ofGroup = ofGroup;
+    this.#own = own;
+  }
+
+  /** Works like `MessageStore.select`, with this member's filter in place of the request's. */
+  select(
+    store: Pick<MessageStore, 'select'>,
+    request: GetRequest,
+    result: GetResult,
+    ready: (error?: GantryError) => void,
+  ): boolean {
+    const { topic, queueId, offset, maxMessages, maxBytes } = request;
+    const read = (filter: TagFilter): boolean =>
+      store.select({ topic, queueId, offset, maxMessages, maxBytes, filter }, result, ready);
+    this.isBlocked = false;
+    if (this.#wanted?.from !== offset) {
+      if (!read(this.#ofGroup)) return false;
+      if (!hasScanned(result)) return true;
+      this.#wanted = { from: offset, to: result.nextBeginOffset, offsets: offsetsOf(result) };
+    }
+    if (!read(this.#own)) return false;
+    const { to, offsets } = this.#wanted;
+    this.#wanted = undefined;
+    if (!hasScanned(result)) return true;
+    let end = Math.min(to, result.nextBeginOffset);
+    const own = new Set(offsetsOf(result));
+    const forOthers = offsets.filter((one) => one < end && !own.has(one));
+    if (forOthers.length > 0) {
+      if (this.#guard.isProtecting) end = forOthers[0]!;
+      else this.#guard.skipped(topic, queueId, forOthers);
+    }
+    // A batch record may begin before the requested offset.
+    this.isBlocked = end <= offset;
+    if (end < result.nextBeginOffset) truncate(result, end, offset);
+    return true;
+  }
+}
+
+/** Whether the offset was inside the queue. Any other result doesn't depend on the filter. */
+function hasScanned({ status }: GetResult): boolean {
+  const { FOUND, MESSAGE_WAS_REMOVING, NO_MATCHED_MESSAGE } = GetMessageStatus;
+  return status === FOUND || status === NO_MATCHED_MESSAGE || status === MESSAGE_WAS_REMOVING;
+}
+
+function offsetsOf({ count, queueOffsets }: GetResult): number[] {
+  return Array.from(queueOffsets.subarray(0, count));
+}
+
+/** Drops the records from `end` on. If the read doesn't advance at all, it looks as if the queue ended at `offset`. */
+function truncate(result: GetResult, end: number, offset: number): void {
+  const before = result.count;
+  while (result.count > 0 && result.queueOffsets[result.count - 1]! >= end) {
+    result.totalBytes -= result.sizes[--result.count]!;
+  }
+  // These two only feed statistics, so estimates will do.
+  if (before > 0) result.batched = Math.round((result.batched * result.count) / before);
+  result.coldBytes = Math.min(result.coldBytes, result.totalBytes);
+  result.nextBeginOffset = Math.max(end, offset) as GetResult['nextBeginOffset'];
+  if (end <= offset) result.status = GetMessageStatus.OFFSET_OVERFLOW_ONE;
+  else if (result.count === 0) result.status = GetMessageStatus.NO_MATCHED_MESSAGE;
+}

@@ -1,0 +1,175 @@
+// Consumers use these requests to ask for the members of their group, their offsets, and the bounds of queues. RocketMQ
+// has them in ConsumerManageProcessor and AdminBrokerProcessor.
+
+import { attempt, SeldomWarning } from '../../../common/index.ts';
+import { isRetryTopic, lightQueueOf } from '../../../protocol/index.ts';
+import { RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
+import { answerLater, type HeaderHandlerRegistry, type HeaderRequest } from '../../base/requests/handler-registry.ts';
+import { isYoungQueue } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import type { ConsumerGroupInfo } from '../client/consumer-group-info.ts';
+import { BEGAN_MS_AGO } from './beginnings.ts';
+
+type Context = Pick<
+  BrokerContext,
+  'beginnings' | 'clock' | 'config' | 'consumers' | 'groups' | 'limits' | 'logger' | 'offsets' | 'store' | 'topics'
+>;
+
+export function registerConsumerManage(registry: HeaderHandlerRegistry, context: Context): void {
+  const seldom = new SeldomWarning(context.clock, context.logger);
+  registry.register(RequestCode.GET_CONSUMER_LIST_BY_GROUP, (request) => getConsumerList(context, request));
+  registry.register(RequestCode.UPDATE_CONSUMER_OFFSET, (request) => updateConsumerOffset(context, seldom, request));
+  registry.register(RequestCode.QUERY_CONSUMER_OFFSET, (request) => queryConsumerOffset(context, request));
+  registry.register(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, (request) => searchOffset(context, request));
+  registry.register(RequestCode.GET_MAX_OFFSET, (request) => {
+    const topic = request.header.required('topic');
+    const queueId = request.header.int('queueId');
+    const offset = context.store.maxOffsetInQueue(topic, queueId);
+    context.limits.asked(request.channel, '', topic, queueId);
+    request.respond(ResponseCode.SUCCESS, null, { offset });
+  });
+  registry.register(RequestCode.GET_MIN_OFFSET, (request) => {
+    const offset = minOffset(context, request.header.required('topic'), request.header.int('queueId'));
+    // As in RocketMQ, this answer has an empty remark, where the others have none.
+    request.respond(ResponseCode.SUCCESS, '', { offset });
+  });
+  registry.register(RequestCode.GET_EARLIEST_MSG_STORETIME, (request) => {
+    const topic = request.header.required('topic');
+    const queueId = request.header.int('queueId');
+    answerLater(request, async (responder) => {
+      const timestamp = await context.store.earliestMessageTime(topic, queueId);
+      responder.respond(ResponseCode.SUCCESS, null, { timestamp });
+    });
+  });
+}
+
+/** As in RocketMQ, the result is -1 for a batch queue that has never had a message, but 0 for any other such queue. */
+function minOffset({ store, topics }: Context, topic: string, queueId: number): number {
+  const isUnused = topics.select(topic)?.isBatchQueue === true && store.maxOffsetInQueue(topic, queueId) === 0;
+  return isUnused ? -1 : store.minOffsetInQueue(topic, queueId);
+}
+
+function getConsumerList(context: Context, request: HeaderRequest): void {
+  const group = request.header.required('consumerGroup');
+  const consumerIdList = context.consumers.find(group)?.clientIds() ?? [];
+  // As in RocketMQ, an unknown group gets an error. A client would take an empty list to mean that nobody consumes.
+  if (consumerIdList.length === 0) {
+    request.respond(ResponseCode.SYSTEM_ERROR, `no consumer for this group, ${group}`, {});
+    return;
+  }
+  const gantryUnsharedTopic = context.consumers.unsharedTopic(group);
+  const gantryIdShared = context.consumers.find(group)!.successorOf(request.channel) !== undefined || undefined;
+  request.respond(ResponseCode.SUCCESS, null, { gantryUnsharedTopic, gantryIdShared }, toJsonBytes({ consumerIdList }));
+}
+
+function updateConsumerOffset(context: Context, seldom: SeldomWarning, request: HeaderRequest): void {
+  const { header } = request;
+  const topic = header.required('topic');
+  // As in RocketMQ, a missing group name counts as an unknown group.
+  const group = header.get('consumerGroup') ?? 'null';
+  if (!context.groups.has(group)) {
+    request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} not exist!`, {});
+    return;
+  }
+  if (!context.topics.has(topic)) {
+    request.respond(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} not exist!`, {});
+    return;
+  }
+  const queueId = attempt(() => header.int('queueId'));
+  if (queueId === undefined) {
+    request.respond(ResponseCode.INVALID_PARAMETER, `QueueId is null, topic is ${topic}`, {});
+    return;
+  }
+  const commitOffset = attempt(() => header.long('commitOffset'));
+  if (commitOffset === undefined) {
+    request.respond(ResponseCode.INVALID_PARAMETER, `Offset is null, topic is ${topic}`, {});
+    return;
+  }
+  if (context.config.useServerSideResetOffset && context.offsets.hasReset(group, topic, queueId)) {
+    request.respond(ResponseCode.SUCCESS, 'Offset has been previously reset', {});
+    return;
+  }
+  // An operator means the offset as it is now, whatever the queue has lost.
+  const target = header.bool('gantryOperator', false)
+    ? -1
+    : context.limits.atCommit(request.channel, { group, topic, queueId, offset: commitOffset });
+  if (target >= 0) {
+    const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} may stem from messages that a restore or a failure has lost, or from a deleted topic; such commits are ignored until the group pulls from ${target}`;
+    seldom.warn(group, remark);
+    // This is no error, because a client that repeats a failed commit would never make the pull that moves it back.
+    return request.respond(ResponseCode.SUCCESS, remark, {});
+  }
+  context.beginnings.noteReading(group, topic);
+  context.offsets.commitOfClient(request.channel.remoteAddress, group, topic, queueId, commitOffset);
+  request.respond(ResponseCode.SUCCESS, null, {});
+}
+
+function queryConsumerOffset(context: Context, request: HeaderRequest): void {
+  const { beginnings, clock, config, consumers, limits, offsets, store } = context;
+  const { channel, header } = request;
+  const topic = header.required('topic');
+  const queueId = header.int('queueId');
+  const group = header.required('consumerGroup');
+  const sinceMs = header.get(BEGAN_MS_AGO) === undefined ? undefined : beginnings.sinceMs(group, topic);
+  const began = sinceMs === undefined ? {} : { [BEGAN_MS_AGO]: Math.max(0, clock.now() - sinceMs) };
+  const offset = offsets.query(group, topic, queueId);
+  limits.offsetAsked(group, topic, queueId);
+  if (offset >= 0) {
+    request.respond(ResponseCode.SUCCESS, null, { offset, ...began });
+    return;
+  }
+  limits.asked(channel, group, topic, queueId);
+  if (!header.bool('setZeroIfNotFound', true)) {
+    request.respond(ResponseCode.QUERY_NOT_FOUND, 'Not found, do not set to zero, maybe this group boot first', began);
+    return;
+  }
+  const end = store.maxOffsetInQueue(topic, queueId);
+  const isMember = consumers.find(group)?.channels.has(channel) === true;
+  const wantsNewOnly =
+    !isRetryTopic(topic) && (header.bool('gantryNewOnly', false) || (isMember && beginsAtEnd(consumers.find(group)!)));
+  answerLater(request, async (responder) => {
+    const first = await beginnings.firstOffset(group, topic, queueId, consumers.find(group) !== undefined);
+    const min = store.minOffsetInQueue(topic, queueId);
+    // In two cases the broker chooses the offset instead of leaving that to the client. Either all messages of the
+    // queue were stored after the group began, so it gets them all. Or this is a retry topic, and the messages before
+    // `first` belong to a deleted group of the same name.
+    const isDecided = first !== undefined && end > min && (first <= min || isRetryTopic(topic));
+    if (isDecided) return responder.respond(ResponseCode.SUCCESS, null, { offset: Math.max(first, min) });
+    // As in RocketMQ, a new group gets all of a queue whose first message is recent.
+    const mayBeYoung = config.gantryYoungQueueFromZero && store.minOffsetInLog(topic, queueId) === 0 && end > 0;
+    if (mayBeYoung && (await isYoungQueue(store, topic, queueId))) {
+      return responder.respond(ResponseCode.SUCCESS, null, { offset: 0 });
+    }
+    // A client that is told "not found" asks for the end of the queue next, and would skip what has come until then.
+    if (isMember && end === 0 && config.gantryYoungQueueFromZero)
+      return responder.respond(ResponseCode.SUCCESS, null, { offset: 0 });
+    if (wantsNewOnly) return responder.respond(ResponseCode.SUCCESS, null, { offset: Math.max(first ?? end, min) });
+    // The client decides: it may want all messages or those since a time, or keep its offsets elsewhere.
+    responder.respond(
+      ResponseCode.QUERY_NOT_FOUND,
+      'Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first',
+      {},
+    );
+  });
+}
+
+/** The heartbeat of a pull consumer says nothing: most name the last offset, and then seek to where they like. */
+function beginsAtEnd({ behaviour, isBroadcasting }: ConsumerGroupInfo): boolean {
+  const { consumeFromWhere, consumeType } = behaviour;
+  return !isBroadcasting && consumeType === 'CONSUME_PASSIVELY' && consumeFromWhere === 'CONSUME_FROM_LAST_OFFSET';
+}
+
+function searchOffset(context: Context, request: HeaderRequest): void {
+  const { header } = request;
+  const parent = header.required('topic');
+  const lite = header.get('liteTopic') ?? '';
+  const topic = lite.trim() === '' ? parent : lightQueueOf(parent, lite);
+  const queueId = header.int('queueId');
+  const timestamp = header.long('timestamp');
+  const boundary = header.get('boundaryType')?.toUpperCase() === 'UPPER' ? 'UPPER' : 'LOWER';
+  context.limits.asked(request.channel, '', topic, queueId);
+  answerLater(request, async (responder) => {
+    const offset = await context.store.offsetInQueueByTime(topic, queueId, timestamp, boundary);
+    responder.respond(ResponseCode.SUCCESS, null, { offset });
+  });
+}

@@ -1,0 +1,159 @@
+// A topic can have a retention time of its own, shorter than that of the log or the bucket. This service hides the
+// topic's older messages, by setting a limit in the store: the first offset of each queue that may still be read. Their
+// bytes are removed later, with the files that they share with other topics. Each broker of a group works this out for
+// itself, and saves nothing. The service also drives the grace period of the disk's own limits.
+
+import {
+  type BaseDependencies,
+  clearFinding,
+  errorText,
+  raiseFinding,
+  reportBroken,
+  SeldomWarning,
+  type Timer,
+} from '../../../common/index.ts';
+import { KEEP_ATTRIBUTE, keepOf, parseKeep } from '../../../protocol/index.ts';
+import type { MessageStore, QueueMove, TopicLimit } from '../../../store/index.ts';
+import type { TopicConfig } from './topic-config.ts';
+import type { TopicConfigManager } from './topic-config-manager.ts';
+
+const HOUR_MS = 3_600_000;
+const LOOK_MS = 10_000;
+/**
+ * A topic's limit is worked out again only after this fraction of its retention time has passed, because working it out
+ * may require requests to the bucket.
+ */
+const RENEWED_PART = 1 / 1000;
+
+export interface TopicKeepingDependencies extends BaseDependencies {
+  readonly store: MessageStore;
+  readonly topics: TopicConfigManager;
+  readonly config: { readonly gantryBucket: string };
+}
+
+/**
+ * Returns why a broker can't keep a topic's messages as long as this value of `gantry.keep` asks, or undefined if it
+ * can.
+ */
+export function keepFault(
+  { config, store }: Pick<TopicKeepingDependencies, 'config' | 'store'>,
+  value: string | undefined,
+): string | undefined {
+  const { fileReservedTime } = store.config;
+  if (config.gantryBucket !== '' || (parseKeep(value) ?? 0) <= fileReservedTime * HOUR_MS) return undefined;
+  return `${KEEP_ATTRIBUTE}=${value} is longer than fileReservedTime (${fileReservedTime} h), which needs gantryBucket`;
+}
+
+export class TopicKeeping {
+  readonly #deps: TopicKeepingDependencies;
+  readonly #seldom: SeldomWarning;
+  #limits = new Map<string, TopicLimit>();
+  #kept: TopicConfig[] = [];
+  #version = -1;
+  #timer: Timer | undefined;
+  #last: Promise<void> = Promise.resolve();
+  #queued = 0;
+
+  constructor(deps: TopicKeepingDependencies) {
+    this.#deps = deps;
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    // The offsets of a limit mean nothing in a new topic of the same name.
+    deps.store.watchLog({ topicDeleted: (topic) => this.#drop(topic) });
+  }
+
+  start(): void {
+    this.#timer = this.#deps.clock.every(LOOK_MS, () => void (this.#queued === 0 && this.look()));
+    void this.look();
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  /** Brings all limits up to date. If an update is under way, this one runs after it. It never rejects. */
+  look(): Promise<void> {
+    this.#queued++;
+    this.#last = this.#last.then(() => this.#renewAll()).finally(() => this.#queued--);
+    return this.#last;
+  }
+
+  async #renewAll(): Promise<void> {
+    const { logger, topics } = this.#deps;
+    if (this.#version !== topics.version) {
+      this.#version = topics.version;
+      this.#kept = [...topics.all()].filter(
+        ({ attributes, isCompacted }) => !isCompacted && keepOf(attributes) !== undefined,
+      );
+      const names = new Set(this.#kept.map(({ topicName }) => topicName));
+      for (const topic of this.#limits.keys()) if (!names.has(topic)) this.#drop(topic);
+    }
+    this.#reportUnmet();
+    this.#followDiskLimits();
+    for (const topic of this.#kept) {
+      if (this.#timer === undefined) return;
+      try {
+        await this.#renew(topic);
+      } catch (error) {
+        if (this.#timer === undefined || reportBroken(logger, error)) return;
+        this.#seldom.warn('keep', `expired messages of ${topic.topicName} stay visible for now (${errorText(error)})`);
+      }
+    }
+  }
+
+  async #renew({ topicName: topic, attributes, readQueueNums, writeQueueNums }: TopicConfig): Promise<void> {
+    const { clock, store } = this.#deps;
+    const { ms, appliesToLog } = keepOf(attributes)!;
+    const since = Math.max(0, clock.now() - ms);
+    const old = this.#limits.get(topic);
+    if (old?.appliesToLog === appliesToLog && Math.abs(since - old.since) < ms * RENEWED_PART) return;
+    const deletedBelow = store.deletedBelow(topic);
+    const offsets = new Map<number, number>();
+    for (let queueId = 0; queueId < Math.max(readQueueNums, writeQueueNums); queueId++) {
+      if (store.hasQueue(topic, queueId)) offsets.set(queueId, await store.older.firstSince(topic, queueId, since));
+    }
+    if (store.deletedBelow(topic) !== deletedBelow) return;
+    const before = [...offsets.keys()].map((queueId) => ({
+      topic,
+      queueId,
+      from: store.minOffsetInQueue(topic, queueId),
+    }));
+    store.older.setLimits(this.#limits.set(topic, { since, offsets, appliesToLog }));
+    const moves: QueueMove[] = before
+      .map((move) => ({ ...move, to: store.minOffsetInQueue(topic, move.queueId) }))
+      .filter(({ from, to }) => to > from);
+    if (moves.length > 0)
+      store.retention.announce({ start: 0, end: 0, forced: false, moves, what: `the topic ${topic}` });
+  }
+
+  /** With a bucket, the limits of the disk only move messages there, and need no grace period. */
+  #followDiskLimits(): void {
+    const { config, store } = this.#deps;
+    try {
+      if (config.gantryBucket === '' && this.#timer !== undefined) store.retention.grace.follow();
+    } catch (error) {
+      this.#seldom.warn('grace', `a restart would end the grace period of a lower retention (${errorText(error)})`);
+    }
+  }
+
+  #drop(topic: string): void {
+    if (this.#limits.delete(topic)) this.#deps.store.older.setLimits(this.#limits);
+  }
+
+  /** The bucket may have been turned off, or fileReservedTime lowered, after a topic got its retention time. */
+  #reportUnmet(): void {
+    const { logger } = this.#deps;
+    const unmet = this.#kept.filter(
+      ({ attributes }) => keepFault(this.#deps, attributes.get(KEEP_ATTRIBUTE)) !== undefined,
+    );
+    const [first] = unmet;
+    if (first === undefined) return clearFinding(logger, 'topic-not-kept');
+    const others = unmet.length > 1 ? ` and ${unmet.length - 1} more` : '';
+    raiseFinding(logger, {
+      id: 'topic-not-kept',
+      severity: 'warning',
+      text: `Messages of the topic ${first.topicName}${others} are removed too early: ${keepFault(this.#deps, first.attributes.get(KEEP_ATTRIBUTE))}.`,
+      advice: 'Set gantryBucket, raise fileReservedTime, or run "gantry topics set TOPIC --keep default".',
+    });
+  }
+}
