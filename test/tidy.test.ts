@@ -78,6 +78,20 @@ const FLOORS: Record<string, string[]> = {
   client: ['message', 'connection', 'producer', 'offsets', 'fetch', 'rebalance', 'consumer', 'admin'],
   proxy: ['protocol', 'transport', 'messages', 'brokers', 'clients', 'calls', 'remoting'],
 };
+/** The layers of src/broker, lowest first. */
+const BROKER_LAYERS = ['base', 'state', 'produce', 'consume', 'cluster', 'operate'];
+/** The files that put a broker together. No others lie in src/broker itself. */
+const BROKER_ASSEMBLY = [
+  'assemble-broker.ts',
+  'broker-context.ts',
+  'broker-lifecycle.ts',
+  'broker-options.ts',
+  'broker.ts',
+  'index.ts',
+  'open-store.ts',
+  'request-processors.ts',
+  'simple-processors.ts',
+];
 /** What a folder must not know although it lies below it. */
 const UNKNOWN_TO: Record<string, string[]> = {
   remoting: ['store', 'filter', 'message', 'io'],
@@ -100,7 +114,7 @@ const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
   });
 
 function subFolderOf(path: string): string | undefined {
-  return /^src\/(?:broker\/cluster\/replication|broker\/[\w-]+|[\w-]+)\/([\w-]+)\//.exec(path)?.[1];
+  return /^src\/[\w-]+\/([\w-]+)\//.exec(path)?.[1];
 }
 
 /** The places at which code, not a comment, matches a pattern, outside the files that are allowed to. */
@@ -163,8 +177,26 @@ test('the sub-folders of a large folder import only from lower floors', () => {
   assert.deepEqual(wrong, []);
 });
 
+test("the broker's layers import only from lower ones, and only the assembly lies outside them", () => {
+  const own = files.filter(({ path }) => layerOf(path) === 'broker');
+  const placeOf = (path: string): string => path.split('/')[2]!;
+  const order = [...BROKER_LAYERS, ...BROKER_ASSEMBLY];
+  assert.deepEqual([...new Set(own.map(({ path }) => placeOf(path)))].sort(), [...order].sort());
+  const wrong: string[] = [];
+  for (const { path, imports } of own.filter((file) => BROKER_LAYERS.includes(placeOf(file.path)))) {
+    for (const imported of imports) {
+      // A handler picks the types of what it uses from the context.
+      if (layerOf(imported) !== 'broker' || placeOf(imported) === 'broker-context.ts') continue;
+      if (order.indexOf(placeOf(imported)) > order.indexOf(placeOf(path))) wrong.push(`${path} imports ${imported}`);
+    }
+  }
+  assert.deepEqual(wrong, []);
+});
+
 test('no sub-folders import each other in a circle', () => {
-  const nameOf = (path: string): string | undefined => subFolderOf(path) && `${layerOf(path)}/${subFolderOf(path)}`;
+  // The broker's sub-folders are those inside its layers.
+  const nameOf = (path: string): string | undefined =>
+    /^src\/(broker\/cluster\/replication|broker\/[\w-]+|(?!broker\/)[\w-]+)\/[\w-]+\//.exec(path)?.[0];
   const arrows = new Map<string, Set<string>>();
   for (const { path, imports } of files) {
     const from = nameOf(path);
