@@ -1,4 +1,4 @@
-// Runs the built tests. (Node 20 takes no patterns, so the files are found here.)
+// Runs the built tests.
 //
 //   npm test                        all files but those that test/long-tests.txt lists
 //   npm run test:long               the listed ones
@@ -7,9 +7,9 @@
 
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, watch } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { posix, sep } from 'node:path';
 import { parseArgs } from 'node:util';
+import { runTests } from './run-tests.ts';
 
 const FOLDERS = ['src', 'test', 'bench', 'examples'];
 /** An editor saves in several steps, and a formatter may follow. */
@@ -41,18 +41,14 @@ function hasWord(path: string): boolean {
   return words.some((word) => path.includes(word));
 }
 
-function run(files: string[]): number {
+async function run(files: string[]): Promise<number> {
   if (files.length === 0) {
     console.error(`no test file matches ${words.join(' ') || 'the change'}`);
     return 2;
   }
-  const options = [
-    '--test-timeout=600000',
-    // Node's default leaves one core idle, which doubles the time on two.
-    `--test-concurrency=${availableParallelism()}`,
-    `--test-reporter=${process.stdout.isTTY ? 'spec' : 'tap'}`,
-  ];
-  return spawnSync(process.execPath, ['--test', ...options, ...files.map(builtOf)], { stdio: 'inherit' }).status ?? 1;
+  // The list has the slowest first, so that no core is idle at the end.
+  const ordered = new Set([...long.filter((path) => files.includes(path)), ...files]);
+  return await runTests([...ordered].map(builtOf), words.length > 0);
 }
 
 function runAfterChanges(): void {
@@ -64,11 +60,19 @@ function runAfterChanges(): void {
         ? other === path
         : posix.dirname(other) === posix.dirname(path) && !long.includes(path),
     );
-  const buildAndRun = (): void => {
-    const isBuilt = spawnSync('npm run --silent build', { shell: true, stdio: 'inherit' }).status === 0;
-    if (isBuilt) run(testFiles().filter(words.length > 0 ? hasWord : isNear));
-    changed.clear();
+  const runAndSay = async (files: string[] | undefined): Promise<void> => {
+    if (files !== undefined) await run(files);
     console.log('Waiting for a change. Ctrl-C ends.');
+  };
+  let running = runAndSay(words.length > 0 ? testFiles().filter(hasWord) : undefined);
+  const buildAndRun = (): void => {
+    running = running.then(async () => {
+      if (changed.size === 0) return;
+      const isBuilt = spawnSync('npm run --silent build', { shell: true, stdio: 'inherit' }).status === 0;
+      const files = testFiles().filter(words.length > 0 ? hasWord : isNear);
+      changed.clear();
+      await runAndSay(isBuilt ? files : undefined);
+    });
   };
   for (const folder of FOLDERS) {
     watch(folder, { recursive: true }, (_, name) => {
@@ -78,8 +82,6 @@ function runAfterChanges(): void {
       timer = setTimeout(buildAndRun, SETTLE_MS);
     });
   }
-  if (words.length > 0) run(testFiles().filter(hasWord));
-  console.log('Waiting for a change. Ctrl-C ends.');
 }
 
 const gone = long.filter((path) => !existsSync(path));
@@ -89,5 +91,5 @@ if (gone.length > 0) {
 } else if (values.watch) runAfterChanges();
 else {
   const isChosen = (path: string): boolean => long.includes(path) === (values.long ?? false);
-  process.exitCode = run(testFiles().filter(words.length > 0 ? hasWord : isChosen));
+  process.exitCode = await run(testFiles().filter(words.length > 0 ? hasWord : isChosen));
 }

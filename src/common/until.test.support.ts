@@ -8,11 +8,19 @@ export interface UntilOptions {
   what?: string | (() => string);
   /** Real time after which the wait fails. It is generous, since it only ends a test that has failed already. */
   limitMs?: number | undefined;
-  /** Real time between two checks. The default is one turn of the event loop. */
+  /** Real time between two checks. By default it grows from one turn of the event loop; with `step` it stays at that. */
   everyMs?: number;
   /** Runs between two checks, for example to move a fake clock. */
   step?: () => unknown;
 }
+
+/** Work within the process ends in this many turns. After them, the wait is for a timer, a thread or another process. */
+const EAGER_TURNS = 1000;
+/** An asynchronous condition usually makes a request, so it counts as this many turns. */
+const REQUEST_TURNS = 20;
+/** A pause is this share of the wait so far, up to the maximum. */
+const PAUSE_SHARE = 0.02;
+const MAX_PAUSE_MS = 20;
 
 type Answer<T> = T | undefined | null | false;
 
@@ -22,15 +30,18 @@ export async function until<T>(
   options: UntilOptions = {},
 ): Promise<T> {
   const { what = String(condition), limitMs = 90_000, everyMs, step } = options;
-  const end = performance.now() + limitMs;
-  for (;;) {
+  const start = performance.now();
+  for (let turns = 0; ; ) {
     const answer = condition();
     const value = answer instanceof Promise ? await answer : answer;
     if (value !== undefined && value !== null && value !== false) return value as T;
-    if (performance.now() > end) {
+    const waitedMs = performance.now() - start;
+    if (waitedMs > limitMs) {
       throw new Error(`waited ${limitMs / 1000} s in vain for: ${typeof what === 'string' ? what : what()}`);
     }
     step?.();
-    await (everyMs === undefined ? turn() : delay(everyMs));
+    turns += answer instanceof Promise ? REQUEST_TURNS : 1;
+    if (everyMs === undefined && (step !== undefined || turns < EAGER_TURNS)) await turn();
+    else await delay(everyMs ?? Math.min(MAX_PAUSE_MS, Math.ceil(PAUSE_SHARE * waitedMs)));
   }
 }
