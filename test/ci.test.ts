@@ -42,7 +42,7 @@ test('a suite fails by its count, its exit code or its time limit, also in the b
 test('the nightly run refuses a word that chooses nothing', options, () => {
   const { status, stderr } = spawnSync('bash', ['.ci/nightly', 'sim', 'no-such-part'], { encoding: 'utf8' });
   assert.equal(status, 2);
-  assert.match(stderr, /no part has 'no-such-part' in its name. The parts are: long-tests /);
+  assert.match(stderr, /no part has 'no-such-part' in its name. The parts are: promises /);
 });
 
 test('every script of package.json that checks something is in .ci/run or .ci/nightly', () => {

@@ -139,7 +139,7 @@ export const OPAQUE_TYPES: readonly string[] = ['Brokers'];
 
 /** Old tests that are not run, since they would wait for ever. `source` is the beginning of the test in its file. */
 export const SKIPPED_TESTS: ReadonlyArray<{ release: string; source: string; reason: string }> = [
-  ...['2dfedd74', '4327c724'].map((release) => ({
+  ...['2dfedd74', '4327c724', '516793fa'].map((release) => ({
     release,
     source: "test('offsets out of order fail the consumer",
     reason:

@@ -9,7 +9,7 @@ export interface Release {
   readonly commit: string;
   /**
    * 1: files. 2: replicas, the controller's log and RocksDB. 3: checksums of the log, the bucket and the cold tier.
-   * 4: the journal, snapshots and deletions.
+   * 4: the journal, snapshots and deletions. 5: quotas, the history of events, limits of offsets and changes of tables.
    */
   readonly storeFormat: number;
 }
@@ -19,6 +19,7 @@ export const RELEASES: readonly Release[] = [
   { commit: '323cf92', storeFormat: 2 },
   { commit: '2dfedd74', storeFormat: 3 },
   { commit: '4327c724', storeFormat: 4 },
+  { commit: '516793fa', storeFormat: 5 },
 ];
 
 /** It lies inside the checkout, so that the releases find today's `node_modules`. */

@@ -185,6 +185,13 @@ export async function storeUser(deployment: Deployment, address: string): Promis
   await deployment.ask(address, 'AUTH_CREATE_ACL', { subject: 'User:shop' }, acl);
 }
 
+/** Stores quotas that nothing reaches. Each change is also an event of the history. */
+export async function storeQuotas(clients: Clients): Promise<void> {
+  const admin = await clients.started(new AdminClient(clients.options));
+  await admin.setQuota('Topic:orders', { sendMessages: 5000, sendBytes: 'unlimited' });
+  await admin.setQuota('Group:*', { deliverBytes: 1 << 30 });
+}
+
 /** Leaves delayed and timed messages, an open transaction, and popped messages that are not acknowledged. */
 export async function storeWaiting(clients: Clients): Promise<void> {
   await clients.createTopic('later');
@@ -255,8 +262,8 @@ export async function readCopiedFacts(deployment: Deployment, address: string): 
   return facts;
 }
 
-/** Reads all that `storeOldMessages`, `storeSettled` and `storeUser` have stored, from the master. */
-export async function readFacts(deployment: Deployment, hasUsers: boolean): Promise<Facts> {
+/** Reads all that `storeOldMessages`, `storeSettled`, `storeUser` and `storeQuotas` have stored, from the master. */
+export async function readFacts(deployment: Deployment, storeFormat: number): Promise<Facts> {
   const { master, namesrvAddr } = deployment;
   const facts = await readCopiedFacts(deployment, master);
   const digest = (bytes: Uint8Array): string =>
@@ -307,7 +314,13 @@ export async function readFacts(deployment: Deployment, hasUsers: boolean): Prom
   note(facts, 'name server', await deployment.json(namesrvAddr, 'GET_KVLIST_BY_NAMESPACE', { namespace: 'shop' }));
   const settings = Buffer.from((await deployment.ask(master, 'GET_BROKER_CONFIG')).body).toString();
   note(facts, 'live setting', /^fileReservedTime=.*/m.exec(settings)?.[0]);
-  if (hasUsers) {
+  if (storeFormat >= 5) {
+    note(facts, 'quotas', (await deployment.json(master, 'GANTRY_GET_QUOTAS')).quotas);
+    const { events } = await deployment.json(master, 'GANTRY_GET_EVENTS', { kinds: 'change', topic: 'orders' });
+    assert.ok(events.length > 0, 'the history has no change of the topic');
+    for (const { id, text } of events) note(facts, `event ${id}`, text);
+  }
+  if (storeFormat >= 2) {
     note(facts, 'user', await deployment.json(master, 'AUTH_GET_USER', { username: 'shop' }));
     note(facts, 'ACL', await deployment.json(master, 'AUTH_GET_ACL', { subject: 'User:shop' }));
   }

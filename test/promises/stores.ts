@@ -63,6 +63,7 @@ class Upgrade {
       if (this.#hasUsers) await state.storeUser(deployment, address);
       await deployment.ask(address, 'UPDATE_BROKER_CONFIG', {}, 'fileReservedTime=168');
     }
+    if (this.#subject.release.storeFormat >= 5) await state.storeQuotas(clients);
     if (layout.hasBucket) await this.#moveToColdTier();
     await state.storeWaiting(clients);
     await clients.close();
@@ -135,7 +136,7 @@ class Upgrade {
 
   async #facts(): Promise<state.Facts> {
     const deployment = this.#deployment;
-    const facts = await state.readFacts(deployment, this.#hasUsers);
+    const facts = await state.readFacts(deployment, this.#subject.release.storeFormat);
     if (this.#layout.replicas !== 'controller') return facts;
     // A controller that had lost its log would give out ids and epochs anew.
     const controller = await deployment.ask(deployment.master, 'GET_BROKER_CONFIG');

@@ -8,7 +8,7 @@ export interface TypedProgram {
 }
 
 const BEFORE_OBJECT_BODIES = ['be74fbf', '323cf92'];
-const SINCE_OBJECT_BODIES = ['2dfedd74', '4327c724'];
+const SINCE_OBJECT_BODIES = ['2dfedd74', '4327c724', '516793fa'];
 const ALL = [...BEFORE_OBJECT_BODIES, ...SINCE_OBJECT_BODIES];
 
 export const TYPED_PROGRAMS: readonly TypedProgram[] = [
