@@ -189,7 +189,7 @@ export async function storeUser(deployment: Deployment, address: string): Promis
 export async function storeQuotas(clients: Clients): Promise<void> {
   const admin = await clients.started(new AdminClient(clients.options));
   await admin.setQuota('Topic:orders', { sendMessages: 5000, sendBytes: 'unlimited' });
-  await admin.setQuota('Group:*', { deliverBytes: 1 << 30 });
+  await admin.setQuota('Group:*', { deliverMessages: 5000 });
 }
 
 /** Leaves delayed and timed messages, an open transaction, and popped messages that are not acknowledged. */
