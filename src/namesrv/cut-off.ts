@@ -1,9 +1,13 @@
 // Notices that this name server is cut off from its cluster, and sends its clients to the others.
 //
 // A client asks one name server for as long as that connection lasts. If the clients reach a name server that the
-// brokers don't, they would never learn of a new master. So this one then marks its routes, which makes Gantry's client
-// ask the others, and keeps no client's connection for long, which makes RocketMQ's take the next address in its list.
-// It still answers every request, since the others may be no better off.
+// brokers don't, they would never learn of a new master. There are two steps:
+//
+//   a doubt     a group's master is missing here   its routes are marked, so Gantry's client also asks the others
+//   isolation   evidence that the fault is here    it closes clients' connections, so RocketMQ's take the next address
+//
+// A broker that has vanished causes the same doubt at every name server, so a doubt alone must cost clients nothing.
+// Every request is still answered, since the others may be no better off.
 //
 // Only brokers that have further name servers hold a lease, so a cluster's only name server never does this.
 
@@ -36,6 +40,16 @@ export interface CutOffOptions extends BaseDependencies {
   readonly routes: RouteInfo;
   /** Whether the settings show that there are other name servers, before any broker says so. */
   readonly hasPeers: boolean;
+  /** A controller that has had no leader for less than this may only be electing one. */
+  readonly electionMs: number;
+  /** Whether the controller in this process leads or follows a majority. It is undefined without a controller. */
+  readonly hasQuorum?: (() => boolean | undefined) | undefined;
+}
+
+/** Says why other name servers may know more than this one. */
+interface Doubt {
+  readonly reason: string;
+  readonly isIsolated: boolean;
 }
 
 export class CutOff {
@@ -46,17 +60,20 @@ export class CutOff {
   readonly #startedAt: number;
   #rounds = new WeakMap<Channel, number>();
   #lookedAt = 0;
+  #quorumAt: number;
+  #hasDoubt = false;
   #looks: Timer | undefined;
   #dismissals: Timer | undefined;
 
   constructor(options: CutOffOptions) {
     this.#options = options;
     this.#startedAt = options.clock.monotonic();
+    this.#quorumAt = this.#startedAt;
     options.server.onDisconnect((channel) => this.#disconnected(channel));
   }
 
-  get isCutOff(): boolean {
-    return this.#dismissals !== undefined;
+  get hasDoubt(): boolean {
+    return this.#hasDoubt;
   }
 
   start(): void {
@@ -112,19 +129,40 @@ export class CutOff {
     return master !== undefined && now < (this.#leases.get(master)?.silentAt ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Returns why other name servers may know more than this one, or undefined. */
-  #doubt(now: number): string | undefined {
+  /** Returns undefined if there is no group of controllers to go by. */
+  #hasQuorum(now: number): boolean | undefined {
+    const { electionMs, hasPeers, hasQuorum } = this.#options;
+    const has = hasPeers ? hasQuorum?.() : undefined;
+    if (has === true) this.#quorumAt = now;
+    return has === undefined ? undefined : now - this.#quorumAt <= electionMs;
+  }
+
+  #doubt(now: number): Doubt | undefined {
     const { hasPeers, routes } = this.#options;
+    const hasQuorum = this.#hasQuorum(now);
     const hasAnyMaster = Object.keys(routes.clusterInfo().brokerAddrTable).some((name) => this.#hasMaster(name, now));
-    let doubt: string | undefined;
+    let lost: string | undefined;
+    let witness: string | undefined;
     for (const [address, { brokerName, knowsMoreSince = now, silentAt }] of this.#leases) {
       if (hasAnyMaster && now - silentAt > MAX_DOUBT_MS) this.#leases.delete(address);
       else if (this.#hasMaster(brokerName, now)) continue;
-      else if (now >= silentAt) doubt = `it has lost touch with ${address}, and hears no master of ${brokerName}`;
-      else if (now - knowsMoreSince >= SETTLE_MS) doubt = `${address} follows a master that does not register here`;
+      else if (now >= silentAt) lost = `it has lost touch with ${address}, and hears no master of ${brokerName}`;
+      else if (now - knowsMoreSince >= SETTLE_MS) witness = `${address} follows a master that does not register here`;
     }
+    // Even with a quorum, it is of no use to any client while it lacks all masters and one of them is known to live.
+    if (witness !== undefined) return { reason: witness, isIsolated: hasQuorum !== true || !hasAnyMaster };
     const isAlone = hasPeers && !hasAnyMaster && this.#leases.size === 0 && now - this.#startedAt >= SETTLE_MS;
-    return isAlone ? 'no master registers here' : doubt;
+    const reason = isAlone ? 'no master registers here' : lost;
+    if (reason === undefined) return undefined;
+    return { reason, isIsolated: hasQuorum === undefined ? this.#isInMinority(hasAnyMaster, now) : !hasQuorum };
+  }
+
+  /** Whether the brokers that it hears look like the smaller side of a partition. */
+  #isInMinority(hasAnyMaster: boolean, now: number): boolean {
+    const heard = [...this.#leases.values()].filter(({ silentAt }) => now < silentAt);
+    if (!hasAnyMaster) return 2 * heard.length <= this.#leases.size;
+    // Whole groups that fall silent beside working ones have more likely vanished, however many they are.
+    return 2 * heard.length < this.#leases.size && heard.some(({ brokerName }) => !this.#hasMaster(brokerName, now));
   }
 
   #look(): void {
@@ -135,14 +173,16 @@ export class CutOff {
     // The heartbeats that arrived during a pause of this process have yet to be read.
     if (wasPaused) return;
     const doubt = this.#doubt(now);
-    if ((doubt !== undefined) === this.isCutOff) return;
-    if (doubt === undefined) {
+    this.#hasDoubt = doubt !== undefined;
+    const reason = doubt?.isIsolated ? doubt.reason : undefined;
+    if ((reason === undefined) === (this.#dismissals === undefined)) return;
+    if (reason === undefined) {
       this.#dismissals?.cancel();
       this.#dismissals = undefined;
       return logger.info('this name server keeps its clients again');
     }
     // Name servers are started before their brokers, so having none is no cause for a warning.
-    logger[this.#leases.size > 0 ? 'warn' : 'info'](`this name server sends its clients to the others: ${doubt}`);
+    logger[this.#leases.size > 0 ? 'warn' : 'info'](`this name server sends its clients to the others: ${reason}`);
     this.#rounds = new WeakMap();
     this.#dismissals = clock.every(DISMISS_MS, () => this.#dismissClients());
   }

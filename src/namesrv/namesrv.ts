@@ -27,6 +27,8 @@ import { RouteInfo } from './route-info.ts';
 export interface NameServerDependencies extends DiskDependencies {
   /** @internal */
   readonly network?: Network | undefined;
+  /** Whether the controller in this process has a quorum, if there is one. @internal */
+  readonly hasQuorum?: (() => boolean | undefined) | undefined;
 }
 
 /** The options of `NameServer.start`. */
@@ -52,6 +54,8 @@ export interface NameServerOptions {
 const FIRST_SCAN_MS = 5_000;
 /** A scan that is later than this is left out: this process was paused, and has yet to read the heartbeats. */
 const MAX_SCAN_DELAY_MS = 2_000;
+/** Controllers elect a leader within this many of their election timeouts, also after a split vote. */
+const ELECTION_TIMEOUTS = 3;
 const STOP_GRACE_MS = 1_000;
 
 /**
@@ -77,7 +81,7 @@ export class NameServer {
    * @throws GantryError PORT_TAKEN or ADDRESS; CONFIG_FILE if the KV configuration cannot be read.
    */
   static async start(options: NameServerOptions): Promise<NameServer> {
-    const { fs, network } = options.deps;
+    const { fs, hasQuorum, network } = options.deps;
     const logger = withFailStop(options.deps.logger);
     const clock = guardedClock(logger, options.deps.clock);
     const given = settingsOf(options);
@@ -105,7 +109,8 @@ export class NameServer {
     const routes = new RouteInfo(settings.config);
     const server = new RemotingServer({ clock, logger, network, tls, ...serverOptionsOf(given) });
     const hasPeers = splitEntries(given.text('controllerDLegerPeers') ?? '').length > 1;
-    const cutOff = new CutOff({ server, routes, hasPeers, clock, logger });
+    const electionMs = ELECTION_TIMEOUTS * given.number('jRaftElectionTimeoutMs');
+    const cutOff = new CutOff({ server, routes, hasPeers, hasQuorum, electionMs, clock, logger });
     const parts = { routes, kvConfig, productRoutes, settings, cutOff };
     const processor = new NamesrvProcessor({ ...parts, clock, logger, notifyBroker });
     const users = { fs, folder: dirname(kvConfigPath) };

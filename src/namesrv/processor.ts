@@ -52,7 +52,7 @@ export interface ProcessorDependencies extends BaseDependencies {
   /** Present only with clusterTest. It is closed together with the processor. */
   readonly productRoutes?: ProductRoutes | undefined;
   readonly settings: NamesrvSettings;
-  readonly cutOff?: { readonly isCutOff: boolean };
+  readonly cutOff?: { readonly hasDoubt: boolean };
   /** Sends NOTIFY_MIN_BROKER_ID_CHANGE to a broker, one-way. It must not throw. */
   readonly notifyBroker: (address: string, ext: ExtFields) => void;
 }
@@ -148,7 +148,7 @@ export class NamesrvProcessor {
     }
     const { header } = request;
     const topic = header.get('topic');
-    const mark = this.#deps.cutOff?.isCutOff ? { gantryCutOff: true } : undefined;
+    const mark = this.#deps.cutOff?.hasDoubt ? { gantryCutOff: true } : undefined;
     let route = topic === undefined ? undefined : this.#routes.pickupTopicRoute(topic);
     if (topic !== undefined && this.#deps.productRoutes === undefined)
       this.#missing.asked(request.channel, topic, route !== undefined, header.get('gantryConsumerGroup'));
@@ -177,8 +177,14 @@ export class NamesrvProcessor {
 
   #clusterInfo(request: Request): void {
     const info = this.#routes.clusterInfo();
-    if (!request.header.bool('gantryLost', false)) return succeed(request, info);
     const now = this.#deps.clock.monotonic();
+    // A proxy that reaches no master asks for this, to tell a broken link from a broker that has vanished.
+    const withinMs = request.header.longOr('gantryHeardWithinMs', -1);
+    if (withinMs >= 0) {
+      const gantryUnheard = this.#routes.unheardSince(now - withinMs).join(';');
+      return succeed(request, info, { gantryUnheard });
+    }
+    if (!request.header.bool('gantryLost', false)) return succeed(request, info);
     succeed(request, {
       ...info,
       gantryLostBrokers: this.#lost.list(now),

@@ -210,6 +210,11 @@ export class RouteInfo {
     if (live !== undefined) live.lastUpdate = now;
   }
 
+  /** Returns the addresses of the brokers that have neither registered nor sent a heartbeat after this time. */
+  unheardSince(time: number): string[] {
+    return [...this.#live.values()].filter((live) => live.lastUpdate <= time).map((live) => live.brokerAddr);
+  }
+
   isRouted({ brokerAddr, brokerId, brokerName }: BrokerIdentity): boolean {
     return this.#groups.get(brokerName)?.addrs.get(brokerId) === brokerAddr;
   }

@@ -4,6 +4,7 @@ import { homedir } from 'node:os';
 import { resolve } from 'node:path';
 import { type Override, readNamesrvSettings, type Settings } from '../common/config/index.ts';
 import { GantryError, type Logger, systemClock, systemRandom } from '../common/index.ts';
+import type { Controller } from '../controller/index.ts';
 import { makeDirectoryDurably, nodeFileSystem } from '../io/index.ts';
 import { ControllerMetrics } from '../metrics/index.ts';
 import { splitAddress } from '../remoting/index.ts';
@@ -40,8 +41,7 @@ export function controllerSettings({ configFile, host, port, store, strict }: Co
   return readNamesrvSettings(settingsInput({ configFile, strict }, overrides));
 }
 
-/** Returns the controller's address. */
-export async function openController(settings: Settings, running: Steps, logger: Logger): Promise<string> {
+export async function openController(settings: Settings, running: Steps, logger: Logger): Promise<Controller> {
   const { Controller, folderOf, planGroup } = await import('../controller/index.ts');
   const fallback = `${homedir()}/${settings.text('controllerType')}Controller`;
   const storePath = resolve(settings.text('controllerStorePath') ?? fallback);
@@ -64,5 +64,5 @@ export async function openController(settings: Settings, running: Steps, logger:
     running.push(() => monitoring.unwatch());
     await monitoring.watch(metrics.sourceFor(controller), undefined, () => controller.failure);
   }
-  return controller.address;
+  return controller;
 }

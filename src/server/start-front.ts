@@ -4,6 +4,7 @@
 import { hasTlsSettings } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { systemClock } from '../common/index.ts';
+import type { Controller } from '../controller/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { ProcessLogger } from './log/pino-logger.ts';
 import { checkListening, listenHost } from './open-broker.ts';
@@ -52,16 +53,22 @@ export async function openNames(
   logger: ProcessLogger,
 ): Promise<{ namesrv: string; namesrvHost: string; controller: string | undefined }> {
   const { NameServer } = await import('../namesrv/index.ts');
+  let controller: Controller | undefined;
+  // A controller whose disk has failed says nothing about the network.
+  const hasQuorum = (): boolean | undefined =>
+    controller === undefined || controller.failure !== undefined
+      ? undefined
+      : controller.metadata.controllerLeaderId !== undefined;
   const nameServer = await NameServer.start({
     tlsSettings: hasTlsSettings(namesrv) ? namesrv : brokerSettings,
     settings: namesrv,
     host: namesrvHost,
     port: namesrv.number('listenPort'),
     kvConfigPath,
-    deps: { fs: nodeFileSystem, clock: systemClock, logger },
+    deps: { fs: nodeFileSystem, clock: systemClock, logger, hasQuorum },
   });
   running.push(() => nameServer.stop());
   const hasController = namesrv.value('enableControllerInNamesrv') === true;
-  const controller = hasController ? await openController(namesrv, running, logger) : undefined;
-  return { namesrv: nameServer.address, namesrvHost, controller };
+  if (hasController) controller = await openController(namesrv, running, logger);
+  return { namesrv: nameServer.address, namesrvHost, controller: controller?.address };
 }

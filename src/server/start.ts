@@ -116,7 +116,8 @@ export async function startController(options: ControllerCommandOptions): Promis
   const settings = controllerSettings(options);
   if (printed(settings, options)) return ExitCode.OK;
   return run(options, [settings], async (running, logger) => {
-    return { namesrv: undefined, broker: undefined, controller: await openController(settings, running, logger) };
+    const { address } = await openController(settings, running, logger);
+    return { namesrv: undefined, broker: undefined, controller: address };
   });
 }
 

@@ -22,7 +22,7 @@ import { Code } from '../protocol/codes.ts';
 import { expectSuccess, ProxyError } from '../protocol/proxy-error.ts';
 import { briefly } from './briefly.ts';
 import type { Presence, Queue } from './brokers.ts';
-import { Isolation } from './isolation.ts';
+import { Isolation, type ListedMaster } from './isolation.ts';
 
 export interface ClusterReach extends BaseDependencies, SecurityOptions {
   readonly namesrvAddr: string;
@@ -89,7 +89,7 @@ export class Cluster {
     this.isolation = new Isolation(
       {
         nameServers: () => this.client.nameServers.addresses,
-        mastersAt: (address) => this.#mastersAt(address),
+        mastersAt: (address, withinMs) => this.#mastersAt(address, withinMs),
         knownMasters: () => this.client.routes.brokerAddresses(true),
         probe: (address) => this.client.invokeBroker(address, RequestCode.GANTRY_IS_RELAYING, { [PROBE_FIELD]: true }),
       },
@@ -178,10 +178,13 @@ export class Cluster {
     return this.client.release();
   }
 
-  async #mastersAt(nameServer: string): Promise<string[]> {
-    const answer = await this.client.nameServers.invokeAt(nameServer, RequestCode.GET_BROKER_CLUSTER_INFO, null, null);
+  async #mastersAt(nameServer: string, withinMs: number): Promise<ListedMaster[]> {
+    const ext = { gantryHeardWithinMs: withinMs };
+    const answer = await this.client.nameServers.invokeAt(nameServer, RequestCode.GET_BROKER_CLUSTER_INFO, ext, null);
     const { brokers } = parseClusterInfo(parseJson(expectSuccess(answer).body));
-    return Object.values(brokers).flatMap(({ brokerAddrs }) => brokerAddrs[MASTER_ID] ?? []);
+    const unheard = new Set(answer.ext['gantryUnheard']?.split(';'));
+    const masters = Object.values(brokers).flatMap(({ brokerAddrs }) => brokerAddrs[MASTER_ID] ?? []);
+    return masters.map((address) => ({ address, isHeard: !unheard.has(address) }));
   }
 
   #addressOf({ brokerName, topic }: Target): string | undefined {

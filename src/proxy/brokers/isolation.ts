@@ -7,11 +7,17 @@
 import { type BaseDependencies, errorText, type Timer, within } from '../../common/index.ts';
 import { silenceOf } from '../../remoting/index.ts';
 
+export interface ListedMaster {
+  readonly address: string;
+  /** A name server lists a master that has vanished for up to two minutes. One that can't tell says true. */
+  readonly isHeard: boolean;
+}
+
 /** Each of the requests rejects with an error of remoting. */
 export interface IsolationReach {
   nameServers(): readonly string[];
-  /** Returns the addresses of the masters that a name server lists. */
-  mastersAt(nameServer: string): Promise<readonly string[]>;
+  /** Returns the masters that a name server lists, and whether it has heard them in the last `withinMs`. */
+  mastersAt(nameServer: string, withinMs: number): Promise<readonly ListedMaster[]>;
   /** Returns the masters of the cached routes. */
   knownMasters(): readonly string[];
   probe(master: string): Promise<unknown>;
@@ -19,11 +25,12 @@ export interface IsolationReach {
 
 type Answer<T> = { readonly value: T } | 'silent' | 'failed';
 
-const ANSWER_MS = 1500;
+/** A server counts as silent after this long, or after twice the time of the slowest answer since the last look began. */
+const MIN_ANSWER_MS = 1500;
 const PAUSE_MS = 500;
 /** While most name servers are silent too, a doubt must last this long. That takes a second look. */
 const PARTITION_MS = 1000;
-/** While name servers list a silent master, a doubt must last this long, which is more than a failover takes. */
+/** While name servers hear a silent master, a doubt must last this long, which is more than a failover takes. */
 const ONE_LINK_MS = 15_000;
 
 export class Isolation {
@@ -37,6 +44,7 @@ export class Isolation {
   /** Whether a master has answered a client's request since the last look. */
   #hasReached = false;
   #doubtSince: number | undefined;
+  #slowestMs = 0;
   #isStopped = false;
 
   constructor(reach: IsolationReach, deps: BaseDependencies) {
@@ -92,26 +100,41 @@ export class Isolation {
   /** Returns why other proxies may be better off, or undefined. */
   async #doubt(): Promise<{ reason: string; afterMs: number } | undefined> {
     const reach = this.#reach;
-    const lists = await Promise.all(reach.nameServers().map((address) => this.#ask(reach.mastersAt(address))));
+    const now = this.#deps.clock.monotonic();
+    const doubtMs = Math.floor(now - (this.#doubtSince ?? now));
+    const limitMs = Math.max(MIN_ANSWER_MS, 2 * this.#slowestMs);
+    this.#slowestMs = 0;
+    const lists = await Promise.all(
+      reach.nameServers().map((address) => this.#ask(reach.mastersAt(address, doubtMs), limitMs)),
+    );
     if (this.#isStopped) return undefined;
     const answers = lists.filter((list) => typeof list === 'object');
+    const listed = answers.flatMap(({ value }) => value);
     // A cached route may name a deposed master on this machine, so it counts only if no name server answers.
-    const masters = answers.length > 0 ? [...new Set(answers.flatMap(({ value }) => value))] : reach.knownMasters();
-    const probes = await Promise.all(masters.map((address) => this.#ask(reach.probe(address))));
+    const masters = answers.length > 0 ? [...new Set(listed.map(({ address }) => address))] : reach.knownMasters();
+    const probes = await Promise.all(masters.map((address) => this.#ask(reach.probe(address), limitMs)));
     if (probes.some((probe) => typeof probe === 'object')) return undefined;
     const silent = lists.filter((list) => list === 'silent').length;
     if (2 * silent > lists.length)
       return { reason: `${silent} of ${lists.length} name servers are silent`, afterMs: PARTITION_MS };
-    const listed = answers.length > 0 ? masters[probes.indexOf('silent')] : undefined;
-    return listed === undefined ? undefined : { reason: `a name server still lists ${listed}`, afterMs: ONE_LINK_MS };
+    const unreached = listed.filter(({ address }) => probes[masters.indexOf(address)] === 'silent');
+    if (unreached.length === 0) return undefined;
+    const heard = unreached.find(({ isHeard }) => isHeard);
+    if (heard === undefined) return { reason: 'nobody hears one', afterMs: Number.POSITIVE_INFINITY };
+    return { reason: `a name server still hears ${heard.address}`, afterMs: ONE_LINK_MS };
   }
 
   /** A refused connection is no silence, since it shows that the network works. */
-  #ask<T>(request: Promise<T>): Promise<Answer<T>> {
+  #ask<T>(request: Promise<T>, limitMs: number): Promise<Answer<T>> {
+    const { clock } = this.#deps;
+    const askedAt = clock.monotonic();
     const answer = request.then(
-      (value): Answer<T> => ({ value }),
+      (value): Answer<T> => {
+        this.#slowestMs = Math.max(this.#slowestMs, clock.monotonic() - askedAt);
+        return { value };
+      },
       (error: unknown) => (['slow', 'unreachable'].includes(silenceOf(errorText(error))) ? 'silent' : 'failed'),
     );
-    return within(this.#deps.clock, ANSWER_MS, answer, 'silent' as const);
+    return within(clock, limitMs, answer, 'silent' as const);
   }
 }

@@ -170,7 +170,7 @@ interface Elected {
 export async function startReplicas(plan: ReplicaPlan, deps: Dependencies): Promise<Elected> {
   const { groups, replicas, settings } = plan;
   const { before, logger, running, supervisor } = deps;
-  const controller = await openController(controllerSettings(plan), running, logger);
+  const { address: controller } = await openController(controllerSettings(plan), running, logger);
   const safe = Object.entries(replicaSettings({ controllers: [controller], replicas }).broker);
   const isClosed = authConfigOf(settings).authentication.enabled && !settings.isGiven('gantryHaLoginRequired');
   const shared: SettingTexts = {

@@ -26,7 +26,7 @@ export const NETWORK_MUTATIONS: readonly Mutation[] = [
       find: 'this.addresses.filter((address) => address !== current)',
       replace: '[]',
     },
-    { file: 'namesrv/cut-off.js', find: 'if ((doubt !== undefined) === this.isCutOff)', replace: 'if (true)' },
+    { file: 'namesrv/cut-off.js', find: 'if (wasPaused)', replace: 'if (true)' },
   ),
   fault('slaves with every acknowledged message cannot be elected', 'loses only the other brokers', {
     file: 'controller/eligible.js',
