@@ -1,6 +1,8 @@
 // The pause before another attempt at something that has failed. It doubles with each failure in a row, so a short
 // fault costs little time, and a lasting one little work.
 
+import type { Random } from './random.ts';
+
 export interface BackOffRange {
   readonly firstMs: number;
   readonly maxMs: number;
@@ -26,13 +28,20 @@ export function backOffMs(failures: number, { firstMs, maxMs }: BackOffRange = B
   return Math.min(maxMs, firstMs * 2 ** Math.max(0, failures - 1));
 }
 
-/** Counts the failures of one kind of work. */
+/** Shortens a pause by up to half, so that those whom one fault has hit don't all return at the same moment. */
+export function withJitter(ms: number, random: Random | undefined): number {
+  return random === undefined ? ms : Math.ceil((ms * (1 + random.fraction())) / 2);
+}
+
+/** Counts the failures of one kind of work. Work with a server that many share passes `random`, and gets jitter. */
 export class BackOff {
   readonly #range: BackOffRange;
+  readonly #random: Random | undefined;
   #failures = 0;
 
-  constructor(range: BackOffRange = BackOffs.QUICK) {
+  constructor(range: BackOffRange = BackOffs.QUICK, random?: Random) {
     this.#range = range;
+    this.#random = random;
   }
 
   /** The number of failures since the last success. */
@@ -42,7 +51,7 @@ export class BackOff {
 
   /** Counts a failure, and returns the pause in ms before the next attempt. */
   failed(): number {
-    return backOffMs(++this.#failures, this.#range);
+    return withJitter(backOffMs(++this.#failures, this.#range), this.#random);
   }
 
   succeeded(): void {

@@ -1,6 +1,6 @@
 export { checkArgument, checkFields, is, isRecord, type Rule, type Rules, shown, type Warn } from './arguments.ts';
 export { assert, guarded, guardedClock, InvariantError, reportBroken, withFailStop } from './assert.ts';
-export { BackOff, type BackOffRange, BackOffs, backOffMs, RETRY_MS, SLOW_RETRY_MS } from './back-off.ts';
+export { BackOff, type BackOffRange, BackOffs, backOffMs, RETRY_MS, SLOW_RETRY_MS, withJitter } from './back-off.ts';
 export { ByteTable } from './byte-table.ts';
 export {
   bufferOf,

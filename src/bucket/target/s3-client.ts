@@ -3,7 +3,16 @@
 
 import { createHash } from 'node:crypto';
 import aws4 from 'aws4';
-import { backOffMs, type Clock, errorText, type Logger, loopShare, type Random, Waiter } from '../../common/index.ts';
+import {
+  backOffMs,
+  type Clock,
+  errorText,
+  type Logger,
+  loopShare,
+  type Random,
+  Waiter,
+  withJitter,
+} from '../../common/index.ts';
 import {
   type BucketCounts,
   BucketError,
@@ -225,8 +234,7 @@ export class S3Client {
       if (error.fault !== 'missing') this.#counts.failures++;
       if (!mayRepeat || attempt === MAX_ATTEMPTS || this.#isClosed) throw error;
       // With so few attempts, each takes two steps of the back-off.
-      if (error.fault === 'away')
-        await this.#pauses.sleep(backOffMs(2 * attempt) * (0.5 + this.#deps.random.fraction() / 2));
+      if (error.fault === 'away') await this.#pauses.sleep(withJitter(backOffMs(2 * attempt), this.#deps.random));
     }
   }
 

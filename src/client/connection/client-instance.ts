@@ -16,6 +16,7 @@ import {
   Waiter,
   type Warn,
   within,
+  withJitter,
 } from '../../common/index.ts';
 import { NameServerList, type NameServerSource } from '../../discovery/index.ts';
 import { hostField, UniqueIds } from '../../message/index.ts';
@@ -328,7 +329,7 @@ export class ClientInstance {
    * Makes a consumer pause before its next try. A new master ends the pause early. `changes` is as for `awaitMaster`.
    */
   async pauseAfterFailure(changes: number, ms: number): Promise<void> {
-    if (changes === this.#masterChanges && this.isRunning) await this.#pauses.sleep(ms);
+    if (changes === this.#masterChanges && this.isRunning) await this.#pauses.sleep(withJitter(ms, this.random));
   }
 
   /** Returns the address of the queue's master, for writes. @throws GantryError NO_ROUTE */

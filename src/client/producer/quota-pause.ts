@@ -1,6 +1,6 @@
 // How a producer backs off when a broker has refused a send because of a quota.
 
-import { BackOffs, backOffMs, type Random } from '../../common/index.ts';
+import { BackOffs, backOffMs, type Random, withJitter } from '../../common/index.ts';
 import { isQuotaRemark } from '../../protocol/index.ts';
 import { BrokerError } from '../connection/client-errors.ts';
 
@@ -15,7 +15,6 @@ export function isOverQuota(error: unknown): boolean {
 
 /** Returns the pause after so many earlier refusals, or undefined if the send has no time for another try. */
 export function quotaPauseMs(random: Random, refusals: number, leftMs: number): number | undefined {
-  const half = backOffMs(refusals + 1, PAUSES) / 2;
-  const ms = half + random.int(half);
+  const ms = withJitter(backOffMs(refusals + 1, PAUSES), random);
   return leftMs - ms >= MIN_TRY_MS ? ms : undefined;
 }

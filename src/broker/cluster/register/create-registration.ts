@@ -69,7 +69,7 @@ export function createRegistration(
       onFailure: () => list.doubt(),
       onOrderTopics: (orderTopics) => topics.updateOrderTopics(orderTopics),
     },
-    { clock: peerClock, logger, connect: (address) => client.connect(address) },
+    { clock: peerClock, logger, random: context.random, connect: (address) => client.connect(address) },
   );
   list.onChange(() => void registration.setNameServers(nameServers()));
   return registration;

@@ -12,7 +12,9 @@ import {
   endsWithin,
   errorText,
   GantryError,
+  type Random,
   type Timer,
+  withJitter,
 } from '../../../common/index.ts';
 import { ZONE_NAME } from '../../../protocol/index.ts';
 import {
@@ -43,6 +45,7 @@ export interface BrokerIdentity {
 }
 
 export interface PeerOptions extends BaseDependencies {
+  readonly random: Random | undefined;
   readonly identity: BrokerIdentity;
   readonly term: () => number | undefined;
   /** If this returns a promise, registrations wait for it. */
@@ -93,7 +96,7 @@ export class NameServerPeer {
   #owesPart = false;
   #running: Promise<void> | undefined;
   readonly #waiting: Array<() => void> = [];
-  readonly #backOff = new BackOff(BackOffs.STEADY);
+  readonly #backOff: BackOff;
   /** Whether a registration was sent since the last withdrawal. */
   #isListed = false;
   #error: string | undefined;
@@ -104,6 +107,7 @@ export class NameServerPeer {
   constructor(address: string, options: PeerOptions) {
     this.address = address;
     this.#options = options;
+    this.#backOff = new BackOff(BackOffs.STEADY, options.random);
   }
 
   /** Tells whether the name server currently knows this broker. */
@@ -280,7 +284,7 @@ export class NameServerPeer {
     logger.warn(`the connection to the name server ${this.address} ended; registering again`);
     // Register again immediately, unless the connection lasted only briefly: the peer may close every connection.
     const lasted = clock.monotonic() - this.#connectedAt;
-    this.#retryAfter(lasted < BRIEF_MS ? backOffMs(1, BackOffs.STEADY) : 0);
+    this.#retryAfter(lasted < BRIEF_MS ? this.#firstPauseMs() : 0);
   }
 
   /** Sends one request, possibly after asking for the version. If it succeeds, the changes in it are done. */
@@ -423,7 +427,11 @@ export class NameServerPeer {
     this.#options.failed();
     // A failed connection is retried without back-off. An attempt costs little, and a restarted name server has no
     // route to this broker until one succeeds.
-    this.#retryAfter(this.#channel === undefined ? backOffMs(1, BackOffs.STEADY) : pause);
+    this.#retryAfter(this.#channel === undefined ? this.#firstPauseMs() : pause);
+  }
+
+  #firstPauseMs(): number {
+    return withJitter(backOffMs(1, BackOffs.STEADY), this.#options.random);
   }
 
   #retryAfter(pauseMs: number): void {

@@ -11,7 +11,14 @@
 // heartbeats renew. So a name server that is cut off from the broker drops its route within seconds, and knows that it
 // should send its clients to the others.
 
-import { type BaseDependencies, endsWithin, errorText, splitEntries, type Timer } from '../../../common/index.ts';
+import {
+  type BaseDependencies,
+  endsWithin,
+  errorText,
+  type Random,
+  splitEntries,
+  type Timer,
+} from '../../../common/index.ts';
 import { type Channel, parseJson, type RemotingResponse } from '../../../remoting/index.ts';
 import { type BrokerIdentity, NameServerPeer, type PeerOptions } from './name-server-peer.ts';
 import { type MappingTable, RegistrationBodies, type TopicTable } from './registration-body.ts';
@@ -19,6 +26,8 @@ import { type MappingTable, RegistrationBodies, type TopicTable } from './regist
 export type { TopicTable } from './registration-body.ts';
 
 export interface RegistrationDependencies extends BaseDependencies {
+  /** Without it, retries have no jitter. */
+  readonly random?: Random;
   /** Opens a connection to `host:port`. Rejects with GantryError REMOTING_CONNECT. */
   readonly connect: (address: string) => Promise<Channel>;
 }
@@ -119,6 +128,7 @@ export class NameServerRegistration {
     this.#options = options;
     this.#deps = deps;
     this.#peerOptions = {
+      random: deps.random,
       identity: options.identity,
       term: () => this.term,
       pause: () => this.#pause,
