@@ -39,7 +39,7 @@ export class AccessControl {
   readonly logger: Logger;
   /** Whether a peer may name the real client in a PROXY header. A forged header would get around `sourceIps`. */
   readonly trustsProxy: (ip: string) => boolean;
-  readonly connections: UserConnections = new UserConnections();
+  readonly connections: UserConnections;
   #signatures: SignatureCheck | undefined;
 
   constructor(config: AuthConfig, accounts: Accounts, deps: { clock: Clock; logger: Logger }) {
@@ -48,6 +48,7 @@ export class AccessControl {
     this.accounts = accounts;
     this.clock = deps.clock;
     this.logger = deps.logger;
+    this.connections = new UserConnections(deps.clock);
     this.audit = new AuditLog(deps.clock, deps.logger);
     this.trustsProxy = this.enabled ? addressMatcher(config.trustedProxies) : () => true;
   }

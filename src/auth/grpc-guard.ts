@@ -16,6 +16,7 @@ export interface SignedCall {
   readonly peer: { readonly remoteAddress: string };
   readonly isConnected: boolean;
   disconnect(): void;
+  probe: CountedConnection['probe'];
 }
 
 /** The name is empty if a whitelist has admitted the call without a valid signature. */
@@ -85,6 +86,7 @@ export class GrpcGuard {
         return call.isConnected;
       },
       close: () => call.disconnect(),
+      probe: () => call.probe(),
     };
     this.#connections.set(call.peer, connection);
     return connection;

@@ -23,6 +23,7 @@ import type { Need } from './model.ts';
 import { needsOf } from './request-needs.ts';
 import { loadNativeSha1, SignatureCheck, type SigningKey } from './signature.ts';
 import { SignedText } from './signed-text.ts';
+import { type CountedConnection, countedChannel } from './user-connections.ts';
 
 /**
  * A remembered decision. It allows a request whose header fields at `indexes` hold exactly the bytes in `values`. These
@@ -45,6 +46,7 @@ interface Grants {
 
 interface Connection {
   readonly sourceIp: string;
+  readonly counted: CountedConnection;
   readonly grants: WeakMap<HeaderLayout, Grants>;
   /** The key of the last good signature, and the wall time of that check. */
   provenKey: SigningKey | undefined;
@@ -103,7 +105,15 @@ export class RemotingGuard implements RequestGuard {
 
   #open(channel: Channel): Connection {
     const sourceIp = splitAddress(channel.remoteAddress).host;
-    const connection = { sourceIp, grants: new WeakMap(), provenKey: undefined, provenAt: 0, closing: undefined };
+    const counted = countedChannel(channel);
+    const connection = {
+      sourceIp,
+      counted,
+      grants: new WeakMap(),
+      provenKey: undefined,
+      provenAt: 0,
+      closing: undefined,
+    };
     this.#connections.set(channel, connection);
     return connection;
   }
@@ -162,7 +172,7 @@ export class RemotingGuard implements RequestGuard {
   #admitsConnection(request: Request, connection: Connection): boolean {
     const { channel } = request;
     const username = this.#access.signerOf(request);
-    const refusal = username === '' ? undefined : this.#access.connections.refusal(username, channel);
+    const refusal = username === '' ? undefined : this.#access.connections.refusal(username, connection.counted);
     if (refusal === undefined) return true;
     request.respond(ResponseCode.SYSTEM_BUSY, refusal);
     connection.closing ??= this.#access.clock.after(CLOSE_MS, () => channel.close(refusal));

@@ -12,6 +12,8 @@ export interface QuotaLimits {
   readonly deliverBytes?: number | 'unlimited' | undefined;
   /** The connections that a user may have. */
   readonly connections?: number | 'unlimited' | undefined;
+  /** Unused rates are saved up for this many ms, and may then be used at once. The default is 1000. */
+  readonly burstMs?: number | undefined;
 }
 
 export type QuotaLimit = keyof QuotaLimits;
@@ -51,7 +53,7 @@ export interface ClusterQuota extends Quota {
   readonly brokers: readonly string[];
   /**
    * Each limit, summed over all brokers that were asked. It is `unlimited` if one of them has no such limit. Brokers
-   * without the topic are left out.
+   * without the topic are left out. `burstMs` is not summed.
    */
   readonly total: QuotaLimits;
   /** The topics, groups or users that this quota has held back in the last 15 s. */
@@ -66,6 +68,7 @@ export const QUOTA_LIMITS: readonly QuotaLimit[] = [
   'deliverMessages',
   'deliverBytes',
   'connections',
+  'burstMs',
 ];
 const QUOTA_MARK = '[QUOTA]';
 

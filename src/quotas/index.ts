@@ -1,2 +1,2 @@
 export { mergeQuotas } from './merge.ts';
-export { changedQuota, isLimit, quotaResource, ratesText } from './rules.ts';
+export { changedQuota, DEFAULT_BURST_MS, isBurst, isLimit, quotaResource, ratesText } from './rules.ts';

@@ -29,6 +29,7 @@ export function mergeQuotas(answers: readonly BrokerQuotas[]): ClusterQuota[] {
     const { resource } = quota;
     const having = brokers.filter(({ table }) => !(resource.startsWith('Topic:') && table.get(resource)?.isAbsent));
     const sumOf = (limit: QuotaLimit): number | 'unlimited' => {
+      if (limit === 'burstMs') return quota.burstMs!;
       const sum = sumBy(having.length > 0 ? having : brokers, ({ table }) => {
         const value = deciding(table, resource, limit)?.[limit];
         return typeof value === 'number' ? value : Number.POSITIVE_INFINITY;

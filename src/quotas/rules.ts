@@ -11,10 +11,14 @@ import {
 } from '../protocol/index.ts';
 
 const LIMITS_OF: Readonly<Record<QuotaKind, readonly QuotaLimit[]>> = {
-  Topic: ['sendMessages', 'sendBytes', 'deliverMessages', 'deliverBytes'],
-  Group: ['deliverMessages', 'deliverBytes'],
+  Topic: ['sendMessages', 'sendBytes', 'deliverMessages', 'deliverBytes', 'burstMs'],
+  Group: ['deliverMessages', 'deliverBytes', 'burstMs'],
   User: QUOTA_LIMITS,
 };
+export const DEFAULT_BURST_MS = 1000;
+/** With less, the delays of timers would keep a client below its rate. */
+const MIN_BURST_MS = 100;
+const MAX_BURST_MS = 3_600_000;
 const MAX_USER_NAME = 1024;
 /** RocketMQ's code for a request with a wrong value. */
 const INVALID_PARAMETER = 29;
@@ -43,6 +47,8 @@ export function changedQuota(kind: QuotaKind, old: QuotaLimits, change: unknown)
   for (const [limit, value] of given) {
     if (!LIMITS_OF[kind].includes(limit as QuotaLimit))
       invalid(`a ${kind.toLowerCase()} has no limit ${limit.slice(0, 64)}, only ${LIMITS_OF[kind].join(', ')}`);
+    if (limit === 'burstMs' && value !== null && !isBurst(value))
+      invalid(`burstMs must be a whole number from ${MIN_BURST_MS} to ${MAX_BURST_MS}`);
     if (value !== null && value !== 'unlimited' && !isLimit(value))
       invalid(`${limit} must be a whole number of at least 1, or "unlimited"`);
   }
@@ -52,6 +58,10 @@ export function changedQuota(kind: QuotaKind, old: QuotaLimits, change: unknown)
 
 export function isLimit(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 1;
+}
+
+export function isBurst(ms: unknown): boolean {
+  return isLimit(ms) && ms >= MIN_BURST_MS && ms <= MAX_BURST_MS;
 }
 
 /** Returns a text such as `200 messages/s and 1.0 MiB/s`. An infinite rate is left out. */

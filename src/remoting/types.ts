@@ -153,6 +153,8 @@ export interface Channel {
   reserveOutput?(bytes: number): void;
   /** Answers with messages take their room from here. Only the connections of a server have it. @internal */
   readonly memory?: AnswerMemory | undefined;
+  /** @internal */
+  readonly traffic?: { readonly bytesIn: number };
   /** Whether `sendWithBody` makes no copy of the body. TLS makes one. @internal */
   readonly sharesBodies?: boolean;
   /** Answers a request that was taken over with the frame that begins with `head`. It retains `body`. @internal */

@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from 'commander';
-import { attempt, bytesText, countOf, countText, errorText } from '../../common/index.ts';
+import { attempt, bytesText, countOf, countText, durationText, errorText } from '../../common/index.ts';
 import {
   type BrokerQuotas,
   type ClusterQuota,
@@ -8,12 +8,12 @@ import {
   type QuotaLimit,
   type QuotaLimits,
 } from '../../protocol/index.ts';
-import { changedQuota, isLimit, mergeQuotas, quotaResource } from '../../quotas/index.ts';
+import { changedQuota, isBurst, isLimit, mergeQuotas, quotaResource } from '../../quotas/index.ts';
 import { type Column, CommandFailure, print, printJson, safeText, table, usage } from '../../terminal/index.ts';
 import { warn } from '../client-side.ts';
 import { type Cluster, clusterCommand, onCluster, printRows } from './cluster-command.ts';
 import { type Answers, askAll, expectAll } from './every-server.ts';
-import { command } from './frame.ts';
+import { command, timeSpan } from './frame.ts';
 
 const RESOURCES = `A resource is Topic:NAME, Group:NAME or User:NAME. The name * is the default: it gives each topic, group
 or user that limit, unless it has one of its own.`;
@@ -23,6 +23,7 @@ const TITLES: Readonly<Record<QuotaLimit, string>> = {
   deliverMessages: 'DELIVER MESSAGES/S',
   deliverBytes: 'DELIVER BYTES/S',
   connections: 'CONNECTIONS',
+  burstMs: 'BURST',
 };
 const BYTE_UNITS = ['', 'k', 'm', 'g'];
 
@@ -38,6 +39,7 @@ Bytes are those of bodies; K, M and G are powers of 1024.`,
     examples: [
       'gantry quotas set Group:billing --deliver-messages 200',
       'gantry quotas set Topic:orders --send-messages 5000 --send-bytes 10M',
+      'gantry quotas set Topic:invoices --send-messages 100 --burst 30s',
       "gantry quotas set 'User:*' --connections 100",
     ],
   })
@@ -46,6 +48,7 @@ Bytes are those of bodies; K, M and G are powers of 1024.`,
     .option('--deliver-messages <n>', 'messages a second that are delivered', limit(false))
     .option('--deliver-bytes <size>', 'bytes a second that are delivered', limit(true))
     .option('--connections <n>', 'connections that a user may have', limit(false))
+    .option('--burst <duration>', 'how long unused rates are saved up for a burst (default: 1s)', burst)
     .action(onCluster(set));
   clusterCommand(quotas, 'delete <resource>', 'Delete a quota with all its limits.', {
     notes: RESOURCES,
@@ -64,6 +67,10 @@ function limit(isBytes: boolean): (text: string) => number | string {
   };
 }
 
+function burst(text: string): number | string {
+  return text === 'default' ? text : timeSpan(/^\d+$/.test(text) ? `${text}s` : text);
+}
+
 function checked<T>(check: () => T): T {
   try {
     return check();
@@ -74,6 +81,7 @@ function checked<T>(check: () => T): T {
 
 function limitText(name: QuotaLimit, value: QuotaLimits[QuotaLimit]): string {
   if (typeof value !== 'number') return value ?? '-';
+  if (name === 'burstMs') return durationText(value);
   return name.endsWith('Bytes') ? bytesText(value) : countText(value);
 }
 
@@ -108,14 +116,17 @@ async function list(cluster: Cluster): Promise<void> {
   expectAll(found);
 }
 
-async function set(cluster: Cluster, text: string, options: Record<string, unknown>): Promise<void> {
+async function set(cluster: Cluster, text: string, flags: Record<string, unknown>): Promise<void> {
+  const burstMs = flags['burst'];
+  if (typeof burstMs === 'number' && !isBurst(burstMs)) usage('--burst must be from 100ms to 1h');
+  const options: typeof flags = { ...flags, burstMs };
   const { kind, resource } = checked(() => quotaResource(text));
   const named = QUOTA_LIMITS.filter((name) => options[name] !== undefined);
   if (named.length === 0) usage('name a limit, such as --send-messages or --deliver-messages; see --help');
   const change: QuotaChange = Object.fromEntries(
     named.map((name) => [name, options[name] === 'default' ? null : options[name]]),
   );
-  const unfit = named.find((name) => attempt(() => changedQuota(kind, {}, { [name]: 1 })) === undefined);
+  const unfit = named.find((name) => attempt(() => changedQuota(kind, {}, { [name]: null })) === undefined);
   if (unfit !== undefined)
     usage(
       `--${unfit.replace(/[A-Z]/, (letter) => `-${letter.toLowerCase()}`)} does not apply to a ${kind.toLowerCase()}`,

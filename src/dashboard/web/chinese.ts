@@ -23,6 +23,7 @@ export const CHINESE = {
   'Messages delivered / s': '每秒投递消息数',
   'Bytes delivered / s': '每秒投递字节数',
   'Connections of a user': '用户连接数',
+  'Burst in ms': '突发时长（毫秒）',
   'Limited now': '正在限流',
   unlimited: '不限',
   'Set a quota': '设置配额',

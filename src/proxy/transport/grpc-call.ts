@@ -22,6 +22,7 @@ export interface CallOutput {
   readonly isConnected: boolean;
   /** Closes the connection immediately, without a GOAWAY. */
   destroy(): void;
+  probe(): () => boolean;
   /** Sends the messages in `frames[0, length)`, followed by the status if one is given. The bytes are copied. */
   send(call: GrpcCall, frames: Uint8Array, length: number, status: StatusLine | undefined): void;
 }
@@ -172,6 +173,11 @@ export class GrpcCall {
     if (!this.#open) return;
     this.end(undefined, status, text);
     this.#watcher?.cancelled?.();
+  }
+
+  /** Pings the client. The result tells whether its connection has been silent since. */
+  probe(): () => boolean {
+    return this.#output.probe();
   }
 
   /** Ends the call's connection. */

@@ -106,6 +106,8 @@ export class GrpcConnection implements CallOutput, FrameListener {
   #hasBegun = false;
   #isEnding = false;
   #pong: (() => void) | undefined;
+  /** Counts the reads from the socket. */
+  #chunks = 0;
   readonly #readOn = (): void => void this.#socket.resume();
 
   constructor(socket: Duplex, peer: GrpcPeer, options: ConnectionOptions, owner: ConnectionOwner) {
@@ -147,6 +149,12 @@ export class GrpcConnection implements CallOutput, FrameListener {
     else this.close();
   }
 
+  probe(): () => boolean {
+    const before = this.#chunks;
+    this.#output.frame(FrameType.PING, 0, 0, Buffer.alloc(8));
+    return () => this.#chunks === before;
+  }
+
   /** Takes no more calls, and ends when those under way have been answered. */
   close(): void {
     if (this.#isEnding) return;
@@ -180,6 +188,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
   // Input
 
   #onChunk(chunk: Buffer): void {
+    this.#chunks++;
     const nowMs = this.#options.clock.monotonic();
     if (!this.#options.turns.admits(this.#readOn, nowMs)) return this.#putOff(chunk);
     this.#readAt = nowMs;

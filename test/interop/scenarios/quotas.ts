@@ -40,7 +40,8 @@ async function withTopic(env: Env, topic: string, use: (admin: AdminClient) => P
 function expectRate(what: string, count: number): void {
   const percent = (100 * count) / (RATE * SECONDS);
   console.log(`     ${what}: ${count} messages in ${SECONDS} s, ${percent.toFixed(1)} % of the quota`);
-  assert.ok(Math.abs(percent - 100) <= 5, `${percent} % of the quota`);
+  // A client that has paused may use a second of credit.
+  assert.ok(percent >= 95 && count <= RATE * (SECONDS + 1) + 1, `${percent} % of the quota`);
 }
 
 async function isLimited(admin: AdminClient, name: string): Promise<boolean> {
@@ -99,7 +100,7 @@ function consuming(name: string, topic: string, start: (env: Env) => Consumer | 
       for (let i = 0; i < 4; i++) await producer.sendBatch(batch);
       await producer.close();
       const consumer = await start(env);
-      await until('the deliveries', () => received(consumer.rows).length > (WARM_UP_MS / 1000) * RATE);
+      await until('the deliveries', () => received(consumer.rows).length > (WARM_UP_MS / 1000 + 1) * RATE);
       const [before, began] = [received(consumer.rows).length, performance.now()];
       await delay(1000 * SECONDS);
       const count = ((received(consumer.rows).length - before) * 1000 * SECONDS) / (performance.now() - began);

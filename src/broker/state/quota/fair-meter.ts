@@ -3,7 +3,7 @@
 // nothing from having more queues, more requests under way or larger batches than the others.
 
 import type { Clock, Timer } from '../../../common/index.ts';
-import { BURST_MS, Meter } from './meter.ts';
+import { Meter } from './meter.ts';
 
 /** A request gets the messages of at most this much time, so that consumers take turns many times a second. */
 const SLICE_MS = 50;
@@ -42,13 +42,13 @@ export class FairMeter extends Meter {
   /** The number of messages that one request may get. It includes what is saved up, or a distant consumer would get less. */
   sliceAt(nowMs: number): number {
     if (this.msPerByte > 0 && this.#bodyBytes === undefined) return 1;
-    const savedMs = Math.min(BURST_MS, Math.max(0, -this.waitMs(nowMs)));
+    const savedMs = Math.min(this.burstMs, Math.max(0, -this.waitMs(nowMs)));
     return Math.max(1, Math.floor((SLICE_MS + savedMs) / this.#costMs(1, this.#bodyBytes ?? 0)));
   }
 
   /** Whether less is saved up than could be. */
   isDrawnOn(nowMs: number): boolean {
-    return this.waitMs(nowMs) > -BURST_MS;
+    return this.waitMs(nowMs) > -this.burstMs;
   }
 
   /** Returns true if the turn is charged at once. Otherwise it waits for `granted`, or until it leaves. */

@@ -3,10 +3,8 @@
 // come. So a batch of any size can pass, and those after it wait until it is paid for.
 
 import type { QuotaUse } from '../../../protocol/index.ts';
-import { ratesText } from '../../../quotas/index.ts';
+import { DEFAULT_BURST_MS, ratesText } from '../../../quotas/index.ts';
 
-/** Unused quota is saved up for this long. Together with the longest delay, it stays below 5 % of ten seconds. */
-export const BURST_MS = 200;
 /** A resource counts as limited for this long after a request of it was held back. */
 export const LIMITED_MS = 15_000;
 
@@ -17,6 +15,8 @@ export class Meter {
   /** Both are 0 for no limit. */
   msPerMessage = 0;
   msPerByte = 0;
+  /** The size of the bucket: unused quota is saved up for this long. */
+  burstMs: number = DEFAULT_BURST_MS;
   text = '';
   delayed = 0;
   refused = 0;
@@ -49,7 +49,7 @@ export class Meter {
   }
 
   take(messages: number, bytes: number, nowMs: number): void {
-    const earliest = nowMs - BURST_MS;
+    const earliest = nowMs - this.burstMs;
     this.#messagesPaidMs = Math.max(this.#messagesPaidMs, earliest) + messages * this.msPerMessage;
     this.#bytesPaidMs = Math.max(this.#bytesPaidMs, earliest) + bytes * this.msPerByte;
   }

@@ -60,13 +60,14 @@ export class Meters<M extends Meter> {
   #setRates(name: string, meter: M): void {
     const { peerClock, table } = this.#deps;
     const [messages, bytes] = this.#limits.map((limit) => table.limitOf(this.#kind, name, limit));
+    meter.burstMs = table.burstMsOf(this.#kind, name);
     meter.setRates(messages!, bytes!, peerClock.monotonic());
   }
 
   #sweep(): void {
     const nowMs = this.#deps.peerClock.monotonic();
     for (const [name, meter] of this.#meters) {
-      const isIdle = !meter.hasLimit || meter.waitMs(nowMs) < -1000;
+      const isIdle = !meter.hasLimit || meter.waitMs(nowMs) < -meter.burstMs;
       if (isIdle && nowMs - meter.limitedAtMs > KEPT_MS) this.#meters.delete(name);
     }
     this.#sweepAt = Math.max(MIN_SWEPT, 2 * this.#meters.size);

@@ -2,7 +2,7 @@
 
 import type { JsonObject } from '../../../common/index.ts';
 import type { Quota, QuotaKind, QuotaLimit } from '../../../protocol/index.ts';
-import { isLimit } from '../../../quotas/index.ts';
+import { DEFAULT_BURST_MS, isLimit } from '../../../quotas/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { EntryTable } from '../../base/entry-table.ts';
 
@@ -24,6 +24,11 @@ export class QuotaTable extends EntryTable {
     const own = this.entry(`${kind}:${name}`)?.[limit];
     const value = own ?? (this.#isExempt(kind, name) ? undefined : this.entry(`${kind}:*`)?.[limit]);
     return isLimit(value) ? value : Number.POSITIVE_INFINITY;
+  }
+
+  burstMsOf(kind: QuotaKind, name: string): number {
+    const ms = this.limitOf(kind, name, 'burstMs');
+    return Number.isFinite(ms) ? ms : DEFAULT_BURST_MS;
   }
 
   hasAny(kind: QuotaKind, limits: readonly QuotaLimit[]): boolean {

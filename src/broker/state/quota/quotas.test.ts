@@ -95,7 +95,7 @@ test('a flood of sends stays within its quota, and no refused message is stored'
   const answers: Answer[] = [];
   for (let i = 0; i < 80; i++) repeat(async () => answers.push(await sender.ask({})));
   await run(10_000);
-  assertNear(storedIn('T'), 1000);
+  assertNear(storedIn('T'), 1100);
   const refused = answers.filter(({ code }) => code !== ResponseCode.SUCCESS);
   assert.deepEqual([...new Set(refused.map(({ code }) => code))], [ResponseCode.SYSTEM_BUSY]);
   assert.match(refused[0]!.remark!, /flow control.*Topic:T \(100 messages\/s sent\)/);
@@ -103,14 +103,35 @@ test('a flood of sends stays within its quota, and no refused message is stored'
   assert.deepEqual(mergeQuotas([brokerQuotas(context)])[0]!.limited, ['Topic:T']);
 });
 
+test('bursts below the quota are neither delayed nor refused', async (t) => {
+  const { context, run, sender, storedIn } = await open(t, { 'Topic:T': { sendMessages: 100 } });
+  for (let round = 0; round < 4; round++) {
+    for (let i = 0; i < 80; i++) void sender.ask({});
+    await run(1000);
+  }
+  assert.deepEqual([storedIn('T'), context.quotas.uses()], [320, []]);
+});
+
+test('a rest saves up no more than the burst, which is its own or that of the default', async (t) => {
+  const quotas = { 'Topic:*': { sendMessages: 2, burstMs: 5000 }, 'Topic:U': { burstMs: 10_000 } };
+  const { broker, run, sender, storedIn } = await open(t, quotas);
+  for (const round of [1, 2]) {
+    for (let i = 0; i < 50; i++) for (const b of ['T', 'U']) void sender.ask({ b });
+    await run(500);
+    // The last message passes on credit.
+    assert.deepEqual([storedIn('T'), storedIn('U')], [11 * round, 21 * round]);
+    broker.clock.advance(30_000);
+  }
+});
+
 test('delayed sends keep their order, and another topic on the connection passes them', async (t) => {
   const { context, run, sender, storedIn } = await open(t, { 'Topic:*': { sendMessages: 100 } });
   const channel = new FakeChannel();
-  const sends = Array.from({ length: 40 }, () => sender.ask({}, 'x', channel));
+  const sends = Array.from({ length: 120 }, () => sender.ask({}, 'x', channel));
   void sender.ask({ b: 'U' }, 'x', channel);
   sender.endTurn();
   await setImmediate();
-  assert.deepEqual([storedIn('T'), storedIn('U')], [21, 1]);
+  assert.deepEqual([storedIn('T'), storedIn('U')], [101, 1]);
   context.quotas.delete('Topic:*');
   sends.push(sender.ask({}, 'x', channel));
   await run(300);
@@ -128,8 +149,8 @@ test('bytes are those of bodies, and each message of a batch counts', async (t) 
   repeat(() => sender.ask({}, BODY));
   repeat(() => sender.ask({ b: 'U', m: true }, Buffer.concat(Array(10).fill(member))));
   await run(10_000);
-  assertNear(storedIn('T'), 1000);
-  assertNear(storedIn('U'), 1000);
+  assertNear(storedIn('T'), 1100);
+  assertNear(storedIn('U'), 1100);
 });
 
 test('a limit of its own, or "unlimited", takes the place of the default, which spares retry topics', async (t) => {
@@ -149,6 +170,7 @@ test('a limit of its own, or "unlimited", takes the place of the default, which 
     ['Topic:or*', { sendMessages: 1 }, /no prefix/],
     ['Group:G', { sendMessages: 1 }, /a group has no limit sendMessages/],
     ['Topic:T', { sendMessages: 0 }, /at least 1/],
+    ['Topic:T', { burstMs: 'unlimited' }, /from 100 to 3600000/],
     ['Topic:T', {}, /name a limit/],
     ['User:shop', { connections: 1 }, /needs access control/],
     ['Group:TOOLS_CONSUMER', { deliverMessages: 1 }, /groups of tools cannot be limited/],
@@ -162,8 +184,8 @@ test('limited pulls are only slowed, and members share the rate whatever their q
   for (const queueId of [0, 1, 2]) many.pull(queueId);
   small.pull(3, 1, 4);
   await run(10_000);
-  assertNear(many.messages + small.messages, 1000);
-  assertNear(small.messages, 500, 0.1);
+  assertNear(many.messages + small.messages, 1100);
+  assertNear(small.messages, 550, 0.1);
   assert.deepEqual([...many.wrong, ...small.wrong], []);
   assert.equal(context.quotas.slowing('G', 'T'), 'Group:G (100 messages/s delivered)');
   assert.equal(context.quotas.slowing('other', 'T'), undefined);
@@ -177,7 +199,7 @@ test('a distant consumer gets its whole quota, which is named although no reques
     messages += decodeMessages((await broker.ask(RequestCode.POP_MESSAGE, fields)).body).length;
     await run(200);
   }
-  assertNear(messages, 500);
+  assertNear(messages, 550);
   assert.equal(context.quotas.slowing('G', 'T'), 'Group:G (50 messages/s delivered)');
   assert.deepEqual(mergeQuotas([brokerQuotas(context)])[0]!.limited, ['Group:G']);
 });
@@ -189,8 +211,8 @@ test("limited pops take nothing while they wait, and a topic's quota is shared b
   for (let i = 0; i < 5; i++) eager.pop();
   modest.pop(0);
   await run(10_000);
-  assertNear(eager.messages + modest.messages, 1000);
-  assertNear(modest.messages, 500, 0.1);
+  assertNear(eager.messages + modest.messages, 1100);
+  assertNear(modest.messages, 550, 0.1);
   assert.deepEqual([...eager.wrong, ...modest.wrong], []);
   const inFlight = [0, 1, 2, 3].reduce((sum, queueId) => sum + context.pop.queues.inFlight('T', 'G', queueId), 0);
   assert.equal(inFlight, eager.messages);
@@ -214,7 +236,7 @@ test('the name of a tool lifts no quota for an application', async (t) => {
   const replaying = consumer(1, 'gantry-replay-G');
   replaying.pull(0);
   await run(2000);
-  assertNear(replaying.messages, 20, 0.2);
+  assertNear(replaying.messages, 30, 0.2);
 
   t.mock.method(context.rights, 'callerOf', () => ({ username: 'shop', sourceIp: '127.0.0.1', isChecked: false }));
   t.mock.method(context.rights, 'refusalOfRead', () => undefined);

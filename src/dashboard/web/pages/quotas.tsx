@@ -13,6 +13,7 @@ const LIMITS: Array<[QuotaLimit, Phrase]> = [
   ['deliverMessages', 'Messages delivered / s'],
   ['deliverBytes', 'Bytes delivered / s'],
   ['connections', 'Connections of a user'],
+  ['burstMs', 'Burst in ms'],
 ];
 
 export function QuotasPage({ query }: { query: Query }) {
