@@ -15,7 +15,7 @@ import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Uploader } from '../src/bucket/backup/index.ts';
 import { type Bucket, listAll, openBucket, restoreStore } from '../src/bucket/index.ts';
-import { percentText, silentLogger, systemClock, systemRandom } from '../src/common/index.ts';
+import { onlyLogging, percentText, silentLogger, systemClock, systemRandom } from '../src/common/index.ts';
 import { nodeFileSystem } from '../src/io/index.ts';
 import { MessageStore } from '../src/store/index.ts';
 import { Ports } from '../test/interop/ports.ts';
@@ -37,7 +37,7 @@ if (rows.length === 0) throw new Error(`--only takes one of ${ROWS.join(', ')}`)
 const LANES = 8;
 const NETWORK_BYTES_PER_MS = 100_000;
 const base = mkdtempSync(join(tmpdir(), 'gantry-restore-'));
-const deps = { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger: silentLogger, env: {} };
+const deps = { fs: nodeFileSystem, clock: systemClock, random: systemRandom, ...onlyLogging(silentLogger), env: {} };
 const stayAlive = setInterval(() => {}, 1000);
 
 async function upload(store: MessageStore, bucket: Bucket): Promise<void> {

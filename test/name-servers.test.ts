@@ -9,7 +9,7 @@ import { type TestContext, test } from 'node:test';
 import { Broker, type BrokerOptions, defaultBrokerConfig } from '../src/broker/index.ts';
 import { AdminClient, type ClientOptions } from '../src/client/index.ts';
 import { readBrokerSettings, readNamesrvSettings, readProxySettings } from '../src/common/config/index.ts';
-import { CollectingLogger, silentLogger, systemClock } from '../src/common/index.ts';
+import { CollectingLogger, onlyLogging, silentLogger, systemClock } from '../src/common/index.ts';
 import { until } from '../src/common/until.test.support.ts';
 import { nodeLookupNetwork } from '../src/discovery/index.ts';
 import { MemoryFileSystem } from '../src/io/index.ts';
@@ -45,7 +45,7 @@ function world(t: TestContext) {
     ask,
     set: (broker: Broker, text: string) => ask(broker.address, RequestCode.UPDATE_BROKER_CONFIG, null, text),
     async nameServer(...lines: string[]) {
-      const deps = { fs: new MemoryFileSystem(), clock: systemClock, logger: silentLogger };
+      const deps = { fs: new MemoryFileSystem(), clock: systemClock, ...onlyLogging(silentLogger) };
       const settings = readNamesrvSettings(file(lines));
       const server = await NameServer.start({ settings, host: HOST, port: 0, kvConfigPath: '/kv.json', deps });
       stops.push(() => server.stop());
@@ -191,7 +191,7 @@ test('a broker without a name server says so, gets one by a request, and keeps i
   await assert.rejects(w.set(broker, 'namesrvAddr=nonsense'), /is not an address/);
   assert.deepEqual(broker.registration.knownAt(), [address]);
   await w.set(broker, 'namesrvAddr=');
-  assert.ok(broker.internals.logger.findings!.list().some(({ id }) => id === 'no-name-server'));
+  assert.ok(broker.internals.findings.list().some(({ id }) => id === 'no-name-server'));
 });
 
 test('an address server that is no host is refused at the start', () => {

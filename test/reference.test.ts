@@ -83,8 +83,8 @@ test('each option that a client checks is on the page of options', () => {
   const names = new Set(rules.flatMap((text) => captured(text, /^ {2}(\w+):/gm)));
   assert.ok(names.size > 70);
   const missing = [...names].filter((name) => !pages['docs/reference/client-options.md']!.includes(`| \`${name}\``));
-  // The simulations pass a network of their own.
-  assert.deepEqual(missing, ['network']);
+  // A proxy shares its reporters with its client, and the simulations pass a network of their own.
+  assert.deepEqual(missing, ['findings', 'failStop', 'network']);
 });
 
 test('each export is listed with its kind', () => {

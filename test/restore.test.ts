@@ -7,7 +7,7 @@ import { type Broker, brokerSnapshot, diagnose } from '../src/broker/index.ts';
 import { type RestoreOptions, restoreStore } from '../src/bucket/index.ts';
 import { SimpleConsumer, TransactionProducer } from '../src/client/index.ts';
 import { readNamesrvSettings } from '../src/common/config/index.ts';
-import { CollectingLogger, silentLogger, systemClock, systemRandom } from '../src/common/index.ts';
+import { CollectingLogger, onlyLogging, silentLogger, systemClock, systemRandom } from '../src/common/index.ts';
 import { until } from '../src/common/until.test.support.ts';
 import { Controller } from '../src/controller/index.ts';
 import { type FileSystem, MemoryFileSystem, readWhole, writeWhole } from '../src/io/index.ts';
@@ -19,7 +19,7 @@ import { TestClock } from '../src/testing/test-clock.ts';
 const HOUR_MS = 3_600_000;
 /** Rounds run only when a test asks for one. A restored broker would wait as long for an answer of the old one. */
 const BUCKET = { gantryBucket: 'file:///bucket', gantryBucketMaxLagMillis: HOUR_MS };
-const deps = { clock: systemClock, random: systemRandom, logger: silentLogger };
+const deps = { clock: systemClock, random: systemRandom, ...onlyLogging(silentLogger) };
 
 /** Returns a new disk with a store that is restored from the broker's bucket. */
 async function restoredFrom(broker: Broker, root: string, options: RestoreOptions = {}): Promise<MemoryFileSystem> {

@@ -1,6 +1,6 @@
 // Warns of servers that other machines can use without a password.
 
-import { type Logger, raiseFinding } from '../common/index.ts';
+import type { Findings, Logger } from '../common/index.ts';
 import { addressMatcher } from './address-ranges.ts';
 
 /** Returns whether other machines can reach a server that listens on this address. */
@@ -34,12 +34,13 @@ export function changeExposureWarning(host: string, server: string, requiresSign
 export function reportExposure(
   broker: { readonly host: string; readonly authenticates: boolean; readonly hasOpenReplicaPort: boolean },
   logger: Logger,
+  findings: Findings,
 ): string | undefined {
   const { authenticates, hasOpenReplicaPort, host } = broker;
   const exposure = exposureWarning(host, authenticates);
   if (exposure !== undefined) logger.warn(exposure);
   else if (hasOpenReplicaPort && isExposed(host)) {
-    raiseFinding(logger, {
+    findings.raise({
       id: 'replica-port-open',
       severity: 'warning',
       text: `The port for replicas on ${host} bypasses access control: whoever can connect to it can read all messages.`,

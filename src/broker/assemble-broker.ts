@@ -87,7 +87,7 @@ export async function assembleBroker(
   deps: ResolvedDependencies,
   undo: UndoStep[],
 ): Promise<BrokerParts> {
-  const { clock, peerClock, logger } = deps;
+  const { clock, peerClock, logger, findings, failStop } = deps;
   const config: BrokerConfig = { ...defaultBrokerConfig(), ...options.config };
   const host = options.host ?? '0.0.0.0';
   const { settings } = options;
@@ -97,6 +97,8 @@ export async function assembleBroker(
   const server = new RemotingServer({
     clock: withWallTime(peerClock, clock),
     logger,
+    findings,
+    failStop,
     tls,
     ...serverOptionsOf(settings),
     budget: new MemoryBudget(peerClock, budgetBytes, logger),
@@ -105,6 +107,8 @@ export async function assembleBroker(
   const client = new RemotingClient({
     clock: peerClock,
     logger,
+    findings,
+    failStop,
     tls,
     // A Java master sends its slave all consumer offsets in one answer, however many there are.
     ...clientOptionsOf(settings, { frameLimit: MAX_TABLE_FRAME_BYTES }),
@@ -131,7 +135,7 @@ export async function assembleBroker(
   const hasReplicaPort = options.haPort !== undefined || options.storeConfig.enableDLegerCommitLog === true;
   const hasOpenReplicaPort = hasReplicaPort && !replicaAccess.isRestricted;
   const authenticates = access.config.authentication.enabled;
-  const exposure = reportExposure({ host, authenticates, hasOpenReplicaPort }, logger);
+  const exposure = reportExposure({ host, authenticates, hasOpenReplicaPort }, logger, findings);
   // Stored messages contain the broker's port. With port 0 the system chooses it, so the server must listen first.
   const early = config.listenPort === 0 ? await server.listen(host, 0) : undefined;
   const port = early ?? config.listenPort;
@@ -261,7 +265,7 @@ export async function assembleBroker(
 }
 
 function createSuperUserPush(
-  { access, logger, peerClock, reach, role, state }: BrokerContext,
+  { access, logger, findings, peerClock, reach, role, state }: BrokerContext,
   inner: Credentials | undefined,
   registration: NameServerRegistration,
   elector: Elector | undefined,
@@ -271,6 +275,7 @@ function createSuperUserPush(
   return new SuperUserPush({
     peerClock,
     logger,
+    findings,
     accounts,
     inner,
     entries: state.registry.kinds.find(({ name }) => name === 'accounts')!.entries!,

@@ -4,7 +4,14 @@
 import { isIP } from 'node:net';
 import { type AccessControl, AccountStore, innerCredentials } from '../auth/index.ts';
 import { readBrokerSettings, type Settings } from '../common/config/index.ts';
-import { type Clock, GantryError, type Random } from '../common/index.ts';
+import {
+  type Clock,
+  type FailStop,
+  GantryError,
+  type Random,
+  type RecordEvent,
+  type StandingFindings,
+} from '../common/index.ts';
 import type { DiskDependencies } from '../io/index.ts';
 import { hostText } from '../message/index.ts';
 import { isConfirmedByOthers, type MessageStore } from '../store/index.ts';
@@ -61,6 +68,9 @@ import { TopicConfigManager, type TopicCreated, type TopicsChanged } from './sta
 import { TopicKeeping } from './state/topic/topic-keeping.ts';
 
 export interface BrokerContext extends DiskDependencies, ConsumptionTables {
+  readonly findings: StandingFindings;
+  readonly failStop: FailStop;
+  readonly recordEvent: RecordEvent;
   readonly config: BrokerConfig;
   /** Measures how long clients wait or stay silent. */
   readonly peerClock: Clock;
@@ -130,6 +140,9 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
 }
 
 export interface BrokerContextOptions extends DiskDependencies {
+  readonly findings: StandingFindings;
+  readonly failStop: FailStop;
+  readonly recordEvent: RecordEvent;
   readonly config: BrokerConfig;
   /** The default is `clock`. */
   readonly peerClock?: Clock;
@@ -169,13 +182,16 @@ const NOBODY: NameServers = {
 
 /** Creates all tables and services. Files are not read yet, and nothing runs. */
 export function createBrokerContext(options: BrokerContextOptions): BrokerContext {
-  const { config, fs, clock, random, logger, store, storeHost, tables } = options;
+  const { config, fs, clock, random, logger, findings, failStop, recordEvent, store, storeHost, tables } = options;
   const { peerClock = clock, reach = NOBODY, announce = async () => {}, isFollowing = () => true } = options;
   const { enableLmq } = store.config;
   const deps: ConfigDependencies = {
     fs,
     clock,
     logger,
+    findings,
+    failStop,
+    recordEvent,
     tables,
     folder: `${store.config.storePathRootDir}/config`,
     enableLmq,
@@ -192,7 +208,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     queuesOf: (topic) => topics.select(topic)?.readQueueNums,
     hasGroup: (group) => groups.has(group),
   });
-  const consumers = new ConsumerManager(config, peerClock, logger, filters);
+  const consumers = new ConsumerManager(config, peerClock, logger, findings, recordEvent, filters);
   const stats = new BrokerStats(clock, store.times.append);
   const traffic = new TrafficStats(clock, {
     clusterName: config.brokerClusterName,
@@ -202,7 +218,23 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     isSystemTopic: (topic) => topics.systemTopics.isSystem(topic),
     hasOffsets: (key) => offsets.has(key) || isBound(groups, key),
   });
-  const shared = { config, clock, peerClock, logger, random, store, storeHost, topics, groups, offsets, reach, stats };
+  const shared = {
+    config,
+    clock,
+    peerClock,
+    logger,
+    findings,
+    failStop,
+    recordEvent,
+    random,
+    store,
+    storeHost,
+    topics,
+    groups,
+    offsets,
+    reach,
+    stats,
+  };
   const schedule = new ScheduleMessageService(deps, { ...shared, traffic });
   const rights = new Rights(options.access, store);
   const producers = new ProducerManager(config, peerClock, logger, rights);
@@ -242,7 +274,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     }),
     beginnings,
     limits: new OffsetLimits({ ...shared, beginnings, consumers, orders }),
-    unordered: new UnorderedReaders({ clock: peerClock, logger, consumers, locks }),
+    unordered: new UnorderedReaders({ clock: peerClock, logger, findings, consumers, locks }),
     schedule,
     transactions,
     timer,
@@ -259,7 +291,14 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     rights,
     quotas: new Quotas(deps, { peerClock, rights, access: options.access, systemTopics: topics.systemTopics }),
     lite: new LiteService(shared),
-    drain: new DrainMark({ fs, logger, config, root: store.config.storePathRootDir, changed: () => topics.touchAll() }),
+    drain: new DrainMark({
+      fs,
+      logger,
+      findings,
+      config,
+      root: store.config.storePathRootDir,
+      changed: () => topics.touchAll(),
+    }),
     traffic,
     watch: new Watch(peerClock, store, stats, options.serverState),
     settings: new RuntimeConfig({

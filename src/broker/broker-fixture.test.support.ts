@@ -2,7 +2,7 @@
 // requests and connections without sockets.
 
 import { setImmediate } from 'node:timers/promises';
-import { CollectingLogger, FakeClock, SeededRandom } from '../common/index.ts';
+import { CollectingLogger, FakeClock, NO_FAIL_STOP, SeededRandom, serverReporters } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
 import { hostField } from '../message/index.ts';
 import {
@@ -159,6 +159,8 @@ export class BrokerFixture {
     this.logger = deps.logger;
     this.context = createBrokerContext({
       ...deps,
+      ...serverReporters(deps, deps.clock),
+      failStop: NO_FAIL_STOP,
       config,
       random: new SeededRandom(1),
       store,

@@ -69,7 +69,7 @@ export class BrokerLifecycle {
 
   async #stop(): Promise<void> {
     const { client, context, hold, registration, server } = this.#parts;
-    if (context.settings.value('enableShutdownGracefully') === true && context.logger.failStop?.failure === undefined) {
+    if (context.settings.value('enableShutdownGracefully') === true && context.failStop.failure === undefined) {
       // Replication keeps running during this wait, so that a master learns if an election has replaced it.
       await registration.stop();
       await waitForClientsToLeave(context.settings, { ...context, clock: context.peerClock }, () => this.#stopSteps++);
@@ -96,7 +96,7 @@ export class BrokerLifecycle {
     await context.state.idle();
     await context.store.close();
     this.#stopSteps++;
-    if (context.logger.failStop?.failure === undefined) await this.#saveLast();
+    if (context.failStop.failure === undefined) await this.#saveLast();
     else {
       context.timer.release();
       await context.pop.close();
@@ -104,7 +104,7 @@ export class BrokerLifecycle {
     context.backup?.close();
     await this.#parts.tables.close();
     await client.close();
-    requireSaved(context.logger);
+    requireSaved(context.findings);
   }
 
   /** Ends all background work after a broken invariant. The port stays open, so that clients learn the reason. */

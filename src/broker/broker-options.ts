@@ -7,11 +7,11 @@ import {
   guardedClock,
   type Logger,
   type Random,
-  silentLogger,
+  type ServerReporters,
+  type SharedReporters,
+  serverReporters,
   systemClock,
   systemRandom,
-  withFailStop,
-  withFindings,
 } from '../common/index.ts';
 import type { LookupNetwork } from '../discovery/index.ts';
 import { type FileSystem, nodeFileSystem } from '../io/index.ts';
@@ -58,7 +58,7 @@ export interface BrokerOptions {
 }
 
 /** By default the broker uses the real disk, clock and network. Tests pass their own. */
-export interface BrokerDependencies {
+export interface BrokerDependencies extends SharedReporters {
   fs?: FileSystem;
   clock?: Clock;
   /**
@@ -80,21 +80,23 @@ export interface BrokerDependencies {
 
 /** The dependencies of a broker after the defaults have been filled in. */
 export type ResolvedDependencies = BrokerDependencies &
-  Required<Pick<BrokerDependencies, 'fs' | 'clock' | 'peerClock' | 'random' | 'logger'>>;
+  Required<Pick<BrokerDependencies, 'fs' | 'clock' | 'peerClock' | 'random'>> &
+  ServerReporters;
 
 /**
- * Fills in the real disk, clock and randomness. Logger and clocks are wrapped, so that a broken invariant fails only
+ * Fills in the real disk, clock and randomness. The clocks are wrapped, so that a broken invariant fails only
  * this broker and not the program around it.
  */
 export function withDefaults(deps: BrokerDependencies): ResolvedDependencies {
-  const logger = withFailStop(withFindings(deps.logger ?? silentLogger, deps.peerClock ?? deps.clock ?? systemClock));
-  const clock = guardedClock(logger, deps.clock ?? systemClock);
+  const reporters = serverReporters(deps, deps.peerClock ?? deps.clock ?? systemClock);
+  const { failStop } = reporters;
+  const clock = guardedClock(failStop, deps.clock ?? systemClock);
   return {
     ...deps,
     fs: deps.fs ?? nodeFileSystem,
     clock,
-    peerClock: deps.peerClock === undefined ? clock : guardedClock(logger, deps.peerClock),
+    peerClock: deps.peerClock === undefined ? clock : guardedClock(failStop, deps.peerClock),
     random: deps.random ?? systemRandom,
-    logger,
+    ...reporters,
   };
 }

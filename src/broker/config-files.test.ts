@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { FakeClock, silentLogger } from '../common/index.ts';
+import { FakeClock, onlyLogging, silentLogger } from '../common/index.ts';
 import { MemoryFileSystem, writeWhole } from '../io/index.ts';
 import { parseJson } from '../remoting/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from './base/broker-config.ts';
@@ -30,7 +30,7 @@ function javaFile(store: string, name: string): string {
 function depsWith(name: string, text: string): ConfigDependencies {
   const fs = new MemoryFileSystem({ directories: ['/config'] });
   writeWhole(fs, `/config/${name}`, text);
-  return { fs, clock: new FakeClock(), logger: silentLogger, folder: '/config' };
+  return { fs, clock: new FakeClock(), ...onlyLogging(silentLogger), folder: '/config' };
 }
 
 /** Sorts the entries of each table and set, because Java orders them by hash. */

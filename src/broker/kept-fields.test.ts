@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, parseJson } from '../common/index.ts';
+import { CollectingLogger, FakeClock, onlyLogging, parseJson } from '../common/index.ts';
 import { BloomFilter } from '../filter/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../io/index.ts';
 import type { MessageStore } from '../store/index.ts';
@@ -262,7 +262,7 @@ for (const { file, document, open, changed } of CASES) {
     const path = `/config/${file}`;
     writeWhole(fs, path, text(document));
     const logger = new CollectingLogger();
-    const { table, change } = open({ fs, clock: new FakeClock(1000), logger, folder: '/config' });
+    const { table, change } = open({ fs, clock: new FakeClock(1000), ...onlyLogging(logger), folder: '/config' });
     assert.equal(table.load(), 'file');
     assert.match(logger.texts('warn').join(), /newer.*unknown here, and kept as it is|newTable/);
     change();
@@ -283,7 +283,7 @@ for (const { file, document, open, changed } of CASES) {
 test('what was kept of a topic goes with it', () => {
   const fs = new MemoryFileSystem({ directories: ['/config'] });
   writeWhole(fs, '/config/topics.json', JSON.stringify({ topicConfigTable: { T: { ...topic, newer: 1 } } }));
-  const deps = { fs, clock: new FakeClock(), logger: new CollectingLogger(), folder: '/config' };
+  const deps = { fs, clock: new FakeClock(), ...onlyLogging(new CollectingLogger()), folder: '/config' };
   const table = new TopicConfigManager(deps, config, () => {});
   table.load();
   table.delete('T');

@@ -1,6 +1,6 @@
 // Opens a broker's store, and reads the tables in its folder `config`.
 
-import { silentLogger } from '../common/index.ts';
+import { onlyLogging, silentLogger } from '../common/index.ts';
 import { checkTimerFiles, type FilterBits, MessageStore, type StoreDependencies } from '../store/index.ts';
 import { layoutOf, OpenTables } from '../tables/index.ts';
 import type { BrokerConfig } from './base/broker-config.ts';
@@ -32,11 +32,11 @@ export async function openStore(
   config: BrokerConfig,
   deps: ResolvedDependencies & Pick<StoreDependencies, 'repair'>,
 ): Promise<OpenedStore> {
-  const { fs, clock, logger } = deps;
+  const { fs, clock, logger, findings, failStop, recordEvent } = deps;
   const { storePathRootDir: root, enableLmq = false } = storeConfig;
   const tables = new OpenTables(deps, root, { layout: layoutOf({ ...storeConfig, ...config }), enableLmq });
-  const files = { fs, clock, logger, folder: `${root}/config` };
-  let topics = checkTables({ ...files, logger: silentLogger, tables }, config, enableLmq);
+  const files = { fs, clock, logger, findings, failStop, recordEvent, folder: `${root}/config` };
+  let topics = checkTables({ ...files, ...onlyLogging(silentLogger), tables }, config, enableLmq);
   if (config.timerWheelEnable) checkTimerFiles(fs, root, config.mappedFileSizeTimerLog);
   const filters = new ConsumerFilterManager(files, config);
   filters.check();
@@ -65,13 +65,13 @@ const CRASH_TEXT = 'The broker has started, and had not shut down gracefully bef
 
 /** Reads the tables of the folder `config`, and returns whether the store came with a table of topics. */
 export function loadTables(context: BrokerContext): boolean {
-  const { groups, logger, offsets, schedule, state, store, topics, transactions } = context;
+  const { groups, logger, findings, offsets, schedule, state, store, topics, transactions } = context;
   const primary: ConfigManager[] = [topics, groups, offsets, schedule.offsets];
   const missing = primary.filter((table) => table.load() === 'defaults');
   if (missing.includes(topics) && store.watermarks.wrote > 0) logger.warn(missingText(missing));
   const loaded = [...primary, offsets.starts, offsets.pendingResets];
   for (const table of state.registry.tables) if (!loaded.includes(table)) table.load();
-  logger.findings?.sendEventsTo((event) => context.history.record(event));
+  findings.sendEventsTo((event) => context.history.record(event));
   if (!store.recovery.clean) context.history.record({ kind: 'crash', text: CRASH_TEXT });
   transactions.metrics.load();
   context.drain.load();

@@ -1,6 +1,6 @@
 // The three tables of a broker, opened as its start does, without store and sockets.
 
-import { CollectingLogger, FakeClock } from '../common/index.ts';
+import { CollectingLogger, FakeClock, onlyLogging } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
 import { OpenTables, type TableLayout } from '../tables/index.ts';
 import { defaultBrokerConfig } from './base/broker-config.ts';
@@ -42,7 +42,7 @@ export class TableWorld {
 
   #create(enableLmq: boolean): ConfigManager[] {
     const { fs, clock, logger } = this;
-    const deps = { fs, clock, logger, tables: this.#tables, folder: `${ROOT}/config` };
+    const deps = { fs, clock, ...onlyLogging(logger), tables: this.#tables, folder: `${ROOT}/config` };
     const config = { ...defaultBrokerConfig(), brokerClusterName: 'GoldenCluster', brokerName: 'golden-a' };
     this.topics = new TopicConfigManager(deps, config, () => {});
     this.groups = new SubscriptionGroupManager(deps, config);

@@ -4,6 +4,7 @@
 import {
   type BaseDependencies,
   errorText,
+  type FailStop,
   type Random,
   Rounds,
   reportBroken,
@@ -27,6 +28,7 @@ const CHECK_LASTS_MS = HOUR_MS;
 const MIN_READS_PER_LISTING = 30;
 
 export interface BackupChecksDependencies extends BaseDependencies {
+  readonly failStop: FailStop;
   readonly store: MessageStore;
   readonly uploader: Pick<Uploader, 'manifest' | 'isWriter'>;
   readonly repair: BackupRepair;
@@ -66,10 +68,10 @@ export class RemovalCheck implements RetentionFloor {
   }
 
   async prepare(file: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void> {
-    const { clock, logger } = this.#deps;
+    const { clock, logger, failStop } = this.#deps;
     if (file.forced || this.#isStopped || this.needed(file) === 0 || !this.#retry.isOver) return;
     const failed = (error: unknown): void => {
-      if (this.#isStopped || reportBroken(logger, error)) return;
+      if (this.#isStopped || reportBroken(failStop, error)) return;
       logger.debug(`the bucket's copy of the file at ${file.start} is not checked yet: ${errorText(error)}`);
     };
     void this.#checking.run(() => this.#check(file).catch(failed));
@@ -139,7 +141,7 @@ export class Scrub {
 
   /** Makes the next check, and returns about how many requests that took. It never rejects. */
   async step(): Promise<number> {
-    const { logger, repair, uploader } = this.#deps;
+    const { logger, failStop, repair, uploader } = this.#deps;
     if (!uploader.isWriter) return 1;
     const requests = repair.count > 0 ? 2 : 1;
     repair.retryOne();
@@ -150,7 +152,7 @@ export class Scrub {
     } catch (error) {
       if (error instanceof BucketDamage) repair.note(error);
       // The uploader reports a bucket that fails.
-      else if (!reportBroken(logger, error)) logger.debug(`the scrub of the bucket waits: ${errorText(error)}`);
+      else if (!reportBroken(failStop, error)) logger.debug(`the scrub of the bucket waits: ${errorText(error)}`);
     }
     return requests;
   }

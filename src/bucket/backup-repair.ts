@@ -10,13 +10,12 @@
 
 import {
   type BaseDependencies,
-  clearFinding,
   countOf,
   crc32,
   errorText,
+  type Findings,
   listText,
   nextTurn,
-  raiseFinding,
 } from '../common/index.ts';
 import { readLocal, rebuildPage, type UploadDependencies, type Uploader } from './backup/index.ts';
 import { CATALOGS, checkSection } from './cold/index.ts';
@@ -42,6 +41,7 @@ const FINDING = 'backup-damaged';
 const MAX_DAMAGED = 1000;
 
 export interface BackupRepairDependencies extends BaseDependencies {
+  readonly findings: Findings;
   readonly store: UploadDependencies['store'];
   readonly uploader: Pick<Uploader, 'storeFullManifest'>;
   /** Returns the reader of the log in the bucket. It rejects if the bucket has no manifest. */
@@ -87,7 +87,7 @@ export class BackupRepair {
   /** For a broker that is not the writer, which can't keep the list up to date. */
   forget(): void {
     this.#damaged.clear();
-    this.#deps.logger.findings?.withdraw(FINDING);
+    this.#deps.findings.withdraw(FINDING);
   }
 
   /** Tries each damaged object once. Returns false if none was due. @throws BucketError */
@@ -146,11 +146,11 @@ export class BackupRepair {
   }
 
   #report(): void {
-    const { logger } = this.#deps;
+    const { findings } = this.#deps;
     const [first] = this.#damaged.values();
-    if (first === undefined) return clearFinding(logger, FINDING);
+    if (first === undefined) return findings.clear(FINDING);
     const which = this.count === 1 ? first.text : listText(this.#damaged.keys());
-    raiseFinding(logger, {
+    findings.raise({
       id: FINDING,
       severity: 'error',
       text: `The backup has ${countOf(this.count, 'lost or corrupt object')}: ${which}.`,

@@ -6,7 +6,7 @@
 // The catalog is the object that lists what the tier has (cold/catalog.ts). This file answers the store's reads from
 // it. cold-view.ts decides whether it is valid for this store, and cold-upkeep.ts makes the changes above.
 
-import { endsWithin, errorText, GantryError, peekI64, raiseFinding, SeldomWarning, viewOf } from '../common/index.ts';
+import { endsWithin, errorText, GantryError, peekI64, SeldomWarning, viewOf } from '../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../message/index.ts';
 import type { GetRequest, KeyQuery, OlderMessages, OlderRun, RetentionFloor } from '../store/index.ts';
 import { RemovalCheck, Scrub } from './backup-checks.ts';
@@ -246,7 +246,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     const view = viewOf(bytes);
     if (readRecord(bytes, view, 0, bytes.length, Verify.BODY_CRC, this.#record) === RecordOutcome.RECORD) return true;
     const position = peekI64(view, PHYSICAL_OFFSET_AT);
-    raiseFinding(this.#deps.logger, {
+    this.#deps.findings.raise({
       id: 'backup-damaged',
       subject: `record ${position}`,
       severity: 'warning',
@@ -275,7 +275,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
 
   /** Runs a read with a valid catalog, and turns its failure into a finding. Without a catalog it returns `nothing`. */
   async #reading<T>(place: string, nothing: T, read: (catalog: Catalog) => Promise<T>): Promise<T> {
-    const { bucket, clock, logger } = this.#deps;
+    const { bucket, clock, findings } = this.#deps;
     const failed = this.#failedAtMs;
     for (const [other, atMs] of failed) if (clock.monotonic() - atMs >= READ_FINDING_MS) failed.delete(other);
     try {
@@ -283,14 +283,14 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       if (catalog === undefined) return nothing;
       const result = await read(catalog);
       await this.#view.confirmRead(catalog);
-      if (failed.delete(place) && failed.size === 0) logger.findings?.clear('cold-read-failed');
+      if (failed.delete(place) && failed.size === 0) findings.clear('cold-read-failed');
       return result;
     } catch (error) {
       failed.set(place, clock.monotonic());
       if (error instanceof BucketDamage) this.#noteDamage(error);
       // The catalog may name sections that have expired since. A newer one tells the next try where the queue begins.
       if (this.#view.ageMs >= MIN_REFRESH_MS && !this.#upkeep.isStopped) this.refresh().catch(() => {});
-      raiseFinding(logger, {
+      findings.raise({
         id: 'cold-read-failed',
         severity: 'error',
         text: `Old messages cannot be read from ${bucket.url}, and their consumers wait: ${errorText(error)}.`,

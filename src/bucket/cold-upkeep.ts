@@ -7,11 +7,11 @@
 
 import {
   type BaseDependencies,
-  clearFinding,
   errorText,
+  type FailStop,
+  type Findings,
   nextTurn,
   type Random,
-  raiseFinding,
   reportBroken,
   SeldomWarning,
   SharedRun,
@@ -59,6 +59,8 @@ const MIN_COSTLY_BYTES = 256 * 1024;
 type Work = 'load' | 'index' | 'sweep' | 'expire';
 
 export interface ColdUpkeepDependencies extends BaseDependencies {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   readonly bucket: Bucket;
   readonly store: MessageStore;
   readonly uploader: Pick<Uploader, 'manifest' | 'isWriter' | 'expireBelow' | 'storeFullManifest'>;
@@ -142,7 +144,7 @@ export class ColdUpkeep {
     this.#failedAtEnd = 0;
     this.#failedWork = undefined;
     this.#retry.succeeded();
-    clearFinding(this.#deps.logger, 'cold-tier-failing');
+    this.#deps.findings.clear('cold-tier-failing');
   }
 
   /** Ends the finding as soon as the work that failed succeeds, since a look at a long backlog may take hours. */
@@ -153,7 +155,7 @@ export class ColdUpkeep {
     });
     if (this.#failedWork !== work) return result;
     this.#failedWork = undefined;
-    clearFinding(this.#deps.logger, 'cold-tier-failing');
+    this.#deps.findings.clear('cold-tier-failing');
     return result;
   }
 
@@ -271,14 +273,14 @@ export class ColdUpkeep {
 
   /** Saves the retention times if they have changed, or a grace period has ended. */
   async #followRetention(catalog: Catalog): Promise<boolean> {
-    const { clock, keepMs, logger, store } = this.#deps;
+    const { clock, keepMs, findings, store } = this.#deps;
     const { cleanResourceInterval, gantryRetentionGraceHours, gantryBucketReservedHours } = store.config;
     const [graceMs, reservedMs] = [gantryRetentionGraceHours * HOUR_MS, gantryBucketReservedHours * HOUR_MS];
     // Before the first section there is nothing to expire.
     const kept =
       catalog.log.end === 0 ? undefined : nextKept(catalog, { nowMs: clock.now(), graceMs, reservedMs, keepMs });
     if (kept !== undefined) return await this.#change(catalog, async (draft) => void Object.assign(draft, { kept }));
-    reportShortened(logger, catalog, graceMs, REFRESH_MS + cleanResourceInterval);
+    reportShortened(findings, catalog, graceMs, REFRESH_MS + cleanResourceInterval);
     return false;
   }
 
@@ -381,19 +383,19 @@ export class ColdUpkeep {
   }
 
   #failed(error: unknown): void {
-    const { bucket, logger, repair, uploader } = this.#deps;
+    const { bucket, findings, failStop, repair, uploader } = this.#deps;
     // A PUT that was reported as failed may still take effect. So the catalog is loaded again before the next change,
     // and new sections get other names.
     this.#seenBy = undefined;
     this.#token = this.#newToken();
     // The view or the uploader reports a missing backup.
-    if (this.#isStopped || error instanceof Ended || error instanceof MissingBackup || reportBroken(logger, error))
+    if (this.#isStopped || error instanceof Ended || error instanceof MissingBackup || reportBroken(failStop, error))
       return;
     this.#failedAtEnd = uploader.manifest?.end ?? 0;
     if (error instanceof BucketDamage) repair.note(error);
     if (bucket.counts.bytesRead - this.#bytesReadBefore >= MIN_COSTLY_BYTES) this.#retry.failed();
     this.#bytesReadBefore = Infinity;
-    raiseFinding(logger, {
+    findings.raise({
       id: 'cold-tier-failing',
       severity: 'warning',
       text: `The cold tier in ${bucket.url} is not kept up, so old files stay on the disk and in the bucket: ${errorText(error)}.`,

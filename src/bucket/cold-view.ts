@@ -1,7 +1,7 @@
 // What this broker knows of the cold tier: the newest catalog that it has loaded or saved, and how far that catalog
 // describes this store's log. The bucket may hold the log of another store, or messages that an election has dropped.
 
-import { clearFinding, GantryError, raiseFinding, SharedRun } from '../common/index.ts';
+import { type Findings, GantryError, SharedRun } from '../common/index.ts';
 import type { DiskDependencies } from '../io/index.ts';
 import { hasBytes } from '../log-history/index.ts';
 import type { MessageStore } from '../store/index.ts';
@@ -16,6 +16,7 @@ export const MIN_REFRESH_MS = 1000;
 const COMPARED_BYTES = 64;
 
 export interface ColdViewDependencies extends DiskDependencies, Pick<UploadDependencies, 'elections'> {
+  readonly findings: Findings;
   readonly bucket: Bucket;
   readonly store: MessageStore;
   readonly uploader: Pick<Uploader, 'manifest' | 'isWriter' | 'log' | 'requireLatest'>;
@@ -191,12 +192,12 @@ export class ColdView {
   }
 
   async #load(): Promise<void> {
-    const { bucket, clock, logger, store } = this.#deps;
+    const { bucket, clock, logger, findings, store } = this.#deps;
     this.#refreshedAt = clock.monotonic();
     this.#loadedAtMinimum = store.watermarks.minimum;
     const log = await this.#deps.uploader.log();
     if (log === undefined || !(await this.#isOurs(log))) return this.#lacksBackup(log?.manifest);
-    clearFinding(logger, ABSENT.id, ABSENT.subject);
+    findings.clear(ABSENT.id, ABSENT.subject);
     const known = typeof this.#catalog === 'string' ? undefined : this.#catalog;
     const found = await Catalog.load(bucket, known, ({ message }) => logger.warn(message));
     const { storeId, writer, start } = log.manifest;
@@ -218,7 +219,7 @@ export class ColdView {
    * @throws MissingBackup if files have left the disk, and their readers must wait.
    */
   #lacksBackup(other: Manifest | undefined): void {
-    const { bucket, elections, fs, isMaster, isOfGroup, logger, store } = this.#deps;
+    const { bucket, elections, fs, isMaster, isOfGroup, findings, store } = this.#deps;
     const hasHadBackup = readStoreNote(fs, store.config.storePathRootDir) !== undefined;
     const lacksFiles = store.watermarks.minimum > 0;
     // After an election, the backup of the same group can differ in all bytes that this disk has.
@@ -226,9 +227,9 @@ export class ColdView {
     this.#catalog = mayBeOurs || (hasHadBackup && lacksFiles) ? 'unknown' : 'none';
     const lack = `${bucket.url} ${hasHadBackup ? 'does not hold the backup that this store has had' : 'has no backup of this store yet'}`;
     // On a master, the uploader reports the cause.
-    if (isMaster()) logger.findings?.withdraw(ABSENT.id, ABSENT.subject);
+    if (isMaster()) findings.withdraw(ABSENT.id, ABSENT.subject);
     else if (hasHadBackup || lacksFiles) {
-      raiseFinding(logger, {
+      findings.raise({
         ...ABSENT,
         severity: 'warning',
         text: `This slave could neither read old messages nor continue the backup as master: ${lack}.`,

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, SeededRandom } from '../common/index.ts';
+import { CollectingLogger, FakeClock, onlyLogging, SeededRandom } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
 import { MemoryFileSystem } from '../io/index.ts';
 import { NameServer } from '../namesrv/index.ts';
@@ -30,7 +30,7 @@ class Servers {
       host: '127.0.0.1',
       port,
       kvConfigPath: '/kv',
-      deps: { fs, clock, logger },
+      deps: { fs, clock, ...onlyLogging(logger) },
     });
     this.namesrvAddr = this.nameServer.address;
   }

@@ -2,31 +2,30 @@
 // disk or a peer never trip an assertion.
 //
 // A broken invariant means that Gantry's own state is wrong, so going on could damage the files. Each server, and each
-// broker, store or client inside a host program, has one FailStop. It is a field of the logger, because every part has
-// a logger.
+// broker, store or client inside a host program, has one FailStop. Its parts are given it as `failStop`.
 //
-//   assert(false, text, logger) ─► FailStop: logs one line, and fails its owner ─► throws InvariantError
+//   assert(false, text, failStop) ─► FailStop: logs one line, fails its owner ─► throws InvariantError
 //                                     ▲                                                 │
 //                                     └──── reported again, and dropped ◄─── guarded callback of the event loop
 //
 // The FailStop's owner is marked as failed before anything is thrown, so no catch block can hide the failure. The throw
-// only ends the current work. An assertion in code without a logger fails the owner later, when its error reaches
+// only ends the current work. An assertion in code without a FailStop fails the owner later, when its error reaches
 // `reportBroken` or `guarded`.
 
 import type { Clock } from './clock.ts';
 import { GantryError } from './errors.ts';
-import { extendLogger, type Logger } from './logger.ts';
+import { type Logger, silentLogger } from './logger.ts';
 
 /** This error is thrown when Gantry finds its own state wrong. */
 export class InvariantError extends Error {
   override name = 'InvariantError';
 }
 
-/** Fails the owner of `logger` and throws, unless `condition` holds. Keep the message a constant on hot paths. */
-export function assert(condition: boolean, message: string, logger?: Logger): asserts condition {
+/** Fails the owner of `failStop` and throws, unless `condition` holds. Keep the message a constant on hot paths. */
+export function assert(condition: boolean, message: string, failStop?: FailStop): asserts condition {
   if (condition) return;
   const error = new InvariantError(message);
-  logger?.failStop?.fail(error);
+  failStop?.fail(error);
   throw error;
 }
 
@@ -58,41 +57,43 @@ export class FailStop {
   }
 }
 
-/** Returns a logger that writes to `logger` and has a FailStop. If `logger` has one already, the two share it. */
-export function withFailStop(logger: Logger): Logger & { readonly failStop: FailStop } {
-  return extendLogger(logger, { failStop: logger.failStop ?? new FailStop(logger) });
+class Unowned extends FailStop {
+  override onFailure(): void {}
+
+  override fail(cause: InvariantError): void {
+    throw cause;
+  }
 }
 
-/**
- * If `error` is a broken invariant, fails the owner of `logger` and returns true. If the logger has no FailStop, the
- * error is thrown again.
- */
-export function reportBroken(logger: Logger, error: unknown): boolean {
+/** For a part that is used on its own, and so has no owner to stop. A broken invariant is thrown on. */
+export const NO_FAIL_STOP: FailStop = new Unowned(silentLogger);
+
+/** If `error` is a broken invariant, fails the owner of `failStop` and returns true. */
+export function reportBroken(failStop: FailStop, error: unknown): boolean {
   if (!(error instanceof InvariantError)) return false;
-  if (logger.failStop === undefined) throw error;
-  logger.failStop.fail(error);
+  failStop.fail(error);
   return true;
 }
 
 /** Wraps a callback of the event loop, so that a broken invariant in it is not thrown into the host program. */
-export function guarded<A extends unknown[]>(logger: Logger, fn: (...args: A) => void): (...args: A) => void {
+export function guarded<A extends unknown[]>(failStop: FailStop, fn: (...args: A) => void): (...args: A) => void {
   return (...args) => {
     try {
       fn(...args);
     } catch (error) {
-      if (!reportBroken(logger, error)) throw error;
+      if (!reportBroken(failStop, error)) throw error;
     }
   };
 }
 
 /** Returns a clock whose callbacks are all `guarded`. */
-export function guardedClock(logger: Logger, clock: Clock): Clock {
+export function guardedClock(failStop: FailStop, clock: Clock): Clock {
   return {
     now: () => clock.now(),
     monotonic: () => clock.monotonic(),
-    after: (delayMs, fn) => clock.after(delayMs, guarded(logger, fn)),
-    every: (intervalMs, fn) => clock.every(intervalMs, guarded(logger, fn)),
-    soon: (fn) => clock.soon(guarded(logger, fn)),
+    after: (delayMs, fn) => clock.after(delayMs, guarded(failStop, fn)),
+    every: (intervalMs, fn) => clock.every(intervalMs, guarded(failStop, fn)),
+    soon: (fn) => clock.soon(guarded(failStop, fn)),
   };
 }
 

@@ -1,7 +1,5 @@
 // Defines the events that a broker remembers for `gantry events` (docs/reference/events.md). Any part reports one
-// through its logger, with `recordEvent`, and the broker keeps them in its history (src/broker/state/history).
-
-import type { Logger } from './logger.ts';
+// with the `recordEvent` that it is given, and the broker keeps them in its history (src/broker/state/history).
 
 /** Messages that a group, or everybody, will never get. A loss is a finding until somebody acknowledges it. */
 export const LOSS_KINDS = [
@@ -79,12 +77,13 @@ export function isLoss({ kind }: Pick<NewEvent, 'kind'>): boolean {
   return (LOSS_KINDS as readonly string[]).includes(kind);
 }
 
-/** Adds an event to the history of the broker that writes to `logger`. It logs nothing, and never throws. */
-export function recordEvent(logger: Logger, event: NewEvent): void {
-  logger.findings?.record(event);
-}
+/** Adds an event to the history of a broker. It logs nothing, and never throws. */
+export type RecordEvent = (event: NewEvent) => void;
+
+/** For a store that is opened without a broker. */
+export const noHistory: RecordEvent = () => {};
 
 /** Records messages that a service of the broker had to give up. `logged` is the line of the log that says why. */
-export function recordDiscarded(logger: Logger, logged: string, which: Partial<NewEvent> = {}): void {
-  recordEvent(logger, { kind: 'discarded', count: 1, text: `The log says of the first: ${logged}.`, ...which });
+export function recordDiscarded(recordEvent: RecordEvent, logged: string, which: Partial<NewEvent> = {}): void {
+  recordEvent({ kind: 'discarded', count: 1, text: `The log says of the first: ${logged}.`, ...which });
 }

@@ -2,14 +2,13 @@
 // thing has been saved, and makes a graceful shutdown fail, since a restart would go back to an older state.
 
 import { errorText, GantryError } from './errors.ts';
-import { clearFinding, raiseFinding } from './findings.ts';
-import type { Logger } from './logger.ts';
+import type { Findings } from './findings.ts';
 
 const FINDING = 'not-saved';
 
 /** `what` is a path or a short name, and begins the sentence. */
-export function saveFailed(logger: Logger, what: string, error: unknown): void {
-  raiseFinding(logger, {
+export function saveFailed(findings: Findings, what: string, error: unknown): void {
+  findings.raise({
     id: FINDING,
     subject: what,
     severity: 'error',
@@ -18,13 +17,13 @@ export function saveFailed(logger: Logger, what: string, error: unknown): void {
   });
 }
 
-export function saveSucceeded(logger: Logger, what: string): void {
-  clearFinding(logger, FINDING, what);
+export function saveSucceeded(findings: Findings, what: string): void {
+  findings.clear(FINDING, what);
 }
 
 /** Call this after the last save. @throws GantryError IO, which names all whose last save has failed. */
-export function requireSaved(logger: Logger): void {
-  const unsaved = logger.findings?.list().flatMap(({ id, subject }) => (id === FINDING ? [subject] : [])) ?? [];
+export function requireSaved(findings: Findings): void {
+  const unsaved = findings.list().flatMap(({ id, subject }) => (id === FINDING ? [subject] : [])) ?? [];
   if (unsaved.length === 0) return;
   const text = `the stop could not save ${unsaved.join(', ')}; the next start goes back to the last saved state`;
   throw new GantryError('IO', text);

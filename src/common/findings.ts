@@ -1,13 +1,12 @@
 // A standing finding is a bad state that a part of a server knows about, and that a check from outside would miss.
 //
-// The findings are kept in a field of the logger, because every part has a logger. A finding is logged when it is
-// raised and when it is cleared. In between it is listed in the broker's snapshot, from where `gantry doctor`, the
-// metrics and the dashboard take it. Its beginning and end are also events (events.ts), which take the same way.
+// A finding is logged when it is raised and when it is cleared. In between it is listed in the broker's snapshot, from
+// where `gantry doctor`, the metrics and the dashboard take it. Its beginning and end are also events (events.ts).
 
 import type { Clock } from './clock.ts';
 import { innerMap } from './collections.ts';
 import type { NewEvent } from './events.ts';
-import { extendLogger, type Logger } from './logger.ts';
+import type { Logger } from './logger.ts';
 
 export interface StandingFinding {
   /** Names the kind of trouble, such as `table-not-copied`. runbooks.ts lists them all. */
@@ -36,8 +35,19 @@ export const MAX_SUBJECTS = 100;
 const MAX_EARLY_EVENTS = 1000;
 const LEVELS = { error: 'error', warning: 'warn', note: 'info' } as const;
 
-/** Keeps the current findings of one server. */
-export class StandingFindings {
+/** Where a part reports its findings. */
+export interface Findings {
+  /** Raising a finding again updates it, and logs it again only if its severity has changed. */
+  raise(finding: StandingFinding): void;
+  /** Does nothing if the finding is not currently raised, so it can be called after every success. */
+  clear(id: string, subject?: string): void;
+  /** Removes a finding without logging that it is over. It is for a part that stops while the trouble remains. */
+  withdraw(id: string, subject?: string): void;
+  list(): StandingFinding[];
+}
+
+/** Keeps the current findings of one server, and passes its events on to its history. */
+export class StandingFindings implements Findings {
   readonly #byId = new Map<string, Map<string, { finding: StandingFinding; endsAtMs: number }>>();
   readonly #logger: Logger;
   readonly #clock: Clock;
@@ -98,7 +108,6 @@ export class StandingFindings {
     for (const finding of findings) this.raise(finding);
   }
 
-  /** Removes a finding without logging that it is over. It is for a part that stops while the trouble remains. */
   withdraw(id: string, subject = ''): void {
     this.#byId.get(id)?.delete(subject);
   }
@@ -116,24 +125,9 @@ export class StandingFindings {
   }
 }
 
-/** Returns a logger that writes to `logger` and keeps findings. One that already keeps them is returned as it is. */
-export function withFindings(logger: Logger, clock: Clock): Logger {
-  if (logger.findings !== undefined) return logger;
-  return extendLogger(logger, { findings: new StandingFindings(logger, clock) });
-}
-
-/**
- * Raising a finding again updates it, and logs it again only if its severity has changed. A logger that keeps no
- * findings logs it each time.
- */
-export function raiseFinding(logger: Logger, finding: StandingFinding): void {
-  if (logger.findings === undefined) logFinding(logger, finding);
-  else logger.findings.raise(finding);
-}
-
-/** Does nothing if the finding is not currently raised, so it can be called after every success. */
-export function clearFinding(logger: Logger, id: string, subject?: string): void {
-  logger.findings?.clear(id, subject);
+/** For a client or a tool, which nobody asks for its findings. Each is logged whenever it is raised, and not kept. */
+export function loggedFindings(logger: Logger): Findings {
+  return { raise: (finding) => logFinding(logger, finding), clear() {}, withdraw() {}, list: () => [] };
 }
 
 function logFinding(logger: Logger, { id, severity, text, advice }: StandingFinding): void {

@@ -1,5 +1,5 @@
 export { checkArgument, checkFields, is, isRecord, type Rule, type Rules, shown, type Warn } from './arguments.ts';
-export { assert, guarded, guardedClock, InvariantError, reportBroken, withFailStop } from './assert.ts';
+export { assert, FailStop, guarded, guardedClock, InvariantError, NO_FAIL_STOP, reportBroken } from './assert.ts';
 export { BackOff, type BackOffRange, BackOffs, backOffMs, RETRY_MS, SLOW_RETRY_MS, withJitter } from './back-off.ts';
 export { ByteTable } from './byte-table.ts';
 export {
@@ -41,14 +41,15 @@ export {
   LOSS_KINDS,
   type LossKind,
   type NewEvent,
+  noHistory,
   type OffsetRange,
+  type RecordEvent,
   type RecordedEvent,
   recordDiscarded,
-  recordEvent,
 } from './events.ts';
 export { requireSaved, saveFailed, saveSucceeded } from './failed-saves.ts';
 export { Fifo } from './fifo.ts';
-export { clearFinding, MAX_SUBJECTS, raiseFinding, type StandingFinding, withFindings } from './findings.ts';
+export { type Findings, loggedFindings, MAX_SUBJECTS, type StandingFinding, StandingFindings } from './findings.ts';
 export { findingsOfFirst, firstFindings } from './first-findings.ts';
 export { Histogram } from './histogram.ts';
 export { systemLookup } from './host-lookup.ts';
@@ -76,7 +77,7 @@ export { toJson, toJsonBytes } from './json/write.ts';
 export { loadKoffi } from './koffi.ts';
 export { GROUP_STATES, type GroupState, type Lag, NOT_READ_MS, totalLag, worstState } from './lag.ts';
 export { everyLive } from './live-interval.ts';
-export { CollectingLogger, extendLogger, guardedLogger, type Logger, loggerOf, silentLogger } from './logger.ts';
+export { CollectingLogger, guardedLogger, type Logger, loggerOf, silentLogger } from './logger.ts';
 export { loopShare, spareTime } from './loop-share.ts';
 export { memoryLimit } from './memory-limit.ts';
 export { addressServerUrl, lookupOf, type NameServerLookup, splitEntries } from './name-server-entry.ts';
@@ -85,6 +86,16 @@ export { type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } fr
 export { openFileLimit } from './open-file-limit.ts';
 export { setOwn } from './own-property.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
+export {
+  keptFindings,
+  onlyLogging,
+  ownerReporters,
+  type Reporters,
+  reportersOf,
+  type ServerReporters,
+  type SharedReporters,
+  serverReporters,
+} from './reporters.ts';
 export { Rounds } from './rounds.ts';
 export { withRunbook } from './runbooks.ts';
 export { SharedRun, WorkQueue } from './runs.ts';

@@ -9,9 +9,9 @@ export interface Logger {
   info(text: string, fields?: object): void;
   warn(text: string, fields?: object): void;
   error(text: string, fields?: object): void;
-  /** The logger of a server keeps that server's current findings. `raiseFinding` adds one. */
+  /** @deprecated A logger only logs. `broker.context.logger` still has this, and shares it with what it is given to. */
   readonly findings?: StandingFindings | undefined;
-  /** Receives the broken invariants of the server, broker, store or client that writes to this logger. */
+  /** @deprecated As `findings`. */
   readonly failStop?: FailStop | undefined;
 }
 
@@ -39,13 +39,6 @@ export class CollectingLogger implements Logger {
 }
 
 /**
- * Returns a logger that writes to `logger`, shares its findings and FailStop, and has the fields of `extra` as well.
- */
-export function extendLogger<T extends Partial<Logger>>(logger: Logger, extra: T): Logger & T {
-  return { ...loggerOf((level, ...line) => logger[level](...line), logger), ...extra };
-}
-
-/**
  * Wraps a program's own logger, and catches what it throws. An error thrown inside one of our timer or socket callbacks
  * would end that program.
  */
@@ -56,13 +49,13 @@ export function guardedLogger(logger: Logger): Logger {
     } catch {
       // There is no other place to report it.
     }
-  }, logger);
+  });
 }
 
 type Write = (level: 'debug' | 'info' | 'warn' | 'error', text: string, fields?: object) => void;
 
-/** Returns a logger whose lines go to `write`. It shares the findings and FailStop of a second argument. */
-export function loggerOf(write: Write, { findings, failStop }: Logger = silentLogger): Logger {
+/** Returns a logger whose lines go to `write`. */
+export function loggerOf(write: Write): Logger {
   const at = (level: Parameters<Write>[0]): Logger['warn'] => write.bind(null, level);
-  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), findings, failStop };
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }

@@ -3,7 +3,17 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { readNamesrvSettings } from '../common/config/index.ts';
-import { CollectingLogger, FakeClock, SeededRandom, silentLogger, toJsonBytes } from '../common/index.ts';
+import {
+  CollectingLogger,
+  type FailStop,
+  FakeClock,
+  type Findings,
+  loggedFindings,
+  NO_FAIL_STOP,
+  SeededRandom,
+  silentLogger,
+  toJsonBytes,
+} from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
 import { MemoryFileSystem } from '../io/index.ts';
 import {
@@ -72,6 +82,8 @@ export class FakeBroker extends Caller {
 export class World extends Caller {
   readonly clock: FakeClock = new FakeClock();
   readonly logger: CollectingLogger = new CollectingLogger();
+  readonly findings: Findings = loggedFindings(new CollectingLogger());
+  readonly failStop: FailStop = NO_FAIL_STOP;
   readonly fs: MemoryFileSystem = new MemoryFileSystem();
   readonly random: SeededRandom = new SeededRandom(1);
   readonly #t: TestContext;

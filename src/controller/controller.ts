@@ -8,10 +8,12 @@ import {
   guarded,
   guardedClock,
   type Logger,
+  ownerReporters,
   type Random,
+  type Reporters,
+  type SharedReporters,
   type Timer,
   toJsonBytes,
-  withFailStop,
 } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { NamesrvSettings } from '../namesrv/index.ts';
@@ -53,7 +55,12 @@ export interface ControllerOptions {
   readonly host?: string | undefined;
   /** A listener for requests, appends and elections. */
   readonly events?: ControllerEvents | undefined;
-  readonly deps: { readonly fs: FileSystem; readonly clock: Clock; readonly logger: Logger; readonly random: Random };
+  readonly deps: SharedReporters & {
+    readonly fs: FileSystem;
+    readonly clock: Clock;
+    readonly logger: Logger;
+    readonly random: Random;
+  };
   /** @internal */
   readonly network?: Network | undefined;
 }
@@ -75,7 +82,7 @@ const REFUSED_ELECTIONS = new Map<number, ElectionResult>([
 export class Controller {
   /** `host:port` for the `controllerAddr` of brokers. */
   readonly address: string;
-  readonly #options: ControllerOptions;
+  readonly #options: ControllerOptions & { readonly deps: Pick<Reporters, 'failStop'> };
   readonly #plan: GroupPlan;
   readonly #server: RemotingServer;
   readonly #client: RemotingClient;
@@ -94,9 +101,9 @@ export class Controller {
 
   /** @throws GantryError CONFIG_VALUE, STORE_DAMAGED, PORT_TAKEN, ADDRESS or IO. */
   static async start(given: ControllerOptions): Promise<Controller> {
-    const logger = withFailStop(given.deps.logger);
-    const clock = guardedClock(logger, given.deps.clock);
-    const options = { ...given, deps: { ...given.deps, clock, logger } };
+    const { logger, findings, failStop } = ownerReporters(given.deps);
+    const clock = guardedClock(failStop, given.deps.clock);
+    const options = { ...given, deps: { ...given.deps, clock, logger, findings, failStop } };
     const { fs } = given.deps;
     const plan = planGroup(options.settings);
     const folder = folderOf(options.storePath, plan);
@@ -104,6 +111,8 @@ export class Controller {
     const server = new RemotingServer({
       clock,
       logger,
+      findings,
+      failStop,
       network: options.network,
       tls: tlsOf(options.settings, options.deps),
       ...serverOptionsOf(options.settings),
@@ -132,14 +141,14 @@ export class Controller {
   }
 
   private constructor(
-    options: ControllerOptions,
+    options: ControllerOptions & { readonly deps: Pick<Reporters, 'failStop'> },
     plan: GroupPlan,
     server: RemotingServer,
     saved: Saved,
     file: RaftFile,
   ) {
     const { events, settings } = options;
-    const { clock, logger } = options.deps;
+    const { clock, logger, findings, failStop } = options.deps;
     const rules = {
       get enableElectUncleanMaster() {
         return settings.value('enableElectUncleanMaster') === true;
@@ -153,6 +162,8 @@ export class Controller {
     this.#client = new RemotingClient({
       clock,
       logger,
+      findings,
+      failStop,
       connectTimeoutMs: 1_000,
       network: options.network,
       tls: server.tls,
@@ -162,7 +173,7 @@ export class Controller {
     this.#core = new ControllerCore(rules, clock);
     const send = (envelope: Envelope) => this.#sendToPeer(envelope);
     this.#member = new GroupMember({ ...options.deps, id: plan.selfId, saved, file, core: this.#core, events, send });
-    this.#queue = new DecisionQueue(this.#core, this.#member, logger, (set, before) =>
+    this.#queue = new DecisionQueue(this.#core, this.#member, failStop, (set, before) =>
       this.#announceMaster(set, before),
     );
     this.#timer = this.#startTicks(settings.number('jRaftElectionTimeoutMs') / ELECTION_TICKS);
@@ -256,7 +267,7 @@ export class Controller {
       if (isBack) this.#queue.decideOverdue();
     });
     server.register(CONTROLLER_RAFT_MESSAGE, (request) => this.#receiveFromPeer(request));
-    server.onDisconnect(guarded(this.#options.deps.logger, (channel) => this.#disconnected(channel)));
+    server.onDisconnect(guarded(this.#options.deps.failStop, (channel) => this.#disconnected(channel)));
   }
 
   #serveConfig(): void {

@@ -1,6 +1,6 @@
 // Makes the leader's decisions one after the other, each based on a state that includes all earlier decisions.
 
-import { errorText, type Logger, reportBroken, WorkQueue } from '../common/index.ts';
+import { errorText, type FailStop, reportBroken, WorkQueue } from '../common/index.ts';
 import { ResponseCode } from '../remoting/index.ts';
 import { type ControllerCore, type Decision, refusal } from './controller-core.ts';
 import type { GroupMember } from './group-member.ts';
@@ -16,16 +16,16 @@ export const NOT_LEADER: Decision = refusal('CONTROLLER_NOT_LEADER', 'this contr
 export class DecisionQueue {
   readonly #core: ControllerCore;
   readonly #member: GroupMember;
-  readonly #logger: Logger;
+  readonly #failStop: FailStop;
   readonly #masterChanged: MasterChanged;
   readonly #overdue = new Set<string>();
   readonly #queue = new WorkQueue();
   #waiting = 0;
 
-  constructor(core: ControllerCore, member: GroupMember, logger: Logger, masterChanged: MasterChanged) {
+  constructor(core: ControllerCore, member: GroupMember, failStop: FailStop, masterChanged: MasterChanged) {
     this.#core = core;
     this.#member = member;
-    this.#logger = logger;
+    this.#failStop = failStop;
     this.#masterChanged = masterChanged;
   }
 
@@ -36,7 +36,7 @@ export class DecisionQueue {
     return this.#queue
       .run(() => this.#run(decide))
       .catch((error) => {
-        reportBroken(this.#logger, error);
+        reportBroken(this.#failStop, error);
         return refusal('SYSTEM_ERROR', errorText(error));
       })
       .finally(() => this.#waiting--);

@@ -3,6 +3,7 @@
 import {
   type Clock,
   errorText,
+  type FailStop,
   GantryError,
   type Logger,
   promised,
@@ -33,6 +34,7 @@ export interface GroupMemberOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly failStop: FailStop;
   send(envelope: Envelope): void;
 }
 
@@ -65,7 +67,7 @@ export class GroupMember {
       { id, random, electionTicks: ELECTION_TICKS, entriesPerAppend: ENTRIES_PER_APPEND },
       saved,
     );
-    options.logger.failStop?.onFailure(() => this.#end());
+    options.failStop.onFailure(() => this.#end());
     if (Object.keys(this.members).length === 1) this.#node.election.campaign(true);
     this.#drain();
   }
@@ -173,7 +175,7 @@ export class GroupMember {
   }
 
   async #write(write: Write): Promise<void> {
-    const { file, logger } = this.#options;
+    const { file, logger, failStop } = this.#options;
     let isWritten = false;
     try {
       await promised((done) => {
@@ -185,7 +187,7 @@ export class GroupMember {
       this.#node.written();
       this.#drain();
     } catch (error) {
-      if (reportBroken(logger, error)) return;
+      if (reportBroken(failStop, error)) return;
       if (!isWritten && error instanceof GantryError && error.code === 'DISK_FULL')
         return this.#awaitRoom(write, error);
       // After a failed sync nobody knows what the file holds.

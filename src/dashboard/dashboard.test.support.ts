@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { authConfigOf, innerCredentials } from '../auth/index.ts';
 import { Broker } from '../broker/index.ts';
 import { readBrokerSettings, type Settings } from '../common/config/index.ts';
-import { FakeClock, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
+import { FakeClock, onlyLogging, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
 import { RemotingClient, RequestCode, Tls } from '../remoting/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from '../testing/index.ts';
@@ -62,7 +62,7 @@ export async function serve(
     hostNames: [],
     password: PASSWORD,
     clock: new FakeClock(),
-    logger: silentLogger,
+    ...onlyLogging(silentLogger),
     ...options,
   });
   t.after(() => dashboard.close());

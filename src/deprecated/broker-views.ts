@@ -3,6 +3,7 @@
 
 import type { NameServerRegistration } from '../broker/cluster/register/name-server-registration.ts';
 import type { BrokerContext as Internals } from '../broker/index.ts';
+import { loggerOf } from '../common/index.ts';
 import { type BrokerContext, OTHER_SERVICES, type SnapshotSource } from './broker-types.ts';
 import { type Unmaintained, viewOf } from './view.ts';
 
@@ -10,7 +11,9 @@ import { type Unmaintained, viewOf } from './view.ts';
 const owners = new WeakMap<object, Internals>();
 
 export function contextView(internals: Internals): BrokerContext {
-  const { brokerAddress, clock, config, fs, logger, peerClock, random, reach, stats, store, storeHost } = internals;
+  const { brokerAddress, clock, config, fs, peerClock, random, reach, stats, store, storeHost } = internals;
+  const { failStop, findings } = internals;
+  const logger = { ...loggerOf((level, ...line) => internals.logger[level](...line)), findings, failStop };
   const unchanged = { brokerAddress, clock, config, fs, logger, peerClock, random, reach, store, storeHost };
   const view = <Service extends object, Adapters extends object>(
     name: string,

@@ -2,6 +2,7 @@
 // behind it.
 
 import * as broker from '../broker/index.ts';
+import { serverReporters } from '../common/index.ts';
 import type { BrokerContext, BrokerContextOptions, SnapshotSource } from './broker-types.ts';
 import { contextView, internalsOf } from './broker-views.ts';
 
@@ -33,7 +34,7 @@ export function runtimeTable(
  * @deprecated Use `Broker.start`.
  */
 export function createBrokerContext(options: BrokerContextOptions): BrokerContext {
-  return contextView(broker.createBrokerContext(options));
+  return contextView(broker.createBrokerContext({ ...options, ...serverReporters(options, options.clock) }));
 }
 
 /**

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import { addressServerUrl, FakeClock, lookupOf, withFindings } from '../common/index.ts';
+import { addressServerUrl, FakeClock, lookupOf, StandingFindings } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
 import { type LookupNetwork, nodeLookupNetwork } from './lookup-network.ts';
 import { NameServerList } from './name-server-list.ts';
@@ -12,10 +12,11 @@ function open(t: TestContext, entries: string[], network: LookupNetwork) {
   const clock = new FakeClock();
   const lines: string[] = [];
   const note = (text: string): void => void lines.push(text);
-  const logger = withFindings({ debug() {}, info() {}, warn: note, error: note }, clock);
-  const list = new NameServerList(entries, { clock, logger, network });
+  const logger = { debug() {}, info() {}, warn: note, error: note };
+  const findings = new StandingFindings(logger, clock);
+  const list = new NameServerList(entries, { clock, logger, findings, network });
   t.after(() => list.stop());
-  return { clock, lines, list, findings: () => logger.findings!.list().map(({ severity }) => severity) };
+  return { clock, lines, list, findings: () => findings.list().map(({ severity }) => severity) };
 }
 
 /** A DNS that knows only the names in `names`. */

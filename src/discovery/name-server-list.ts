@@ -8,18 +8,18 @@
 import {
   BackOffs,
   type BaseDependencies,
-  clearFinding,
   errorText,
+  type Findings,
   GantryError,
   lookupOf,
   type NameServerLookup,
-  raiseFinding,
   type Timer,
 } from '../common/index.ts';
 import { lookUp } from './look-up.ts';
 import { type LookupNetwork, nodeLookupNetwork } from './lookup-network.ts';
 
 export interface NameServerListDependencies extends BaseDependencies {
+  readonly findings: Findings;
   /** The default is the real network. */
   readonly network?: LookupNetwork | undefined;
   /** Returns the ms between two look-ups. The default is 120,000, as in RocketMQ's clients. */
@@ -135,7 +135,7 @@ export class NameServerList implements NameServerSource {
       const lookup = lookupOf(text);
       return old.get(text) ?? { text, lookup, addresses: lookup === undefined ? [text] : [] };
     });
-    for (const text of old.keys()) if (!texts.includes(text)) clearFinding(this.#deps.logger, FINDING, text);
+    for (const text of old.keys()) if (!texts.includes(text)) this.#deps.findings.clear(FINDING, text);
   }
 
   /** Sets the timer to the period, or to `limitMs` if that is shorter. */
@@ -162,7 +162,7 @@ export class NameServerList implements NameServerSource {
     if (this.#stopped || !this.#entries.includes(entry)) return;
     entry.addresses = answer;
     entry.error = undefined;
-    clearFinding(this.#deps.logger, FINDING, entry.text);
+    this.#deps.findings.clear(FINDING, entry.text);
     this.#publish();
   }
 
@@ -197,7 +197,7 @@ export class NameServerList implements NameServerSource {
     const isEmpty = this.#addresses.length === 0;
     if (isEmpty && this.#deps.isQuietWhileEmpty === true) return;
     const outcome = isEmpty ? 'No name server is known.' : `The list stays ${this.#addresses.join(';')}.`;
-    raiseFinding(this.#deps.logger, {
+    this.#deps.findings.raise({
       id: FINDING,
       subject: entry.text,
       severity: isEmpty ? 'error' : 'warning',

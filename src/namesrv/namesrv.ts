@@ -3,7 +3,7 @@
 import { dirname } from 'node:path';
 import { guardChanges, innerCredentials, tlsOf } from '../auth/index.ts';
 import { readNamesrvSettings, type Settings } from '../common/config/index.ts';
-import { errorText, guardedClock, splitEntries, withFailStop } from '../common/index.ts';
+import { errorText, guardedClock, ownerReporters, type SharedReporters, splitEntries } from '../common/index.ts';
 import type { DiskDependencies } from '../io/index.ts';
 import {
   addressText,
@@ -24,7 +24,7 @@ import { ProductRoutes } from './product-routes.ts';
 import { RouteInfo } from './route-info.ts';
 
 /** A name server is given its disk, its clock and its logger. */
-export interface NameServerDependencies extends DiskDependencies {
+export interface NameServerDependencies extends DiskDependencies, SharedReporters {
   /** @internal */
   readonly network?: Network | undefined;
   /** Whether the controller in this process has a quorum, if there is one. @internal */
@@ -82,8 +82,8 @@ export class NameServer {
    */
   static async start(options: NameServerOptions): Promise<NameServer> {
     const { fs, hasQuorum, network } = options.deps;
-    const logger = withFailStop(options.deps.logger);
-    const clock = guardedClock(logger, options.deps.clock);
+    const { logger, findings, failStop } = ownerReporters(options.deps);
+    const clock = guardedClock(failStop, options.deps.clock);
     const given = settingsOf(options);
     const settings = new NamesrvSettings(given, fs, logger);
     const kvConfigPath = settings.path('kvConfigPath') ?? options.kvConfigPath;
@@ -92,6 +92,8 @@ export class NameServer {
     const outgoing = {
       clock,
       logger,
+      findings,
+      failStop,
       network,
       tls,
       credentials: innerCredentials(given),
@@ -107,7 +109,7 @@ export class NameServer {
     };
     const productRoutes = settings.config.clusterTest ? new ProductRoutes(settings.config, outgoing) : undefined;
     const routes = new RouteInfo(settings.config);
-    const server = new RemotingServer({ clock, logger, network, tls, ...serverOptionsOf(given) });
+    const server = new RemotingServer({ clock, logger, findings, failStop, network, tls, ...serverOptionsOf(given) });
     const hasPeers = splitEntries(given.text('controllerDLegerPeers') ?? '').length > 1;
     const electionMs = ELECTION_TIMEOUTS * given.number('jRaftElectionTimeoutMs');
     const cutOff = new CutOff({ server, routes, hasPeers, hasQuorum, electionMs, clock, logger });

@@ -1,7 +1,7 @@
 // With clusterTest, a name server of a test environment asks the name servers of another environment for the routes
 // that it lacks. RocketMQ calls this ClusterTestRequestProcessor.
 
-import { addressServerUrl, errorText, SeldomWarning, splitEntries } from '../common/index.ts';
+import { addressServerUrl, errorText, reportersOf, SeldomWarning, splitEntries } from '../common/index.ts';
 import { NameServerList } from '../discovery/index.ts';
 import { RemotingClient, type RemotingClientOptions, RequestCode, ResponseCode } from '../remoting/index.ts';
 import type { NamesrvConfig } from './namesrv-config.ts';
@@ -30,8 +30,14 @@ export class ProductRoutes {
   #open = 0;
 
   constructor(config: NamesrvConfig, options: RemotingClientOptions) {
-    const { clock, logger } = options;
-    this.#nameServers = new NameServerList(productEntries(config), { clock, logger, isQuietWhileEmpty: true });
+    const { clock } = options;
+    const { logger, findings } = reportersOf(options);
+    this.#nameServers = new NameServerList(productEntries(config), {
+      clock,
+      logger,
+      findings,
+      isQuietWhileEmpty: true,
+    });
     this.#client = new RemotingClient({ connectTimeoutMs: TIMEOUT_MS, ...options });
     this.#seldom = new SeldomWarning(clock, logger);
   }

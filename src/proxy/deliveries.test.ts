@@ -95,7 +95,7 @@ test('a ZSTD body arrives decoded, and a damaged one becomes a dead letter and i
   assert.deepEqual(await pull(1), [Code.MESSAGE_CORRUPTED, [], 2]);
 
   assert.deepEqual(bodiesOf((await client.receive(topic)).messages), [plain, plain]);
-  const findings = world.broker.internals.logger.findings!.list();
+  const findings = world.broker.internals.findings.list();
   assert.match(findings.find(({ id }) => id === 'body-not-decoded')!.text, /cannot be decompressed.*dead letter/);
   // The dead letter is stored while the answer is on its way.
   await until(async () => (await client.route(`%DLQ%${GROUP}`)).status.code === Code.OK);
@@ -131,7 +131,7 @@ test('a broker that finds the pops of the proxy too late is named as a finding',
     request.defer().respond(ResponseCode.POLLING_TIMEOUT, 'the broker[127.0.0.1] pop message is timeout too much');
   });
   assert.equal((await client.receive(topic)).status.code, Code.MESSAGE_NOT_FOUND);
-  const subjects = world.broker.internals.logger.findings!.list().map(({ id, subject }) => `${id} ${subject}`);
+  const subjects = world.broker.internals.findings.list().map(({ id, subject }) => `${id} ${subject}`);
   assert.ok(subjects.includes('pops-too-late broker-a'), subjects.join());
 });
 
@@ -141,7 +141,7 @@ test('a namespace is named as a finding, also to the brokers behind a proxy of i
   await world.createTopic(topic);
   const heartbeat = { clientType: ClientType.PRODUCER };
   await new TestCaller(t, world.proxy.port).call('Heartbeat', heartbeat, { 'x-mq-namespace': 'test' });
-  const subjects = world.broker.internals.logger.findings!.list().map(({ id, subject }) => `${id} ${subject}`);
+  const subjects = world.broker.internals.findings.list().map(({ id, subject }) => `${id} ${subject}`);
   assert.ok(subjects.includes('namespace-ignored test'), subjects.join());
 
   const told = new Promise<string>((resolve) => {

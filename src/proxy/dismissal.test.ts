@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
+import { CollectingLogger, FakeClock, onlyLogging, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
 import { RemotingClient, RemotingServer, RequestCode, ResponseCode, toJsonBytes } from '../remoting/index.ts';
 import { clusterBrokers, GrpcProxy } from './index.ts';
@@ -22,7 +22,7 @@ test('an isolated proxy closes all connections, refuses new ones for a moment, a
   }
   const namesrvAddr = `127.0.0.1:${await nameServer.listen('127.0.0.1', 0)}`;
   const [clock, logger] = [new FakeClock(), new CollectingLogger()];
-  const deps = { clock, logger, random: new SeededRandom(1) };
+  const deps = { clock, ...onlyLogging(logger), random: new SeededRandom(1) };
   const reach = { ...deps, namesrvAddr, clusterName: 'C', refreshMs: 20_000, heartbeatMs: 20_000 };
   const proxy = await GrpcProxy.start({ ...deps, host: '127.0.0.1', port: 0, brokers: () => clusterBrokers(reach) });
   const client = new RemotingClient(direct);

@@ -25,7 +25,7 @@ export async function localBrokers(
     import('./brokers/proxy-brokers.ts'),
     import('./brokers/own-broker.ts'),
   ]);
-  const { config, logger, peerClock, random } = broker.internals;
+  const { config, logger, findings, failStop, peerClock, random } = broker.internals;
   const hasNameServers =
     broker.nameServers.addresses.length > 0 ||
     config.fetchNamesrvAddrByAddressServer ||
@@ -40,6 +40,8 @@ export async function localBrokers(
     clock: peerClock,
     random,
     logger,
+    findings,
+    failStop,
     ...others,
   };
   return new ProxyBrokers(options, openRelay, new OwnBroker(broker, createTopics));

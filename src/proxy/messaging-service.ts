@@ -80,7 +80,7 @@ export class MessagingService {
   }
 
   #callerOf(call: GrpcCall, username?: string): Caller {
-    const failure = this.#deps.logger.failStop?.failure;
+    const failure = this.#deps.failStop.failure;
     if (failure !== undefined) throw failure;
     const session = this.#deps.sessions.of(call, username);
     session.lastCall = call;
@@ -88,7 +88,7 @@ export class MessagingService {
   }
 
   #statusOf(error: unknown, call: GrpcCall): Status {
-    if (isUnexpected(error) && !reportBroken(this.#deps.logger, error)) {
+    if (isUnexpected(error) && !reportBroken(this.#deps.failStop, error)) {
       const stack = error instanceof Error ? error.stack : undefined;
       this.#deps.logger.error(`a gRPC call failed: ${errorText(error)}`, { peer: call.peer.remoteAddress, stack });
     }

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { Broker, type BrokerConfig } from '../broker/index.ts';
-import { CollectingLogger, silentLogger, systemClock, systemRandom } from '../common/index.ts';
+import { CollectingLogger, onlyLogging, silentLogger, systemClock, systemRandom } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
 import { NameServer } from '../namesrv/index.ts';
 import {
@@ -22,7 +22,7 @@ import type { MessageStoreConfig } from '../store/index.ts';
 import { clusterBrokers, GrpcProxy, localBrokers, type ProxyConfig } from './index.ts';
 
 const HOST = '127.0.0.1';
-const SILENT = { clock: systemClock, random: systemRandom, logger: silentLogger };
+const SILENT = { clock: systemClock, random: systemRandom, ...onlyLogging(silentLogger) };
 
 export interface ProxyWorld {
   /** Those that are started; they are shut down before the proxy. */
@@ -49,7 +49,7 @@ export async function openProxyWorld(
 ): Promise<ProxyWorld> {
   const root = mkdtempSync(join(tmpdir(), 'gantry-proxy-'));
   const logger = new CollectingLogger();
-  const deps = { clock: systemClock, random: systemRandom, logger };
+  const deps = { clock: systemClock, random: systemRandom, ...onlyLogging(logger) };
   const broker = await Broker.start({
     host: HOST,
     namesrvAddrs,

@@ -11,8 +11,10 @@ import {
   GantryError,
   guardedClock,
   type Logger,
+  ownerReporters,
   type Random,
-  withFailStop,
+  type Reporters,
+  type SharedReporters,
 } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import { DescriptorReserve, Preamble, plainIp, TLS_HELLO, type Tls } from '../remoting/index.ts';
@@ -22,7 +24,7 @@ import { defaultProxyConfig, type ProxyConfig } from './proxy-config.ts';
 import type { Service } from './service.ts';
 
 /** The options of `GrpcProxy.start`. */
-export interface ProxyOptions extends BaseDependencies {
+export interface ProxyOptions extends BaseDependencies, SharedReporters {
   /** The settings of the proxy, by RocketMQ's names. Those that are left out keep their defaults. */
   readonly config?: Partial<ProxyConfig>;
   /** The address to listen on. */
@@ -53,7 +55,7 @@ const STOP_GRACE_MS = 1_500;
 export class GrpcProxy {
   /** The port that it listens on. */
   readonly port: number;
-  readonly #options: ProxyOptions;
+  readonly #options: ProxyOptions & Pick<Reporters, 'failStop' | 'findings'>;
   readonly #config: ProxyConfig;
   readonly #tls: Tls;
   readonly #servers: Server[];
@@ -67,7 +69,13 @@ export class GrpcProxy {
   #waiting: Array<() => void> | undefined;
   #refuses = false;
 
-  private constructor(options: ProxyOptions, config: ProxyConfig, tls: Tls, server: Server, port: number) {
+  private constructor(
+    options: ProxyOptions & Pick<Reporters, 'failStop' | 'findings'>,
+    config: ProxyConfig,
+    tls: Tls,
+    server: Server,
+    port: number,
+  ) {
     this.#tls = tls;
     this.#options = options;
     this.#brokers = options.brokers;
@@ -88,8 +96,14 @@ export class GrpcProxy {
     const tls = withOwnCertificate(options.tls ?? tlsOf(undefined, { ...options, fs: nodeFileSystem }), config);
     const server = newServer();
     const port = await listen(server, options.host, options.port ?? config.grpcServerPort, options.logger);
-    const logger = withFailStop(options.logger);
-    return new GrpcProxy({ ...options, logger, clock: guardedClock(logger, options.clock) }, config, tls, server, port);
+    const { logger, findings, failStop } = ownerReporters(options);
+    return new GrpcProxy(
+      { ...options, logger, findings, failStop, clock: guardedClock(failStop, options.clock) },
+      config,
+      tls,
+      server,
+      port,
+    );
   }
 
   /** Opens `remotingListenPort`, and returns the port. @throws GantryError PORT_TAKEN or ADDRESS */
@@ -223,13 +237,13 @@ export class GrpcProxy {
   }
 
   async #load(): Promise<Service> {
-    const { clock, logger, pushPollMs = Infinity, random } = this.#options;
+    const { clock, logger, failStop, pushPollMs = Infinity, random } = this.#options;
     const config = this.#config;
     // The protobuf library and the parsing of the definitions are most of the loading, so each gets a turn to itself.
     const service = import('protobufjs').then(() => import('./protocol/schema.ts')).then(() => import('./service.ts'));
     const [{ prepareCodecs, startService }, brokers] = await Promise.all([service, this.#brokers()]);
     await prepareCodecs(clock);
-    const started = startService({ config, clock, logger, random, brokers, pushPollMs });
+    const started = startService({ config, clock, logger, failStop, random, brokers, pushPollMs });
     brokers.onIsolation?.((isIsolated) => {
       started.server.setIsolated(isIsolated);
       this.#dismissal.set(isIsolated);

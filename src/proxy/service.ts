@@ -28,7 +28,7 @@ export interface Service {
 }
 
 export function startService(deps: ServiceDependencies): Service {
-  const { brokers, clock, config, logger } = deps;
+  const { brokers, clock, config, logger, failStop } = deps;
   const renewal = new AutoRenewal(deps);
   const sessions = new ClientSessions(deps, (session) => renewal.release(session));
   const liteAdds = new RateLimit(clock, config.maxSyncLiteSubscriptionRate);
@@ -44,6 +44,7 @@ export function startService(deps: ServiceDependencies): Service {
   const server = new GrpcServer({
     clock,
     logger,
+    failStop,
     budget: brokers.budget,
     turns,
     canServe: () => brokers.hasBroker(),

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { FakeClock, silentLogger } from '../common/index.ts';
+import { FakeClock, NO_FAIL_STOP, silentLogger } from '../common/index.ts';
 import type { Brokers } from './brokers/brokers.ts';
 import { Remembered } from './brokers/remembered.ts';
 import { ClientSessions } from './clients/client-sessions.ts';
@@ -63,6 +63,7 @@ test('a wall clock that is set ahead closes no gRPC connection', async () => {
     callLimit: 10,
     method: () => undefined,
     logger: silentLogger,
+    failStop: NO_FAIL_STOP,
     idleMs: 120_000,
   });
   const socket = new Duplex({ read: () => {}, write: (_chunk, _encoding, done) => done() });

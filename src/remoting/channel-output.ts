@@ -116,7 +116,7 @@ export class ChannelOutput {
 
   /** Appends whole frames. If they are in a pooled `slab`, that buffer returns to the pool after use. */
   send(bytes: Uint8Array, slab: Buffer | undefined): void {
-    assert(!this.#writer.isOpen, 'bytes are sent in the middle of a frame', this.#hub.logger);
+    assert(!this.#writer.isOpen, 'bytes are sent in the middle of a frame', this.#hub.failStop);
     const isFirst = this.#pieces.length === 0 && this.#writer.length === 0;
     if (bytes.length > COPY_LIMIT || (isFirst && slab !== undefined && bytes.length >= OWN_PIECE_BYTES)) {
       this.#piece(bytes);
@@ -152,7 +152,7 @@ export class ChannelOutput {
    * anything was written.
    */
   flush(isWanted: boolean): boolean {
-    assert(!this.#writer.isOpen, 'a frame is left unfinished at the end of a turn', this.#hub.logger);
+    assert(!this.#writer.isOpen, 'a frame is left unfinished at the end of a turn', this.#hub.failStop);
     if (this.#pieces.length === 0 && this.#writer.length === 0) return false;
     if (isWanted && this.#direct !== undefined && this.unsent === 0 && this.#pieces.length === 0) {
       this.#writeDirectly(this.#direct);

@@ -377,7 +377,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     try {
       if (this.#framesLeft > 0) stopped = this.#reader.read(buffer, start, end, this.#sink);
     } catch (error) {
-      if (reportBroken(this.#hub.logger, error)) return this.destroy();
+      if (reportBroken(this.#hub.failStop, error)) return this.destroy();
       if (!(error instanceof GantryError)) throw error;
       this.#fault(error.message);
       return;
@@ -519,7 +519,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     } catch (error) {
       // A broken invariant ends only this connection. The error must not be rethrown: this method may run inside the
       // read callback of another socket, and the hub flushes other connections after this one.
-      if (!reportBroken(this.#hub.logger, error)) throw error;
+      if (!reportBroken(this.#hub.failStop, error)) throw error;
       this.destroy();
     }
     const isQuiet = this.inFlight === 0 && this.#backlog.bytes === undefined && !this.#held;
@@ -654,7 +654,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     this.#open = false;
     this.#gone = true;
     this.#output.abandon();
-    guarded(this.#hub.logger, () => this.#reader.abandon())();
+    guarded(this.#hub.failStop, () => this.#reader.abandon())();
     this.#requests.watch?.stop();
     this.#requests.pending.fail(this.#silence ?? earlyCloseText(this.#socket, this.#error));
     this.#hub.cleanUp(() => {

@@ -2,21 +2,22 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
   CollectingLogger,
+  FailStop,
   FakeClock,
   InvariantError,
   type Logger,
+  NO_FAIL_STOP,
   silentLogger,
   systemClock,
-  withFailStop,
 } from '../common/index.ts';
 import { ConnectionHub } from './connection-hub.ts';
 import { RemotingClient } from './remoting-client.ts';
 import { RemotingServer } from './server.ts';
 
 /** Runs three turns whose first callback throws `error`, and checks that each of them ends. */
-function runFailingTurns(logger: Logger, error: Error): void {
+function runFailingTurns(logger: Logger, error: Error, failStop = NO_FAIL_STOP): void {
   const clock = new FakeClock(0, { manual: true });
-  const hub = new ConnectionHub(clock, logger, {});
+  const hub = new ConnectionHub(clock, logger, failStop, {});
   const steps: string[] = [];
   hub.onTurnEnd(() => {
     throw error;
@@ -38,14 +39,15 @@ test('a turn-end callback that always throws is logged once, and the loop does n
 });
 
 test('a broken invariant at the end of a turn fails the owner, and the output still leaves', () => {
-  const logger = withFailStop(new CollectingLogger());
-  runFailingTurns(logger, new InvariantError('two and two make four'));
-  assert.match(logger.failStop.failure!.message, /two and two make four/);
+  const logger = new CollectingLogger();
+  const failStop = new FailStop(logger);
+  runFailingTurns(logger, new InvariantError('two and two make four'), failStop);
+  assert.match(failStop.failure!.message, /two and two make four/);
 });
 
 test('a turn with many reads answers after each 64 of them, and a shorter turn only at its end', () => {
   const clock = new FakeClock(0, { manual: true });
-  const hub = new ConnectionHub(clock, new CollectingLogger(), {});
+  const hub = new ConnectionHub(clock, new CollectingLogger(), NO_FAIL_STOP, {});
   const steps: string[] = [];
   let flushed = 0;
   hub.onTurnEnd((isEarly) => steps.push(`${isEarly ? 'early' : 'end'}, ${flushed} flushed before`));
@@ -65,12 +67,13 @@ test('a turn with many reads answers after each 64 of them, and a shorter turn o
 });
 
 test('a frame that is left open fails the owner and closes its connection, and nothing is thrown', async (t) => {
-  const logger = withFailStop(new CollectingLogger());
-  const server = new RemotingServer({ clock: systemClock, logger });
+  const logger = new CollectingLogger();
+  const failStop = new FailStop(logger);
+  const server = new RemotingServer({ clock: systemClock, logger, failStop });
   const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
   t.after(() => Promise.all([client.close(), server.close(0)]));
   server.setDefault((request) => void request.begin(0));
   const port = await server.listen('127.0.0.1', 0);
   await assert.rejects(client.invoke(`127.0.0.1:${port}`, 1, null, null, 30_000), { code: 'REMOTING_CLOSED' });
-  assert.match(logger.failStop.failure!.message, /a frame is left unfinished/);
+  assert.match(failStop.failure!.message, /a frame is left unfinished/);
 });

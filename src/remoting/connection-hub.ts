@@ -8,8 +8,10 @@
 import {
   type Clock,
   errorText,
+  type FailStop,
   InTurns,
   type Logger,
+  NO_FAIL_STOP,
   reportBroken,
   SeldomWarning,
   type Timer,
@@ -116,6 +118,7 @@ const MAX_COMPLAINTS = 20;
 export class ConnectionHub {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly failStop: FailStop;
   readonly limits: ConnectionLimits;
   readonly callLimit: CallLimit | undefined;
   readonly slabs: SlabPool = new SlabPool(SLAB_BYTES_KEPT);
@@ -184,11 +187,18 @@ export class ConnectionHub {
   #nextId = 1;
   readonly #endTurnLater = (): void => this.#endTurn();
 
-  constructor(clock: Clock, logger: Logger, limits: Partial<ConnectionLimits>, budget?: MemoryBudget) {
+  constructor(
+    clock: Clock,
+    logger: Logger,
+    failStop: FailStop,
+    limits: Partial<ConnectionLimits>,
+    budget?: MemoryBudget,
+  ) {
     this.budget = budget;
     this.frameSlabs = budget?.slabs ?? new SlabPool(FRAME_SLAB_BYTES_KEPT, MAX_FRAME_SLAB);
     this.clock = clock;
     this.logger = logger;
+    this.failStop = failStop;
     this.#sweeping = new InTurns(clock);
     this.#seldom = new SeldomWarning(clock, logger);
     this.limits = { ...DEFAULT_LIMITS, ...limits };
@@ -403,8 +413,8 @@ export class ConnectionHub {
     try {
       fn(isEarly);
     } catch (error) {
-      const hasOwner = this.logger.failStop !== undefined;
-      if (hasOwner && reportBroken(this.logger, error)) return;
+      const hasOwner = this.failStop !== NO_FAIL_STOP;
+      if (hasOwner && reportBroken(this.failStop, error)) return;
       this.#seldom.warn('turn', `the work at the end of a turn failed: ${errorText(error)}`);
     }
   }

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FakeClock, silentLogger } from '../common/index.ts';
+import { FakeClock, NO_FAIL_STOP, silentLogger } from '../common/index.ts';
 import { ConnectionHub, type HubMember } from './connection-hub.ts';
 import { MemoryBudget } from './memory-budget.ts';
 
 test('input from a crowd of connections is spread over turns, in the order of its arrival', () => {
   const clock = new FakeClock(0, { manual: true });
-  const hub = new ConnectionHub(clock, silentLogger, {}, new MemoryBudget(clock));
+  const hub = new ConnectionHub(clock, silentLogger, NO_FAIL_STOP, {}, new MemoryBudget(clock));
   const served: number[] = [];
   for (let i = 0; i < 200; i++) {
     const continueInput = (): void => {
@@ -27,7 +27,7 @@ test('input from a crowd of connections is spread over turns, in the order of it
 
 test('after a crowd of connections has closed, the cleaning up is spread over turns', () => {
   const clock = new FakeClock(0, { manual: true });
-  const hub = new ConnectionHub(clock, silentLogger, {}, new MemoryBudget(clock));
+  const hub = new ConnectionHub(clock, silentLogger, NO_FAIL_STOP, {}, new MemoryBudget(clock));
   const cleaned: number[] = [];
   for (let i = 0; i < 100; i++) hub.cleanUp(() => cleaned.push(i) > 32 && clock.advance(1));
   assert.equal(cleaned.length, 32);
@@ -39,7 +39,7 @@ test('after a crowd of connections has closed, the cleaning up is spread over tu
 
 test('long output for a crowd of connections is spread over turns', () => {
   const clock = new FakeClock(0, { manual: true });
-  const hub = new ConnectionHub(clock, silentLogger, {}, new MemoryBudget(clock));
+  const hub = new ConnectionHub(clock, silentLogger, NO_FAIL_STOP, {}, new MemoryBudget(clock));
   const flushed: number[] = [];
   for (let i = 0; i < 10; i++) {
     const flush = (): void => {

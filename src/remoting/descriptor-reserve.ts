@@ -5,7 +5,7 @@
 // servers in a process, whatever else the process has open.
 
 import type { Socket } from 'node:net';
-import { type Clock, countOf, type Logger, openFileLimit, raiseFinding } from '../common/index.ts';
+import { type Clock, countOf, type Findings, openFileLimit } from '../common/index.ts';
 
 /** The store keeps up to an eighth of the limit open for its queues, and needs more for the log and for saves. */
 const RESERVED_SHARE = 1 / 4;
@@ -15,15 +15,15 @@ const RENEW_MS = 10_000;
 
 export class DescriptorReserve {
   readonly #clock: Clock;
-  readonly #logger: Logger;
+  readonly #findings: Findings;
   readonly #readLimit: () => number | undefined;
   #limit: number | undefined;
   #renewAt = Number.NEGATIVE_INFINITY;
   #refused = 0;
 
-  constructor(deps: { clock: Clock; logger: Logger }, readLimit: () => number | undefined = openFileLimit) {
+  constructor(deps: { clock: Clock; findings: Findings }, readLimit: () => number | undefined = openFileLimit) {
     this.#clock = deps.clock;
-    this.#logger = deps.logger;
+    this.#findings = deps.findings;
     this.#readLimit = readLimit;
   }
 
@@ -45,7 +45,7 @@ export class DescriptorReserve {
   #report(): void {
     this.#renewAt = this.#clock.monotonic() + RENEW_MS;
     const used = `${this.#firstReserved()} of the ${this.#limit} file descriptors of this process are in use`;
-    raiseFinding(this.#logger, {
+    this.#findings.raise({
       id: 'connections-refused',
       severity: 'error',
       text: `${countOf(this.#refused, 'connection')} could not be accepted, because ${used}, and the rest is reserved for files.`,

@@ -1,7 +1,7 @@
 // Routes each frame to the handler for its code. One request object serves all frames, because a handler returns before
 // the next frame is read.
 
-import { errorText, GantryError, type Logger, raiseFinding, reportBroken } from '../common/index.ts';
+import { errorText, type FailStop, type Findings, GantryError, type Logger, reportBroken } from '../common/index.ts';
 import { answerFault } from './answer-limit.ts';
 import { FLAG_ONEWAY, RequestCode, ResponseCode } from './codes.ts';
 import type { HubMember } from './connection-hub.ts';
@@ -88,12 +88,22 @@ class FrameRequest implements Request {
   now = 0;
   state = OPEN;
   readonly logger: Logger;
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   readonly #dispatcher: FrameDispatcher;
   /** Responses to one-way requests are written here and dropped. */
   readonly #nowhere: FrameWriter = new FrameWriter();
 
-  constructor(dispatcher: FrameDispatcher, channel: ServedChannel, logger: Logger) {
+  constructor(
+    dispatcher: FrameDispatcher,
+    channel: ServedChannel,
+    logger: Logger,
+    findings: Findings,
+    failStop: FailStop,
+  ) {
     this.logger = logger;
+    this.findings = findings;
+    this.failStop = failStop;
     this.channel = channel;
     this.#dispatcher = dispatcher;
   }
@@ -119,12 +129,12 @@ class FrameRequest implements Request {
    * if no answer comes, so its refusals are withheld. A loopback channel is answered, since it leads to another server.
    */
   get #withholder(): Withholder | undefined {
-    const { channel, logger } = this;
+    const { channel, findings } = this;
     if (this.code !== RequestCode.CONSUMER_SEND_MSG_BACK || this.header.language !== 'GO') return undefined;
     if (channel instanceof LoopbackChannel) return undefined;
     return (code, remark) => {
       if (code === ResponseCode.SUCCESS) return false;
-      raiseFinding(logger, {
+      findings.raise({
         id: 'send-back-refused',
         severity: 'warning',
         text: `The Go consumer at ${channel.remoteAddress} cannot return a failed message for a retry: ${remark}. It keeps the message, and tries it again by itself.`,
@@ -244,15 +254,19 @@ export class FrameDispatcher {
   guard: RequestGuard | undefined;
   readonly unsupported: UnsupportedCodes | undefined;
   readonly #logger: Logger;
+  readonly #findings: Findings;
+  readonly #failStop: FailStop;
   /** The one request object. It is made for the first frame. */
   #request: FrameRequest | undefined;
   readonly #dense: Array<RequestHandler | undefined> = new Array(DENSE_CODES).fill(undefined);
   readonly #others = new Map<number, RequestHandler>();
   #fallback: RequestHandler = notSupported;
 
-  constructor(logger: Logger, unsupported?: UnsupportedCodes) {
+  constructor(logger: Logger, findings: Findings, failStop: FailStop, unsupported?: UnsupportedCodes) {
     this.unsupported = unsupported;
     this.#logger = logger;
+    this.#findings = findings;
+    this.#failStop = failStop;
   }
 
   register(code: number, handler: RequestHandler): void {
@@ -267,7 +281,7 @@ export class FrameDispatcher {
 
   /** Handles one request frame. After a broken invariant, every request is answered with that failure. */
   handle(channel: ServedChannel, header: HeaderView, buffer: Buffer, bodyStart: number, end: number): void {
-    this.#request ??= new FrameRequest(this, channel, this.#logger);
+    this.#request ??= new FrameRequest(this, channel, this.#logger, this.#findings, this.#failStop);
     const request = this.#request;
     const { code } = header;
     if (isProbeCode(code) && header.get(PROBE_FIELD) !== undefined) {
@@ -286,7 +300,7 @@ export class FrameDispatcher {
     channel.meter?.received(code, request.opaque, request.oneway, request.now);
     const handler = (code >= 0 && code < DENSE_CODES ? this.#dense[code] : this.#others.get(code)) ?? this.#fallback;
     try {
-      const failure = this.#logger.failStop?.failure;
+      const failure = this.#failStop.failure;
       if (failure !== undefined) throw failure;
       const { divert } = channel;
       const isAdmitted = this.guard === undefined || channel instanceof LoopbackChannel || this.guard.admits(request);
@@ -305,7 +319,7 @@ export class FrameDispatcher {
   }
 
   #answerError(request: FrameRequest, thrown: unknown): void {
-    const error = reportBroken(this.#logger, thrown) ? this.#logger.failStop?.failure : thrown;
+    const error = reportBroken(this.#failStop, thrown) ? this.#failStop.failure : thrown;
     const { code, channel } = request;
     const writer = channel.output;
     if (writer.isOpen) {

@@ -3,7 +3,14 @@
 // again and opens a new one.
 
 import type { Socket } from 'node:net';
-import { type Clock, GantryError, getOrCreate, type Logger } from '../common/index.ts';
+import {
+  type Clock,
+  GantryError,
+  getOrCreate,
+  type Logger,
+  reportersOf,
+  type SharedReporters,
+} from '../common/index.ts';
 import { SocketChannel } from './channel.ts';
 import { ResponseCode, SerializeType } from './codes.ts';
 import { ConnectionHub, type ConnectionLimits } from './connection-hub.ts';
@@ -18,7 +25,7 @@ import type { TlsDialer } from './tls.ts';
 import type { Channel, ExtFields, RemotingResponse, RequestHandler } from './types.ts';
 
 /** The options of a RemotingClient. */
-export interface RemotingClientOptions {
+export interface RemotingClientOptions extends SharedReporters {
   clock: Clock;
   logger: Logger;
   /** An attempt to connect fails after this many ms. The default is 3000. */
@@ -74,9 +81,10 @@ export class RemotingClient {
     this.#tune = options.tune;
     this.#reconnectsForGoAway = options.reconnectsForGoAway ?? true;
     this.#credentials = options.credentials;
-    this.#hub = new ConnectionHub(options.clock, options.logger, options.limits ?? {});
+    const { findings, failStop } = reportersOf(options);
+    this.#hub = new ConnectionHub(options.clock, options.logger, failStop, options.limits ?? {});
     this.#dialer = { hub: this.#hub, network: this.network, tls: options.tls, proxies: options.socksProxies ?? [] };
-    this.#dispatcher = new FrameDispatcher(options.logger);
+    this.#dispatcher = new FrameDispatcher(options.logger, findings, failStop);
     this.#connectTimeoutMs = options.connectTimeoutMs ?? 3_000;
     this.#serializeType = options.serializeType ?? SerializeType.JSON;
   }
@@ -168,7 +176,7 @@ export class RemotingClient {
   }
 
   #connect(address: string): Promise<SocketChannel> {
-    const failure = this.#hub.logger.failStop?.failure;
+    const failure = this.#hub.failStop.failure;
     if (failure !== undefined) return Promise.reject(failure);
     const open = this.#channels.get(address);
     if (open?.isOpen === true) return Promise.resolve(open);

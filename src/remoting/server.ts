@@ -5,7 +5,15 @@
 // 'data' event.
 
 import { type Server, Socket } from 'node:net';
-import { type Clock, errorText, GantryError, type Logger, TimeSlice } from '../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  GantryError,
+  type Logger,
+  reportersOf,
+  type SharedReporters,
+  TimeSlice,
+} from '../common/index.ts';
 import { addressText, plainIp } from './address.ts';
 import { SocketChannel } from './channel.ts';
 import { ConnectionHub, type ConnectionLimits, MAX_TURN_ENDINGS } from './connection-hub.ts';
@@ -22,7 +30,7 @@ import type { Channel, RequestGate, RequestGuard, RequestHandler, Traffic } from
 import { UnsupportedCodes } from './unsupported-codes.ts';
 
 /** The options of a RemotingServer. */
-export interface RemotingServerOptions {
+export interface RemotingServerOptions extends SharedReporters {
   clock: Clock;
   logger: Logger;
   /** How sockets are read. The default is `onread` on Node, and `data` on other runtimes. */
@@ -96,7 +104,8 @@ export class RemotingServer {
   constructor(options: RemotingServerOptions) {
     this.tls = options.tls ?? new Tls({}, options);
     this.#clock = options.clock;
-    this.#reserve = new DescriptorReserve(options);
+    const { findings, failStop } = reportersOf(options);
+    this.#reserve = new DescriptorReserve({ clock: options.clock, findings });
     this.#admit = options.admit;
     this.#network = options.network ?? systemNetwork;
     this.#tune = options.tune;
@@ -104,8 +113,8 @@ export class RemotingServer {
     this.#logger = options.logger;
     this.budget = options.budget ?? new MemoryBudget(options.clock, undefined, options.logger);
     this.budget.unsent.watch(this.#channels);
-    this.#hub = new ConnectionHub(options.clock, options.logger, options.limits ?? {}, this.budget);
-    this.#dispatcher = new FrameDispatcher(options.logger, new UnsupportedCodes(options.logger));
+    this.#hub = new ConnectionHub(options.clock, options.logger, failStop, options.limits ?? {}, this.budget);
+    this.#dispatcher = new FrameDispatcher(options.logger, findings, failStop, new UnsupportedCodes(options.logger));
     this.#reading = options.reading ?? (IMITATES_NODE ? 'data' : 'onread');
   }
 

@@ -2,7 +2,7 @@
 // never a socket.
 
 import type { X509Certificate } from 'node:crypto';
-import type { GantryError, Logger } from '../common/index.ts';
+import type { FailStop, GantryError, Logger } from '../common/index.ts';
 import type { AnswerBody, AnswerMemory } from './answer-memory.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import type { HeaderView } from './header-view.ts';
@@ -42,8 +42,10 @@ export interface Responder {
  * call (`bodyCopy`, `header.get`), and use `defer` to respond later.
  */
 export interface Request extends Responder {
-  /** A handler that answers later reports a broken invariant to this logger, which is the server's. */
+  /** The logger of the server. */
   readonly logger?: Logger | undefined;
+  /** @internal A handler that answers later reports a broken invariant here. */
+  readonly failStop?: FailStop | undefined;
   readonly code: number;
   readonly oneway: boolean;
   /** The wall-clock time. It is read once for all requests that arrived in one chunk. */

@@ -3,7 +3,7 @@
 import { rmdirSync, statSync } from 'node:fs';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { attempt, type Logger, memoryLimit, systemClock, systemRandom } from '../common/index.ts';
+import { attempt, type FailStop, type Logger, memoryLimit, systemClock, systemRandom } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { Monitoring } from '../metrics/index.ts';
 import { zoneIn } from '../protocol/index.ts';
@@ -112,6 +112,7 @@ export async function openBroker(
   environment: EnvironmentVariables,
   running: Running,
   logger: Logger,
+  failStop: FailStop,
   { counts, memoryBytes }: Sharing = {},
 ): Promise<{ broker: Broker; facts: BrokerFacts }> {
   const { settings, host, name, store, address } = plan;
@@ -146,7 +147,14 @@ export async function openBroker(
     host,
     ...(advertisedPort !== 0 && { advertisedPort }),
     ...haPortOption(settings),
-    deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger, ...(memoryBytes && { memoryBytes }) },
+    deps: {
+      fs: nodeFileSystem,
+      clock: systemClock,
+      random: systemRandom,
+      logger,
+      failStop,
+      ...(memoryBytes && { memoryBytes }),
+    },
   };
   const monitoring = counts ?? (await openMonitoring(settings, host, running, logger));
   const { serveParts } = await import('../dashboard/index.ts');

@@ -3,7 +3,7 @@
 
 import { writeSync } from 'node:fs';
 import type { Settings } from '../common/config/index.ts';
-import { attempt, BUILD, buildText, reportBroken, systemClock, withFailStop } from '../common/index.ts';
+import { attempt, BUILD, buildText, FailStop, reportBroken, systemClock } from '../common/index.ts';
 import { ExitCode, untilSignal } from '../terminal/index.ts';
 import { banner, readyLine, type ServerFacts } from './banner.ts';
 import { notifySystemd, startWatchdog } from './health/index.ts';
@@ -38,16 +38,16 @@ export type Opened = Omit<ServerFacts, keyof typeof BUILD | 'seconds'>;
 export async function run(
   options: ServerOptions,
   settings: readonly Settings[],
-  open: (running: Running, logger: ProcessLogger) => Promise<Opened>,
+  open: (running: Running, logger: ProcessLogger, failStop: FailStop) => Promise<Opened>,
 ): Promise<number> {
-  const output = await openLogger({ json: options.logJson ?? false, level: options.logLevel });
-  const logger = { ...output, ...withFailStop(output) };
+  const logger = await openLogger({ json: options.logJson ?? false, level: options.logLevel });
+  const failStop = new FailStop(logger);
   // A broken invariant ends the process on the spot. Nothing more is saved, and the file `abort` stays.
-  logger.failStop.onFailure(() => {
+  failStop.onFailure(() => {
     logger.release();
     process.exit(ExitCode.FAILED);
   });
-  process.on('uncaughtExceptionMonitor', (error) => reportBroken(logger, error));
+  process.on('uncaughtExceptionMonitor', (error) => reportBroken(failStop, error));
   process.on('exit', () => logger.flush());
   // Listen before the servers are opened, so that a signal during a long recovery is not lost.
   const signal = untilStop(logger);
@@ -58,7 +58,7 @@ export async function run(
   try {
     logger.info(`Gantry ${BUILD.version} is starting (${buildText(BUILD)})`);
     for (const warning of settings.flatMap((part) => part.warnings)) logger.warn(warning);
-    const opened = await open(running, logger);
+    const opened = await open(running, logger, failStop);
     const facts = { ...BUILD, seconds: performance.now() / 1000, ...opened };
     logger.release();
     if (options.json === true) printBanner(readyLine(facts));

@@ -60,9 +60,9 @@ export async function startCluster(wish: ClusterSpec): Promise<number> {
   wish.settings.warnings.push(...(plan?.warnings ?? []));
   const folders = await checkMembers(plan?.groups.flat() ?? groups, front, wish);
   const before = readLayout(store);
-  return run(options, [wish.settings, front.namesrv, front.proxy], async (running, logger) => {
+  return run(options, [wish.settings, front.namesrv, front.proxy], async (running, logger, failStop) => {
     const undoFolders = makeFolders(wish, before, folders, running, logger);
-    const names = await openNames(front, settings, running, logger);
+    const names = await openNames(front, settings, running, logger, failStop);
     const config = settings.fill(defaultMetricsConfig());
     // The limit on metric series is meant per broker, so multiply it by the number of brokers.
     const limit = {
@@ -81,7 +81,8 @@ export async function startCluster(wish: ClusterSpec): Promise<number> {
     );
     if (plan === undefined) await supervisor.start(groups);
     const elected =
-      plan && (await startReplicas(plan, { supervisor, namesrvAddr: names.namesrv, before, running, logger }));
+      plan &&
+      (await startReplicas(plan, { supervisor, namesrvAddr: names.namesrv, before, running, logger, failStop }));
     running.push(() => monitoring.unwatch());
     await monitoring.watch(
       metricsOfMembers(supervisor, String(settings.value('brokerClusterName'))),
@@ -96,8 +97,14 @@ export async function startCluster(wish: ClusterSpec): Promise<number> {
 
     // The name server of this process is used only if namesrvAddr names no other, as with a single broker.
     const namesrvAddr = settings.text('namesrvAddr') ?? names.namesrv;
-    const grpc = await openProxyOfMembers(front.proxy, host, namesrvAddr, settings, running, logger);
-    const dashboard = await openClusterDashboard({ settings, options, environment }, namesrvAddr, running, logger);
+    const grpc = await openProxyOfMembers(front.proxy, host, namesrvAddr, settings, running, logger, failStop);
+    const dashboard = await openClusterDashboard(
+      { settings, options, environment },
+      namesrvAddr,
+      running,
+      logger,
+      failStop,
+    );
     undoFolders.keep();
     const firstBroker = supervisor.members.find(({ spec }) => spec.name === groups[0]!.name)?.facts?.broker;
     // A replica reports its facts before its group has elected a master. The banner shows the elected master instead.

@@ -3,7 +3,7 @@
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
 import { type Override, readNamesrvSettings, type Settings } from '../common/config/index.ts';
-import { GantryError, type Logger, systemClock, systemRandom } from '../common/index.ts';
+import { type FailStop, GantryError, type Logger, systemClock, systemRandom } from '../common/index.ts';
 import type { Controller } from '../controller/index.ts';
 import { makeDirectoryDurably, nodeFileSystem } from '../io/index.ts';
 import { ControllerMetrics } from '../metrics/index.ts';
@@ -41,7 +41,12 @@ export function controllerSettings({ configFile, host, port, store, strict }: Co
   return readNamesrvSettings(settingsInput({ configFile, strict }, overrides));
 }
 
-export async function openController(settings: Settings, running: Steps, logger: Logger): Promise<Controller> {
+export async function openController(
+  settings: Settings,
+  running: Steps,
+  logger: Logger,
+  failStop: FailStop,
+): Promise<Controller> {
   const { Controller, folderOf, planGroup } = await import('../controller/index.ts');
   const fallback = `${homedir()}/${settings.text('controllerType')}Controller`;
   const storePath = resolve(settings.text('controllerStorePath') ?? fallback);
@@ -56,7 +61,7 @@ export async function openController(settings: Settings, running: Steps, logger:
     storePath,
     host,
     events: metrics,
-    deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger },
+    deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger, failStop },
   });
   running.push(() => controller.stop());
   if (metrics !== undefined) {

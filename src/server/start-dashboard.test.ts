@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger } from '../common/index.ts';
+import { CollectingLogger, NO_FAIL_STOP } from '../common/index.ts';
 import { ApiClient } from '../dashboard/dashboard.test.support.ts';
 import { startBroker } from '../testing/index.ts';
 import { type BrokerOptions, brokerSettings } from './server-settings.ts';
@@ -19,6 +19,7 @@ test('the dashboard follows its options, and only a port that was asked for must
       { broker: mq.broker },
       { push: (step) => t.after(step) },
       logger,
+      NO_FAIL_STOP,
     );
   };
   assert.equal(await open({ dashboard: false }), undefined);

@@ -5,7 +5,15 @@ import { hostname } from 'node:os';
 import { authConfigOf, innerCredentials, tlsOf } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { GantryError, type Logger, splitEntries, systemClock, systemRandom } from '../common/index.ts';
+import {
+  type FailStop,
+  GantryError,
+  type Logger,
+  loggedFindings,
+  splitEntries,
+  systemClock,
+  systemRandom,
+} from '../common/index.ts';
 import type { ClusterReach } from '../dashboard/index.ts';
 import { NameServerList } from '../discovery/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
@@ -35,10 +43,11 @@ export async function openClusterDashboard(
   namesrvAddr: string,
   running: Steps,
   logger: Logger,
+  failStop: FailStop,
 ): Promise<DashboardFacts | undefined> {
   const { settings } = spec;
   if (settings.value('gantryDashboardEnable') !== true) return undefined;
-  const deps = { clock: systemClock, random: systemRandom, logger };
+  const deps = { clock: systemClock, random: systemRandom, logger, findings: loggedFindings(logger) };
   const list = new NameServerList(splitEntries(namesrvAddr), deps);
   running.push(async () => list.stop());
   await list.refresh();
@@ -50,7 +59,7 @@ export async function openClusterDashboard(
     tls: tlsOf(settings, { ...deps, fs: nodeFileSystem }),
     clock: systemClock,
   };
-  return openDashboard(spec, { cluster }, running, logger);
+  return openDashboard(spec, { cluster }, running, logger, failStop);
 }
 
 /** Opens the page. Resolves with undefined if it is switched off, or if its default port is taken. */
@@ -59,6 +68,7 @@ export async function openDashboard(
   deployment: { broker: Broker } | { cluster: ClusterReach },
   running: Steps,
   logger: Logger,
+  failStop: FailStop,
 ): Promise<DashboardFacts | undefined> {
   if (settings.value('gantryDashboardEnable') !== true) return undefined;
   const Dashboard = await (await import('../dashboard/index.ts')).loadDashboard();
@@ -76,6 +86,7 @@ export async function openDashboard(
       password,
       clock: systemClock,
       logger,
+      failStop,
     });
     running.push(() => dashboard.close());
     const { authentication, authorization } =

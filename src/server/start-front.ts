@@ -3,7 +3,7 @@
 
 import { hasTlsSettings } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { systemClock } from '../common/index.ts';
+import { type FailStop, systemClock } from '../common/index.ts';
 import type { Controller } from '../controller/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { ProcessLogger } from './log/pino-logger.ts';
@@ -51,6 +51,7 @@ export async function openNames(
   brokerSettings: Settings | undefined,
   running: Running,
   logger: ProcessLogger,
+  failStop: FailStop,
 ): Promise<{ namesrv: string; namesrvHost: string; controller: string | undefined }> {
   const { NameServer } = await import('../namesrv/index.ts');
   let controller: Controller | undefined;
@@ -65,10 +66,10 @@ export async function openNames(
     host: namesrvHost,
     port: namesrv.number('listenPort'),
     kvConfigPath,
-    deps: { fs: nodeFileSystem, clock: systemClock, logger, hasQuorum },
+    deps: { fs: nodeFileSystem, clock: systemClock, logger, failStop, hasQuorum },
   });
   running.push(() => nameServer.stop());
   const hasController = namesrv.value('enableControllerInNamesrv') === true;
-  if (hasController) controller = await openController(namesrv, running, logger);
+  if (hasController) controller = await openController(namesrv, running, logger, failStop);
   return { namesrv: nameServer.address, namesrvHost, controller: controller?.address };
 }

@@ -13,13 +13,15 @@ import type { Settings } from '../common/config/index.ts';
 import {
   addressServerUrl,
   errorText,
-  extendLogger,
+  type FailStop,
   GantryError,
   type Logger,
+  type Reporters,
+  reportersOf,
+  StandingFindings,
   splitEntries,
   systemClock,
   systemRandom,
-  withFindings,
 } from '../common/index.ts';
 import { NameServerList } from '../discovery/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
@@ -37,14 +39,15 @@ export async function openLocalProxy(
   brokerSettings: Settings,
   running: Steps,
   logger: ProcessLogger,
+  failStop: FailStop,
 ): Promise<string | undefined> {
   const { localBrokers } = await import('../proxy/index.ts');
   const others = reachOf(settings, brokerSettings);
   const brokers = () => localBrokers(broker, createsTopics(settings, brokerSettings), others);
   const side = { auth: broker.access.config, tls: broker.server.tls, brokers };
   // `gantry doctor` asks the broker, so that keeps the findings of the proxy's ports too.
-  const { findings } = broker.internals.logger;
-  return openBeside(settings, host, side, running, extendLogger(logger, { findings }));
+  const { findings } = broker.internals;
+  return openBeside(settings, host, side, running, { logger, findings, failStop });
 }
 
 /** Works like `openLocalProxy`, for brokers in child processes. All of them have `brokerSettings`. */
@@ -55,9 +58,10 @@ export async function openProxyOfMembers(
   brokerSettings: Settings,
   running: Steps,
   logger: ProcessLogger,
+  failStop: FailStop,
 ): Promise<string | undefined> {
   const { clusterBrokers } = await import('../proxy/index.ts');
-  const deps = { clock: systemClock, random: systemRandom, logger };
+  const deps = { clock: systemClock, random: systemRandom, ...reportersOf({ logger, failStop }) };
   const auth = authConfigOf(brokerSettings);
   const tls = tlsOf(brokerSettings, { ...deps, fs: nodeFileSystem });
   const nameServers = new NameServerList(splitEntries(namesrvAddr), deps);
@@ -79,7 +83,7 @@ export async function openProxyOfMembers(
       ...deps,
     });
   };
-  return openBeside(settings, host, { auth, tls, brokers }, running, logger);
+  return openBeside(settings, host, { auth, tls, brokers }, running, reportersOf({ logger, failStop }));
 }
 
 function createsTopics(settings: Settings, brokerSettings: Settings): boolean {
@@ -103,10 +107,10 @@ async function openBeside(
   host: string,
   side: { auth: AuthConfig; tls: Tls; brokers: ProxyOptions['brokers'] },
   running: Steps,
-  logger: Logger,
+  { logger, findings, failStop }: Omit<Reporters, 'recordEvent'>,
 ): Promise<string | undefined> {
   const { GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
-  const deps = { clock: systemClock, random: systemRandom, logger };
+  const deps = { clock: systemClock, random: systemRandom, logger, findings, failStop };
   expectBrokerChecks(settings, side.auth);
   const tls = hasTlsSettings(settings) ? tlsOf(settings, { ...deps, fs: nodeFileSystem }) : side.tls;
   try {
@@ -149,6 +153,7 @@ export async function openClusterProxy(
   host: string,
   running: Steps,
   logger: ProcessLogger,
+  failStop: FailStop,
 ): Promise<string> {
   if (settings.isGiven('proxyMode') && String(settings.value('proxyMode')).toUpperCase() === 'LOCAL') {
     const place = `proxyMode=LOCAL (${settings.origin('proxyMode')})`;
@@ -168,7 +173,8 @@ export async function openClusterProxy(
     );
   }
   const { clusterBrokers, GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
-  const deps = { clock: systemClock, random: systemRandom, logger: withFindings(logger, systemClock) };
+  const findings = new StandingFindings(logger, systemClock);
+  const deps = { clock: systemClock, random: systemRandom, logger, findings, failStop };
   const nameServers = new NameServerList(splitEntries(namesrvAddr), deps);
   running.push(async () => nameServers.stop());
   await nameServers.refresh();

@@ -47,14 +47,14 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
   }
   const plan = await planBroker(settings, host, options, name);
   const front = await planFront(options, environment, host, plan.store);
-  return run(options, [settings, front.namesrv, front.proxy], async (running, logger) => {
+  return run(options, [settings, front.namesrv, front.proxy], async (running, logger, failStop) => {
     const undoStore = takeStore(plan, running);
-    const names = await openNames(front, settings, running, logger);
+    const names = await openNames(front, settings, running, logger, failStop);
     if (isEmptyMaster(settings, plan.store)) await delay(SLAVES_REGISTER_MS);
-    const { broker, facts } = await openBroker(plan, names.namesrv, environment, running, logger);
+    const { broker, facts } = await openBroker(plan, names.namesrv, environment, running, logger, failStop);
     undoStore.keep();
-    const grpc = await openLocalProxy(front.proxy, host, broker, settings, running, logger);
-    const dashboard = await openDashboard({ settings, options, environment }, { broker }, running, logger);
+    const grpc = await openLocalProxy(front.proxy, host, broker, settings, running, logger, failStop);
+    const dashboard = await openDashboard({ settings, options, environment }, { broker }, running, logger, failStop);
     return { ...names, broker: facts, grpc, dashboard };
   });
 }
@@ -80,13 +80,13 @@ async function runBroker(given: BrokerOptions, environment: EnvironmentVariables
   if (proxy !== undefined) await checkListening(proxy, plan.host, 'grpcServerPort', 'grpcServerPort');
   settings.warnings.push(...warningsOfLoneBroker(plan.store));
   warnOfNoNameServer(settings);
-  return run(options, proxy === undefined ? [settings] : [settings, proxy], async (running, logger) => {
+  return run(options, proxy === undefined ? [settings] : [settings, proxy], async (running, logger, failStop) => {
     const undoStore = takeStore(plan, running);
-    const { broker, facts } = await openBroker(plan, undefined, environment, running, logger);
+    const { broker, facts } = await openBroker(plan, undefined, environment, running, logger, failStop);
     undoStore.keep();
-    const grpc = proxy && (await openLocalProxy(proxy, plan.host, broker, settings, running, logger));
+    const grpc = proxy && (await openLocalProxy(proxy, plan.host, broker, settings, running, logger, failStop));
     const dashboard = settings.isGiven('gantryDashboardPort')
-      ? await openDashboard({ settings, options, environment }, { broker }, running, logger)
+      ? await openDashboard({ settings, options, environment }, { broker }, running, logger, failStop)
       : undefined;
     return { namesrv: undefined, broker: facts, grpc, dashboard };
   });
@@ -99,8 +99,14 @@ export async function startNamesrv(options: ServerOptions): Promise<number> {
   const host = listenHost(settings);
   await checkListening(settings, host, '--port');
   const kvConfigPath = settings.text('kvConfigPath') ?? `${homedir()}/namesrv/kvConfig.json`;
-  return run(options, [settings], async (running, logger) => {
-    const names = await openNames({ namesrv: settings, namesrvHost: host, kvConfigPath }, undefined, running, logger);
+  return run(options, [settings], async (running, logger, failStop) => {
+    const names = await openNames(
+      { namesrv: settings, namesrvHost: host, kvConfigPath },
+      undefined,
+      running,
+      logger,
+      failStop,
+    );
     const { waitForClientsToLeave } = await import('../remoting/index.ts');
     let seconds = 0;
     running.push(
@@ -115,8 +121,8 @@ export async function startNamesrv(options: ServerOptions): Promise<number> {
 export async function startController(options: ControllerCommandOptions): Promise<number> {
   const settings = controllerSettings(options);
   if (printed(settings, options)) return ExitCode.OK;
-  return run(options, [settings], async (running, logger) => {
-    const { address } = await openController(settings, running, logger);
+  return run(options, [settings], async (running, logger, failStop) => {
+    const { address } = await openController(settings, running, logger, failStop);
     return { namesrv: undefined, broker: undefined, controller: address };
   });
 }
@@ -137,8 +143,8 @@ export async function startProxy(options: ProxyCommandOptions, environment: Envi
   if (options.brokerConfigPath !== undefined) settings.warnings.push('-bc has no effect without -pm local');
   // Without a file, listen only locally, like gantry start: there is no access control.
   const host = options.host ?? (settings.file === undefined ? LOOPBACK : '0.0.0.0');
-  return run(options, [settings], async (running, logger) => {
-    const grpc = await openClusterProxy(settings, host, running, logger);
+  return run(options, [settings], async (running, logger, failStop) => {
+    const grpc = await openClusterProxy(settings, host, running, logger, failStop);
     await monitorProxy(settings, host, running, logger);
     return { namesrv: undefined, broker: undefined, grpc };
   });

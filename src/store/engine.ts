@@ -102,7 +102,7 @@ export class Engine {
   #rows: MessageRows | undefined;
 
   constructor(deps: StoreParts) {
-    const { config, fs, clock, logger, kinds, checkpoint, dispatcher, index, report } = deps;
+    const { config, fs, clock, logger, failStop, kinds, checkpoint, dispatcher, index, report } = deps;
     const { storePathRootDir: root, enableDLegerCommitLog: isLedger } = config;
     this.#deps = deps;
     this.lostEnd = new LostEnd(fs, logger, root);
@@ -162,7 +162,7 @@ export class Engine {
     if (this.#repair !== undefined) this.turns.onProgress(() => this.#repair?.logGrew());
     dispatcher.startAt(report.confirmed);
     checkpoint.mark?.follow(() => ({ flushed: log.flushed, newest: this.appender.lastStoreTimestamp }));
-    logger.failStop?.onFailure((failure) => this.#invariantBroken(failure));
+    failStop.onFailure((failure) => this.#invariantBroken(failure));
   }
 
   /** The database of index, timers and transactions is opened by `start`, if the store has a use for it. */

@@ -3,11 +3,15 @@
 
 import {
   type Clock,
+  type FailStop,
+  type Findings,
   GantryError,
   type Logger,
   memoryLimit,
   type Random,
-  silentLogger,
+  type RecordEvent,
+  reportersOf,
+  type SharedReporters,
   systemClock,
   systemRandom,
 } from '../common/index.ts';
@@ -38,7 +42,7 @@ import { defaultStoreConfig } from './store-config.ts';
 import { TimeOrder } from './time-order/index.ts';
 
 /** What the caller can pass in. Everything has a default: the real disk, clock and so on. */
-export interface StoreDependencies {
+export interface StoreDependencies extends SharedReporters {
   fs?: FileSystem;
   clock?: Clock;
   logger?: Logger;
@@ -77,6 +81,9 @@ const QUEUE_BLOCK_BYTES = 1638 * CQ_UNIT_BYTES;
 
 /** The parts of an open store. */
 export interface StoreParts extends DiskDependencies {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
+  readonly recordEvent: RecordEvent;
   config: MessageStoreConfig;
   memoryBytes: number;
   random: Random;
@@ -105,7 +112,8 @@ export interface StoreParts extends DiskDependencies {
 
 /** @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, STORE_UNWRITABLE, IO, CONFIG_VALUE. */
 export async function loadStore(config: MessageStoreConfig, deps: StoreDependencies): Promise<StoreParts> {
-  const { clock = systemClock, logger = silentLogger } = deps;
+  const { clock = systemClock } = deps;
+  const { logger, findings, failStop, recordEvent } = reportersOf(deps);
   const root = config.storePathRootDir;
   const fs = withTopicFolders(deps.fs ?? nodeFileSystem, root, true);
   const [list, fileSize] = [logFoldersOf(config), config.mappedFileSizeCommitLog];
@@ -117,6 +125,9 @@ export async function loadStore(config: MessageStoreConfig, deps: StoreDependenc
     fs,
     clock,
     logger,
+    findings,
+    failStop,
+    recordEvent,
     root,
     folders,
     parser,
@@ -144,7 +155,7 @@ export async function loadStore(config: MessageStoreConfig, deps: StoreDependenc
 }
 
 async function load(start: StartDependencies, deps: StoreDependencies): Promise<StoreParts> {
-  const { config, fs, clock, logger, root, folders, onFailure } = start;
+  const { config, fs, clock, logger, findings, failStop, recordEvent, root, folders, onFailure } = start;
   const delayLevels = parseDelayLevels(config.messageDelayLevel);
   parseHours(config.deleteWhen);
   const watch = new Stopwatch(clock);
@@ -184,6 +195,8 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
       new LogDispatcher({
         clock,
         logger,
+        findings,
+        failStop,
         kinds,
         multiDispatch: config.enableMultiDispatch,
         index,
@@ -200,6 +213,9 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
     fs,
     clock,
     logger,
+    findings,
+    failStop,
+    recordEvent,
     memoryBytes: deps.memoryBytes ?? memoryLimit(),
     random: deps.random ?? systemRandom,
     isCompactionTopic: deps.isCompactionTopic ?? (() => false),
@@ -222,23 +238,24 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
 }
 
 /** Makes the caches through which log and queues are read. */
-function makeCaches({ clock, config, logger }: StartDependencies) {
+function makeCaches({ clock, config, failStop }: StartDependencies) {
   const { gantryColdReadBytesInFlight: maxBytes, gantryColdReadBytesPerSecond: bytesPerSecond } = config;
   // A program's configuration doesn't say which values were set, so one that differs from the default counts as set.
   const isSet = bytesPerSecond !== defaultStoreConfig('').gantryColdReadBytesPerSecond;
   const adapts = config.gantryColdReadRateAdapts && !isSet;
-  const reads = new ReadLane({ clock, logger, maxBytes, bytesPerSecond, adapts });
+  const reads = new ReadLane({ clock, failStop, maxBytes, bytesPerSecond, adapts });
   const cacheBytes = config.gantryReadCacheBytes;
   const logCache = new ReadCache(reads, LOG_BLOCK_BYTES, cacheBytes * 0.75, () => config.dataReadAheadEnable);
   return { reads, logCache, queueCache: new ReadCache(reads, QUEUE_BLOCK_BYTES, cacheBytes * 0.25) };
 }
 
 function indexOptionsOf(saved: SavedStore, lastExitClean: boolean): IndexOptions {
-  const { fs, clock, logger, config, root, files, checkpoint } = saved;
+  const { fs, clock, logger, failStop, config, root, files, checkpoint } = saved;
   return {
     fs,
     clock,
     logger,
+    failStop,
     path: `${root}/index`,
     layout: new IndexLayout(config.maxHashSlotNum, config.maxIndexNum),
     lastExitClean,

@@ -4,12 +4,11 @@
 import {
   type GantryError,
   guardedClock,
+  ownerReporters,
   promised,
   type QueueOffset,
   queueOffset,
-  silentLogger,
   systemClock,
-  withFailStop,
 } from '../common/index.ts';
 import { ANY_NAME } from '../io/index.ts';
 import type { RecordView } from '../message/index.ts';
@@ -119,7 +118,7 @@ export class MessageStore {
     this.ledger = engine.ledger;
     this.lostEnd = engine.lostEnd;
     this.compaction = engine.compaction;
-    this.failed = new Promise((resolve) => deps.logger.failStop?.onFailure(resolve));
+    this.failed = new Promise((resolve) => deps.failStop.onFailure(resolve));
     this.#engine = engine;
     this.#deps = deps;
     this.#syncFlush = deps.config.flushDiskType === 'SYNC_FLUSH';
@@ -146,8 +145,8 @@ export class MessageStore {
     config: Partial<MessageStoreConfig> & Pick<MessageStoreConfig, 'storePathRootDir'>,
     given: StoreDependencies = {},
   ): Promise<MessageStore> {
-    const logger = withFailStop(given.logger ?? silentLogger);
-    const deps = { ...given, logger, clock: guardedClock(logger, given.clock ?? systemClock) };
+    const reporters = ownerReporters(given);
+    const deps = { ...given, ...reporters, clock: guardedClock(reporters.failStop, given.clock ?? systemClock) };
     const parts = await loadStore({ ...defaultStoreConfig(config.storePathRootDir), ...config }, deps);
     const engine = new Engine(parts);
     const store = new MessageStore(parts, engine);

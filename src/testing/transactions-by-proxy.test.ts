@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TransactionProducer } from '../client/index.ts';
-import { silentLogger, systemClock, systemRandom } from '../common/index.ts';
+import { onlyLogging, silentLogger, systemClock, systemRandom } from '../common/index.ts';
 import { clusterBrokers, GrpcProxy } from '../proxy/index.ts';
 import { startBroker } from './index.ts';
 
@@ -11,7 +11,7 @@ for (const mode of ['local', 'cluster']) {
     t.after(() => broker.stop());
     let namesrvAddr = broker.grpcAddress;
     if (mode === 'cluster') {
-      const deps = { clock: systemClock, random: systemRandom, logger: silentLogger };
+      const deps = { clock: systemClock, random: systemRandom, ...onlyLogging(silentLogger) };
       const options = { namesrvAddr: broker.namesrvAddress, clusterName: 'DefaultCluster', ...deps };
       const brokers = () => clusterBrokers({ ...options, refreshMs: 20_000, heartbeatMs: 20_000 });
       const proxy = await GrpcProxy.start({ host: '127.0.0.1', port: 0, brokers, stopGraceMs: 0, ...deps });

@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FakeClock, silentLogger } from '../../src/common/index.ts';
+import { FakeClock, NO_FAIL_STOP, silentLogger } from '../../src/common/index.ts';
 import { MemoryFileSystem } from '../../src/io/memory-file-system.ts';
 import { IndexLayout, IndexService, keyHash, topicSeeds } from '../../src/store/index-file/index.ts';
 import { FILE_STORES, type GoldenManifest, goldenFiles, goldenManifest, packed } from './golden.ts';
@@ -18,6 +18,7 @@ async function rebuilt(manifest: GoldenManifest): Promise<Uint8Array[]> {
     fs,
     clock: new FakeClock(),
     logger: silentLogger,
+    failStop: NO_FAIL_STOP,
     path: '/store/index',
     layout: new IndexLayout(Number(maxHashSlotNum), Number(maxIndexNum)),
     lastExitClean: true,

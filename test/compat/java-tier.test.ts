@@ -106,7 +106,7 @@ async function takeOver(
     }
     return found;
   };
-  const findings = () => broker.internals.logger.findings!.list().map(({ id }) => id);
+  const findings = () => broker.internals.findings.list().map(({ id }) => id);
   return { fs, clock, broker, store: broker.internals.store, ask, pull, drain, findings };
 }
 
@@ -236,7 +236,7 @@ test('a new replica gets the list, and reads the tier at once and as the next ma
 
 test('with the list it learns which topics of the tier were deleted', async (t) => {
   const slave = await withNewSlave(t, (store) => store.deleteTopics(['Tiered']));
-  const notes = slave.broker.internals.logger.findings!.list().map(({ text }) => text);
+  const notes = slave.broker.internals.findings.list().map(({ text }) => text);
   assert.match(notes.join(), /The tier that Java wrote has no messages left/);
 });
 
@@ -265,7 +265,7 @@ test('a store without the list of the tier says so, and does not advise to remov
   const fs = new MemoryFileSystem({ clock: systemClock });
   unpack(fs, '/j', new Map([...FILES].filter(([name]) => !name.includes('tieredStoreMetadata'))));
   const { broker } = await takeOver(t, fs);
-  const findings = broker.internals.logger.findings!.list().filter(({ id }) => id.startsWith('java-tier'));
+  const findings = broker.internals.findings.list().filter(({ id }) => id.startsWith('java-tier'));
   assert.deepEqual(
     findings.map(({ severity }) => severity),
     ['error'],
@@ -280,7 +280,7 @@ test('every lost file of the tier is named', async (t) => {
   const fs = new MemoryFileSystem({ clock: systemClock });
   unpack(fs, '/j', new Map([...FILES].filter(([name]) => !lost.includes(name))));
   const { broker } = await takeOver(t, fs);
-  const { text } = broker.internals.logger.findings!.list().find(({ id }) => id === 'java-tier-unreadable')!;
+  const { text } = broker.internals.findings.list().find(({ id }) => id === 'java-tier-unreadable')!;
   assert.ok(lost.length > 1 && lost.every((name) => text.includes(name)), text);
 });
 

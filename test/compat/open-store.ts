@@ -1,7 +1,7 @@
 // Opens a golden store in memory with the settings that its broker had.
 
 import assert from 'node:assert/strict';
-import { CollectingLogger, FakeClock } from '../../src/common/index.ts';
+import { CollectingLogger, FakeClock, NO_FAIL_STOP } from '../../src/common/index.ts';
 import { MemoryFileSystem } from '../../src/io/memory-file-system.ts';
 import { hostField } from '../../src/message/index.ts';
 import {
@@ -86,6 +86,7 @@ export function openIndex(fs: MemoryFileSystem, conf: Readonly<Record<string, st
     fs,
     clock: new FakeClock(NOW),
     logger: new CollectingLogger(),
+    failStop: NO_FAIL_STOP,
     path: `${ROOT}/index`,
     layout: new IndexLayout(Number(conf['maxHashSlotNum']), Number(conf['maxIndexNum'])),
     lastExitClean: true,

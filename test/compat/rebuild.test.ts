@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defaultBrokerConfig } from '../../src/broker/base/broker-config.ts';
 import { ConsumerFilterManager } from '../../src/broker/state/filter/consumer-filter-manager.ts';
-import { FakeClock, silentLogger } from '../../src/common/index.ts';
+import { FakeClock, onlyLogging, silentLogger } from '../../src/common/index.ts';
 import type { FilterBits } from '../../src/store/index.ts';
 import { FILE_STORES, goldenFiles, goldenManifest, packed } from './golden.ts';
 import { filesBelow, goldenDisk, openStore, ROOT, unitsInFiles, withoutIndexNames } from './open-store.ts';
@@ -59,7 +59,7 @@ for (const name of FILE_STORES) {
 test('550-ext: filter bits are worked out again as Java worked them out', async () => {
   const fs = goldenDisk('550-ext');
   for (const folder of [...KINDS, 'index']) fs.removeTree(`${ROOT}/${folder}`);
-  const environment = { fs, clock: new FakeClock(), logger: silentLogger, folder: `${ROOT}/config` };
+  const environment = { fs, clock: new FakeClock(), ...onlyLogging(silentLogger), folder: `${ROOT}/config` };
   const filters = new ConsumerFilterManager(environment, { ...defaultBrokerConfig(), enableCalcFilterBitMap: true });
   filters.load();
   const bits: FilterBits = (topic, bytes, start, end) => filters.bitsOf(topic, bytes, start, end);

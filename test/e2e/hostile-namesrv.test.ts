@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, SeededRandom } from '../../src/common/index.ts';
+import { CollectingLogger, FakeClock, onlyLogging, SeededRandom } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
 import { NameServer } from '../../src/namesrv/index.ts';
@@ -53,7 +53,7 @@ async function flood(
 test('a name server under floods of garbage, registrations and questions answers others, and keeps nothing of it', async () => {
   const clock = new FakeClock();
   const logger = new CollectingLogger();
-  const deps = { fs: new MemoryFileSystem({ directories: ['/ns'] }), clock, logger };
+  const deps = { fs: new MemoryFileSystem({ directories: ['/ns'] }), clock, ...onlyLogging(logger) };
   const server = await NameServer.start({ host: '127.0.0.1', port: 0, kvConfigPath: '/ns/kv.json', deps });
   const open = (): Promise<WirePeer> => WirePeer.open(server.address);
   const [honest, registering, asking] = [await open(), await open(), await open()];

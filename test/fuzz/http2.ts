@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { gzipSync } from 'node:zlib';
-import { FakeClock, silentLogger } from '../../src/common/index.ts';
+import { FakeClock, NO_FAIL_STOP, silentLogger } from '../../src/common/index.ts';
 import type { GrpcCall } from '../../src/proxy/transport/grpc-call.ts';
 import { GrpcServer } from '../../src/proxy/transport/grpc-server.ts';
 import { frame, GREETING, Http2Peer, int32 } from '../../src/proxy/transport/http2-peer.test.support.ts';
@@ -124,7 +124,14 @@ async function play(
   const clock = new FakeClock();
   const budget = new MemoryBudget(clock, room);
   const limits = { messageLimit: 200_000, callLimit: 10, idleMs: 120_000 };
-  const server = new GrpcServer({ clock, budget, logger: silentLogger, method: () => echo, ...limits });
+  const server = new GrpcServer({
+    clock,
+    budget,
+    logger: silentLogger,
+    failStop: NO_FAIL_STOP,
+    method: () => echo,
+    ...limits,
+  });
   const peer = new Http2Peer(server, GREETING);
   await peer.bytes();
   // An error of the server is thrown from here, because a flowing stream hands on its chunks at once.

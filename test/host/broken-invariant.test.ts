@@ -68,7 +68,7 @@ test('a client that fails in a timer says so, refuses calls, and can be closed',
   await producer.send({ topic: 'T', body: 'before' });
   const { client } = producer;
   client.clock.soon(() => assertInvariant(false, 'two and two are five'));
-  await new Promise((resolve) => client.logger.failStop!.onFailure(resolve));
+  await new Promise((resolve) => client.failStop.onFailure(resolve));
 
   await assert.rejects(producer.send({ topic: 'T', body: 'refused' }), /broken invariant: two and two are five/);
   assert.match(logger.texts('error')[0]!, /two and two are five/);

@@ -6,7 +6,7 @@ import { brokerSnapshot, diagnose } from '../../src/broker/index.ts';
 import { Uploader } from '../../src/bucket/backup/index.ts';
 import { MemoryBucket } from '../../src/bucket/target/memory-bucket.test.support.ts';
 import { troubleOf } from '../../src/cli/backup.ts';
-import { clearFinding, FakeClock, raiseFinding, silentLogger } from '../../src/common/index.ts';
+import { FakeClock, onlyLogging, silentLogger } from '../../src/common/index.ts';
 import { bucketMetrics } from '../../src/metrics/families/bucket.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { Gantry } from './gantry.ts';
@@ -28,14 +28,14 @@ test('a full bucket shows in doctor and metrics with its cause, until it has roo
   await assert.rejects(upload(), { fault: 'full' });
   await server.advance('1m');
   const { wrote } = context.store.watermarks;
-  raiseFinding(context.logger, { id: 'cold-tier-failing', severity: 'warning', text: '', advice: '' });
+  context.findings.raise({ id: 'cold-tier-failing', severity: 'warning', text: '', advice: '' });
   const full = await look();
   assert.deepEqual(
     full.findings.map(({ id }) => id),
     ['backup-failing'],
   );
   assert.match(full.findings[0]!.text, /^The backup to file:\/\/\/bucket fails: cannot write.* It is \d+ B and 1 min/);
-  clearFinding(context.logger, 'cold-tier-failing');
+  context.findings.clear('cold-tier-failing');
   assert.deepEqual(full.metrics.get('gantry_bucket_state'), [{ state: 'failing' }, 1]);
   assert.deepEqual(full.metrics.get('gantry_bucket_behind'), [{}, wrote]);
 
@@ -56,7 +56,7 @@ test('a request that hangs is named long before it times out, also on a quiet br
   const snapshot = await brokerSnapshot(server.broker.internals);
   const [clock, bucket] = [new FakeClock(), new MemoryBucket()];
   const { config, fs, random, store } = server.broker.internals;
-  const rest = { logger: silentLogger, term: () => 0, tables: () => [], settings: {} };
+  const rest = { ...onlyLogging(silentLogger), term: () => 0, tables: () => [], settings: {} };
   const uploader = new Uploader({ bucket, clock, config, fs, random, store, ...rest });
   const said = (lag = {}): string[] =>
     diagnose({ ...snapshot, bucket: { ...uploader.status, ...lag } })

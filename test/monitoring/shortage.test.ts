@@ -40,7 +40,7 @@ async function open(t: TestContext, flushDiskType: 'ASYNC_FLUSH' | 'SYNC_FLUSH')
         queueId: 0,
         commitOffset,
       }),
-    unsaved: () => broker.internals.logger.findings!.list().filter(({ id }) => id === 'not-saved'),
+    unsaved: () => broker.internals.findings.list().filter(({ id }) => id === 'not-saved'),
   };
 }
 

@@ -25,7 +25,7 @@ test("the command that doctor prints resets a gateway's session, which is in no 
   const gantry = new Gantry(await group.namesrvAddr());
   await gantry.run(/"gantry (reset %LMQ%[^"]*)"/.exec(await gantry.run('doctor', 1))![1]!);
   assert.equal(broker.internals.offsets.query(session, room, 0), 1);
-  assert.ok(broker.internals.logger.findings!.list().every(({ id }) => id !== 'consumers-may-skip'));
+  assert.ok(broker.internals.findings.list().every(({ id }) => id !== 'consumers-may-skip'));
 });
 
 test('an offset that AdminClient sets stands, although it is beyond a limit', async (t) => {

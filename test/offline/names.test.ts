@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, SeededRandom, withFindings } from '../../src/common/index.ts';
+import { CollectingLogger, FakeClock, SeededRandom, StandingFindings } from '../../src/common/index.ts';
 import { ANY_NAME, type FileSystem, MemoryFileSystem, writeWhole } from '../../src/io/index.ts';
 import { checkStore, inspectStore, StoreDirectory } from '../../src/offline/index.ts';
 import { Bench, ROOT } from '../../src/store/consume-queue/queue-kinds.test.support.ts';
@@ -12,9 +12,9 @@ const WINDOWS = { ignoresCase: true, isWindows: true };
 const SETTINGS = { mappedFileSizeConsumeQueue: 1000, maxHashSlotNum: 16, maxIndexNum: 4000, enableMultiDispatch: true };
 
 function benchOn(fs: FileSystem): Bench & { findings(): string[] } {
-  const logger = withFindings(new CollectingLogger(), new FakeClock());
-  const findings = (): string[] => logger.findings!.list().map(({ id, text }) => `${id}: ${text}`);
-  return Object.assign(new Bench(1_700_000_000_000), { fs, logger, findings });
+  const standing = new StandingFindings(new CollectingLogger(), new FakeClock());
+  const findings = (): string[] => standing.list().map(({ id, text }) => `${id}: ${text}`);
+  return Object.assign(new Bench(1_700_000_000_000), { fs, standing, findings });
 }
 
 /** The messages of each name have a size of their own, so the sizes tell whose messages a queue has. */

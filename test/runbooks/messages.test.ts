@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { base } from '../../src/cli/run.test.support.ts';
 import { PushConsumer, SimpleConsumer, TransactionProducer } from '../../src/client/index.ts';
-import { silentLogger, systemClock } from '../../src/common/index.ts';
+import { onlyLogging, silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
 import { NameServer } from '../../src/namesrv/index.ts';
@@ -23,7 +23,7 @@ follow(
   'a name server that the broker does not know, and a missing topic',
   async (book, t) => {
     const { server } = await brokerFor(book, t, { config: { autoCreateTopicEnable: false } });
-    const deps = { fs: new MemoryFileSystem(), clock: systemClock, logger: silentLogger };
+    const deps = { fs: new MemoryFileSystem(), clock: systemClock, ...onlyLogging(silentLogger) };
     const other = await NameServer.start({ host: '127.0.0.1', port: 0, kvConfigPath: '/kv.json', deps });
     t.after(() => other.stop());
     const both = `${server.namesrvAddress};${other.address}`;

@@ -7,7 +7,7 @@ import { Group, stored } from '../../src/broker/cluster/replication/role/group.t
 import type { Broker } from '../../src/broker/index.ts';
 import { base, Run } from '../../src/cli/run.test.support.ts';
 import { readNamesrvSettings } from '../../src/common/config/index.ts';
-import { systemClock, systemRandom } from '../../src/common/index.ts';
+import { onlyLogging, systemClock, systemRandom } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { Controller } from '../../src/controller/index.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
@@ -31,7 +31,7 @@ async function pairFor(book: Runbook, t: TestContext) {
     const started = await Controller.start({
       settings: readNamesrvSettings({ file: { path: '/controller/controller.conf', text } }),
       storePath: '/controller',
-      deps: { fs, clock: systemClock, logger: group.logger, random: systemRandom },
+      deps: { fs, clock: systemClock, ...onlyLogging(group.logger), random: systemRandom },
     });
     t.after(() => started.stop());
     return started;

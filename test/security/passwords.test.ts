@@ -54,7 +54,7 @@ async function setUp(t: TestContext) {
 }
 
 function lagging({ internals }: Broker): string[] {
-  return internals.logger.findings!.list().flatMap(({ id, text }) => (id === 'password-lags' ? text : []));
+  return internals.findings.list().flatMap(({ id, text }) => (id === 'password-lags' ? text : []));
 }
 
 test('name servers and controllers follow a changed and a disabled administrator, also after their restart', async (t) => {

@@ -91,7 +91,7 @@ test('a proxy beside a broker signs its requests to the other brokers, and says 
       () => client.shutdown(),
     );
     const { messages } = await client.call<{ status: { code: number } }>('QueryOffset', request, signed(SHOP));
-    const isNamed = own.internals.logger.findings!.list().some(({ id }) => id === 'proxy-lacks-credentials');
+    const isNamed = own.internals.findings.list().some(({ id }) => id === 'proxy-lacks-credentials');
     assert.deepEqual([messages[0]!.status.code === OK, isNamed], credentials ? [true, false] : [false, true]);
   }
 });

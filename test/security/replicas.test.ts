@@ -4,7 +4,7 @@ import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { guardChanges, ReplicaAccess, reportExposure, tlsOf } from '../../src/auth/index.ts';
 import type { Broker } from '../../src/broker/index.ts';
 import { readNamesrvSettings } from '../../src/common/config/index.ts';
-import { withFindings } from '../../src/common/index.ts';
+import { StandingFindings } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { Controller } from '../../src/controller/index.ts';
 import { CONTROLLER_RAFT_MESSAGE } from '../../src/controller/raft-wire.ts';
@@ -224,10 +224,11 @@ test('ports that bypass access control are named at the start', (t) => {
   const world = new World(t);
   const idsOf = (host: string, conf: Record<string, string>): string[] => {
     const settings = settingsOf(conf);
-    const logger = withFindings(world.logger, world.clock);
+    const logger = world.logger;
+    const findings = new StandingFindings(logger, world.clock);
     const { isRestricted } = new ReplicaAccess(settings, tlsOf(settings, world.deps), world.deps);
-    reportExposure({ host, authenticates: true, hasOpenReplicaPort: !isRestricted }, logger);
-    return logger.findings!.list().map(({ id }) => id);
+    reportExposure({ host, authenticates: true, hasOpenReplicaPort: !isRestricted }, logger, findings);
+    return findings.list().map(({ id }) => id);
   };
   const mutual = { ...ACL_CONF, ...mutualTls(world, 'broker-0.pem') };
   assert.deepEqual(idsOf('192.0.2.1', ACL_CONF), ['replica-port-open']);

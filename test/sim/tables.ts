@@ -9,7 +9,7 @@ import { type ConfigManager, defaultBrokerConfig } from '../../src/broker/index.
 import { ConsumerOffsetManager } from '../../src/broker/state/offset/consumer-offset-manager.ts';
 import { TopicConfig } from '../../src/broker/state/topic/topic-config.ts';
 import { TopicConfigManager } from '../../src/broker/state/topic/topic-config-manager.ts';
-import { GantryError, type Logger, type Random } from '../../src/common/index.ts';
+import { GantryError, type Logger, onlyLogging, type Random } from '../../src/common/index.ts';
 import { readWhole, writeWhole } from '../../src/io/index.ts';
 import { parseJson } from '../../src/remoting/index.ts';
 import { ROOT } from './engine.ts';
@@ -68,7 +68,7 @@ export class Tables {
   load(logger: Logger, ending: Ending): void {
     const world = this.#world;
     const run = ++this.#runNumber;
-    const environment = { fs: world.fs, clock: world.clock, logger, folder: `${ROOT}/config` };
+    const environment = { fs: world.fs, clock: world.clock, ...onlyLogging(logger), folder: `${ROOT}/config` };
     const config = defaultBrokerConfig();
     const offsets = new ConsumerOffsetManager(environment, config);
     const topics = new TopicConfigManager(environment, config, () => {});

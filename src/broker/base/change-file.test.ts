@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, onlyLogging } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import { EntryTable } from './entry-table.ts';
 
@@ -12,7 +12,10 @@ async function largeTable() {
   const [fs, logger] = [new MemoryFileSystem(), new CollectingLogger()];
   fs.makeDirectory('/store');
   const reopen = (): EntryTable => {
-    const table = new EntryTable({ fs, logger, clock: new FakeClock(), folder: '/store/config' }, 'gantryTest.json');
+    const table = new EntryTable(
+      { fs, ...onlyLogging(logger), clock: new FakeClock(), folder: '/store/config' },
+      'gantryTest.json',
+    );
     table.load();
     return table;
   };

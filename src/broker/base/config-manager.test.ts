@@ -6,6 +6,7 @@ import {
   FakeClock,
   GantryError,
   type JsonObject,
+  onlyLogging,
   type PrettyDocument,
   SeededRandom,
 } from '../../common/index.ts';
@@ -58,7 +59,7 @@ interface World {
 
 function world(fs: MemoryFileSystem = new MemoryFileSystem({ directories: [FOLDER] })): World {
   const logger = new CollectingLogger();
-  return { fs, logger, table: new Table({ fs, clock: new FakeClock(), logger, folder: FOLDER }) };
+  return { fs, logger, table: new Table({ fs, clock: new FakeClock(), ...onlyLogging(logger), folder: FOLDER }) };
 }
 
 /** A disk after two saves: the file contains 2, its backup 1. */
@@ -362,7 +363,7 @@ test('a table that cannot be put into words fails its save and nothing else', as
 
 test('tables are saved one after the other', async () => {
   const { fs, logger, table } = world();
-  const other = new Table({ fs, clock: new FakeClock(), logger, folder: FOLDER }, 'other.json');
+  const other = new Table({ fs, clock: new FakeClock(), ...onlyLogging(logger), folder: FOLDER }, 'other.json');
   for (const one of [table, other]) one.set(1, 1);
   const held = fs.hold('sync');
   const all = saveInTurn([table, other]);

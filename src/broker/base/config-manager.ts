@@ -18,6 +18,8 @@
 
 import {
   assert,
+  type FailStop,
+  type Findings,
   GantryError,
   guarded,
   type JsonObject,
@@ -25,7 +27,10 @@ import {
   keptOf,
   type PrettyDocument,
   prettyDocument,
+  type RecordEvent,
   reportBroken,
+  reportersOf,
+  type SharedReporters,
   saveFailed,
   saveSucceeded,
   silentLogger,
@@ -38,6 +43,9 @@ import { ChangeFile, type ChangingTable, markOf } from './change-file.ts';
 import { asIoError, type Save, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
 
 export interface ConfigDependencies extends DiskDependencies {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
+  readonly recordEvent: RecordEvent;
   /** This is `<storePathRootDir>/config`. It is created if it is missing. */
   readonly folder: string;
   /** Without it, all tables are JSON files. */
@@ -93,8 +101,12 @@ export abstract class ConfigManager {
   readonly #movable: MovableTable | undefined;
   readonly #inRocksDb: OpenTable | undefined;
 
-  constructor(deps: ConfigDependencies, fileName: string, movable?: MovableTable) {
-    this.deps = deps;
+  constructor(
+    deps: Omit<ConfigDependencies, 'failStop' | 'findings' | 'recordEvent'> & SharedReporters,
+    fileName: string,
+    movable?: MovableTable,
+  ) {
+    this.deps = { ...deps, ...reportersOf(deps) };
     this.fileName = fileName;
     this.#movable = movable;
     this.#inRocksDb = movable && deps.tables?.table(movable.name);
@@ -294,13 +306,13 @@ export abstract class ConfigManager {
 
   #startSliced(): void {
     const covered = this.#changes;
-    const { logger } = this.deps;
-    const finished = guarded(logger, (failure: GantryError | undefined, overtaken: boolean): void => {
+    const { failStop } = this.deps;
+    const finished = guarded(failStop, (failure: GantryError | undefined, overtaken: boolean): void => {
       this.#sliced = undefined;
       if (failure !== undefined) this.#complain(failure);
       else if (!overtaken) {
         // If an older save replaced a newer one, it would set consumer offsets back, or bring a deleted topic back.
-        assert(covered >= this.#saved, 'the saves of a table reach the disk in order', logger);
+        assert(covered >= this.#saved, 'the saves of a table reach the disk in order', failStop);
         this.#noteSaved(covered);
       }
       for (const done of this.#waiting.splice(0)) done(failure);
@@ -317,7 +329,7 @@ export abstract class ConfigManager {
 
   #noteSaved(covered: number): void {
     this.#saved = covered;
-    saveSucceeded(this.deps.logger, this.path);
+    saveSucceeded(this.deps.findings, this.path);
     this.savedTo(covered);
   }
 
@@ -357,8 +369,8 @@ export abstract class ConfigManager {
   }
 
   #complain(error: unknown): void {
-    if (reportBroken(this.deps.logger, error instanceof GantryError ? error.cause : error)) return;
-    saveFailed(this.deps.logger, this.path, error);
+    if (reportBroken(this.deps.failStop, error instanceof GantryError ? error.cause : error)) return;
+    saveFailed(this.deps.findings, this.path, error);
   }
 }
 

@@ -4,11 +4,14 @@
 import type { BrokerContext } from '../broker-context.ts';
 import { JavaTierKind } from './replication/state/java-tier-kind.ts';
 
-type Dependencies = Pick<BrokerContext, 'clock' | 'config' | 'fs' | 'logger' | 'state' | 'store' | 'topics'>;
+type Dependencies = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'fs' | 'logger' | 'state' | 'store' | 'topics' | 'findings' | 'failStop'
+>;
 
 /** Returns undefined unless the settings name a tier. @throws GantryError CONFIG_FILE, IO. */
 export async function openJavaTier(deps: Dependencies): Promise<{ close(): void } | undefined> {
-  const { clock, config, fs, logger, state, store, topics } = deps;
+  const { clock, config, fs, logger, findings, failStop, state, store, topics } = deps;
   if (config.messageStorePlugIn === '') return undefined;
   const { JavaTier, readsTier } = await import('../../bucket/index.ts');
   if (!readsTier(config)) {
@@ -21,7 +24,7 @@ export async function openJavaTier(deps: Dependencies): Promise<{ close(): void 
     const attribute = topics.select(topic)?.attributes.get('reserve.time');
     return attribute === undefined ? undefined : Number(attribute);
   };
-  const tier = await JavaTier.open({ clock, config, fs, logger, store, reserveHours });
+  const tier = await JavaTier.open({ clock, config, fs, logger, findings, failStop, store, reserveHours });
   for (const kind of state.kinds) if (kind instanceof JavaTierKind) kind.tier = tier;
   return tier;
 }

@@ -1,7 +1,7 @@
 // Uploads the log in pieces, and keeps the list of them for the next manifest: the entries of the last manifest, and
 // the pieces that were uploaded since.
 
-import { crc32, crc32On, type GantryError, loopShare, nextTurn, raiseFinding } from '../../common/index.ts';
+import { crc32, crc32On, type GantryError, loopShare, nextTurn } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
 import {
   addSums,
@@ -246,7 +246,7 @@ export class LogDraft {
 
   /** Skips the files that were removed from the disk before their upload, and notes the gap. */
   #skipRemoved(): void {
-    const { bucket, logger, store } = this.#deps;
+    const { bucket, findings, store } = this.#deps;
     const { minimum } = store.watermarks;
     if (minimum <= this.end) return;
     const lastGap = this.gaps.at(-1);
@@ -256,7 +256,7 @@ export class LogDraft {
     else this.gaps = [...this.gaps.slice(0, isLonger ? -1 : undefined), [from, minimum]];
     this.end = minimum;
     this.#small = NO_SMALL;
-    raiseFinding(logger, {
+    findings.raise({
       id: 'backup-gap',
       severity: 'warning',
       text: `The log from ${from} to ${minimum} left the disk before it was uploaded, so ${bucket.url} lacks it.`,

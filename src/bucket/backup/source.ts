@@ -1,6 +1,6 @@
 // What the uploader needs of a broker.
 
-import { GantryError, type Random } from '../../common/index.ts';
+import { type FailStop, type Findings, GantryError, type Random } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import { type Epoch, readLog } from '../../log-history/index.ts';
 import type { MessageStore } from '../../store/index.ts';
@@ -46,6 +46,8 @@ export const DEFAULT_SIZES: UploadSizes = {
 };
 
 export interface UploadDependencies extends DiskDependencies {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   readonly bucket: Bucket;
   readonly store: Pick<MessageStore, 'config' | 'watermarks' | 'readRaw' | 'flushLog' | 'watchLog'>;
   readonly random: Random;

@@ -5,10 +5,8 @@
 import {
   BackOffs,
   backOffMs,
-  clearFinding,
   errorText,
   GantryError,
-  raiseFinding,
   reportBroken,
   SeldomWarning,
   SharedRun,
@@ -175,7 +173,7 @@ export class Uploader {
     this.#expireBelow = 0;
     tenure.timer?.cancel();
     for (const { reject } of tenure.waiting.splice(0)) reject(notMaster());
-    for (const id of FINDINGS) this.#deps.logger.findings?.withdraw(id);
+    for (const id of FINDINGS) this.#deps.findings.withdraw(id);
   }
 
   /**
@@ -235,7 +233,7 @@ export class Uploader {
   }
 
   async #step(tenure: Tenure): Promise<void> {
-    const { clock, logger } = this.#deps;
+    const { clock, failStop } = this.#deps;
     const waiting = tenure.waiting.splice(0);
     let pauseMs: number;
     try {
@@ -244,14 +242,14 @@ export class Uploader {
       for (const { resolve } of waiting) resolve();
     } catch (error) {
       for (const { reject } of waiting) reject(error);
-      if (this.#tenure !== tenure || reportBroken(logger, error)) return;
+      if (this.#tenure !== tenure || reportBroken(failStop, error)) return;
       pauseMs = this.#failed(tenure, error);
     }
     if (this.#tenure === tenure) this.#wakeIn(tenure, Math.max(0, pauseMs));
   }
 
   async #work(tenure: Tenure, isAsked: boolean): Promise<void> {
-    const { bucket, clock, logger } = this.#deps;
+    const { bucket, clock, logger, findings, failStop } = this.#deps;
     const check = (): void => {
       if (this.#tenure !== tenure) throw notMaster();
     };
@@ -273,10 +271,10 @@ export class Uploader {
     tenure.completeMs = Math.max(tenure.completeMs, completeMs);
     tenure.failure = undefined;
     tenure.depositions = 0;
-    for (const id of FINDINGS) clearFinding(logger, id);
+    for (const id of FINDINGS) findings.clear(id);
     if (isFirst) logger.info(`the backup goes to ${bucket.url}, in epoch ${epochOf(writer.id)}`);
     const failure = writer.compacted.takeFailure();
-    if (failure !== undefined && !reportBroken(logger, failure.error)) {
+    if (failure !== undefined && !reportBroken(failStop, failure.error)) {
       const cause = errorText(failure.error);
       this.#seldom.warn(
         'compacted',
@@ -293,7 +291,7 @@ export class Uploader {
     try {
       await writer.sweeper.sweep(writer.manifest!);
     } catch (error) {
-      if (this.#tenure !== tenure || reportBroken(this.#deps.logger, error)) return;
+      if (this.#tenure !== tenure || reportBroken(this.#deps.failStop, error)) return;
       this.#seldom.warn('sweep', `old objects cannot be removed from the bucket (${errorText(error)}); tried again`);
     } finally {
       tenure.isSweeping = false;
@@ -302,7 +300,7 @@ export class Uploader {
 
   /** Notes a failure, and returns the time until the next try. */
   #failed(tenure: Tenure, error: unknown): number {
-    const { bucket, clock, config, logger } = this.#deps;
+    const { bucket, clock, config, logger, findings } = this.#deps;
     const count = (tenure.failure?.count ?? 0) + 1;
     tenure.failure = { error, count };
     if (error instanceof Deposed) {
@@ -314,15 +312,15 @@ export class Uploader {
     }
     if (error instanceof Refusal) {
       const text = `This broker has no backup. It does not write to ${bucket.url}, because ${error.message}.`;
-      clearFinding(logger, 'backup-failing');
-      raiseFinding(logger, { id: 'backup-refused', severity: 'warning', text, advice: error.advice });
+      findings.clear('backup-failing');
+      findings.raise({ id: 'backup-refused', severity: 'warning', text, advice: error.advice });
       return this.#roundMs * REFUSED_ROUNDS;
     }
     const fault = faultOf(error);
     // A short outage is reported only once the backup is further behind than its limit.
     if (fault !== 'away' || clock.now() - tenure.completeMs > config.gantryBucketMaxLagMillis) {
       const text = `The backup to ${bucket.url} fails: ${errorText(error)}.`;
-      raiseFinding(logger, { id: 'backup-failing', severity: 'warning', text, advice: adviceOn(error, bucket) });
+      findings.raise({ id: 'backup-failing', severity: 'warning', text, advice: adviceOn(error, bucket) });
     }
     return backOffMs(count, {
       ...BackOffs.STEADY,

@@ -7,14 +7,14 @@
 // finds them there.
 
 import {
-  clearFinding,
   countOf,
   errorText,
+  type FailStop,
+  type Findings,
   GantryError,
   innerMap,
   isRecord,
   type JsonObject,
-  raiseFinding,
   reportBroken,
   type Timer,
   toJson,
@@ -52,6 +52,8 @@ const INDEX_ROUNDING_MS = 1000;
 const MAX_CANDIDATES = 1024;
 
 export interface JavaTierDependencies extends DiskDependencies {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   readonly config: TierSettings;
   readonly store: Pick<MessageStore, 'config' | 'older' | 'watchLog'>;
   /** Returns the attribute reserve.time of a topic, if it has one. */
@@ -109,12 +111,12 @@ export class JavaTier implements OlderMessages {
 
   /** Adds the tier to the store's sources of older messages. @throws GantryError CONFIG_FILE, IO. */
   static async open(deps: JavaTierDependencies): Promise<JavaTier> {
-    const { clock, logger, store } = deps;
+    const { clock, failStop, store } = deps;
     const tier = new JavaTier(deps);
     await tier.#expire();
     store.older.add(tier);
     store.watchLog({ topicDeleted: (topic) => tier.#forget(topic), deletionUndone: (topic) => tier.#restore(topic) });
-    tier.#timer = clock.every(EXPIRY_MS, () => void tier.#expire().catch((error) => reportBroken(logger, error)));
+    tier.#timer = clock.every(EXPIRY_MS, () => void tier.#expire().catch((error) => reportBroken(failStop, error)));
     return tier;
   }
 
@@ -134,7 +136,7 @@ export class JavaTier implements OlderMessages {
    * @throws FieldError, GantryError IO, DISK_FULL
    */
   async adopt(copy: JsonObject): Promise<void> {
-    const { config, fs, logger, store } = this.#deps;
+    const { config, fs, findings, store } = this.#deps;
     if (!isRecord(copy['list'])) return;
     const list = listOf(fs, copy['list'] as JsonObject, config);
     if (this.#list.json !== undefined) {
@@ -149,7 +151,7 @@ export class JavaTier implements OlderMessages {
     this.#saveNote();
     new StateFile(fs, tierListPath(store.config.storePathRootDir), 'if missing').save(toJson(list.json));
     this.#serve(list);
-    for (const id of ['java-tier', 'java-tier-unreadable']) clearFinding(logger, id, 'list');
+    for (const id of ['java-tier', 'java-tier-unreadable']) findings.clear(id, 'list');
     await this.#expire();
   }
 
@@ -211,7 +213,7 @@ export class JavaTier implements OlderMessages {
 
   /** Hides what has expired, and tells `doctor` what is left. */
   async #expire(): Promise<void> {
-    const { clock, config, logger, reserveHours } = this.#deps;
+    const { clock, config, findings, reserveHours } = this.#deps;
     if (this.#list.json === undefined) return this.#lacksList();
     let [messages, lastExpiry] = [0, 0];
     let failure: unknown;
@@ -231,7 +233,7 @@ export class JavaTier implements OlderMessages {
     }
     if (failure !== undefined) this.#unreadable(failure);
     const until = lastExpiry < 8.64e15 ? `, the last until ${new Date(lastExpiry).toISOString()}` : '';
-    raiseFinding(logger, {
+    findings.raise({
       id: 'java-tier',
       severity: 'note',
       text:
@@ -243,15 +245,15 @@ export class JavaTier implements OlderMessages {
           ? 'To keep them longer than fileReservedTime, set gantryBucket.'
           : 'Remove messageStorePlugIn from the settings, and the files below tieredStoreFilePath.',
     });
-    if (messages === 0) clearFinding(logger, 'java-tier-unreadable');
+    if (messages === 0) findings.clear('java-tier-unreadable');
   }
 
   /** Without the list, nothing is known about the tier's files. So nobody may be advised to remove them. */
   #lacksList(): void {
-    const { config, fs, logger, store } = this.#deps;
+    const { config, fs, findings, store } = this.#deps;
     const [folder, path] = [`${tierFolder(config)}/${config.brokerName}`, tierListPath(store.config.storePathRootDir)];
     const hasFiles = fs.stat(folder) !== undefined;
-    raiseFinding(logger, {
+    findings.raise({
       id: hasFiles ? 'java-tier-unreadable' : 'java-tier',
       subject: 'list',
       severity: hasFiles ? 'error' : 'note',
@@ -290,7 +292,7 @@ export class JavaTier implements OlderMessages {
   }
 
   #unreadable(error: unknown): void {
-    const { clock, fs, logger } = this.#deps;
+    const { clock, fs, findings } = this.#deps;
     // Consumers retry several times a second, and the count costs a system call for each file.
     if (clock.monotonic() - this.#countedAtMs < EXPIRY_MS / 2) return;
     this.#countedAtMs = clock.monotonic();
@@ -299,7 +301,7 @@ export class JavaTier implements OlderMessages {
       fs,
       served.flatMap(({ listed }): Segment[] => [...listed.log, ...listed.units]),
     );
-    raiseFinding(logger, {
+    findings.raise({
       id: 'java-tier-unreadable',
       severity: 'error',
       text: `The tier that Java wrote ${lacking ?? `cannot be read: ${errorText(error)}`}. Consumers of its messages wait.`,
@@ -310,7 +312,7 @@ export class JavaTier implements OlderMessages {
   }
 
   #damaged(what: string): void {
-    raiseFinding(this.#deps.logger, {
+    this.#deps.findings.raise({
       id: 'java-tier-damaged',
       subject: what,
       severity: 'warning',

@@ -1,7 +1,7 @@
 // A shorter retention takes effect in the bucket only after a grace period, so that a slip can be undone. The times that
 // are in force are a part of the catalog. So the period outlasts a restart, a failover and a restore with other settings.
 
-import { clearFinding, durationText, type Logger, raiseFinding, timeText } from '../../common/index.ts';
+import { durationText, type Findings, timeText } from '../../common/index.ts';
 import { type Limit, nextLimit } from '../../store/index.ts';
 import type { Catalog } from '../cold/index.ts';
 
@@ -36,7 +36,7 @@ export function nextKept(catalog: Catalog, specs: Specs): Map<string, Limit> | u
 }
 
 /** Tells `doctor` what will go when a grace period ends. The finding ends by itself `forMs` after the last call. */
-export function reportShortened(logger: Logger, { kept }: Catalog, graceMs: number, forMs: number): void {
+export function reportShortened(findings: Findings, { kept }: Catalog, graceMs: number, forMs: number): void {
   const lines = [...kept].flatMap(([name, { value, lowered }]) => {
     if (lowered === undefined) return [];
     const atMs = lowered.sinceMs + graceMs;
@@ -44,8 +44,8 @@ export function reportShortened(logger: Logger, { kept }: Catalog, graceMs: numb
     const times = `${durationText(lowered.value)} instead of ${durationText(value)}`;
     return `From ${timeText(atMs)} on, the bucket keeps ${what} for ${times}. The messages from before ${timeText(atMs - lowered.value)} are then deleted for good, unless the disk still has them.`;
   });
-  if (lines.length === 0) return clearFinding(logger, FINDING);
-  raiseFinding(logger, {
+  if (lines.length === 0) return findings.clear(FINDING);
+  findings.raise({
     id: FINDING,
     severity: 'note',
     text: lines.join(' '),

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { CollectingLogger, FakeClock, SeededRandom } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, onlyLogging, SeededRandom } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../io/index.ts';
 import { hostField } from '../../message/index.ts';
 import { MessageStore, PutMessageStatus, PutRequest, PutResult } from '../../store/index.ts';
@@ -51,7 +51,14 @@ export class Origin {
       return JSON.stringify(Object.fromEntries([...topics].map((one) => [one, { 0: store.maxOffsetInQueue(one, 0) }])));
     };
     const uploader = new Uploader({
-      ...{ bucket, store, fs, clock, random: new SeededRandom(bucket.counts.puts), logger: new CollectingLogger() },
+      ...{
+        bucket,
+        store,
+        fs,
+        clock,
+        random: new SeededRandom(bucket.counts.puts),
+        ...onlyLogging(new CollectingLogger()),
+      },
       config: { brokerClusterName: 'c', brokerName: 'b', gantryBucketMaxLagMillis: maxLagMs, gantryBucketTakeOver },
       term: () => 0,
       tables: () => {

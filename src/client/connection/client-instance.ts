@@ -8,6 +8,7 @@
 import {
   type Clock,
   errorText,
+  type FailStop,
   GantryError,
   type Logger,
   type Random,
@@ -79,6 +80,7 @@ export class ClientInstance {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly failStop: FailStop;
   /** Logs warnings that would otherwise repeat every second. */
   readonly repeated: RepeatedLog;
   /** Warns about a harmless mistake in the arguments of a call. A text that repeats is logged once a minute. */
@@ -123,6 +125,7 @@ export class ClientInstance {
     this.clock = settings.clock;
     this.random = settings.random;
     this.logger = settings.logger;
+    this.failStop = settings.failStop;
     this.repeated = new RepeatedLog(settings.logger, settings.clock);
     this.events = new Events(settings.logger);
     this.replies = new PendingReplies(settings.clock);
@@ -219,8 +222,8 @@ export class ClientInstance {
   }
 
   #openList(): NameServerList {
-    const { clock, logger, namesrvAddrs } = this.settings;
-    this.#ownList = new NameServerList(namesrvAddrs, { clock, logger, isQuietWhileEmpty: true });
+    const { clock, logger, findings, namesrvAddrs } = this.settings;
+    this.#ownList = new NameServerList(namesrvAddrs, { clock, logger, findings, isQuietWhileEmpty: true });
     void this.#ownList.refresh();
     return this.#ownList;
   }

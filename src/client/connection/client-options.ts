@@ -4,12 +4,15 @@ import { homedir, networkInterfaces } from 'node:os';
 import {
   type Clock,
   checkFields,
+  type FailStop,
+  type Findings,
   GantryError,
   guardedClock,
   guardedLogger,
   is,
   type Logger,
   lookupOf,
+  ownerReporters,
   type Random,
   type Rule,
   type Rules,
@@ -17,7 +20,6 @@ import {
   splitEntries,
   systemClock,
   systemRandom,
-  withFailStop,
 } from '../../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import { type Zone, zoneIn } from '../../protocol/index.ts';
@@ -70,6 +72,10 @@ export interface ClientOptions extends SecurityOptions {
   localOffsetStoreDir?: string;
   /** Gets the client's log lines. By default, warnings and errors go to standard error. */
   logger?: Logger;
+  /** @internal */
+  readonly findings?: Findings | undefined;
+  /** @internal */
+  readonly failStop?: FailStop | undefined;
   /** Tests can pass a clock of their own. The default is the system's. */
   clock?: Clock;
   /** Tests can pass a source of random numbers. The default is the system's. */
@@ -113,6 +119,8 @@ export const CLIENT_RULES: Rules<ClientOptions> = {
   persistConsumerOffsetIntervalMs: INTERVAL,
   localOffsetStoreDir: is.harmless(is.text),
   logger: LOGGER,
+  findings: is.orUnset(is.having('the findings of a server', 'raise')),
+  failStop: is.orUnset(is.having('the FailStop of a server', 'fail')),
   clock: is.having('a clock', 'now', 'monotonic', 'after', 'every', 'soon'),
   random: is.having('a source of random numbers', 'int'),
   fs: is.harmless(is.having('a FileSystem', 'open', 'rename')),
@@ -134,6 +142,8 @@ export function clientOptionsIn(options: ClientOptions): ClientOptions {
 type Converted = keyof SecurityOptions | keyof Zone | 'namesrvAddr' | 'instanceName' | 'network';
 
 export interface ClientSettings extends ClientSecurity, Zone, Required<Omit<ClientOptions, Converted>> {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   /** The entries of `namesrvAddr`. Some may still have to be looked up. */
   namesrvAddrs: string[];
   instanceName: string | undefined;
@@ -177,7 +187,7 @@ export function localAddress(): string {
 export function clientSettings(given: ClientOptions, hasList = false): ClientSettings {
   const warn = (text: string): void => loggerIn(given).warn(text);
   const options = checkFields(given, CLIENT_RULES, { what: 'the options of a ClientInstance', warn });
-  const logger = withFailStop(guardedLogger(options.logger ?? stderrLogger));
+  const { logger, findings, failStop } = ownerReporters(options, guardedLogger(options.logger ?? stderrLogger));
   const { zone, zoneMode } = zoneIn(process.env);
   return {
     namesrvAddrs: hasList ? [] : parseNamesrvAddr(options.namesrvAddr ?? process.env['NAMESRV_ADDR']),
@@ -192,7 +202,9 @@ export function clientSettings(given: ClientOptions, hasList = false): ClientSet
     persistConsumerOffsetIntervalMs: options.persistConsumerOffsetIntervalMs ?? 5000,
     localOffsetStoreDir: options.localOffsetStoreDir ?? `${homedir()}/.rocketmq_offsets`,
     logger,
-    clock: guardedClock(logger, options.clock ?? systemClock),
+    findings,
+    failStop,
+    clock: guardedClock(failStop, options.clock ?? systemClock),
     random: options.random ?? systemRandom,
     fs: options.fs ?? nodeFileSystem,
     network: options.network,

@@ -104,7 +104,7 @@ export abstract class Closable<Own extends EventName = never> {
     const { timeoutMs = READINESS_TIMEOUT_MS, waitMs = 0 } = checkFields(options, READINESS_RULES, check);
     let result: Readiness | undefined;
     const isDecided = async (): Promise<boolean> => {
-      const failure = this.#client.logger.failStop?.failure;
+      const failure = this.#client.failStop.failure;
       if (this.#removers === undefined || failure !== undefined) {
         const text = failure?.message ?? 'the client is not started, or is closed';
         result = { ready: false, problems: [{ code: 'not-running', text }] };

@@ -1,10 +1,11 @@
 // Runs the listener calls of a consumer, at most `limit` at a time. The others wait in order of arrival.
 
-import { errorText, Fifo, type Logger, reportBroken } from '../../common/index.ts';
+import { errorText, type FailStop, Fifo, type Logger, reportBroken } from '../../common/index.ts';
 
 export class CallPool<T> {
   readonly #limit: number;
   readonly #logger: Logger;
+  readonly #failStop: FailStop;
   readonly #call: (task: T) => Promise<void>;
   readonly #waiting = new Fifo<T>();
   #running = 0;
@@ -12,8 +13,9 @@ export class CallPool<T> {
   #idle: Array<() => void> = [];
 
   /** `call` rejects only for a bug of ours. After a broken invariant, no further call begins. */
-  constructor(limit: number, logger: Logger, call: (task: T) => Promise<void>) {
+  constructor(limit: number, logger: Logger, failStop: FailStop, call: (task: T) => Promise<void>) {
     this.#logger = logger;
+    this.#failStop = failStop;
     this.#limit = limit;
     this.#call = call;
   }
@@ -38,12 +40,12 @@ export class CallPool<T> {
   }
 
   #pump(): void {
-    while (this.#running < this.#limit && this.#logger.failStop?.failure === undefined) {
+    while (this.#running < this.#limit && this.#failStop.failure === undefined) {
       const task = this.#waiting.shift();
       if (task === undefined) return;
       this.#running++;
       const call = this.#call(task).catch((error: unknown) => {
-        if (!reportBroken(this.#logger, error)) this.#logger.error(`a listener call failed: ${errorText(error)}`);
+        if (!reportBroken(this.#failStop, error)) this.#logger.error(`a listener call failed: ${errorText(error)}`);
       });
       void call.finally(() => {
         this.#running--;

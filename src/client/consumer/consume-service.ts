@@ -1,7 +1,7 @@
 // Calls the listener, with many calls running concurrently, and sends back the messages that it could not consume.
 // RocketMQ calls this ConsumeMessageConcurrentlyService.
 
-import { errorText, SLOW_RETRY_MS, type Timer } from '../../common/index.ts';
+import { errorText, type FailStop, SLOW_RETRY_MS, type Timer } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
@@ -41,6 +41,7 @@ const MAX_EXPIRED_AT_ONCE = 16;
 const EXPIRED_DELAY_LEVEL = 3;
 
 export interface ConsumeServiceOptions extends ListenerOptions {
+  readonly failStop: FailStop;
   listener: MessageListener;
   /** A message is sent back after this many ms, even if its listener still runs. */
   consumeTimeoutMs: number;
@@ -64,7 +65,7 @@ export class ConsumeService {
 
   constructor(options: ConsumeServiceOptions) {
     this.#options = options;
-    this.#pool = new CallPool(options.concurrency, options.logger, (task) => this.#run(task));
+    this.#pool = new CallPool(options.concurrency, options.logger, options.failStop, (task) => this.#run(task));
     this.calls = new ListenerCalls({
       ...options,
       success: 'CONSUME_SUCCESS',

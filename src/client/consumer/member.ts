@@ -151,7 +151,7 @@ export abstract class Member implements GroupConsumer {
   /** @throws GantryError CLIENT_STATE */
   checkRunning(): void {
     this.checkOpen();
-    const failure = this.client.logger.failStop?.failure;
+    const failure = this.client.failStop.failure;
     if (failure !== undefined) throw failure;
     if (!this.isRunning()) throw new GantryError('CLIENT_STATE', 'the consumer is not started');
   }

@@ -6,7 +6,7 @@
 // forgets the lock, and another member may consume from the queue. So this member then drops the messages that it
 // holds, and takes the queue again from the saved offset.
 
-import { type Clock, errorText, groupBy, type Timer, type Warn } from '../../common/index.ts';
+import { type Clock, errorText, type FailStop, groupBy, type Timer, type Warn } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
@@ -51,6 +51,7 @@ const MAX_SUSPEND_MS = 30_000;
 
 /** Listener calls that run at the same time are each for a different queue. */
 export interface OrderlyServiceOptions extends ListenerOptions {
+  readonly failStop: FailStop;
   listener: OrderlyListener;
   suspendMs: number;
   /** After this many retries a message becomes a dead letter. */
@@ -79,7 +80,7 @@ export class OrderlyService {
 
   constructor(options: OrderlyServiceOptions) {
     this.#options = options;
-    this.#pool = new CallPool(options.concurrency, options.logger, (taken) => this.#turn(taken));
+    this.#pool = new CallPool(options.concurrency, options.logger, options.failStop, (taken) => this.#turn(taken));
     this.calls = new ListenerCalls({
       ...options,
       success: 'SUCCESS',

@@ -80,7 +80,7 @@ export class PopService {
   constructor(client: ClientInstance, options: PopServiceOptions) {
     this.#client = client;
     this.#options = options;
-    this.#pool = new CallPool(options.concurrency, client.logger, async (task) => {
+    this.#pool = new CallPool(options.concurrency, client.logger, client.failStop, async (task) => {
       await this.#run(task);
       task.from.waiting -= task.messages.length;
     });

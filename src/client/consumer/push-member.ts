@@ -62,7 +62,7 @@ export class PushMember extends QueueMember {
     const inOrder = options.orderlyListener !== undefined;
     const limits = inOrder ? { ...options, consumeConcurrentlyMaxSpan: Number.MAX_SAFE_INTEGER } : options;
     super(client, limits, { withSubscription: false, suspendMs: SUSPEND_MS }, events);
-    const { clock, logger } = client;
+    const { clock, logger, failStop } = client;
     this.#clock = clock;
     this.#concurrency = options.concurrency ?? 20;
     this.#closeTimeoutMs = options.closeTimeoutMs ?? 10_000;
@@ -89,6 +89,7 @@ export class PushMember extends QueueMember {
       stalls: this.#stalls,
       clock,
       logger,
+      failStop,
     };
     if (options.orderlyListener !== undefined) {
       this.#orderly = new OrderlyService({

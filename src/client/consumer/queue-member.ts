@@ -63,13 +63,18 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
   constructor(client: ClientInstance, options: QueueMemberOptions, manner: PullManner, events: Events) {
     super(client, options.group);
     this.#events = events;
-    const { clock, logger, settings, clientId } = client;
+    const { clock, logger, failStop, settings, clientId } = client;
     this.messageModel = options.messageModel ?? 'CLUSTERING';
     this.from = options.consumeFromWhere ?? 'CONSUME_FROM_LAST_OFFSET';
     this.#timestamp = options.consumeTimestamp ?? clock.now() - HALF_HOUR_MS;
     this.localOffsets =
       this.messageModel === 'BROADCASTING'
-        ? new LocalOffsetStore(settings.fs, logger, `${settings.localOffsetStoreDir}/${clientId}/${this.group}`)
+        ? new LocalOffsetStore(
+            settings.fs,
+            logger,
+            failStop,
+            `${settings.localOffsetStoreDir}/${clientId}/${this.group}`,
+          )
         : undefined;
     this.store = this.localOffsets ?? new BrokerOffsetStore(client, this.group);
     this.rebalancer = new Rebalancer(client, this);

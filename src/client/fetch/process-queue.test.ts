@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { FakeClock, silentLogger } from '../../common/index.ts';
+import { FakeClock, NO_FAIL_STOP } from '../../common/index.ts';
 import { storedMessage } from '../client.test.support.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { ProcessQueue } from './process-queue.ts';
@@ -13,7 +13,10 @@ function message(queueOffset: number, body = 'x'): ReceivedMessage {
 }
 
 function filled(...offsets: number[]): { taken: ProcessQueue; messages: ReceivedMessage[] } {
-  const taken = new ProcessQueue(queue, offsets[0] ?? 0, { clock: new FakeClock(), logger: silentLogger });
+  const taken = new ProcessQueue(queue, offsets[0] ?? 0, {
+    clock: new FakeClock(),
+    failStop: NO_FAIL_STOP,
+  });
   const messages = offsets.map((offset) => message(offset));
   taken.put(messages);
   return { taken, messages };
@@ -53,7 +56,7 @@ test('offsets that were put before are repeats and are left out', () => {
 });
 
 test('count and bytes follow what is in hand', () => {
-  const taken = new ProcessQueue(queue, 0, { clock: new FakeClock(), logger: silentLogger });
+  const taken = new ProcessQueue(queue, 0, { clock: new FakeClock(), failStop: NO_FAIL_STOP });
   const messages = [message(0, 'ab'), message(1, 'cde')];
   taken.put(messages);
   assert.equal(taken.bytes, 5);

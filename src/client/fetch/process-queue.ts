@@ -4,7 +4,7 @@
 // For example, offsets 10 to 14 are pulled, and 11 and 13 are consumed. The queue then holds 10, 12 and 14, and
 // removing 10 returns 12 as the offset to save.
 
-import { assert, type Clock, type Logger } from '../../common/index.ts';
+import { assert, type Clock, type FailStop } from '../../common/index.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 
@@ -44,10 +44,10 @@ export class ProcessQueue {
   #lastOffset = -1;
   /** All messages below this offset have left the queue. It only grows. */
   #doneBelow = 0;
-  readonly #logger: Logger;
+  readonly #failStop: FailStop;
 
-  constructor(queue: MessageQueue, nextOffset: number, { clock, logger }: { clock: Clock; logger: Logger }) {
-    this.#logger = logger;
+  constructor(queue: MessageQueue, nextOffset: number, { clock, failStop }: { clock: Clock; failStop: FailStop }) {
+    this.#failStop = failStop;
     this.queue = queue;
     this.nextOffset = nextOffset;
     this.lastPullAt = clock.monotonic();
@@ -148,7 +148,7 @@ export class ProcessQueue {
   #checkOrder(): void {
     const lowest = this.#held.size === 0 ? this.#lastOffset + 1 : this.firstOffset;
     const isInOrder = this.#doneBelow <= lowest && lowest <= this.#lastOffset + 1;
-    assert(isInOrder, 'the offsets that a consumer holds are out of order', this.#logger);
+    assert(isInOrder, 'the offsets that a consumer holds are out of order', this.#failStop);
     this.#doneBelow = lowest;
   }
 

@@ -113,7 +113,7 @@ export class PullLoop {
     try {
       while (this.#goesOn(taken)) await this.#turn(taken, idle);
     } catch (error) {
-      if (reportBroken(this.#client.logger, error)) return;
+      if (reportBroken(this.#client.failStop, error)) return;
       this.#client.logger.error(`the pull loop of ${queueText(taken.queue)} ended: ${errorText(error)}`);
     }
   }

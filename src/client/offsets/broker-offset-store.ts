@@ -50,7 +50,7 @@ export class BrokerOffsetStore extends OffsetStore {
   }
 
   async persist(queues: Iterable<MessageQueue>, confirm: boolean): Promise<void> {
-    if (this.#client.logger.failStop?.failure !== undefined) return;
+    if (this.#client.failStop.failure !== undefined) return;
     const saves: Array<Promise<void>> = [];
     for (const queue of queues) {
       this.#forgetChange(queue);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger } from '../../common/index.ts';
+import { CollectingLogger, NO_FAIL_STOP } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import { LocalOffsetStore } from './local-offset-store.ts';
 
@@ -14,7 +14,7 @@ function open(fs = new MemoryFileSystem()): {
   store: LocalOffsetStore;
 } {
   const logger = new CollectingLogger();
-  return { fs, logger, store: new LocalOffsetStore(fs, logger, FOLDER) };
+  return { fs, logger, store: new LocalOffsetStore(fs, logger, NO_FAIL_STOP, FOLDER) };
 }
 
 test('what was persisted is found again, in the form of the Java client', async () => {

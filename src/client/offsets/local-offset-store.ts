@@ -4,7 +4,7 @@
 // Unlike in RocketMQ, further members with the same client id use offsets-2.json and so on, and the field `gantrySince`
 // holds the time from which the member has read each topic.
 
-import { errorText, isRecord, type JsonObject, type Logger, toJsonBytes } from '../../common/index.ts';
+import { errorText, type FailStop, isRecord, type JsonObject, type Logger, toJsonBytes } from '../../common/index.ts';
 import { type FileSystem, loadSaved, saveDurably } from '../../io/index.ts';
 import { jsonNumber, queueEntries, queueMap } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
@@ -15,6 +15,7 @@ import { takeWorkerSlot, type WorkerSlot } from './worker-slot.ts';
 export class LocalOffsetStore extends OffsetStore {
   readonly #fs: FileSystem;
   readonly #logger: Logger;
+  readonly #failStop: FailStop;
   readonly #folder: string;
   /** The offsets that are in the file. */
   readonly #saved = new OffsetTable();
@@ -25,10 +26,11 @@ export class LocalOffsetStore extends OffsetStore {
   #loaded = false;
   #dirty = false;
 
-  constructor(fs: FileSystem, logger: Logger, folder: string) {
+  constructor(fs: FileSystem, logger: Logger, failStop: FailStop, folder: string) {
     super();
     this.#fs = fs;
     this.#logger = logger;
+    this.#failStop = failStop;
     this.#folder = folder;
   }
 
@@ -80,7 +82,7 @@ export class LocalOffsetStore extends OffsetStore {
   }
 
   async persist(queues: Iterable<MessageQueue>, _confirm: boolean): Promise<void> {
-    if (this.#logger.failStop?.failure !== undefined) return;
+    if (this.#failStop.failure !== undefined) return;
     try {
       this.#load();
       for (const queue of queues) {

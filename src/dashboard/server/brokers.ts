@@ -154,11 +154,19 @@ export class Brokers {
   }
 
   #clientOf({ credentials }: Visitor): RemotingClient {
-    const { logger, peerClock: clock, tls } = this.#deployment;
+    const { logger, findings, failStop, peerClock: clock, tls } = this.#deployment;
     const key = JSON.stringify(credentials ?? null);
     const client =
       this.#clients.get(key) ??
-      new RemotingClient({ clock, logger, tls, credentials, limits: { frameLimit: MAX_ANSWER_BYTES } });
+      new RemotingClient({
+        clock,
+        logger,
+        findings,
+        failStop,
+        tls,
+        credentials,
+        limits: { frameLimit: MAX_ANSWER_BYTES },
+      });
     this.#clients.delete(key);
     this.#clients.set(key, client);
     if (this.#clients.size > MAX_CLIENTS) {

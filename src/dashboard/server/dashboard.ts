@@ -4,7 +4,7 @@
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import type { AuthConfig } from '../../auth/index.ts';
 import type { Broker } from '../../broker/index.ts';
-import { type BaseDependencies, type Clock, errorText, GantryError } from '../../common/index.ts';
+import { type BaseDependencies, type Clock, errorText, GantryError, type SharedReporters } from '../../common/index.ts';
 import { addressText, type Credentials, type Tls } from '../../remoting/index.ts';
 import { RateHistory } from './rate-history.ts';
 import type { Site } from './site.ts';
@@ -27,7 +27,7 @@ export interface ClusterReach {
 export type DashboardOptions = PortOptions &
   ({ readonly broker: Broker } | { readonly broker?: undefined; readonly cluster: ClusterReach });
 
-export interface PortOptions extends BaseDependencies {
+export interface PortOptions extends BaseDependencies, SharedReporters {
   readonly host: string;
   readonly port: number;
   /** Browsers may use these host names, besides IP addresses and localhost. */

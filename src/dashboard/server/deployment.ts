@@ -4,7 +4,15 @@
 import { AccessControl, RemoteAccounts } from '../../auth/index.ts';
 import type { Broker } from '../../broker/index.ts';
 import { AdminRequests } from '../../client/index.ts';
-import { type Clock, GantryError, type Logger } from '../../common/index.ts';
+import {
+  type Clock,
+  type FailStop,
+  type Findings,
+  GantryError,
+  type Logger,
+  type Reporters,
+  reportersOf,
+} from '../../common/index.ts';
 import {
   type ExtFields,
   type Invoke,
@@ -28,6 +36,8 @@ export interface Deployment {
   readonly access: AccessControl;
   readonly tls: Tls;
   readonly logger: Logger;
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   /** Measures the waits for other servers. */
   readonly peerClock: Clock;
   /**
@@ -42,17 +52,21 @@ export interface Deployment {
 }
 
 export function deploymentOf(options: DashboardOptions): Deployment {
-  return options.broker === undefined ? standalone(options.cluster, options.logger) : besideBroker(options.broker);
+  return options.broker === undefined
+    ? standalone(options.cluster, reportersOf(options))
+    : besideBroker(options.broker);
 }
 
 function besideBroker(broker: Broker): Deployment {
-  const { clock, config, logger, peerClock, reach } = broker.internals;
+  const { clock, config, logger, findings, failStop, peerClock, reach } = broker.internals;
   return {
     broker,
     clusterName: config.brokerClusterName,
     access: broker.access,
     tls: broker.server.tls,
     logger,
+    findings,
+    failStop,
     peerClock,
     requests: new AdminRequests(withLoopback(broker, impatient(reach.invoke))),
     now: () => clock.now(),
@@ -61,9 +75,17 @@ function besideBroker(broker: Broker): Deployment {
   };
 }
 
-function standalone(cluster: ClusterReach, logger: Logger): Deployment {
+function standalone(cluster: ClusterReach, { logger, findings, failStop }: Reporters): Deployment {
   const { auth, clock, clusterName, credentials, nameServers, tls } = cluster;
-  const client = new RemotingClient({ clock, logger, tls, credentials, limits: { frameLimit: MAX_ANSWER_BYTES } });
+  const client = new RemotingClient({
+    clock,
+    logger,
+    findings,
+    failStop,
+    tls,
+    credentials,
+    limits: { frameLimit: MAX_ANSWER_BYTES },
+  });
   const invoke = impatient((...request) => client.invoke(...request));
   const requests = new AdminRequests(invoke);
 
@@ -95,6 +117,8 @@ function standalone(cluster: ClusterReach, logger: Logger): Deployment {
     access: new AccessControl(auth, accounts, { clock, logger }),
     tls,
     logger,
+    findings,
+    failStop,
     peerClock: clock,
     requests,
     now: () => clock.now(),

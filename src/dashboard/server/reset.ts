@@ -22,7 +22,7 @@ import { STOPPED } from './roster.ts';
  */
 export async function reset(call: SiteCall): Promise<Reset> {
   const { input, roll, deployment, visitor } = call;
-  const { broker, logger, peerClock: clock, tls } = deployment;
+  const { broker, logger, findings, failStop, peerClock: clock, tls } = deployment;
   const group = input.required('group');
   const topic = input.required('topic');
   visitor.requireChange('Update', 'Group', group);
@@ -42,7 +42,7 @@ export async function reset(call: SiteCall): Promise<Reset> {
       409,
       `There is no answer from ${silent.broker}: ${silent.reason}. Wait for it, or name one broker.`,
     );
-  const client = new RemotingClient({ clock, logger, tls, credentials: visitor.credentials });
+  const client = new RemotingClient({ clock, logger, findings, failStop, tls, credentials: visitor.credentials });
   try {
     const invoke: Invoke = (...request) => client.invoke(...request);
     const requests = new AdminRequests(broker === undefined ? invoke : withLoopback(broker, invoke));

@@ -1,6 +1,15 @@
 // Builds queues and index from the log into a new folder, with the broker's own dispatcher.
 
-import { type Clock, CollectingLogger, GantryError, nextTurn, promised, silentLogger } from '../../common/index.ts';
+import {
+  type Clock,
+  CollectingLogger,
+  GantryError,
+  NO_FAIL_STOP,
+  nextTurn,
+  onlyLogging,
+  promised,
+  silentLogger,
+} from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
 import { Verify } from '../../message/index.ts';
 import {
@@ -104,7 +113,7 @@ async function build(input: BuildInput, choice: DerivedChoice, old: Old): Return
   try {
     const dispatcher = new LogDispatcher({
       clock,
-      logger,
+      ...onlyLogging(logger),
       kinds,
       index,
       multiDispatch: config.enableMultiDispatch,
@@ -173,7 +182,7 @@ async function openQueues(
   const { kinds = ['file'] } = choice;
   const config = { ...given, storePathRootDir: target };
   const cache = new ReadCache(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), CQ_UNIT_BYTES, CQ_UNIT_BYTES);
-  const common = { fs, clock, logger: silentLogger, cache };
+  const common = { fs, clock, logger: silentLogger, failStop: NO_FAIL_STOP, cache };
   const plain = new ConsumeQueueStore({
     ...common,
     root: `${target}/consumequeue`,
@@ -194,6 +203,7 @@ function openIndex({ fs, clock, config, target }: BuildInput, logger: Collecting
     fs,
     clock,
     logger,
+    failStop: NO_FAIL_STOP,
     path,
     layout,
     lastExitClean: true,

@@ -5,7 +5,13 @@
 // so a new master is used moments after it has registered. RocketMQ's proxy waits for its next poll of the routes.
 
 import { ClientInstance, type SecurityOptions } from '../../client/index.ts';
-import { type BaseDependencies, type Clock, GantryError, type Random } from '../../common/index.ts';
+import {
+  type BaseDependencies,
+  type Clock,
+  GantryError,
+  type Random,
+  type SharedReporters,
+} from '../../common/index.ts';
 import type { NameServerSource } from '../../discovery/index.ts';
 import { isQuotaRemark } from '../../protocol/index.ts';
 import {
@@ -24,7 +30,7 @@ import { briefly } from './briefly.ts';
 import type { Presence, Queue } from './brokers.ts';
 import { Isolation, type ListedMaster } from './isolation.ts';
 
-export interface ClusterReach extends BaseDependencies, SecurityOptions {
+export interface ClusterReach extends BaseDependencies, SecurityOptions, SharedReporters {
   readonly namesrvAddr: string;
   /** If this list is given, it is used instead of `namesrvAddr`. The caller is responsible for stopping it. */
   readonly nameServers?: NameServerSource | undefined;
@@ -68,7 +74,19 @@ export class Cluster {
   readonly #failedAt = new Map<string, number>();
 
   constructor(reach: ClusterReach) {
-    const { clock, clusterName, credentials, logger, nameServers, namesrvAddr, random, refreshMs, tls } = reach;
+    const {
+      clock,
+      clusterName,
+      credentials,
+      logger,
+      findings,
+      failStop,
+      nameServers,
+      namesrvAddr,
+      random,
+      refreshMs,
+      tls,
+    } = reach;
     this.name = clusterName;
     this.#clock = clock;
     this.client = new ClientInstance(
@@ -81,6 +99,8 @@ export class Cluster {
         clock,
         random,
         logger,
+        findings,
+        failStop,
         pollNameServerIntervalMs: refreshMs,
       },
       { nameServers },

@@ -3,13 +3,15 @@
 
 import { AccessControl, type AuthConfig, authConfigOf, RemoteAccounts } from '../../auth/index.ts';
 import {
+  type FailStop,
+  type Findings,
+  keptFindings,
   type Logger,
   memoryLimit,
-  raiseFinding,
+  reportersOf,
   SeldomWarning,
   type StandingFinding,
   type Timer,
-  withFindings,
 } from '../../common/index.ts';
 import { budgetFor, MemoryBudget, RequestCode } from '../../remoting/index.ts';
 import { defaultProxyConfig, type ProxyConfig } from '../proxy-config.ts';
@@ -54,6 +56,8 @@ export interface ClusterOptions extends ClusterReach {
 export interface RelayDependencies extends LinkDependencies {
   readonly config: ProxyConfig;
   readonly logger: Logger;
+  readonly findings: Findings;
+  readonly failStop: FailStop;
 }
 
 /** Loads and opens the relay for clients of the remoting protocol. */
@@ -69,6 +73,8 @@ export class ProxyBrokers implements Brokers {
   readonly #newTopics: NewTopics | undefined;
   readonly #deps: LinkDependencies;
   readonly #logger: Logger;
+  readonly #findings: Findings;
+  readonly #failStop: FailStop;
   readonly #openRelay: OpenRelay;
   readonly #groups: Remembered<GroupInfo> | undefined;
   readonly #hasCredentials: boolean;
@@ -82,7 +88,9 @@ export class ProxyBrokers implements Brokers {
   constructor(options: ClusterOptions, openRelay: OpenRelay, own?: OwnBroker) {
     this.#openRelay = openRelay;
     const { clock, heartbeatMs, namesrvAddr, ofMembers, refreshMs } = options;
-    const logger = withFindings(options.logger, clock);
+    const reporters = reportersOf(options);
+    const { logger, failStop } = reporters;
+    const findings = keptFindings(reporters, clock);
     const cluster = own !== undefined && namesrvAddr === '' && !options.nameServers ? undefined : new Cluster(options);
     const others = cluster && { cluster, tables: new ClusterTables(cluster, own) };
     const accounts = new RemoteAccounts((code, ext) => others!.tables.askAnyBroker(code, ext), clock, logger);
@@ -91,6 +99,8 @@ export class ProxyBrokers implements Brokers {
     this.budget = own?.broker.server.budget ?? new MemoryBudget(clock, budgetFor(memoryLimit()), logger);
     this.#tables = others?.tables;
     this.#logger = logger;
+    this.#findings = findings;
+    this.#failStop = failStop;
     this.#hasCredentials = Boolean(options.credentials);
     this.#groups = others && new Remembered(clock, refreshMs, (name) => others.tables.group(name));
     const warnings = new SeldomWarning(clock, logger);
@@ -177,9 +187,9 @@ export class ProxyBrokers implements Brokers {
   }
 
   report(finding: StandingFinding): void {
-    const before = this.#logger.findings!.list().length;
-    raiseFinding(this.#logger, finding);
-    if (this.#findingsTimer !== undefined && this.#logger.findings!.list().length > before) this.#sendFindings();
+    const before = this.#findings.list().length;
+    this.#findings.raise(finding);
+    if (this.#findingsTimer !== undefined && this.#findings.list().length > before) this.#sendFindings();
   }
 
   connect(client: ClientIdentity): BrokerLink {
@@ -187,7 +197,13 @@ export class ProxyBrokers implements Brokers {
   }
 
   openRemoting(config: ProxyConfig): Promise<RemotingService> {
-    return this.#openRelay({ ...this.#deps, config, logger: this.#logger });
+    return this.#openRelay({
+      ...this.#deps,
+      config,
+      logger: this.#logger,
+      findings: this.#findings,
+      failStop: this.#failStop,
+    });
   }
 
   async close(): Promise<void> {
@@ -215,7 +231,7 @@ export class ProxyBrokers implements Brokers {
    * the findings of a proxy that runs in a process of its own.
    */
   #sendFindings(): void {
-    const findings = this.#logger.findings!.list();
+    const findings = this.#findings.list();
     if (findings.length === 0) return;
     const { client } = this.#deps.cluster!;
     const ext = { gantryFindings: JSON.stringify(findings) };

@@ -1,6 +1,6 @@
 // Defines what the handlers of calls are given.
 
-import type { BaseDependencies, Random } from '../../common/index.ts';
+import type { BaseDependencies, FailStop, Random } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
 import type { AutoRenewal } from '../clients/auto-renewal.ts';
 import type { ClientSession } from '../clients/client-session.ts';
@@ -12,6 +12,7 @@ import type { GrpcCall } from '../transport/grpc-call.ts';
 import type { InputTurns } from '../transport/input-turns.ts';
 
 export interface ProxyDependencies extends BaseDependencies {
+  readonly failStop: FailStop;
   readonly config: ProxyConfig;
   readonly random: Random;
   readonly brokers: Brokers;

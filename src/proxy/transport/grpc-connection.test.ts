@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { CollectingLogger, FakeClock } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, NO_FAIL_STOP } from '../../common/index.ts';
 import { GrpcStatus } from '../protocol/grpc-status.ts';
 import { SWEEP_MS } from './connection-watch.ts';
 import { GrpcServer } from './grpc-server.ts';
@@ -24,6 +24,7 @@ function connected(t: TestContext, greeting?: Buffer) {
     messageLimit: 1024,
     callLimit: 10,
     logger,
+    failStop: NO_FAIL_STOP,
     idleMs: IDLE_MS,
     method: () => (call) => {
       call.readWith({

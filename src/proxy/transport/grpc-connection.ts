@@ -19,7 +19,7 @@
 // as a broken header block, is a ConnectionFault and ends the connection with GOAWAY.
 
 import type { Duplex } from 'node:stream';
-import { type BaseDependencies, guarded, IdTable } from '../../common/index.ts';
+import { type BaseDependencies, type FailStop, guarded, IdTable } from '../../common/index.ts';
 import type { MemoryBudget } from '../../remoting/index.ts';
 import { GrpcStatus } from '../protocol/grpc-status.ts';
 import { RateLimit } from '../rate-limit.ts';
@@ -46,6 +46,7 @@ import { InputWindows } from './input-windows.ts';
 import { HTTP1_REFUSAL, isGrpc, refuseAsText } from './not-grpc.ts';
 
 export interface ConnectionOptions extends BaseDependencies {
+  readonly failStop: FailStop;
   readonly budget: MemoryBudget;
   readonly turns: InputTurns;
   readonly messageLimit: number;
@@ -111,7 +112,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
   readonly #readOn = (): void => void this.#socket.resume();
 
   constructor(socket: Duplex, peer: GrpcPeer, options: ConnectionOptions, owner: ConnectionOwner) {
-    const { budget, clock, logger } = options;
+    const { budget, clock, failStop } = options;
     this.peer = peer;
     this.#options = options;
     this.#owner = owner;
@@ -122,7 +123,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     this.windows = new InputWindows(budget, this.#output, (reason) =>
       owner.complain(`refused a gRPC call of ${peer.remoteAddress}: ${reason}`),
     );
-    const onChunk = guarded(logger, (chunk: Buffer) => this.#onChunk(chunk));
+    const onChunk = guarded(failStop, (chunk: Buffer) => this.#onChunk(chunk));
     socket.on('data', onChunk);
     socket.on('drain', this.#readOn);
     // The socket was paused when its first bytes were inspected.
@@ -131,7 +132,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     socket.on('error', () => socket.destroy());
     socket.on('close', () => {
       options.turns.spread(() => {
-        guarded(logger, () => this.#cancelAll())();
+        guarded(failStop, () => this.#cancelAll())();
         owner.gone();
       });
     });

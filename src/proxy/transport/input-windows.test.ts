@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { CollectingLogger, FakeClock } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, NO_FAIL_STOP } from '../../common/index.ts';
 import { MemoryBudget } from '../../remoting/index.ts';
 import { GrpcStatus } from '../protocol/grpc-status.ts';
 import { SWEEP_MS } from './connection-watch.ts';
@@ -32,7 +32,16 @@ function served(t: TestContext) {
     };
     call.readWith({ message });
   };
-  const server = new GrpcServer({ clock, logger, budget, method, messageLimit: 8 * MIB, callLimit: 99, idleMs: 1e9 });
+  const server = new GrpcServer({
+    clock,
+    logger,
+    failStop: NO_FAIL_STOP,
+    budget,
+    method,
+    messageLimit: 8 * MIB,
+    callLimit: 99,
+    idleMs: 1e9,
+  });
   t.after(async () => {
     await server.close();
     await new Http2Peer(server).bytes();

@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test';
 import { Client, credentials } from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
 import descriptor from 'protobufjs/ext/descriptor.js';
-import { FakeClock, silentLogger } from '../../common/index.ts';
+import { FakeClock, NO_FAIL_STOP, silentLogger } from '../../common/index.ts';
 import { codecOf } from '../protocol/codec.ts';
 import { PACKAGE, SERVICE_NAME } from '../protocol/definition.ts';
 import { GrpcStatus } from '../protocol/grpc-status.ts';
@@ -23,7 +23,15 @@ const { NOT_SERVING, SERVICE_UNKNOWN, SERVING } = ServingStatus;
 
 async function served(t: TestContext, canServe = async () => true) {
   const clock = new FakeClock();
-  const options = { clock, canServe, logger: silentLogger, messageLimit: 1024, callLimit: 99, idleMs: 1e9 };
+  const options = {
+    clock,
+    canServe,
+    logger: silentLogger,
+    failStop: NO_FAIL_STOP,
+    messageLimit: 1024,
+    callLimit: 99,
+    idleMs: 1e9,
+  };
   const server = new GrpcServer({ ...options, method: () => undefined });
   const listener = createServer((socket) => server.accept(socket)).listen(0, '127.0.0.1');
   await once(listener, 'listening');

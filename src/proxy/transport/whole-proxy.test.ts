@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { authConfigOf } from '../../auth/index.ts';
-import { silentLogger, systemClock, systemRandom } from '../../common/index.ts';
+import { onlyLogging, silentLogger, systemClock, systemRandom } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { RawClient } from '../grpc-client.test.support.ts';
 import { clusterBrokers, GrpcProxy } from '../index.ts';
@@ -25,7 +25,7 @@ async function healthOf({ session }: RawClient): Promise<number | undefined> {
 
 test('a proxy with access control tells its health to anybody, and serves once it knows a broker', async (t) => {
   const { address } = await nameServerOf(t);
-  const deps = { clock: systemClock, random: systemRandom, logger: silentLogger };
+  const deps = { clock: systemClock, random: systemRandom, ...onlyLogging(silentLogger) };
   const open = authConfigOf(undefined);
   const auth = { ...open, authentication: { ...open.authentication, enabled: true } };
   const options = { namesrvAddr: address, clusterName: 'DefaultCluster', refreshMs: 20_000, heartbeatMs: 20_000, auth };

@@ -1,6 +1,6 @@
 // Does the work of a DLedger leader in one term: it commits what a majority has, and hands the lead over.
 
-import { assert, type Logger } from '../../common/index.ts';
+import { assert, type FailStop, type Logger } from '../../common/index.ts';
 import { majorityValue } from '../../raft/index.ts';
 import type { Entries, Ledger } from '../../store/index.ts';
 import { LedgerCode, LedgerRequest, type Reply, type Send, TICKS_PER_SECOND } from './protocol.ts';
@@ -23,6 +23,7 @@ export interface LeaderOptions {
   readonly term: number;
   readonly ledger: Ledger;
   readonly logger: Logger;
+  readonly failStop: FailStop;
   readonly followers: readonly string[];
   readonly preferred: readonly string[];
   /** This member lacks the plain log, and leads only until a member that has it can. */
@@ -139,7 +140,11 @@ export class Leader {
     // A majority of copies commits only an entry of the leader's own term (§5.4.2). This is unlike RocketMQ, which
     // commits entries of earlier terms in the same way, although a later leader can still replace them.
     if (index < this.#firstIndex) return;
-    assert(index <= ledger.endIndex, 'the DLedger commit index never passes the end of the log', this.#options.logger);
+    assert(
+      index <= ledger.endIndex,
+      'the DLedger commit index never passes the end of the log',
+      this.#options.failStop,
+    );
     ledger.commit(index);
     this.#handOver();
     if (this.isEstablished || ledger.committedIndex < this.#firstIndex || this.#searchTicks > 0) return;

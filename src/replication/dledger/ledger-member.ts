@@ -1,7 +1,15 @@
 // One member of a DLedger group, without sockets. Raft's Election decides the role; Leader and Follower replicate the
 // log.
 
-import { assert, errorText, type Random, reportBroken, SeldomWarning, type Timer } from '../../common/index.ts';
+import {
+  assert,
+  errorText,
+  type FailStop,
+  type Random,
+  reportBroken,
+  SeldomWarning,
+  type Timer,
+} from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import { Election, type Members, type VoteRequest } from '../../raft/index.ts';
 import type { Ledger, MessageStore, Standing } from '../../store/index.ts';
@@ -21,6 +29,7 @@ import {
 import { castVote, mayHaveLostEnd, votePacket, voteReply } from './votes.ts';
 
 export interface MemberOptions extends DiskDependencies {
+  readonly failStop: FailStop;
   /** The store must be opened with enableDLegerCommitLog. */
   readonly store: MessageStore;
   readonly random: Random;
@@ -112,7 +121,7 @@ export class LedgerMember {
 
   /** After a broken invariant a member neither votes nor leads, so that the others go on without it. */
   get #isStopped(): boolean {
-    return this.#timer === undefined || this.#options.logger.failStop?.failure !== undefined;
+    return this.#timer === undefined || this.#options.failStop.failure !== undefined;
   }
 
   get #others(): string[] {
@@ -181,7 +190,7 @@ export class LedgerMember {
       else if (code === LedgerRequest.LEADERSHIP_TRANSFER) this.#transfer(packet, reply);
       else this.#fromPeer(code, packet, connection, reply);
     } catch (error) {
-      if (!reportBroken(this.#options.logger, error))
+      if (!reportBroken(this.#options.failStop, error))
         this.#warn('request', `request ${code} was refused: ${errorText(error)}`);
       // This code makes a Java leader compare the logs and send again.
       reply({ code: packet.type === 'APPEND' ? LedgerCode.INCONSISTENT_STATE : LedgerCode.DISK_ERROR });
@@ -307,6 +316,7 @@ export class LedgerMember {
       term: this.term,
       ledger: this.#ledger,
       logger: this.#options.logger,
+      failStop: this.#options.failStop,
       followers: this.#others,
       // A member that was handed the lead keeps it. Its predecessor had a reason, and might hand it over again.
       isInterim: this.#plainLog === 'missing' && this.#takeOver === undefined,
@@ -337,7 +347,7 @@ export class LedgerMember {
     try {
       work();
     } catch (error) {
-      if (!reportBroken(this.#options.logger, error)) this.#warn('disk', errorText(error));
+      if (!reportBroken(this.#options.failStop, error)) this.#warn('disk', errorText(error));
       this.#election.stepDown();
     }
   }

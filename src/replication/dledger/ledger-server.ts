@@ -2,7 +2,7 @@
 
 import type { ReplicaAccess } from '../../auth/index.ts';
 import { parsePeers } from '../../common/config/index.ts';
-import { errorText } from '../../common/index.ts';
+import { errorText, type Findings } from '../../common/index.ts';
 import type { Members } from '../../raft/index.ts';
 import {
   type Channel,
@@ -20,6 +20,7 @@ const ANSWER_MS = 5_000;
 const NO_ANSWER: Packet = { code: LedgerCode.NETWORK_ERROR };
 
 export interface LedgerServerOptions extends MemberOptions {
+  readonly findings: Findings;
   readonly tls: RemotingServer['tls'];
   readonly access?: ReplicaAccess;
   readonly network?: Network | undefined;
@@ -39,17 +40,19 @@ export class LedgerServer {
 
   /** @throws GantryError CONFIG_VALUE, STORE_DAMAGED, IO */
   constructor(options: LedgerServerOptions) {
-    const { access, store, clock, logger, network, tls } = options;
+    const { access, store, clock, logger, findings, failStop, network, tls } = options;
     this.#peers = parsePeers(store.config.dLegerPeers ?? '', 'dLegerPeers');
     this.#address = this.#peers[store.config.dLegerSelfId ?? ''] ?? '';
     this.member = new LedgerMember(options, this.#peers, (to, code, packet, done) =>
       this.#send(to, code, packet, done),
     );
-    this.#server = new RemotingServer({ clock, logger, network, tls, admit: access?.admit });
+    this.#server = new RemotingServer({ clock, logger, findings, failStop, network, tls, admit: access?.admit });
     if (access !== undefined) this.#server.setGuard(access);
     this.#client = new RemotingClient({
       clock,
       logger,
+      findings,
+      failStop,
       network,
       tls,
       credentials: access?.credentials,

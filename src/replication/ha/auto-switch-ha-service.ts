@@ -29,7 +29,7 @@ export class AutoSwitchHAService extends HAService {
   constructor(options: AutoSwitchOptions) {
     const { config, watermarks } = options.store;
     assert(config.enableControllerMode, 'elections need a store that was opened with enableControllerMode');
-    const epochs = new EpochFile(options.fs, options.logger, epochFilePath(config), watermarks.wrote);
+    const epochs = new EpochFile(options.fs, options.logger, options.failStop, epochFilePath(config), watermarks.wrote);
     super(options, epochs);
     this.#options = options;
     this.#epochs = epochs;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { CollectingLogger } from '../../common/index.ts';
+import { CollectingLogger, NO_FAIL_STOP } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import { EpochFile } from './epoch-file.ts';
 
@@ -12,7 +12,7 @@ function load(text: string, logEnd = 1000) {
   const logger = new CollectingLogger();
   writeWhole(fs, PATH, text);
   writeWhole(fs, `${PATH}.bak`, '1\n0\n9-0\n');
-  return { fs, logger, file: new EpochFile(fs, logger, PATH, logEnd) };
+  return { fs, logger, file: new EpochFile(fs, logger, NO_FAIL_STOP, PATH, logEnd) };
 }
 
 test('the epoch file has a count, a checksum and the epochs that are still in the log', () => {
@@ -42,7 +42,7 @@ test('a damaged epoch file is named, and its backup is used', () => {
 
 test('a new epoch is saved on a disk without a free block', () => {
   const fs = new MemoryFileSystem({ directories: ['/s'] });
-  const open = () => new EpochFile(fs, new CollectingLogger(), PATH, 1000);
+  const open = () => new EpochFile(fs, new CollectingLogger(), NO_FAIL_STOP, PATH, 1000);
   open().begin({ epoch: 1, startOffset: 0 }, 0);
   fs.fillAfter(0);
   for (const epoch of [2, 3]) {

@@ -1,7 +1,7 @@
 // Keeps the epoch file, which says where each epoch begins in the log (docs/formats/replication.md). RocketMQ calls this
 // EpochFileCache.
 
-import { assert, crc32, type Logger } from '../../common/index.ts';
+import { assert, crc32, type FailStop, type Logger } from '../../common/index.ts';
 import { type FileSystem, StateFile } from '../../io/index.ts';
 import { type Epoch, follows } from '../../log-history/index.ts';
 import type { MessageStoreConfig } from '../../store/index.ts';
@@ -12,13 +12,13 @@ export function epochFilePath({ storePathEpochFile, storePathRootDir }: MessageS
 
 export class EpochFile {
   readonly #file: StateFile;
-  readonly #logger: Logger;
+  readonly #failStop: FailStop;
   #epochs: readonly Epoch[] = [];
 
   /** Reads the file, or else its `.bak`. Epochs that begin past `logEnd` were lost with the end of the log. */
-  constructor(fs: FileSystem, logger: Logger, path: string, logEnd: number) {
+  constructor(fs: FileSystem, logger: Logger, failStop: FailStop, path: string, logEnd: number) {
     this.#file = new StateFile(fs, path, 'if missing or corrupt');
-    this.#logger = logger;
+    this.#failStop = failStop;
     this.#epochs = this.#file.load(parse, (problem) => logger.warn(`${problem}, and is ignored`)) ?? [];
     this.cutTo(logEnd);
   }
@@ -57,7 +57,7 @@ export class EpochFile {
   /** Replaces all epochs, durably. @throws GantryError IO, DISK_FULL. */
   save(epochs: readonly Epoch[]): void {
     const isInOrder = epochs.every((entry, i) => follows(entry, epochs[i - 1]));
-    assert(isInOrder, 'the epochs of a log rise, and their start offsets never fall', this.#logger);
+    assert(isInOrder, 'the epochs of a log rise, and their start offsets never fall', this.#failStop);
     const lines = linesOf(epochs);
     if (lines === linesOf(this.#epochs)) return;
     this.#file.save(`${epochs.length}\n${crc32(Buffer.from(lines))}\n${lines}`);

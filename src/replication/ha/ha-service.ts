@@ -1,7 +1,7 @@
 // The parts that are common to replication with and without elections: the port for slaves, the connection to a master,
 // and the timer.
 
-import { type BaseDependencies, SeldomWarning, type Timer, wallTimeOf } from '../../common/index.ts';
+import { type BaseDependencies, type FailStop, SeldomWarning, type Timer, wallTimeOf } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { EpochFile } from './epoch-file.ts';
 import { Follower, type FollowerOptions, type Objection } from './follower.ts';
@@ -15,6 +15,7 @@ const PAUSED_MS = 1000;
 const MAX_CONNECTIONS = 64;
 
 export interface HAOptions extends BaseDependencies {
+  readonly failStop: FailStop;
   /** The settings are read from its config. */
   store: MessageStore;
   /** The default is TCP. */
@@ -44,9 +45,9 @@ export abstract class HAService {
   #isClosed = false;
 
   protected constructor(options: HAOptions, epochs?: EpochFile) {
-    const { store, clock, logger, network = tcpNetwork, readOlder, masterMinimum } = options;
+    const { store, clock, logger, failStop, network = tcpNetwork, readOlder, masterMinimum } = options;
     this.store = store;
-    this.#options = { store, clock, logger, network, readOlder, masterMinimum };
+    this.#options = { store, clock, logger, failStop, network, readOlder, masterMinimum };
     this.#epochs = epochs;
     this.#seldom = new SeldomWarning(clock, logger);
     this.#tickedAt = clock.monotonic();

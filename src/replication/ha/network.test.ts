@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { FakeClock, silentLogger as logger } from '../../common/index.ts';
+import { FakeClock, silentLogger as logger, NO_FAIL_STOP } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../io/index.ts';
 import { hostField } from '../../message/index.ts';
 import { type BrokerRole, MessageStore, PutMessageStatus, PutRequest, PutResult } from '../../store/index.ts';
@@ -12,7 +12,7 @@ async function open(brokerRole: BrokerRole) {
   const fs = new MemoryFileSystem({ clock, directories: ['/s'] });
   const files = { storePathRootDir: '/s', mappedFileSizeCommitLog: 2 << 20, messageIndexEnable: false };
   const store = await MessageStore.open({ ...files, brokerRole, inSyncReplicas: 2 }, { fs, clock });
-  return { fs, store, ha: new DefaultHAService({ store, clock, logger }) };
+  return { fs, store, ha: new DefaultHAService({ store, clock, logger, failStop: NO_FAIL_STOP }) };
 }
 
 function send(store: MessageStore, body: Uint8Array): Promise<PutMessageStatus> {

@@ -6,7 +6,14 @@
 // What has left the master's disk comes from the bucket, one read at a time, and is sent in the same frames. If the
 // bucket fails, the connection ends, and the slave connects again until it gets its bytes.
 
-import { type BaseDependencies, errorText, GantryError, reportBroken, viewOf } from '../../common/index.ts';
+import {
+  type BaseDependencies,
+  errorText,
+  type FailStop,
+  GantryError,
+  reportBroken,
+  viewOf,
+} from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { EpochFile } from './epoch-file.ts';
 import { FlowMonitor } from './flow-monitor.ts';
@@ -37,6 +44,7 @@ const MAX_CREDIT_BYTES = 64 * 1024 * 1024;
 export type ReadOlder = (offset: number) => Promise<Uint8Array | undefined>;
 
 export interface FeedOptions extends BaseDependencies {
+  readonly failStop: FailStop;
   store: MessageStore;
   readOlder?: ReadOlder | undefined;
   /** This exists only with elections. */
@@ -183,7 +191,7 @@ export class SlaveFeed implements HAReceiver {
   }
 
   #failedOlder(offset: number, error: unknown): void {
-    reportBroken(this.#options.logger, error);
+    reportBroken(this.#options.failStop, error);
     this.closed(`it must wait for the log from ${offset} on, which only the bucket has: ${errorText(error)}`, true);
   }
 

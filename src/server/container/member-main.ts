@@ -5,7 +5,7 @@
 // member, and the system then frees its store's lock, its mapped files and its RocksDB. A process also has its own pool
 // of threads for disk work, which threads would have to share.
 
-import { errorText, type Logger, loadKoffi, reportBroken, systemClock, withFailStop } from '../../common/index.ts';
+import { errorText, FailStop, type Logger, loadKoffi, reportBroken, systemClock } from '../../common/index.ts';
 import { defaultMetricsConfig, type MetricSource, Monitoring } from '../../metrics/index.ts';
 import { ExitCode, failureLine } from '../../terminal/index.ts';
 import { startWatchdog } from '../health/index.ts';
@@ -82,6 +82,7 @@ async function openMember(
   { memoryBytes, ownNamesrvAddr }: MemberResources,
   running: Running,
   logger: Logger,
+  failStop: FailStop,
   watch: (watched: Watched | undefined) => void,
 ): Promise<Opened> {
   const isShared = ownNamesrvAddr !== undefined;
@@ -89,7 +90,7 @@ async function openMember(
   const plan = await planBroker(settings, listenHost(settings), {}, hostBrokerName());
   const undoStore = takeStore(plan, running);
   const counts = isShared ? new Monitoring(settings.fill(defaultMetricsConfig()), systemClock, logger) : undefined;
-  const { broker, facts } = await openBroker(plan, ownNamesrvAddr, process.env, running, logger, {
+  const { broker, facts } = await openBroker(plan, ownNamesrvAddr, process.env, running, logger, failStop, {
     counts,
     memoryBytes,
   });
@@ -98,7 +99,13 @@ async function openMember(
   running.push(() => watch(undefined));
   if (!isShared && settings.isGiven('gantryDashboardPort')) {
     const options = { logLevel: 'info' } as const;
-    const page = await openDashboard({ settings, options, environment: process.env }, { broker }, running, logger);
+    const page = await openDashboard(
+      { settings, options, environment: process.env },
+      { broker },
+      running,
+      logger,
+      failStop,
+    );
     const hint = page?.password === undefined ? '' : '; to make changes there, set GANTRY_DASHBOARD_PASSWORD';
     if (page !== undefined) logger.info(`the dashboard is at ${page.url}${hint}`);
   }
@@ -110,13 +117,14 @@ async function openMember(
 }
 
 async function serve(spec: MemberSpec, resources: MemberResources): Promise<number> {
-  const logger = withFailStop(forwardingLogger(resources.logLevel));
+  const logger = forwardingLogger(resources.logLevel);
+  const failStop = new FailStop(logger);
   // A broken invariant ends the process on the spot. Nothing more is saved, and the file `abort` stays.
-  logger.failStop.onFailure(({ message }) => {
+  failStop.onFailure(({ message }) => {
     void tell({ type: 'failed', reason: message });
     process.exit(ExitCode.FAILED);
   });
-  process.on('uncaughtExceptionMonitor', (error) => reportBroken(logger, error));
+  process.on('uncaughtExceptionMonitor', (error) => reportBroken(failStop, error));
   const format = resources.logLevel === 'error' ? 'none' : 'member';
   const watchLoop = startWatchdog({ name: spec.name, format }, systemClock, logger);
   let watched: Watched | undefined;
@@ -135,7 +143,7 @@ async function serve(spec: MemberSpec, resources: MemberResources): Promise<numb
   });
   const running = new Running();
   try {
-    const opened = await openMember(spec, resources, running, logger, (parts) => {
+    const opened = await openMember(spec, resources, running, logger, failStop, (parts) => {
       watched = parts;
     });
     await tell({ type: 'ready', facts: { name: spec.name, pid: process.pid, ...opened } });

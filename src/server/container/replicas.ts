@@ -15,7 +15,7 @@ import {
   TLS_SETTINGS,
   weakenedSettings,
 } from '../../common/config/index.ts';
-import { GantryError, type Logger, silentLogger, systemClock } from '../../common/index.ts';
+import { type FailStop, GantryError, type Logger, silentLogger, systemClock } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
 import { MASTER_ID, parseClusterInfo, parseJson, RemotingClient, ResponseCode } from '../../remoting/index.ts';
 import type { ControllerGroup } from '../../survey/index.ts';
@@ -154,6 +154,7 @@ interface Dependencies {
   readonly before: Layout | undefined;
   readonly running: Running;
   readonly logger: Logger;
+  readonly failStop: FailStop;
 }
 
 interface Elected {
@@ -169,8 +170,8 @@ interface Elected {
  */
 export async function startReplicas(plan: ReplicaPlan, deps: Dependencies): Promise<Elected> {
   const { groups, replicas, settings } = plan;
-  const { before, logger, running, supervisor } = deps;
-  const { address: controller } = await openController(controllerSettings(plan), running, logger);
+  const { before, logger, failStop, running, supervisor } = deps;
+  const { address: controller } = await openController(controllerSettings(plan), running, logger, failStop);
   const safe = Object.entries(replicaSettings({ controllers: [controller], replicas }).broker);
   const isClosed = authConfigOf(settings).authentication.enabled && !settings.isGiven('gantryHaLoginRequired');
   const shared: SettingTexts = {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { Broker, putInternal } from '../../broker/index.ts';
-import { CollectingLogger, FakeClock, raiseFinding } from '../../common/index.ts';
+import { CollectingLogger, FakeClock } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { logTroubles } from './broker-log.ts';
 
@@ -116,7 +116,7 @@ test('dispatch that is behind is logged', async (t) => {
 test('each finding is logged once when it begins, and once when it ends', async (t) => {
   const { broker, fs, lines, pass } = await logged(t);
   fs.reportedUsedFraction = 0.82;
-  raiseFinding(broker.internals.logger, { id: 'brief', severity: 'note', text: 'A.', advice: 'B.', forMs: 15_000 });
+  broker.internals.findings.raise({ id: 'brief', severity: 'note', text: 'A.', advice: 'B.', forMs: 15_000 });
   await pass(30_000);
   fs.reportedUsedFraction = 0.2;
   await pass(20_000);

@@ -9,7 +9,7 @@ import {
   type GroupSnapshot,
   groupSnapshots,
 } from '../../broker/index.ts';
-import { type Clock, guardedLogger, type Logger, Rounds, recordEvent, withFindings } from '../../common/index.ts';
+import { type Clock, guardedLogger, type Logger, Rounds, StandingFindings } from '../../common/index.ts';
 
 const DIAGNOSIS_MS = 10_000;
 /** The lag of all groups costs much more than the rest of a diagnosis, so it is renewed only every sixth time. */
@@ -19,10 +19,10 @@ const LOSSES = ['messages-lost', 'transactions-parked'];
 /** Returns the function that stops the logging. */
 export function logFindings(context: BrokerContext, clock: Clock, logger: Logger): () => void {
   // These are kept apart from the broker's standing findings, or `doctor` would show each of them twice.
-  let { findings } = withFindings({ ...guardedLogger(logger), findings: undefined }, clock);
+  let findings: StandingFindings | undefined = new StandingFindings(guardedLogger(logger), clock);
   // A loss is in the history already.
-  findings?.sendEventsTo((event) => {
-    if (!LOSSES.includes(event.finding!)) recordEvent(context.logger, event);
+  findings.sendEventsTo((event) => {
+    if (!LOSSES.includes(event.finding!)) context.recordEvent(event);
   });
   let groups: readonly GroupSnapshot[] | undefined;
   let rounds = 0;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { FakeClock, silentLogger } from '../../common/index.ts';
+import { FakeClock, NO_FAIL_STOP, silentLogger } from '../../common/index.ts';
 import { MemoryFileSystem, type SyncLane } from '../../io/index.ts';
 import { oneFolder } from '../folders/one-folder.test.support.ts';
 import { ReadCache, ReadLane } from '../segment/index.ts';
@@ -20,6 +20,7 @@ async function openLog(
     fs,
     clock,
     logger: silentLogger,
+    failStop: NO_FAIL_STOP,
     folders: oneFolder(fs, '/store/commitlog'),
     fileSize: 512 * MIB,
     files: [],

@@ -13,7 +13,7 @@
 // 8 bytes closes each file. Only its first 8 bytes are written; the rest of the file stays empty. Written and
 // dispatched chunks stay in memory for readers, within a budget.
 
-import { assert, type Clock, type GantryError, guarded } from '../../common/index.ts';
+import { assert, type Clock, type FailStop, type GantryError, guarded } from '../../common/index.ts';
 import { type FileHandle, removeDurably, type SyncLane, withFile } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
 import {
@@ -38,6 +38,7 @@ const SLOW_WRITE_MS = 25;
 const ASYNC_AFTER_SLOW_MS = 10_000;
 
 export interface CommitLogDependencies extends NewFilesDependencies {
+  readonly failStop: FailStop;
   files: SegmentFile[];
   /** The end of the log after recovery. */
   end: number;
@@ -122,7 +123,7 @@ export class CommitLog {
     this.#tail = new Tail(this.#memory);
     this.fileSize = deps.fileSize;
     this.files = deps.files;
-    const onReady = guarded(deps.logger, () => this.#fileIsReady());
+    const onReady = guarded(deps.failStop, () => this.#fileIsReady());
     this.#newFiles = new NewFiles(deps, onReady);
     this.wrote = deps.end;
     this.committed = deps.end;
@@ -295,7 +296,7 @@ export class CommitLog {
           if (this.#sync.isWaitedFor) this.flush();
           this.#deps.onCommitted();
         };
-        const done = guarded(this.#deps.logger, written);
+        const done = guarded(this.#deps.failStop, written);
         const lane = started < this.#asyncUntil ? this.#deps.writeLane?.() : undefined;
         if (lane?.write === undefined) handle.write(chunk.bytes, from, length, position, done);
         else lane.write(handle, chunk.bytes.subarray(from, from + length), position, done);
@@ -522,7 +523,7 @@ export class CommitLog {
   }
 
   #assert(condition: boolean, message: string): void {
-    assert(condition, message, this.#deps.logger);
+    assert(condition, message, this.#deps.failStop);
   }
 
   #last(): SegmentFile {

@@ -51,14 +51,14 @@ export class LogSync {
   begin(): void {
     const log = this.#log;
     if (this.isUnderWay || this.failure !== undefined || this.flushed >= log.committed) return;
-    const { lane, reads, clock, logger } = this.#deps;
+    const { lane, reads, clock, failStop } = this.#deps;
     const file = segmentAt(log.files, this.flushed)!;
     const target = Math.min(file.end, log.committed);
     this.isUnderWay = true;
     const handle = file.handle();
     file.pin();
     const started = clock.monotonic();
-    const ended = guarded(logger, (error: GantryError | undefined): void => {
+    const ended = guarded(failStop, (error: GantryError | undefined): void => {
       file.unpin();
       this.isUnderWay = false;
       reads.yieldTo(false);
@@ -74,7 +74,7 @@ export class LogSync {
   }
 
   #ended(file: SegmentFile, target: number, error: GantryError | undefined): void {
-    const { onFlushed, onSyncFailed, logger } = this.#deps;
+    const { onFlushed, onSyncFailed, failStop } = this.#deps;
     // The system reports a lost page only once, to whichever sync asks first. So if another sync has failed, this one
     // counts as failed too.
     const failure = this.failure ?? error;
@@ -87,7 +87,7 @@ export class LogSync {
     assert(
       target >= this.flushed && target <= this.#log.committed,
       'a sync ended outside of what is committed',
-      logger,
+      failStop,
     );
     this.lastBytes = target - this.flushed;
     this.flushed = target;

@@ -8,6 +8,7 @@
 
 import {
   errorText,
+  type Findings,
   GantryError,
   innerMap,
   type Logger,
@@ -51,6 +52,7 @@ const MAX_PERIOD_MS = 2 ** 31 - 1;
 const QUEUES_PER_TURN = 512;
 
 export interface CompactionStoreOptions extends CompactionHost {
+  readonly findings: Findings;
   readonly fs: FileSystem;
   readonly random: Random;
   /** Whether a topic is compacted (attribute cleanup.policy). */
@@ -534,13 +536,13 @@ export class CompactionStore implements RetentionFloor {
   }
 
   #savePositions(): void {
-    const { logger, positions } = this.#options;
+    const { findings, positions } = this.#options;
     try {
       if (positions.changed) positions.saveNow();
-      saveSucceeded(logger, positions.path);
+      saveSucceeded(findings, positions.path);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      saveFailed(logger, positions.path, error);
+      saveFailed(findings, positions.path, error);
     }
   }
 

@@ -1,7 +1,7 @@
 // Creates the compaction logs of a store, and gives them access to the queues, the CommitLog and its reader.
 
 import { availableParallelism } from 'node:os';
-import { GantryError, promised } from '../../common/index.ts';
+import { type Findings, GantryError, promised } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { canBeFolder, type QueueKinds } from '../consume-queue/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
@@ -14,6 +14,7 @@ import { CompactionStore, type CompactionStoreOptions } from './compaction-store
 type PassedOn = Pick<CompactionStoreOptions, 'fs' | 'clock' | 'logger' | 'random' | 'config' | 'reads'>;
 
 export interface CompactionDependencies extends PassedOn {
+  readonly findings: Findings;
   kinds: QueueKinds;
   deleted: DeletedTopics;
   logCache: CompactionStoreOptions['cache'];

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { FakeClock, promised, silentLogger } from '../../common/index.ts';
+import { FakeClock, NO_FAIL_STOP, promised, silentLogger } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { ReadCache, ReadLane } from '../segment/index.ts';
 import { ConsumeQueueStore } from './consume-queue-store.ts';
@@ -9,7 +9,15 @@ import { ConsumeQueueStore } from './consume-queue-store.ts';
 test('a sync does not count for a queue that has begun again meanwhile', async () => {
   const [fs, clock] = [new MemoryFileSystem({ directories: ['/s'] }), new FakeClock(0)];
   const cache = new ReadCache(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), 20, 20);
-  const store = new ConsumeQueueStore({ fs, clock, logger: silentLogger, cache, root: '/s/queues', fileSize: 200 });
+  const store = new ConsumeQueueStore({
+    fs,
+    clock,
+    logger: silentLogger,
+    failStop: NO_FAIL_STOP,
+    cache,
+    root: '/s/queues',
+    fileSize: 200,
+  });
   const queue = store.findOrCreate('T', 0);
   for (let n = 0; n < 3; n++) store.put(queue, 100 * n, 100, 0, n);
   const syncs = fs.hold('sync');

@@ -7,7 +7,7 @@
 // Syncing: `flush` writes every queue, then syncs all changed files and their folders, in slices. Only after that may
 // the caller save a position (I5).
 
-import { assert, Fifo, type GantryError, promised, sumBy, TimeSlice } from '../../common/index.ts';
+import { assert, type FailStop, Fifo, type GantryError, promised, sumBy, TimeSlice } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import { cutSegments, type ReadCache, type Ready, SegmentFile, segmentAt } from '../segment/index.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
@@ -43,6 +43,7 @@ const SLICE_QUEUES = 64;
 const PAGE_BYTES = 4096;
 
 export interface ConsumeQueueStoreOptions extends DiskDependencies {
+  readonly failStop: FailStop;
   /** The folder `<root>/consumequeue`. */
   root: string;
   /** The length of one file, which is rounded up to a multiple of 20. */
@@ -347,7 +348,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
    * places before it, so that Java brokers begin there too. The next flush makes them durable.
    */
   beginAt(queue: ConsumeQueue, queueOffset: number): void {
-    assert(queue.isFresh, 'a queue that holds something begins from scratch', this.#options.logger);
+    assert(queue.isFresh, 'a queue that holds something begins from scratch', this.#options.failStop);
     const end = queueOffset * CQ_UNIT_BYTES;
     const file = this.#create(queue, end);
     const fillers = fillerUnits(Math.min(this.unitsPerFile, WRITE_STEP_UNITS));
@@ -428,7 +429,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   #write(queue: ConsumeQueue): void {
-    queue.assertOrder(this.#options.logger);
+    queue.checkOrder(this.#options.failStop);
     if (this.#namesInDoubt.has(queue)) this.doubtNames(queue);
     // The first unit may leave the memory after this write. Note its physical offset now, while that needs no disk
     // read.

@@ -10,7 +10,7 @@
 //
 // Invariants: synced <= written <= maxOffset <= nextOffset; tailStart <= written; unit N is at byte N * 20 (I2).
 
-import { assert, type Logger, writeI64 } from '../../common/index.ts';
+import { assert, type FailStop, type Logger, reportersOf, writeI64 } from '../../common/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { Stream } from './stream-store.ts';
 import { BLOCK_UNITS, NO_BLOCK, type TailBlocks } from './tail-blocks.ts';
@@ -227,11 +227,16 @@ export class ConsumeQueue {
     this.tailStart = this.maxOffset;
   }
 
-  /** Asserts that the units to be written follow the written ones without a gap (I2), and are all still in memory. */
+  /** @deprecated The store checks this itself. */
   assertOrder(logger: Logger): void {
+    this.checkOrder(reportersOf({ logger }).failStop);
+  }
+
+  /** @internal Asserts that the units to be written follow the written ones without a gap (I2), and are all still in memory. */
+  checkOrder(failStop: FailStop): void {
     const { tailStart, written, maxOffset, nextOffset } = this;
-    assert(tailStart <= written && written <= maxOffset, 'the units of a queue have a gap', logger);
-    assert(maxOffset <= nextOffset, 'a queue would give out an offset twice', logger);
+    assert(tailStart <= written && written <= maxOffset, 'the units of a queue have a gap', failStop);
+    assert(maxOffset <= nextOffset, 'a queue would give out an offset twice', failStop);
   }
 
   /** Returns the number of units that wait to be written. */

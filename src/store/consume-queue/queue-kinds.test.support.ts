@@ -1,7 +1,7 @@
 // A small store for the tests of queue kinds: plain, batch and light queues, on a disk in memory.
 
 import assert from 'node:assert/strict';
-import { CollectingLogger, FakeClock } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, type Findings } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { encodeBatch, SysFlag } from '../../message/index.ts';
 import { MessageStore } from '../message-store.ts';
@@ -16,6 +16,7 @@ export const ROOT = '/s';
 export class Bench {
   readonly fs: MemoryFileSystem = new MemoryFileSystem({ directories: [ROOT] });
   readonly clock: FakeClock;
+  readonly standing: Findings | undefined;
   readonly logger: CollectingLogger = new CollectingLogger();
   store!: MessageStore;
   readonly config: Partial<MessageStoreConfig>;
@@ -49,6 +50,7 @@ export class Bench {
         fs: this.fs,
         clock: this.clock,
         logger: this.logger,
+        findings: this.standing,
         memoryBytes: 1 << 30,
         isBatchTopic: (topic) => this.#batchTopics?.includes(topic),
       },

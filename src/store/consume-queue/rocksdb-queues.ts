@@ -4,7 +4,16 @@
 // order in which they were made (row-writer.ts). Expired rows are deleted by ranges: Java's compaction filter exists
 // only in its own build of RocksDB.
 
-import { assert, errorText, GantryError, RETRY_MS, SeldomWarning, sumBy, viewOf } from '../../common/index.ts';
+import {
+  assert,
+  errorText,
+  type FailStop,
+  GantryError,
+  RETRY_MS,
+  SeldomWarning,
+  sumBy,
+  viewOf,
+} from '../../common/index.ts';
 import type { DiskDependencies, Done } from '../../io/index.ts';
 import { type Database, isDamage } from '../../rocksdb/index.ts';
 import type { Ready } from '../segment/index.ts';
@@ -26,6 +35,7 @@ const COMPACTED_SHARE = 1 / 4;
 const FLUSH_SHARE = 1 / 8;
 
 export interface RocksDbQueuesOptions extends DiskDependencies {
+  readonly failStop: FailStop;
   config: MessageStoreConfig;
   /** Called whenever the database turns out to be damaged. */
   onDamage?: (error: GantryError) => void;
@@ -84,7 +94,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     const { clock, config } = this.#options;
     await this.close();
     this.#open(false, (database) => {
-      this.#writer = new RowWriter(database, this.#options.logger, (queue) => this.trimWritten(queue));
+      this.#writer = new RowWriter(database, this.#options.failStop, (queue) => this.trimWritten(queue));
     });
     for (const queue of this.#corrected.splice(0)) this.#expireBelow(queue, queue.firstRow);
     this.#timers = [
@@ -95,10 +105,10 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 
   #open(readOnly: boolean, use: (database: Database) => void): void {
-    const { config, logger } = this.#options;
+    const { config, failStop } = this.#options;
     try {
       this.#database = openQueueDatabase(this.#options, config, readOnly);
-      this.#reader = new RowReader(this.#database, config.gantryReadCacheBytes / 4, logger, (error) =>
+      this.#reader = new RowReader(this.#database, config.gantryReadCacheBytes / 4, failStop, (error) =>
         this.#note(error),
       );
       use(this.#database);
@@ -140,7 +150,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 
   beginAt(queue: ConsumeQueue, queueOffset: number): void {
-    assert(queue.isFresh, 'a queue that holds something begins from scratch', this.#options.logger);
+    assert(queue.isFresh, 'a queue that holds something begins from scratch', this.#options.failStop);
     if (queueOffset === 0) return;
     queue.resetTo(queueOffset, -1);
     queue.minOffset = queueOffset;

@@ -1,7 +1,7 @@
 // Reads units from RocksDB once they are no longer in their queue's tail. Pulls go through a cache of blocks of units.
 // A missing row reads as zeros, like a damaged unit in a file.
 
-import { GantryError, guarded, type Logger, setNewest } from '../../common/index.ts';
+import { type FailStop, GantryError, guarded, setNewest } from '../../common/index.ts';
 import type { Database, Family, RowVisitor } from '../../rocksdb/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
@@ -22,7 +22,7 @@ interface Block {
 export class RowReader {
   readonly #database: Database;
   readonly #family: Family;
-  readonly #logger: Logger;
+  readonly #failStop: FailStop;
   readonly #onError: (error: unknown) => void;
   readonly #maxBlocks: number;
   /** The key is made of the numbers of queue and block. The least recently used block comes first. */
@@ -34,10 +34,10 @@ export class RowReader {
   readonly #numbers = new WeakMap<ConsumeQueue, number>();
   #nextNumber = 0;
 
-  constructor(database: Database, cacheBytes: number, logger: Logger, onError: (error: unknown) => void) {
+  constructor(database: Database, cacheBytes: number, failStop: FailStop, onError: (error: unknown) => void) {
     this.#database = database;
     this.#family = database.family(UNIT_FAMILY);
-    this.#logger = logger;
+    this.#failStop = failStop;
     this.#onError = onError;
     this.#maxBlocks = Math.max(MIN_BLOCKS, cacheBytes / BLOCK_UNITS / CQ_UNIT_BYTES);
   }
@@ -116,7 +116,7 @@ export class RowReader {
       block.waiters = undefined;
       if (error === undefined) this.#keep(key, block);
       else this.#blocks.delete(key);
-      for (const ready of waiters) guarded(this.#logger, ready)(error);
+      for (const ready of waiters) guarded(this.#failStop, ready)(error);
     };
     this.read(queue, from, end, block.bytes).then(() => wake(), wake);
     return block;

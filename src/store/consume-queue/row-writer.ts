@@ -4,7 +4,7 @@
 // and share one `max` row. There is no WAL. So a crash loses the newest batches, and the start dispatches their records
 // again.
 
-import { Fifo, type Logger, SharedRun, viewOf, writeI64 } from '../../common/index.ts';
+import { type FailStop, Fifo, SharedRun, viewOf, writeI64 } from '../../common/index.ts';
 import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import {
@@ -36,7 +36,7 @@ export class RowWriter {
   /** The number of batches written so far. */
   batches = 0;
   readonly #database: Database;
-  readonly #logger: Logger;
+  readonly #failStop: FailStop;
   readonly #units: Family;
   readonly #bounds: Family;
   readonly #onWritten: (queue: ConsumeQueue) => void;
@@ -59,9 +59,9 @@ export class RowWriter {
   readonly #value = new Uint8Array(ROW_UNIT_BYTES);
   readonly #valueView = viewOf(this.#value);
 
-  constructor(database: Database, logger: Logger, onWritten: (queue: ConsumeQueue) => void) {
+  constructor(database: Database, failStop: FailStop, onWritten: (queue: ConsumeQueue) => void) {
     this.#database = database;
-    this.#logger = logger;
+    this.#failStop = failStop;
     this.#units = database.family(UNIT_FAMILY);
     this.#bounds = database.family(BOUND_FAMILY);
     this.#onWritten = onWritten;
@@ -180,7 +180,7 @@ export class RowWriter {
   }
 
   #putRun(queue: ConsumeQueue, end: number): void {
-    queue.assertOrder(this.#logger);
+    queue.checkOrder(this.#failStop);
     const { written } = queue;
     if (queue.firstRow < 0 || queue.firstRow === written) {
       const place = queue.physicalOffsetAt(written);

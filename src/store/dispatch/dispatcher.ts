@@ -8,7 +8,7 @@
 // index have them; if too many wait, sends are refused. Bytes that wait for replicas may leave the memory, and are then
 // read back from the disk (log-window.ts).
 
-import { assert, errorText, RETRY_MS } from '../../common/index.ts';
+import { assert, errorText, type FailStop, RETRY_MS } from '../../common/index.ts';
 import { isCounted, RecordOutcome, RecordView, readFrame, SysFlag, Verify } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { keyHash } from '../index-file/index.ts';
@@ -26,6 +26,7 @@ export interface KeyIndex {
 }
 
 export interface DispatcherDependencies extends QueueDispatchDependencies {
+  readonly failStop: FailStop;
   /** Returns the physical offset below which records belong to a deleted topic of this name. */
   deletedBelow: (topic: string) => number;
   /** Undefined if the index is turned off. */
@@ -133,7 +134,11 @@ export class LogDispatcher {
           at += this.#record.frameSize;
           break;
         }
-        assert(outcome === RecordOutcome.RECORD, 'a record that this process wrote cannot be read', this.#deps.logger);
+        assert(
+          outcome === RecordOutcome.RECORD,
+          'a record that this process wrote cannot be read',
+          this.#deps.failStop,
+        );
         if (chunk.start + at + this.#record.frameSize > confirmed) {
           this.#waitsFor = chunk.start + at + this.#record.frameSize;
           return false;

@@ -3,10 +3,10 @@
 
 import {
   type BaseDependencies,
+  type Findings,
   javaHashUtf8,
   type QueueOffset,
   queueOffset,
-  raiseFinding,
   SeldomWarning,
 } from '../../common/index.ts';
 import { MIN_RECORD_BYTES, parsePropertyBytes, type RecordView, SysFlag } from '../../message/index.ts';
@@ -59,6 +59,7 @@ const SMALL_GAP = 2 ** 20;
 const MAX_UNITS = 2 ** 48;
 
 export interface QueueDispatchDependencies extends BaseDependencies {
+  readonly findings: Findings;
   kinds: QueueKinds;
   /** Whether records also go to the light queues that they name. It is the setting enableMultiDispatch. */
   multiDispatch: boolean;
@@ -193,7 +194,7 @@ export class QueueDispatch {
 
   /** Reports a record that goes to no queue. */
   #leaveOut(physicalOffset: number, why: string): void {
-    raiseFinding(this.#deps.logger, {
+    this.#deps.findings.raise({
       id: 'record-set-aside',
       subject: String(physicalOffset),
       severity: 'warning',

@@ -9,6 +9,8 @@
 import {
   assert,
   everyLive,
+  type FailStop,
+  type Findings,
   GantryError,
   guarded,
   promised,
@@ -51,6 +53,8 @@ const BOUNDS = "the queues' bounds";
 const CHECKPOINT = 'the checkpoint';
 
 export interface DerivedFlushDependencies extends LogParts {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   fs: FileSystem;
   root: string;
   index: IndexService | undefined;
@@ -176,7 +180,7 @@ export class DerivedFlush {
     if (this.#deps.log.isHalted) return done(this.#deps.log.syncFailure);
     if (this.#givenUpFor !== undefined) return done(this.#givenUpFor);
     if (this.#flushing) return done(undefined);
-    const { fs, root, clock, logger, kinds, index, log, dispatcher } = this.#deps;
+    const { fs, root, clock, findings, failStop, kinds, index, log, dispatcher } = this.#deps;
     this.#flushing = true;
     const started = clock.monotonic();
     this.#lastFlush = started;
@@ -187,7 +191,7 @@ export class DerivedFlush {
     const further = this.#deps.compaction();
     const furtherFlush = further === undefined || further.isEmpty ? undefined : further.flush();
     let lags = false;
-    const conclude = guarded(logger, (error: GantryError | undefined): void => {
+    const conclude = guarded(failStop, (error: GantryError | undefined): void => {
       this.#ended = clock.monotonic();
       this.#tookMs = this.#ended - started;
       this.#notFlushing();
@@ -196,7 +200,7 @@ export class DerivedFlush {
         this.#retryAt = this.#ended + RETRY_MS;
         return this.#warnOf(error);
       }
-      assert(dispatched <= log.flushed, 'queue units count as durable before their records do (I5)', logger);
+      assert(dispatched <= log.flushed, 'queue units count as durable before their records do (I5)', failStop);
       this.trouble = undefined;
       this.#covered = lags ? -1 : dispatched;
       this.#coveredIndex = indexed;
@@ -213,8 +217,8 @@ export class DerivedFlush {
       if (error !== undefined || this.#closed || cuts !== this.#cuts) return finish(error);
       const source = { ...this.#bounds(), logicsPhysicalOffset: lastPhysicalOffset, times };
       saveQueueBoundsLater(fs, clock, root, source, (boundsError) => {
-        if (boundsError === undefined) saveSucceeded(logger, BOUNDS);
-        else if (!this.#closed) saveFailed(logger, BOUNDS, boundsError);
+        if (boundsError === undefined) saveSucceeded(findings, BOUNDS);
+        else if (!this.#closed) saveFailed(findings, BOUNDS, boundsError);
         if (furtherFlush === undefined) return finish(undefined);
         void furtherFlush.then((whole) => {
           lags = !whole && this.#filesAhead(log.wrote) < LAG_FILES;
@@ -300,8 +304,8 @@ export class DerivedFlush {
    * @throws GantryError IO, DISK_FULL.
    */
   async logCutTo(end: number): Promise<void> {
-    const { checkpoint, kinds, logger } = this.#deps;
-    assert(this.#flushing, 'the log is truncated while a flush could save what is truncated (I5)', logger);
+    const { checkpoint, kinds, failStop } = this.#deps;
+    assert(this.#flushing, 'the log is truncated while a flush could save what is truncated (I5)', failStop);
     this.#cuts++;
     this.#covered = -1;
     this.#checkpointed = Math.min(this.#checkpointed, end);
@@ -316,12 +320,12 @@ export class DerivedFlush {
 
   /** Saves the queues' bounds after a truncation. Without them, a later loss of queue files would go unnoticed. */
   async saveBounds(): Promise<void> {
-    const { clock, fs, logger, root } = this.#deps;
+    const { clock, fs, findings, root } = this.#deps;
     try {
       await promised((done) => saveQueueBoundsLater(fs, clock, root, this.#bounds(), done));
-      saveSucceeded(logger, BOUNDS);
+      saveSucceeded(findings, BOUNDS);
     } catch (error) {
-      saveFailed(logger, BOUNDS, error);
+      saveFailed(findings, BOUNDS, error);
     }
   }
 
@@ -330,7 +334,7 @@ export class DerivedFlush {
     const { fs, root, kinds, config } = this.#deps;
     const sums = closed ? queueSums(kinds, config.gantryQueuesLookedAt) : undefined;
     saveQueueBounds(fs, root, sums === undefined ? this.#bounds() : { ...this.#bounds(), sums });
-    saveSucceeded(this.#deps.logger, BOUNDS);
+    saveSucceeded(this.#deps.findings, BOUNDS);
   }
 
   /** Returns the current values for the file that holds the queues' bounds. */
@@ -364,7 +368,7 @@ export class DerivedFlush {
   async writeCheckpoint(): Promise<void> {
     const { checkpoint } = this.#deps;
     await promised((done) => checkpoint.flushAsync(done));
-    saveSucceeded(this.#deps.logger, CHECKPOINT);
+    saveSucceeded(this.#deps.findings, CHECKPOINT);
   }
 
   #publish(time: number, offset: number): void {
@@ -375,19 +379,19 @@ export class DerivedFlush {
 
   /** Writes the checkpoint if it has changed. `saved` is the logicsPhysicalOffset that will be on disk afterwards. */
   #writeCheckpoint(saved: number = this.#checkpointed): void {
-    const { checkpoint, log, logger, replicas } = this.#deps;
+    const { checkpoint, log, findings, failStop, replicas } = this.#deps;
     const confirmed = replicas.isShared ? checkpoint.confirmPhyOffset : 0;
-    assert(confirmed <= log.flushed, 'the saved confirm offset is ahead of the synced log (I5)', logger);
+    assert(confirmed <= log.flushed, 'the saved confirm offset is ahead of the synced log (I5)', failStop);
     const values = `${checkpoint.physicMsgTimestamp} ${checkpoint.indexMsgTimestamp} ${checkpoint.logicsPhysicalOffset} ${checkpoint.confirmPhyOffset} ${log.flushed}`;
     if (values === this.#written) return;
     this.#written = values;
-    const written = guarded(logger, (error: GantryError | undefined) => {
+    const written = guarded(failStop, (error: GantryError | undefined) => {
       if (this.#closed) return;
       if (error !== undefined) {
         this.#written = '';
-        return saveFailed(logger, CHECKPOINT, error);
+        return saveFailed(findings, CHECKPOINT, error);
       }
-      saveSucceeded(logger, CHECKPOINT);
+      saveSucceeded(findings, CHECKPOINT);
       if (saved <= this.#checkpointed) return;
       this.#checkpointed = saved;
       log.commit();

@@ -8,7 +8,7 @@
 // The watermarks keep their order (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is
 // flushed under SYNC_FLUSH, otherwise committed. Replication can keep it lower (replication/replication.ts).
 
-import { assert, errorText, everyLive, guarded, SeldomWarning } from '../../common/index.ts';
+import { assert, errorText, everyLive, type FailStop, guarded, SeldomWarning } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ReplicaState } from '../commit-log/replica-state.ts';
@@ -33,6 +33,7 @@ const UNCONFIRMED_BYTES = 16 * 1024 * 1024;
 const ACK_SWEEP_MS = 50;
 
 export interface TurnsDependencies extends LogParts {
+  readonly failStop: FailStop;
   times: StageTimes;
   appender: MessageAppender;
   acks: AckQueue;
@@ -70,7 +71,7 @@ export class Turns {
     this.#group = this.#syncFlush ? new GroupCommit(deps.clock, deps.log, deps.acks) : undefined;
     this.#dispatcher = deps.dispatcher;
     this.#seldom = new SeldomWarning(deps.clock, deps.logger);
-    this.#turn = guarded(deps.logger, () => {
+    this.#turn = guarded(deps.failStop, () => {
       this.endTurn();
       this.#asked = false;
       this.progress();
@@ -159,7 +160,7 @@ export class Turns {
 
   #afterCommit(): void {
     const { flushed, committed, wrote } = this.#log;
-    assert(flushed <= committed && committed <= wrote, 'the watermarks are out of order (I4)', this.#deps.logger);
+    assert(flushed <= committed && committed <= wrote, 'the watermarks are out of order (I4)', this.#deps.failStop);
     if (committed === wrote) this.#committedTimestamp = this.#deps.appender.lastStoreTimestamp;
     if (this.#log.appendMs >= 0) {
       this.#deps.times.append.add(this.#log.appendMs);
@@ -201,10 +202,10 @@ export class Turns {
     const behind = this.confirmed - this.#dispatcher.dispatched;
     if (behind > 0) this.#deps.times.beginDispatch();
     const budget = Math.max(DISPATCH_SLICE_BYTES, behind / 2);
-    const { dispatcher, logger } = this.#deps;
+    const { dispatcher, failStop } = this.#deps;
     const visibleTo = Math.max(this.confirmed, dispatcher.recordsEnd);
     const more = !this.#log.isCut && this.#dispatcher.run(this.#log, this.confirmed, budget);
-    assert(dispatcher.recordsEnd <= visibleTo, 'a record is dispatched before it is confirmed (I1)', logger);
+    assert(dispatcher.recordsEnd <= visibleTo, 'a record is dispatched before it is confirmed (I1)', failStop);
     this.#noteConfirmed();
     this.#sweepQueues();
     this.#deps.derived.logGrew();

@@ -1,7 +1,7 @@
 // What the tests of this folder share: an index on any disk, messages to put into it, and a look at its files.
 
 import assert from 'node:assert/strict';
-import { CollectingLogger, FakeClock, viewOf, writeI64 } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, NO_FAIL_STOP, viewOf, writeI64 } from '../../common/index.ts';
 import { type FileSystem, MemoryFileSystem, readWhole } from '../../io/index.ts';
 import { IndexLayout, type IndexOptions, IndexService, type IndexType, keyHash, topicSeeds } from './index.ts';
 
@@ -26,6 +26,7 @@ export function open(bench: Bench, options: Partial<IndexOptions> = {}): IndexSe
     fs: bench.fs,
     clock: bench.clock,
     logger: bench.logger,
+    failStop: NO_FAIL_STOP,
     path: `${bench.root}/index`,
     layout: bench.layout,
     lastExitClean: true,

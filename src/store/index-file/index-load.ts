@@ -5,7 +5,7 @@
 // RocketMQ, by contrast, deletes the newest file after a crash and indexes only the recovered tail, which loses older
 // keys.
 
-import { GantryError, silentLogger } from '../../common/index.ts';
+import { type FailStop, GantryError, NO_FAIL_STOP, silentLogger } from '../../common/index.ts';
 import { type DiskDependencies, type Done, type FileHandle, withFile } from '../../io/index.ts';
 import { IndexFile } from './index-file.ts';
 import type { IndexHeader, IndexLayout } from './index-format.ts';
@@ -26,6 +26,7 @@ import { indexSum } from './index-sum.ts';
 import type { ScannedAhead } from './scan-ahead.ts';
 
 export interface IndexOptions extends DiskDependencies {
+  readonly failStop: FailStop;
   /** The index folder, which need not exist. */
   path: string;
   layout: IndexLayout;
@@ -109,7 +110,7 @@ function readHeaders(options: IndexOptions): { files: IndexFile[]; faults: Array
 export function firstDoubtful(
   options: IndexOptions,
 ): { path: string; units: number; minOffset: number; maxOffset: number; isReal: boolean } | undefined {
-  const { files, faults } = readHeaders({ ...options, logger: silentLogger });
+  const { files, faults } = readHeaders({ ...options, logger: silentLogger, failStop: NO_FAIL_STOP });
   const at = durableFiles(files, faults, options.indexMsgTimestamp);
   const file = files[at];
   if (file === undefined) return undefined;

@@ -5,7 +5,16 @@
 // Disk steps run one at a time. A failed write is retried. A failed sync may have lost data, so the file is given up
 // (`fault`) and rebuilt from the log.
 
-import { assert, type Clock, type GantryError, type Logger, RETRY_MS, type Timer, viewOf } from '../../common/index.ts';
+import {
+  assert,
+  type Clock,
+  type FailStop,
+  type GantryError,
+  type Logger,
+  RETRY_MS,
+  type Timer,
+  viewOf,
+} from '../../common/index.ts';
 import {
   type DiskDependencies,
   type Done,
@@ -52,6 +61,7 @@ interface UnitBuffer {
 type Step = (done: Done) => void;
 
 export interface IndexWriterOptions extends DiskDependencies {
+  readonly failStop: FailStop;
   path: string;
   layout: IndexLayout;
   /** The writer owns the header from here on. */
@@ -77,6 +87,7 @@ export class IndexWriter {
   readonly #clock: Clock;
   readonly #layout: IndexLayout;
   readonly #logger: Logger;
+  readonly #failStop: FailStop;
   /** Has one byte for each 4 KiB of the file's head. It is 1 if that page holds slots that differ from the disk. */
   readonly #dirtyPages: Uint8Array;
   readonly #mayDiffer: boolean;
@@ -120,6 +131,7 @@ export class IndexWriter {
     this.#mayDiffer = options.mayDiffer;
     this.#previous = options.previous;
     this.#logger = options.logger;
+    this.#failStop = options.failStop;
     this.#slotCount = options.layout.slots;
     this.#limit = options.layout.units;
     this.#dirtyPages = new Uint8Array(((HEADER_BYTES + SLOT_BYTES * this.#slotCount) >>> PAGE_SHIFT) + 1);
@@ -443,7 +455,11 @@ export class IndexWriter {
     const count = buffer.count;
     const full = count === BUFFER_UNITS;
     // Slots and chains name units by their number. A unit in another place would hide its key from every look-up.
-    assert(buffer.firstUnit + count === this.header.indexCount, 'an index unit is not in its place (I3)', this.#logger);
+    assert(
+      buffer.firstUnit + count === this.header.indexCount,
+      'an index unit is not in its place (I3)',
+      this.#failStop,
+    );
     if (first === count) return;
     // A new file gets its header first. The units' times count from beginTimestamp, so after a kill they would be
     // useless without it.

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CollectingLogger } from '../../common/index.ts';
+import { CollectingLogger, NO_FAIL_STOP } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
 import { IndexLayout, type IndexOptions } from './index.ts';
 import {
@@ -32,7 +32,16 @@ async function killed(b: Bench): Promise<IndexOptions> {
   await flushed(index);
   index.release();
   const { fs, clock, logger, layout } = b;
-  return { fs, clock, logger, path: `${b.root}/index`, layout, lastExitClean: false, indexMsgTimestamp: 0 };
+  return {
+    fs,
+    clock,
+    logger,
+    failStop: NO_FAIL_STOP,
+    path: `${b.root}/index`,
+    layout,
+    lastExitClean: false,
+    indexMsgTimestamp: 0,
+  };
 }
 
 test('an index file that a thread has scanned is opened as one that the loop scans', async () => {

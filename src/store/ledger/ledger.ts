@@ -70,7 +70,7 @@ export class Ledger {
    * Recovers the index. If the entries continue a plain log, the last file of that log is first closed with a filler.
    */
   async open(): Promise<void> {
-    const { fs, clock, logger, folders, report } = this.#deps;
+    const { fs, clock, logger, findings, folders, report } = this.#deps;
     makeDirectoryDurably(fs, `${this.folder}/index`);
     const log = this.#log;
     log.entriesFrom = log.files.findLast((file) => folders.list.older.includes(file.folder))?.end ?? 0;
@@ -90,8 +90,8 @@ export class Ledger {
     await this.#save();
     this.#timer = clock.every(CHECKPOINT_MS, () => {
       this.#save().then(
-        () => saveSucceeded(logger, this.folder),
-        (error) => saveFailed(logger, this.folder, error),
+        () => saveSucceeded(findings, this.folder),
+        (error) => saveFailed(findings, this.folder, error),
       );
     });
   }

@@ -1,6 +1,6 @@
 // Finds and reports topics whose names the disk cannot hold or tell apart (topic-folders.ts).
 
-import { clearFinding, type Logger, listText, raiseFinding } from '../../common/index.ts';
+import { type Findings, listText } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { TopicFolders } from './topic-folders.ts';
 
@@ -44,13 +44,13 @@ export function sharingText({ owner, topic }: SharedFolder): string {
 }
 
 /** Keeps a finding raised for as long as there are topics whose queues a Java broker would not find. */
-export function reportNames(fs: FileSystem, root: string, logger: Logger): void {
+export function reportNames(fs: FileSystem, root: string, findings: Findings): void {
   if (!(fs instanceof TopicFolders)) return;
   const id = 'names-unfit-for-disk';
   fs.watchEscaped(() => {
     const topics = QUEUE_FOLDERS.flatMap((kind) => [...fs.escapedIn(`${root}/${kind}`)]);
-    if (topics.length === 0) return clearFinding(logger, id);
-    raiseFinding(logger, {
+    if (topics.length === 0) return findings.clear(id);
+    findings.raise({
       id,
       severity: 'note',
       text:

@@ -2,7 +2,7 @@
 // Nothing here waits. A message or batch is appended whole or not at all. RocketMQ does this in
 // CommitLog#asyncPutMessage(s), MessageExtEncoder and DefaultAppendMessageCallback.
 
-import { assert, type Clock, type Logger, longCrc32, viewOf } from '../../common/index.ts';
+import { assert, type Clock, type FailStop, type Logger, longCrc32, viewOf } from '../../common/index.ts';
 import {
   isCounted,
   MAX_PROPERTIES_BYTES,
@@ -50,6 +50,7 @@ export interface EntryFraming {
 }
 
 export interface AppenderDependencies extends LogParts {
+  readonly failStop: FailStop;
   /** This is set if the log consists of DLedger entries. */
   entries: EntryFraming | undefined;
   /** These topics are being deleted. */
@@ -61,6 +62,7 @@ export class MessageAppender {
   lastStoreTimestamp: number;
   readonly #entries: EntryFraming | undefined;
   readonly #logger: Logger;
+  readonly #failStop: FailStop;
   readonly #log: CommitLog;
   readonly #kinds: QueueKinds;
   readonly #queues: QueueStore;
@@ -71,11 +73,12 @@ export class MessageAppender {
   #hasLoggedSlowCrc = false;
 
   constructor(
-    { log, kinds, config, clock, logger, entries, deleting }: AppenderDependencies,
+    { log, kinds, config, clock, logger, failStop, entries, deleting }: AppenderDependencies,
     lastStoreTimestamp: number,
   ) {
     this.#entries = entries;
     this.#logger = logger;
+    this.#failStop = failStop;
     this.#log = log;
     this.#kinds = kinds;
     this.#queues = kinds.queues;
@@ -301,7 +304,7 @@ export class MessageAppender {
     if (queue === undefined) return canBeFolder(topic) ? this.#kinds.findOrCreate(topic, queueId) : undefined;
     // The first append after each write of the log checks the order of offsets (I2).
     if (this.#log.uncommittedSince === 0) {
-      assert(queue.nextOffset >= queue.maxOffset, 'a queue offset is given a second time', this.#logger);
+      assert(queue.nextOffset >= queue.maxOffset, 'a queue offset is given a second time', this.#failStop);
       if (longCrc32.loadFailure !== undefined && !this.#hasLoggedSlowCrc) this.#logSlowCrc();
     }
     return queue;

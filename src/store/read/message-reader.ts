@@ -4,7 +4,7 @@
 // A pull copies its bytes once: `select` notes positions and sizes (queue-scan.ts), and `copyRecords` copies them into
 // the response (record-copy.ts). If a step needs the disk, it returns false and the caller repeats it later.
 
-import { peekI64, promised, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
+import { type FailStop, peekI64, promised, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
 import {
   BLANK_BYTES,
   MAGIC_BLANK,
@@ -63,6 +63,7 @@ export interface QueryResult {
 }
 
 export interface MessageReaderOptions extends LogParts {
+  readonly failStop: FailStop;
   index: IndexService | undefined;
   memoryBytes: number;
   survey: TimeSurvey;
@@ -87,7 +88,7 @@ export class MessageReader {
   readonly #survey: TimeSurvey;
   readonly #coldPages: ColdPages | undefined;
 
-  constructor({ logger, clock, log, kinds, index, config, memoryBytes, survey }: MessageReaderOptions) {
+  constructor({ logger, failStop, clock, log, kinds, index, config, memoryBytes, survey }: MessageReaderOptions) {
     this.#survey = survey;
     this.#coldPages = config.coldDataScanEnable ? new ColdPages({ log, clock, logger }) : undefined;
     this.#log = log;
@@ -98,7 +99,17 @@ export class MessageReader {
     this.#memoryBytes = memoryBytes;
     const notes = new DamageNotes(logger);
     const inMemoryBytes = (): number => (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100;
-    const parts = { clock, logger, log, kinds, config, recordLook: new RecordLook(log), notes, inMemoryBytes };
+    const parts = {
+      clock,
+      logger,
+      failStop,
+      log,
+      kinds,
+      config,
+      recordLook: new RecordLook(log),
+      notes,
+      inMemoryBytes,
+    };
     this.#notes = notes;
     this.#scan = new QueueScan(parts);
     this.#copy = new RecordCopy(log, notes, inMemoryBytes);

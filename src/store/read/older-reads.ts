@@ -8,7 +8,16 @@
 // A source answers with a promise, but `select` must answer synchronously or be repeated. So the answer is kept until
 // the end of the turn in which it arrives, and the repeated call finds it there.
 
-import { errorText, GantryError, guarded, javaHashUtf8, pause, queueOffset, viewOf } from '../../common/index.ts';
+import {
+  errorText,
+  type FailStop,
+  GantryError,
+  guarded,
+  javaHashUtf8,
+  pause,
+  queueOffset,
+  viewOf,
+} from '../../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { storeTimeIn } from '../consume-queue/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
@@ -35,6 +44,7 @@ export interface TopicLimit {
 }
 
 export interface OlderReadsDependencies extends LogParts {
+  readonly failStop: FailStop;
   deleted: DeletedTopics;
   reads: ReadLane;
   reader: MessageReader;
@@ -203,11 +213,11 @@ export class OlderReads {
   #runOf(wanted: GetRequest, ready: Ready): OlderRun | undefined {
     const found = this.#arrived.find(({ request }) => isSameRead(request, wanted));
     if (found !== undefined) return found.run;
-    const { clock, logger } = this.#deps;
+    const { clock, failStop } = this.#deps;
     const { topic, queueId, offset, maxMessages, maxBytes, filter } = wanted;
     // Copy the request, because the caller reuses its object.
     const request = { topic, queueId, offset, maxMessages, maxBytes, filter };
-    const tell = guarded(logger, ready);
+    const tell = guarded(failStop, ready);
     this.#read(request).then(
       (run) => {
         if (this.#arrived.push({ request, run }) === 1) clock.soon(() => this.#forgetArrived());

@@ -1,6 +1,6 @@
 // Chooses the records of one pull from a plain queue: walks its units, and notes where the matching records are.
 
-import { assert, type Logger, viewOf } from '../../common/index.ts';
+import { assert, type FailStop, viewOf } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import {
   type ConsumeQueue,
@@ -38,6 +38,7 @@ const Step = {
 type Step = (typeof Step)[keyof typeof Step];
 
 export interface QueueScanOptions extends LogParts {
+  readonly failStop: FailStop;
   recordLook: RecordLook;
   notes: DamageNotes;
   /** The distance from the log's end within which a record counts as "in memory". */
@@ -45,7 +46,7 @@ export interface QueueScanOptions extends LogParts {
 }
 
 export class QueueScan {
-  readonly #logger: Logger;
+  readonly #failStop: FailStop;
   readonly #log: CommitLog;
   readonly #queues: QueueStore;
   readonly #ext: ConsumeQueueExt | undefined;
@@ -72,7 +73,7 @@ export class QueueScan {
   #status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;
 
   constructor(options: QueueScanOptions) {
-    this.#logger = options.logger;
+    this.#failStop = options.failStop;
     this.#log = options.log;
     this.#queues = options.kinds.queues;
     this.#ext = options.kinds.ext;
@@ -103,9 +104,9 @@ export class QueueScan {
     }
     // Damaged units cannot trip these assertions, because `#look` leaves them out.
     const end = result.count === 0 ? 0 : result.positions[result.count - 1]! + result.sizes[result.count - 1]!;
-    assert(end <= this.#log.committed, 'a pull returns a record that is not written (I1)', this.#logger);
+    assert(end <= this.#log.committed, 'a pull returns a record that is not written (I1)', this.#failStop);
     const isInOrder = offset + result.count <= this.#next && this.#next <= queue.maxOffset;
-    assert(isInOrder, 'a pull ends before its messages or behind its queue (I2)', this.#logger);
+    assert(isInOrder, 'a pull ends before its messages or behind its queue (I2)', this.#failStop);
     result.suggestPullingFromSlave = this.#log.committed - this.#newest > this.#inMemoryBytes();
     return answer(result, this.#status, this.#next);
   }

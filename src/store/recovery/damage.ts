@@ -14,7 +14,7 @@
 // a slow check writes a file, to note its progress. RocketMQ truncates the log at the first bad record, whatever
 // follows it. Gantry does so only with `gantryDamagedRecord=cut`.
 
-import { GantryError, listText, recordEvent } from '../../common/index.ts';
+import { GantryError, listText } from '../../common/index.ts';
 import { type RecordView, Verify } from '../../message/index.ts';
 import type { Durable } from '../checkpoint/index.ts';
 import { keyOf, repairBlocks, repairRuns } from '../repair/index.ts';
@@ -366,7 +366,7 @@ export class DamageCheck {
   }
 
   #skip(survey: DamageMap): void {
-    const { logger } = this.#input;
+    const { logger, recordEvent } = this.#input;
     const first = survey.runs[0]!;
     const shared = this.#plan.sharedBecause;
     if (shared !== undefined) {
@@ -405,7 +405,7 @@ export class DamageCheck {
       );
       logger.warn(`${describeRun(run)}; ${run.end - run.start} bytes are skipped: ${listText(messages) || 'a filler'}`);
       const text = `They were corrupt, and gantryDamagedRecord=skip gave them up: ${listText(messages)}.`;
-      if (messages.length > 0) recordEvent(logger, { kind: 'discarded', count: messages.length, text });
+      if (messages.length > 0) recordEvent({ kind: 'discarded', count: messages.length, text });
     }
   }
 }

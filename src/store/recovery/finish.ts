@@ -1,7 +1,6 @@
 // The last round of a start (start.ts): truncates the log after its last intact record, and fits the saved positions,
 // the queues and the index to that end.
 
-import { recordEvent } from '../../common/index.ts';
 import { type ConsumeQueue, isLightQueue } from '../consume-queue/index.ts';
 import {
   dropIndexBound,
@@ -26,7 +25,7 @@ import type { FoundStore } from './survey.ts';
  * Returns the copy of the bytes that were truncated, unless they were only zeros. @throws GantryError IO, DISK_FULL.
  */
 export async function cutLog(recovery: Recovery, { end, damage }: ScanResult): Promise<Aside | undefined> {
-  const { fs, clock, logger, files, root } = recovery;
+  const { fs, clock, logger, recordEvent, files, root } = recovery;
   const plan = cutPlanOf(recovery, end, recovery.clean && damage === undefined);
   let aside: Aside | undefined;
   if (plan.remove === 'bytes') {
@@ -37,7 +36,7 @@ export async function cutLog(recovery: Recovery, { end, damage }: ScanResult): P
     if (end < tornFrom) {
       const text = `the log was durable up to ${tornFrom} and ends at ${end} now: what was between is lost`;
       logger.error(text);
-      recordEvent(logger, { kind: 'possibly-lost', text: `At a start, ${text} on this copy.` });
+      recordEvent({ kind: 'possibly-lost', text: `At a start, ${text} on this copy.` });
     }
     lowerMark(recovery, end);
     aside = keepAside(fs, clock, logger, files, end, `${root}/gantry/cut`);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FakeClock, silentLogger } from '../../common/index.ts';
+import { FakeClock, NO_FAIL_STOP, silentLogger } from '../../common/index.ts';
 import { readWhole } from '../../io/index.ts';
 import { MemoryFileSystem } from '../../io/memory-file-system.ts';
 import { type ConsumeQueue, ConsumeQueueStore, type QueueKinds } from '../consume-queue/index.ts';
@@ -16,7 +16,15 @@ function queues(): { clock: FakeClock; fs: MemoryFileSystem; store: ConsumeQueue
   return {
     clock,
     fs,
-    store: new ConsumeQueueStore({ fs, clock, logger: silentLogger, root: '/q', fileSize: 200, cache }),
+    store: new ConsumeQueueStore({
+      fs,
+      clock,
+      logger: silentLogger,
+      failStop: NO_FAIL_STOP,
+      root: '/q',
+      fileSize: 200,
+      cache,
+    }),
   };
 }
 

@@ -1,7 +1,6 @@
 // Repairs the queues before the log is scanned (start.ts). Nothing is built here: what can't be trusted is removed, and
 // the scan builds it again.
 
-import { raiseFinding } from '../../common/index.ts';
 import { makeDirectoryDurably } from '../../io/index.ts';
 import { reportNames, sharedFolders, sharingText } from '../names/index.ts';
 import { type QueueBounds, raiseBound } from '../notes/queue-bounds.ts';
@@ -18,7 +17,7 @@ const FINDING_MS = 3_600_000;
  * DISK_FULL.
  */
 export function repairQueues(store: FoundStore, { rebuild }: StartPlan, topics: Iterable<string>): LostUnits[] {
-  const { logger, files, kinds, checkpoint } = store;
+  const { logger, findings, files, kinds, checkpoint } = store;
   const logMinimum = files[0]?.base ?? 0;
   const emptied = rebuild.map(({ topic, queueId }) => kinds.queues.find(topic, queueId)!);
   if (emptied.length > 0) claimNothing(files, checkpoint);
@@ -29,7 +28,7 @@ export function repairQueues(store: FoundStore, { rebuild }: StartPlan, topics: 
   const lost = recoverQueueKinds(kinds, logMinimum, store.clean, store.bounds, logger);
   removeDeletedQueues(store, logMinimum);
   const separated = separateTopics(store, topics);
-  reportNames(store.fs, store.root, logger);
+  reportNames(store.fs, store.root, findings);
   return [...lost, ...emptied.map((queue) => ({ queue, position: logMinimum })), ...separated];
 }
 
@@ -50,7 +49,7 @@ function removeDeletedQueues({ kinds, deleted }: FoundStore, logMinimum: number)
  * again.
  */
 function separateTopics(store: FoundStore, topics: Iterable<string>): LostUnits[] {
-  const { fs, logger, root, files, kinds, checkpoint, bounds, durable } = store;
+  const { fs, findings, root, files, kinds, checkpoint, bounds, durable } = store;
   const lost: LostUnits[] = [];
   for (const shared of sharedFolders(fs, root, namesOf(topics, bounds), durable === undefined)) {
     const { kind, owner, topic } = shared;
@@ -64,7 +63,7 @@ function separateTopics(store: FoundStore, topics: Iterable<string>): LostUnits[
     }
     // With a folder of its own, the topic is not separated again.
     makeDirectoryDurably(fs, `${root}/${kind}/${topic}`);
-    raiseFinding(logger, {
+    findings.raise({
       id: 'topics-shared-a-folder',
       subject: topic,
       severity: 'warning',

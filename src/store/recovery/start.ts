@@ -91,7 +91,7 @@ export async function startStore(
   found: FoundStore,
   options: StartOptions,
 ): Promise<{ index: IndexService | undefined; dispatcher: LogDispatcher; report: RecoveryReport }> {
-  const { logger, config, files, checkpoint, loader, plain } = found;
+  const { logger, failStop, config, files, checkpoint, loader, plain } = found;
   const { watch } = options;
   const survey = surveyOf(found);
   const plan = planStart(survey);
@@ -122,7 +122,7 @@ export async function startStore(
   if (plan.scan !== undefined) logger.info(describeRecovery(report));
   await loader.finish(plain);
   assertFitsLog(found, report.end);
-  assert(report.confirmed <= report.end, 'I4: the start confirms bytes behind the end of the log', logger);
+  assert(report.confirmed <= report.end, 'I4: the start confirms bytes behind the end of the log', failStop);
   if (isConfirmedByOthers(config)) checkpoint.confirmPhyOffset = report.confirmed;
   else if (report.lastRecord >= 0) checkpoint.confirmPhyOffset = report.lastRecord;
   if (report.lastRecord < 0) dispatcher.lastStoreTimestamp = checkpoint.physicMsgTimestamp;

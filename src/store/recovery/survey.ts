@@ -1,3 +1,4 @@
+import type { FailStop, Findings, RecordEvent } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import { type Durable, DurableMark, StoreCheckpoint } from '../checkpoint/index.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
@@ -15,6 +16,9 @@ import { openQueueKinds } from './recover-kinds.ts';
 
 /** What every step of a start is given. */
 export interface StartDependencies extends DiskDependencies {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
+  readonly recordEvent: RecordEvent;
   readonly config: MessageStoreConfig;
   readonly root: string;
   readonly folders: LogFolders;

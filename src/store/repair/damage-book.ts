@@ -4,10 +4,10 @@
 import {
   bytesText,
   type Clock,
-  clearFinding,
   countOf,
+  type Findings,
   type Logger,
-  raiseFinding,
+  StandingFindings,
   setNewest,
 } from '../../common/index.ts';
 
@@ -47,13 +47,15 @@ export class DamageBook {
   /** The places that could not be repaired, by `keyOf`. The one that was tried last comes last. */
   readonly open: Map<string, Place & { triedAt: number; why: string }> = new Map();
   readonly #logger: Logger;
+  readonly #findings: Findings;
   readonly #clock: Clock;
   #offer = '';
   #lines = 0;
   #linesSince = Number.NEGATIVE_INFINITY;
 
-  constructor(logger: Logger, clock: Clock) {
+  constructor(logger: Logger, findings: Findings, clock: Clock) {
     this.#logger = logger;
+    this.#findings = findings;
     this.#clock = clock;
   }
 
@@ -75,14 +77,14 @@ export class DamageBook {
     const now = this.#clock.monotonic();
     if (now - this.#linesSince > 60_000) [this.#lines, this.#linesSince] = [0, now];
     if (++this.#lines <= MAX_LINES) this.#logger.warn(line);
-    if (this.#logger.findings === undefined) return;
+    if (!(this.#findings instanceof StandingFindings)) return;
     const { log, queues, index } = this.mended;
     const counts = [
       log > 0 && `${countOf(log, 'range')} of the log`,
       queues > 0 && `${countOf(queues, 'unit')} of queues`,
       index > 0 && `${countOf(index, 'key')} of the index`,
     ];
-    raiseFinding(this.#logger, {
+    this.#findings.raise({
       id: 'store-mended',
       severity: 'warning',
       text: `This broker has found corruption on its disk and repaired it: ${counts.filter(Boolean).join(', ')}.`,
@@ -116,10 +118,10 @@ export class DamageBook {
 
   #tell(): void {
     const places = this.places;
-    if (places.length === 0) return clearFinding(this.#logger, 'log-damaged');
+    if (places.length === 0) return this.#findings.clear('log-damaged');
     const first = places[0]!;
     const bytes = bytesText(places.reduce((sum, { start, end }) => sum + end - start, 0));
-    raiseFinding(this.#logger, {
+    this.#findings.raise({
       id: 'log-damaged',
       severity: 'error',
       text: `The log is corrupt in ${countOf(places.length, 'place')} (${bytes}). The first is that ${describe(first)}: ${first.why}.`,

@@ -5,7 +5,15 @@
 // The queues were built before the damage, so they witness what each record was. A record in a corrupt block stays if
 // its body passes its CRC and its head agrees with its queue.
 
-import { countOf, crc32, firstReachedAsync, GantryError, listText, recordEvent, viewOf } from '../../common/index.ts';
+import {
+  countOf,
+  crc32,
+  firstReachedAsync,
+  GantryError,
+  listText,
+  type RecordEvent,
+  viewOf,
+} from '../../common/index.ts';
 import {
   BLANK_BYTES,
   ENTRY_HEAD_BYTES,
@@ -33,6 +41,7 @@ const LOOK_BACK_BYTES = 65_536;
 const NO_MESSAGE = { topic: '-', queueId: 0, queueOffset: 0, sysFlag: SysFlag.TRANSACTION_ROLLBACK };
 
 export interface DiscardDependencies extends LogParts {
+  readonly recordEvent: RecordEvent;
   readonly repairer: Repairer;
   readonly check: LogCheck;
 }
@@ -68,7 +77,7 @@ export class DamageDiscard {
 
   /** @throws GantryError IO, DISK_FULL */
   async run(): Promise<void> {
-    const { config, log, logger, repairer } = this.#deps;
+    const { config, log, logger, recordEvent, repairer } = this.#deps;
     const [places, { cuts }] = [this.#places(), log];
     this.#offered = { places: places.map(keyOf).join(), number: -1 };
     const replacements = new Map<number, Replacement>();
@@ -85,7 +94,7 @@ export class DamageDiscard {
     const writes = Array.from(replacements, ([at, { bytes }]) => [at, bytes] as const);
     await repairer.overwrite(places, writes, cuts);
     const text = `They were corrupt, and gantryDiscardDamage gave them up: ${listText(lost)}.`;
-    if (lost.length > 0) recordEvent(logger, { kind: 'discarded', count: lost.length, text });
+    if (lost.length > 0) recordEvent({ kind: 'discarded', count: lost.length, text });
     logger.error(
       `gantryDiscardDamage has discarded the corrupt bytes of the log. Lost: ${lost.join(', ') || 'no message'}`,
     );

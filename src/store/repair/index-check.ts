@@ -1,7 +1,7 @@
 // Finds keys that the index has lost. An index file cannot be rewritten while it is in use, so the index keeps such
 // keys in memory, where look-ups find them. After a restart the next pass finds them again.
 
-import { clearFinding, countOf, type Logger, raiseFinding } from '../../common/index.ts';
+import { countOf, type Findings } from '../../common/index.ts';
 import { type RecordView, SysFlag } from '../../message/index.ts';
 import type { RecordProperties } from '../dispatch/record-properties.ts';
 import { type ExpectedKey, type IndexService, keyHash } from '../index-file/index.ts';
@@ -13,14 +13,14 @@ export class IndexCheck {
   /** The number of lost keys that did not fit into memory, in the present or the last pass. */
   unmended = 0;
   readonly #index: IndexService;
-  readonly #logger: Logger;
+  readonly #findings: Findings;
   readonly #book: DamageBook;
   #keys: ExpectedKey[] = [];
   #unmendedInPass = 0;
 
-  constructor(index: IndexService, logger: Logger, book: DamageBook) {
+  constructor(index: IndexService, findings: Findings, book: DamageBook) {
     this.#index = index;
-    this.#logger = logger;
+    this.#findings = findings;
     this.#book = book;
   }
 
@@ -49,7 +49,7 @@ export class IndexCheck {
       else this.unmended = Math.max(this.unmended, ++this.#unmendedInPass);
     }
     if (this.unmended === 0) return;
-    raiseFinding(this.#logger, {
+    this.#findings.raise({
       id: 'index-damaged',
       severity: 'warning',
       text: `The index has lost ${countOf(this.unmended, 'key')} more than fit into memory. Look-ups miss their messages.`,
@@ -60,6 +60,6 @@ export class IndexCheck {
   endPass(): void {
     this.unmended = this.#unmendedInPass;
     this.#unmendedInPass = 0;
-    if (this.unmended === 0) clearFinding(this.#logger, 'index-damaged');
+    if (this.unmended === 0) this.#findings.clear('index-damaged');
   }
 }

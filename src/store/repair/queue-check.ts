@@ -1,15 +1,7 @@
 // Compares the units of plain queues with the records of the log, and writes wrong ones anew. It needs no checksum:
 // each record determines what its unit must be.
 
-import {
-  clearFinding,
-  countOf,
-  javaHashUtf8,
-  type Logger,
-  raiseFinding,
-  viewOf,
-  writeI64,
-} from '../../common/index.ts';
+import { countOf, type Findings, javaHashUtf8, type Logger, viewOf, writeI64 } from '../../common/index.ts';
 import { isCounted, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { isLightQueue, SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import {
@@ -29,6 +21,7 @@ const MAX_WRONG = 10_000;
 
 export interface QueueCheckDependencies {
   readonly logger: Logger;
+  readonly findings: Findings;
   readonly kinds: QueueKinds;
   readonly book: DamageBook;
   readonly deletedBelow: (topic: string) => number;
@@ -91,7 +84,7 @@ export class QueueCheck {
   /** Forgets records that have left the log. */
   keepWithin(minimum: number, end: number): void {
     for (const position of this.wrong) if (position < minimum || position >= end) this.wrong.delete(position);
-    if (this.wrong.size === 0) clearFinding(this.#deps.logger, 'queue-damaged');
+    if (this.wrong.size === 0) this.#deps.findings.clear('queue-damaged');
   }
 
   async #compare({ queue, first, units }: Expected, holds: () => boolean): Promise<void> {
@@ -155,7 +148,7 @@ export class QueueCheck {
   #cannotMend({ topic, queueId }: ConsumeQueue, position: number): void {
     if (this.wrong.has(position) || this.wrong.size >= MAX_WRONG) return;
     this.wrong.add(position);
-    raiseFinding(this.#deps.logger, {
+    this.#deps.findings.raise({
       id: 'queue-damaged',
       severity: 'error',
       text:

@@ -3,9 +3,9 @@
 import {
   type Clock,
   errorText,
+  type FailStop,
   GantryError,
   guarded,
-  type Logger,
   promised,
   reportBroken,
   SLOW_RETRY_MS,
@@ -30,7 +30,7 @@ export class RepairingGuard implements ReadGuard {
   readonly #log: CommitLog;
   readonly #repairer: Repairer;
   readonly #check: LogCheck;
-  readonly #logger: Logger;
+  readonly #failStop: FailStop;
   readonly #clock: Clock;
   /** The times at which repairs for readers have ended, by the offset of the record. */
   readonly #tried = new Map<number, number>();
@@ -39,13 +39,13 @@ export class RepairingGuard implements ReadGuard {
     log: CommitLog,
     repairer: Repairer,
     check: LogCheck,
-    { logger, clock }: { logger: Logger; clock: Clock },
+    { failStop, clock }: { failStop: FailStop; clock: Clock },
   ) {
     this.#clock = clock;
     this.#log = log;
     this.#repairer = repairer;
     this.#check = check;
-    this.#logger = logger;
+    this.#failStop = failStop;
   }
 
   loaded(start: number, bytes: Uint8Array): Promise<unknown> | undefined {
@@ -73,16 +73,16 @@ export class RepairingGuard implements ReadGuard {
       this.#tried.set(offset, this.#clock.monotonic());
       ready();
     };
-    void this.repairRecord(offset, size).then(guarded(this.#logger, tried));
+    void this.repairRecord(offset, size).then(guarded(this.#failStop, tried));
     return true;
   }
 
   read(offset: number, target: Uint8Array, isPaced: boolean, done: Done): void {
-    const ended = guarded(this.#logger, done);
+    const ended = guarded(this.#failStop, done);
     this.#read(offset, target, isPaced).then(
       () => ended(undefined),
       (error: unknown) => {
-        reportBroken(this.#logger, error);
+        reportBroken(this.#failStop, error);
         ended(error instanceof GantryError ? error : new GantryError('IO', errorText(error)));
       },
     );
@@ -202,7 +202,7 @@ export class RepairingGuard implements ReadGuard {
 
   #orFalse(work: Promise<boolean>): Promise<boolean> {
     return work.catch((error: unknown) => {
-      reportBroken(this.#logger, error);
+      reportBroken(this.#failStop, error);
       return false;
     });
   }

@@ -10,7 +10,15 @@
 // time. The log may be truncated or lose files while a repair waits for a source. So each write is preceded by
 // `lookAgain`, which returns the file, or throws OVERTAKEN if the log has changed.
 
-import { errorText, GantryError, SLOW_RETRY_MS, sameBytes, viewOf, WorkQueue } from '../../common/index.ts';
+import {
+  errorText,
+  type Findings,
+  GantryError,
+  SLOW_RETRY_MS,
+  sameBytes,
+  viewOf,
+  WorkQueue,
+} from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import { contradicts, isSameRecord, WITNESS_BYTES } from '../../log-history/index.ts';
 import { BLANK_BYTES, headBytesAt, MIN_RECORD_BYTES, Verify } from '../../message/index.ts';
@@ -35,6 +43,7 @@ const MAX_WITNESSES = 4;
 const MAGIC_AT = 4;
 
 export interface RepairerDependencies extends DiskDependencies {
+  readonly findings: Findings;
   readonly root: string;
   /** The log's own list, which changes as it grows and shrinks. */
   readonly files: readonly SegmentFile[];
@@ -81,7 +90,7 @@ export class Repairer {
   constructor(deps: RepairerDependencies) {
     this.#deps = deps;
     this.sums = deps.sums;
-    this.book = new DamageBook(deps.logger, deps.clock);
+    this.book = new DamageBook(deps.logger, deps.findings, deps.clock);
     this.hasSources = deps.sources !== undefined;
     this.#kept = new KeptBytes(deps.fs, deps.clock, deps.root);
   }

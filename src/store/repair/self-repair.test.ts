@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { CollectingLogger, FakeClock, SeededRandom, withFindings } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, SeededRandom, StandingFindings } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
@@ -37,7 +37,7 @@ class World {
   readonly clock = new FakeClock();
   readonly lines = new CollectingLogger();
   fs = new MemoryFileSystem({ clock: this.clock });
-  logger = withFindings(this.lines, this.clock);
+  standing = new StandingFindings(this.lines, this.clock);
   store!: MessageStore;
   copy: Uint8Array | undefined;
   onFetch: () => unknown = () => {};
@@ -57,9 +57,12 @@ class World {
 
   async open(config: Partial<MessageStoreConfig> = {}): Promise<void> {
     const { fs, clock } = this;
-    this.logger = withFindings(this.lines, clock);
+    this.standing = new StandingFindings(this.lines, clock);
     const repair = { sources: async () => [this.#source] };
-    this.store = await MessageStore.open({ ...SMALL, ...config }, { fs, clock, logger: this.logger, repair });
+    this.store = await MessageStore.open(
+      { ...SMALL, ...config },
+      { fs, clock, logger: this.lines, findings: this.standing, repair },
+    );
   }
 
   async put(count: number, text = 'm'): Promise<void> {
@@ -99,7 +102,7 @@ class World {
   }
 
   get findings(): string[] {
-    return this.logger.findings!.list().map(({ id }) => id);
+    return this.standing.list().map(({ id }) => id);
   }
 
   /** Waits until a pass has begun and ended. */
@@ -202,10 +205,7 @@ test('what cannot be mended is named, is not passed on as sound, and is mended w
   await world.open();
   world.flip(3, BODY);
   await world.pass();
-  assert.match(
-    world.logger.findings!.list()[0]!.text,
-    /from 0 to 65536 .* the copy does not serve them \(it is unavailable\)/,
-  );
+  assert.match(world.standing.list()[0]!.text, /from 0 to 65536 .* the copy does not serve them \(it is unavailable\)/);
   assert.equal(world.figures.unmended.log, 1);
   await assert.rejects(world.readRaw(60_000, 100), { code: 'STORE_DAMAGED' });
   await assert.rejects(world.store.replication.readForRepair(0, 100)!, { code: 'STORE_DAMAGED' });

@@ -7,7 +7,17 @@
 //
 // The sums are made from memory, so they describe what was meant to be written, whatever the disk has actually stored.
 
-import { errorText, GantryError, reportBroken, SeldomWarning, type Timer, unlessFailing } from '../../common/index.ts';
+import {
+  errorText,
+  type FailStop,
+  type Findings,
+  GantryError,
+  type RecordEvent,
+  reportBroken,
+  SeldomWarning,
+  type Timer,
+  unlessFailing,
+} from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
@@ -31,6 +41,9 @@ import { BLOCK_BYTES, endsBy, fitsSum, Rest, sumOf } from './sum-table.ts';
 const TICK_MS = 1000;
 
 export interface SelfRepairDependencies extends DiskDependencies, LogParts {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
+  readonly recordEvent: RecordEvent;
   readonly logCache: ReadCache;
   readonly index: IndexService | undefined;
   readonly deleted: DeletedTopics;
@@ -59,7 +72,7 @@ export class SelfRepair {
   #mayDiscard = false;
 
   constructor(deps: SelfRepairDependencies, repairer: Repairer) {
-    const { clock, logger, log, kinds, index, deleted, dispatcher, reader } = deps;
+    const { clock, logger, findings, log, kinds, index, deleted, dispatcher, reader } = deps;
     const { book } = repairer;
     this.#deps = deps;
     this.#log = log;
@@ -67,8 +80,8 @@ export class SelfRepair {
     this.#summed = log.committed;
     this.#seldom = new SeldomWarning(clock, logger);
     const [deletedBelow, recordAt] = [(topic: string) => deleted.endOf(topic), (at: number) => reader.recordAt(at)];
-    this.#queues = new QueueCheck({ logger, kinds, book, deletedBelow, recordAt });
-    this.#index = index && new IndexCheck(index, logger, book);
+    this.#queues = new QueueCheck({ logger, findings, kinds, book, deletedBelow, recordAt });
+    this.#index = index && new IndexCheck(index, findings, book);
     this.#check = new LogCheck({ log, repairer, queues: this.#queues, index: this.#index });
     this.#discard = new DamageDiscard({ ...deps, repairer, check: this.#check });
     const limit = (): number => Math.min(log.flushed, dispatcher.dispatched);
@@ -205,7 +218,7 @@ export class SelfRepair {
 
   #wake(): void {
     if (!this.#isRunning || this.#work !== undefined) return;
-    const { clock, logger } = this.#deps;
+    const { clock, failStop } = this.#deps;
     const [open] = this.#repairer.book.open.values();
     const isRetry = open !== undefined && this.#repairer.hasSources && !this.#repairer.hasFailedLately(open);
     const isDiscard = !isRetry && this.#mayDiscard && this.#discard.isDue;
@@ -223,7 +236,7 @@ export class SelfRepair {
         ? this.#discard.run()
         : this.#pass.step();
     const failed = (error: unknown): void => {
-      reportBroken(logger, error);
+      reportBroken(failStop, error);
       if (this.#isRunning) this.#seldom.warn('pass', `a part of the store cannot be checked: ${errorText(error)}`);
     };
     this.#work = work

@@ -9,7 +9,7 @@
 // The state `waited` lets two of three members restart without the third. An empty store or a copy never reaches that
 // state by waiting.
 
-import { clearFinding, durationText, errorText, GantryError, raiseFinding } from '../../common/index.ts';
+import { durationText, errorText, type Findings, GantryError } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { type Origin, OriginFile } from './origin-file.ts';
@@ -17,6 +17,7 @@ import { type Origin, OriginFile } from './origin-file.ts';
 export type Trust = 'waiting' | 'waited' | 'current';
 
 export interface StandingDependencies extends DiskDependencies {
+  readonly findings: Findings;
   readonly config: MessageStoreConfig;
   readonly log: { readonly minimum: number; readonly wrote: number };
 }
@@ -142,7 +143,7 @@ export class Standing {
     const why = this.origin === undefined ? 'Its store is new or a copy' : 'It has restarted';
     const limit = this.#deps.config.gantryElectionWaitMillis;
     const end = this.origin === undefined || limit < 0 ? '' : ` The wait lasts ${durationText(limit)}.`;
-    raiseFinding(this.#deps.logger, {
+    this.#deps.findings.raise({
       id: 'election-waits',
       severity: 'warning',
       text: `This replica waits for ${whom}. ${why}, so they may have acknowledged messages that it lacks.`,
@@ -154,7 +155,7 @@ export class Standing {
   sayUnelected(reason: string): void {
     if (this.#msSinceStart < QUIET_WAIT_MS || (this.trust !== 'waiting' && !this.#saidWaiting)) return;
     this.#saidWaiting = true;
-    raiseFinding(this.#deps.logger, {
+    this.#deps.findings.raise({
       id: 'election-waits',
       severity: 'warning',
       text: `This replica waits for an election. The controller says: ${reason}.`,
@@ -164,7 +165,7 @@ export class Standing {
   }
 
   endWaiting(): void {
-    if (this.#saidWaiting) clearFinding(this.#deps.logger, 'election-waits');
+    if (this.#saidWaiting) this.#deps.findings.clear('election-waits');
     this.#saidWaiting = false;
   }
 
@@ -173,8 +174,8 @@ export class Standing {
     const isStuck = lacksMaster && this.isIncomplete;
     if (isStuck === this.#saidIncomplete) return;
     this.#saidIncomplete = isStuck;
-    if (!isStuck) return clearFinding(this.#deps.logger, 'election-waits', 'snapshot');
-    raiseFinding(this.#deps.logger, {
+    if (!isStuck) return this.#deps.findings.clear('election-waits', 'snapshot');
+    this.#deps.findings.raise({
       id: 'election-waits',
       subject: 'snapshot',
       severity: 'warning',
@@ -196,7 +197,7 @@ export class Standing {
 
   /** Call this regularly. */
   watchDisk(): void {
-    const { clock, logger } = this.#deps;
+    const { clock, findings } = this.#deps;
     if (clock.monotonic() - this.#measuredAt < MEASURE_MS) return;
     this.#measuredAt = clock.monotonic();
     const fault = this.#diskFault();
@@ -204,8 +205,8 @@ export class Standing {
     const isUnfit = this.#faultSince !== undefined && clock.monotonic() - this.#faultSince >= LASTING_FAULT_MS;
     if (isUnfit === this.#isUnfit) return;
     this.#isUnfit = isUnfit;
-    if (!isUnfit) return clearFinding(logger, 'disk-cannot-lead');
-    raiseFinding(logger, {
+    if (!isUnfit) return findings.clear('disk-cannot-lead');
+    findings.raise({
       id: 'disk-cannot-lead',
       severity: 'error',
       text: `This replica stores nothing, and leaves the master's role to one that is in sync and can: ${fault}.`,
@@ -223,7 +224,7 @@ export class Standing {
     const text = `This replica has stopped copying and truncates nothing: the master ${master} lacks ${lacks}.`;
     if (text !== this.#stopped) {
       const giveUp = 'To give these messages up instead, set gantryUncleanElections=true here.';
-      raiseFinding(this.#deps.logger, {
+      this.#deps.findings.raise({
         id: 'replica-stopped',
         severity: 'error',
         text,
@@ -236,7 +237,7 @@ export class Standing {
 
   /** Call this when the log fits the master's again, or this replica has become the master. */
   resume(): void {
-    if (this.#stopped !== undefined) clearFinding(this.#deps.logger, 'replica-stopped');
+    if (this.#stopped !== undefined) this.#deps.findings.clear('replica-stopped');
     this.#stopped = undefined;
   }
 }

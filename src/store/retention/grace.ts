@@ -2,7 +2,7 @@
 // disk that applies to gantryLocalReservedBytes, which is saved in `gantry/retention.json`, so that an edit of the
 // settings before a restart gets the period too. fileReservedTime is RocketMQ's setting, and acts at once as it does there.
 
-import { bytesText, clearFinding, raiseFinding, timeText } from '../../common/index.ts';
+import { bytesText, type Findings, timeText } from '../../common/index.ts';
 import { type DiskDependencies, StateFile } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
@@ -26,6 +26,7 @@ export function nextLimit(old: Limit | undefined, wanted: number, nowMs: number,
 export type DiskLimits = Pick<MessageStoreConfig, 'fileReservedTime' | 'gantryLocalReservedBytes'>;
 
 interface DiskGraceDependencies extends DiskDependencies {
+  readonly findings: Findings;
   readonly config: MessageStoreConfig;
 }
 
@@ -52,7 +53,7 @@ export class DiskGrace {
 
   /** Begins and ends grace periods as the settings demand. @throws GantryError IO, DISK_FULL */
   follow(): void {
-    const { clock, config, fs, logger } = this.#deps;
+    const { clock, config, fs, logger, findings } = this.#deps;
     const file = new StateFile(fs, `${config.storePathRootDir}/gantry/retention.json`, 'if missing or corrupt');
     const graceMs = config.gantryRetentionGraceHours * HOUR_MS;
     // Without a readable file, the settings apply at once, as in a store that RocketMQ has left.
@@ -61,10 +62,10 @@ export class DiskGrace {
     if (this.#bytes === undefined) this.#text = JSON.stringify(old ?? {});
     const bytes = nextLimit(old?.bytes, config.gantryLocalReservedBytes || NO_LIMIT, clock.now(), graceMs);
     this.#bytes = bytes;
-    if (bytes.lowered === undefined) clearFinding(logger, FINDING.id, FINDING.subject);
+    if (bytes.lowered === undefined) findings.clear(FINDING.id, FINDING.subject);
     else {
       const { value, sinceMs } = bytes.lowered;
-      raiseFinding(logger, {
+      findings.raise({
         ...FINDING,
         severity: 'note',
         text: `From ${timeText(sinceMs + graceMs)} on, gantryLocalReservedBytes=${value} deletes all but the newest ${bytesText(value)} of the log.`,

@@ -15,6 +15,8 @@
 import {
   assert,
   errorText,
+  type FailStop,
+  type Findings,
   GantryError,
   nextTurn,
   reportBroken,
@@ -51,6 +53,8 @@ const FORECAST_PART = 12;
 const QUEUES_PER_TURN = 256;
 
 export interface RetentionDependencies extends LogParts {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   fs: FileSystem;
   /** The settings are read at each use, since most may change while the store runs. */
   config: MessageStoreConfig;
@@ -214,7 +218,7 @@ export class Retention {
     if (this.#stopped || this.#lanes.has(lane)) return;
     const running = work()
       .catch((error: unknown) => {
-        if (reportBroken(this.#deps.logger, error)) return;
+        if (reportBroken(this.#deps.failStop, error)) return;
         if (!(error instanceof GantryError)) throw error;
         this.#seldom.warn(lane, `old files cannot be removed (${errorText(error)}); tried again`);
       })
@@ -265,7 +269,7 @@ export class Retention {
 
   /** Removes the oldest file if possible. Returns false if it stays, or is still on disk. */
   async #removeFirst(): Promise<boolean> {
-    const { log, derived, config, disk, dispatcher, logger } = this.#deps;
+    const { log, derived, config, disk, dispatcher, failStop } = this.#deps;
     const file = log.files[0]!;
     // Unlike RocketMQ, which removes up to deleteFileBatchMax files by force, this measures the disk before each file.
     const forced = config.cleanFileForciblyEnable && disk.probe() >= DiskLevel.FORCED;
@@ -279,7 +283,7 @@ export class Retention {
     if (this.#stopped || log.files.length < 2 || log.files[0] !== file || derived.durableTo < file.end) return false;
     const removal = this.#removalOf(file, forced, starts);
     if (!this.#mayGo(removal)) return false;
-    assert(file.end <= dispatcher.dispatched, 'a file of the log is removed before it is dispatched', logger);
+    assert(file.end <= dispatcher.dispatched, 'a file of the log is removed before it is dispatched', failStop);
     if (!this.#deps.older.holds(file.base, file.end)) this.#listener(removal);
     log.dropFirst();
     for (const { queue, start } of starts) moveMinimum(queue, start);

@@ -5,7 +5,7 @@
 //
 // A read above the limit runs alone. While messages are written, reads are also rate-limited (docs/design/load.md).
 
-import { type Clock, Fifo, guarded, type Logger } from '../../common/index.ts';
+import { type Clock, type FailStop, Fifo, guarded } from '../../common/index.ts';
 import type { DoneBytes } from '../../io/index.ts';
 import { ReadRate } from './read-rate.ts';
 import type { SegmentFile } from './segment-directory.ts';
@@ -19,8 +19,8 @@ const SLOW_MS = 1;
 
 export interface ReadLaneDependencies {
   clock: Clock;
-  /** If a read's callback breaks an invariant, the failure goes to this logger's owner, and is not thrown. */
-  logger?: Logger;
+  /** If a read's callback breaks an invariant, the failure goes to this failStop's owner, and is not thrown. */
+  failStop?: FailStop;
   /** At most this many bytes are read at the same time. */
   maxBytes: number;
   /** Limits the rate while messages are being written. With 0 there is no limit. */
@@ -40,7 +40,7 @@ interface WaitingRead {
 
 export class ReadLane {
   readonly #clock: Clock;
-  readonly #logger: Logger | undefined;
+  readonly #failStop: FailStop | undefined;
   readonly #maxBytes: number;
   readonly rate: ReadRate;
   /** This many bytes may be read now. It is negative after a read that was longer. */
@@ -62,7 +62,7 @@ export class ReadLane {
 
   constructor(deps: ReadLaneDependencies) {
     this.#clock = deps.clock;
-    this.#logger = deps.logger;
+    this.#failStop = deps.failStop;
     this.#maxBytes = deps.maxBytes;
     this.rate = new ReadRate(deps.bytesPerSecond, deps.adapts ?? false);
   }
@@ -94,8 +94,8 @@ export class ReadLane {
     done: DoneBytes,
     cost: number = length,
   ): void {
-    const logger = this.#logger;
-    const ended = logger === undefined ? done : guarded(logger, done);
+    const failStop = this.#failStop;
+    const ended = failStop === undefined ? done : guarded(failStop, done);
     file.pin();
     this.#waiting.push({ file, target, length, position, done: ended, cost });
     this.#pump();
@@ -103,7 +103,7 @@ export class ReadLane {
 
   /** Calls `done` when `work`, which must not reject, has ended. It is guarded like the callback of a read. */
   after(work: Promise<unknown>, done: () => void): void {
-    void work.then(this.#logger === undefined ? done : guarded(this.#logger, done));
+    void work.then(this.#failStop === undefined ? done : guarded(this.#failStop, done));
   }
 
   /** Sets whether senders are waiting for a sync. If so, reads run one at a time. */

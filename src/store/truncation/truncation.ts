@@ -1,7 +1,7 @@
 // Truncates the log while the store is open, and everything derived from it. Saved positions are lowered before the
 // data is cut. So after a crash in the middle, no saved position covers data that is gone.
 
-import { assert, type Clock, GantryError, type Logger, TimeSlice } from '../../common/index.ts';
+import { assert, type Clock, type FailStop, GantryError, type Logger, TimeSlice } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
@@ -24,6 +24,7 @@ interface PausableFlush {
 export interface TruncationOptions {
   clock: Clock;
   logger: Logger;
+  readonly failStop: FailStop;
   log: CommitLog;
   kinds: QueueKinds;
   index: IndexService | undefined;
@@ -51,7 +52,8 @@ export interface TruncationOptions {
  * @throws GantryError IO, DISK_FULL: a part of the log's end may be gone.
  */
 export async function truncate(options: TruncationOptions, offset: number, base?: number): Promise<boolean> {
-  const { logger, log, kinds, index, cutIdleIndex, checkpoint, derived, deleted, dispatcher, acks, onCut } = options;
+  const { logger, failStop, log, kinds, index, cutIdleIndex, checkpoint, derived, deleted, dispatcher, acks, onCut } =
+    options;
   const { replicas } = options;
   const goOn = await derived.pause();
   try {
@@ -92,7 +94,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     assert(
       Math.max(log.flushed, dispatcher.dispatched) <= log.committed,
       'I4: a watermark lies behind a truncation',
-      logger,
+      failStop,
     );
     await derived.saveBounds();
     return true;

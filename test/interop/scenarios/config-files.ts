@@ -13,7 +13,7 @@ import { MessageRequestModeManager } from '../../../src/broker/state/assignment/
 import { ConsumerOffsetManager } from '../../../src/broker/state/offset/consumer-offset-manager.ts';
 import { SubscriptionGroupManager } from '../../../src/broker/state/subscription/subscription-group-manager.ts';
 import { TopicConfigManager } from '../../../src/broker/state/topic/topic-config-manager.ts';
-import { FakeClock, parseJson, silentLogger } from '../../../src/common/index.ts';
+import { FakeClock, onlyLogging, parseJson, silentLogger } from '../../../src/common/index.ts';
 import { nodeFileSystem } from '../../../src/io/index.ts';
 import type { Env, Suite } from '../runner.ts';
 import { ROOT } from '../toolchain.ts';
@@ -50,7 +50,7 @@ async function readByBoth(env: Env): Promise<void> {
     const text = readFileSync(join(ROOT, 'test/fixtures/broker-config/550-plain-clean', name), 'utf8');
     writeFileSync(join(before, name), ofNewer(name, text));
     copyFileSync(join(before, name), join(after, name));
-    const table = open({ fs: nodeFileSystem, clock: new FakeClock(), logger: silentLogger, folder: after });
+    const table = open({ fs: nodeFileSystem, clock: new FakeClock(), ...onlyLogging(silentLogger), folder: after });
     assert.equal(table.load(), 'file');
     table.persist();
     for (const folder of [before, after]) java.write(join(folder, name));

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { BrowserContextOptions, Locator, Page } from 'playwright-core';
 import { AdminClient, Producer, PushConsumer, TransactionProducer } from '../../../src/client/index.ts';
-import { clearFinding, raiseFinding, silentLogger, systemClock } from '../../../src/common/index.ts';
+import { silentLogger, systemClock } from '../../../src/common/index.ts';
 import {
   type ApiClient,
   guardedWorld,
@@ -144,7 +144,7 @@ async function plantNight(visit: Visit): Promise<ApiClient> {
   const { mq, api } = await world(visit, { topics: { orders: one, logs: one }, storeConfig }, { clock: systemClock });
   const own = { namesrvAddr: mq.namesrvAddress, logger: silentLogger };
   const gantry = new Gantry(mq.namesrvAddress);
-  const { logger, store } = mq.broker.internals;
+  const { findings, store } = mq.broker.internals;
   position(mq.broker, 'archive', 'logs', 0);
   for (let i = 0; i < 40; i++) await mq.publish('logs', 'x'.repeat(3000));
   await mq.advance('80h');
@@ -180,8 +180,8 @@ async function plantNight(visit: Visit): Promise<ApiClient> {
   for (const words of ['config set fileReservedTime 96', 'topics create refunds', 'groups silence audit'])
     await gantry.run(words);
   await mq.setQuota('Topic:orders', { sendMessages: 500 });
-  raiseFinding(logger, { id: 'not-saved', severity: 'warning', text: 'A table could not be saved.', advice: '' });
-  clearFinding(logger, 'not-saved');
+  findings.raise({ id: 'not-saved', severity: 'warning', text: 'A table could not be saved.', advice: '' });
+  findings.clear('not-saved');
   await mq.advance('70s');
   return api;
 }

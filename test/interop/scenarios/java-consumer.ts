@@ -155,15 +155,15 @@ export const javaConsumer: Suite = {
           '-Drocketmq.client.rebalance.lockInterval=1000',
         ]);
         await untilReceived(one, 40);
-        assertOrder(one.rows);
+        checkOrder(one.rows);
         const two = consume(env, topic, { orderly: true, instance: 'two' }, [
           '-Drocketmq.client.rebalance.lockInterval=1000',
         ]);
         await two.until('its half of the queues', (rows) => assignment(rows).length === QUEUES / 2);
         await produce(env, topic, 40, { start: 40 });
         await one.until('all messages at both', () => indexes([...one.rows, ...two.rows]).length >= 80);
-        assertOrder(two.rows);
-        assertOrder(one.rows);
+        checkOrder(two.rows);
+        checkOrder(one.rows);
         const rows = [...(await two.close()), ...(await one.close())];
         assert.deepEqual(indexes(rows), range(0, 80));
         const twice = received(one.rows).filter((row) => row['delivery'] === 2);
@@ -271,7 +271,7 @@ export const javaConsumer: Suite = {
 };
 
 /** The successful deliveries of each queue have rising offsets. */
-function assertOrder(rows: readonly Row[]): void {
+function checkOrder(rows: readonly Row[]): void {
   const last = new Map<string, number>();
   for (const row of received(rows)) {
     const queue = String(row['queueId']);

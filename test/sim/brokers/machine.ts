@@ -1,6 +1,14 @@
 // A simulated machine: an address, a disk, a wall clock, and one process at a time.
 
-import { errorText, type Logger, type Random, SeededRandom, withFailStop } from '../../../src/common/index.ts';
+import {
+  errorText,
+  FailStop,
+  type Findings,
+  type Logger,
+  loggedFindings,
+  type Random,
+  SeededRandom,
+} from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import type { Network } from '../../../src/remoting/index.ts';
 import type { SimulatedNetwork } from './network.ts';
@@ -21,6 +29,8 @@ export interface ProcessDependencies {
   readonly clock: Process['clock'];
   readonly network: Network;
   readonly logger: Logger;
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   readonly random: Random;
 }
 
@@ -87,10 +97,19 @@ export class Machine {
     const process = new Process(time, this);
     this.process = process;
     network.powerOn(this);
-    const logger = withFailStop(this.#loggerOf(process));
-    logger.failStop.onFailure((failure) => process.isAlive && time.fail(failure.cause));
+    const logger = this.#loggerOf(process);
+    const failStop = new FailStop(logger);
+    failStop.onFailure((failure) => process.isAlive && time.fail(failure.cause));
     const { clock } = process;
-    return { fs: this.disk, clock, network: network.of({ ip: this.ip, process }), logger, random: this.#random };
+    return {
+      fs: this.disk,
+      clock,
+      network: network.of({ ip: this.ip, process }),
+      logger,
+      findings: loggedFindings(logger),
+      failStop,
+      random: this.#random,
+    };
   }
 
   /** Starts the machine's server, unless it runs. It does not wait, because a start may wait for other machines. */

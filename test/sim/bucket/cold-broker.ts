@@ -5,7 +5,14 @@ import { Uploader, type UploadSizes } from '../../../src/bucket/backup/index.ts'
 import { AdaptedBucket, type Bucket, ColdTier, intercept, writerOfClaim } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import type { DrawnProvider } from '../../../src/bucket/target/provider.test.support.ts';
-import { type FakeClock, type Logger, type Random, silentLogger, withFailStop } from '../../../src/common/index.ts';
+import {
+  FailStop,
+  type FakeClock,
+  type Logger,
+  loggedFindings,
+  type Random,
+  silentLogger,
+} from '../../../src/common/index.ts';
 import type { MemoryFileSystem } from '../../../src/io/index.ts';
 import type { MessageStore } from '../../../src/store/index.ts';
 import { OlderReads, type OlderReadsDependencies } from '../../../src/store/read/older-reads.ts';
@@ -75,13 +82,23 @@ export class ColdBroker {
       gantryColdCacheBytes: [10_000, 40_000, LARGE_CACHE_BYTES][random.int(3)],
     });
     const say = (text: string): void => trace?.(`  ${this.name}: ${text}`);
-    const logger = withFailStop({ ...silentLogger, info: say, warn: say, error: say });
-    logger.failStop.onFailure(world.onBroken);
+    const logger = { ...silentLogger, info: say, warn: say, error: say };
+    const failStop = new FailStop(logger);
+    failStop.onFailure(world.onBroken);
     this.#clients = [this.#newClient(false), this.#newClient(true)];
     const [bucket, coldBucket] = [this.#bucketOf(this.#clients[0]), this.#bucketOf(this.#clients[1])];
-    this.older = this.#newOlderReads(logger);
+    this.older = this.#newOlderReads(logger, failStop);
     const store = this.#newStore();
-    const common = { store, fs, clock, random, logger, elections: () => disk.elections };
+    const common = {
+      store,
+      fs,
+      clock,
+      random,
+      logger,
+      findings: loggedFindings(logger),
+      failStop,
+      elections: () => disk.elections,
+    };
     this.uploader = new Uploader({
       ...{ ...common, bucket, sizes, config: this.config, settings: {} },
       term: () => this.term ?? 0,
@@ -198,13 +215,14 @@ export class ColdBroker {
   }
 
   /** Readers ask only for messages that have left the disk, so the store's own reader finds none. */
-  #newOlderReads(logger: Logger): OlderReads {
+  #newOlderReads(logger: Logger, failStop: FailStop): OlderReads {
     const { disk } = this;
     const offsetByTime = async (topic: string, queueId: number, time: number): Promise<number> =>
       disk.messagesOf(topic, queueId).filter((each) => each.position < disk.minimum || each.timeMs < time).length;
     const deps = {
       clock: this.#world.clock,
       logger,
+      failStop,
       config: disk.config,
       log: {
         get minimum() {

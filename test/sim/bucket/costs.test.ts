@@ -14,7 +14,14 @@ import {
   verifyBucket,
 } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
-import { CollectingLogger, FakeClock, GantryError, SeededRandom, withFindings } from '../../../src/common/index.ts';
+import {
+  CollectingLogger,
+  FakeClock,
+  GantryError,
+  onlyLogging,
+  SeededRandom,
+  StandingFindings,
+} from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { bytesOf, Replica } from './replica.ts';
 
@@ -22,7 +29,7 @@ class Quiet {
   readonly clock = new FakeClock();
   readonly bucket = new MemoryBucket();
   readonly lines = new CollectingLogger();
-  readonly logger = withFindings(this.lines, this.clock);
+  readonly standing = new StandingFindings(this.lines, this.clock);
   readonly replica = new Replica({ now: () => this.clock.now(), later: queueMicrotask }, '/store', false, 1 << 20);
   readonly config = {
     brokerClusterName: 'C',
@@ -33,12 +40,13 @@ class Quiet {
   readonly uploader: Uploader;
 
   constructor(sizes?: UploadSizes) {
-    const { bucket, clock, logger, replica } = this;
+    const { bucket, clock, replica } = this;
     this.uploader = new Uploader({
       ...{
         bucket,
         clock,
-        logger,
+        ...onlyLogging(this.lines),
+        findings: this.standing,
         sizes,
         store: replica,
         fs: new MemoryFileSystem({ clock }),
@@ -71,7 +79,7 @@ class Quiet {
   }
 
   get findings(): string[] {
-    return this.logger.findings!.list().map(({ id }) => id);
+    return this.standing.list().map(({ id }) => id);
   }
 }
 

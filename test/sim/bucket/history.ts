@@ -22,7 +22,7 @@ import {
 } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import { type DrawnProvider, drawProvider } from '../../../src/bucket/target/provider.test.support.ts';
-import { FakeClock, SeededRandom, silentLogger, withFailStop } from '../../../src/common/index.ts';
+import { FailStop, FakeClock, loggedFindings, SeededRandom, silentLogger } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { checkBucket, checkRestore, checkSuccession, jsonOf, type Sent } from './checks.ts';
 import { FILE_BYTES, lastIdOf, QUEUES, Replica } from './replica.ts';
@@ -140,8 +140,9 @@ class History {
       gantryBucketTakeOver: 0,
     };
     replica.restart();
-    const logger = withFailStop({ ...silentLogger, info: say, warn: say });
-    logger.failStop.onFailure((failure) => {
+    const logger = { ...silentLogger, info: say, warn: say };
+    const failStop = new FailStop(logger);
+    failStop.onFailure((failure) => {
       this.#broken ??= failure;
     });
     const uploader = new Uploader({
@@ -151,6 +152,8 @@ class History {
       clock,
       random,
       logger,
+      findings: loggedFindings(logger),
+      failStop,
       config,
       term: () => term,
       tables: () => replica.tables(),

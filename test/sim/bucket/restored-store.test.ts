@@ -9,7 +9,7 @@ import {
   saveStoreNote,
 } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
-import { FakeClock, SeededRandom, silentLogger } from '../../../src/common/index.ts';
+import { FakeClock, onlyLogging, SeededRandom, silentLogger } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { Replica } from './replica.ts';
@@ -21,7 +21,7 @@ test('a store that an earlier version has restored asks again after the writer h
   const newStore = (root: string) => new Replica({ now: () => clock.now(), later: queueMicrotask }, root, false);
   const config = { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis: 10_000, gantryBucketTakeOver: 0 };
   const start = async (store: Replica): Promise<Uploader> => {
-    const rest = { logger: silentLogger, term: () => 0, tables: () => [], settings: {} };
+    const rest = { ...onlyLogging(silentLogger), term: () => 0, tables: () => [], settings: {} };
     const uploader = new Uploader({ bucket, store, fs, clock, random, config, ...rest });
     uploader.start();
     await passUntil(() => uploader.status.state !== 'starting');
@@ -66,7 +66,7 @@ async function afterRestore(note: Partial<StoreNote> = {}, gantryBucketMaxLagMil
   const newStore = (root: string) => new Replica({ now: () => clock.now(), later: queueMicrotask }, root, false);
   const start = async (store: Replica, term = 0, gantryBucketTakeOver = 0): Promise<Uploader> => {
     const config = { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis, gantryBucketTakeOver };
-    const rest = { logger: silentLogger, term: () => term, tables: () => [], settings: {} };
+    const rest = { ...onlyLogging(silentLogger), term: () => term, tables: () => [], settings: {} };
     const uploader = new Uploader({ bucket, store, fs, clock, random, config, ...rest });
     uploader.start();
     await passUntil(() => uploader.status.state !== 'starting');

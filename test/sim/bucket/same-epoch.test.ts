@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Uploader } from '../../../src/bucket/backup/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
-import { FakeClock, silentLogger } from '../../../src/common/index.ts';
+import { FakeClock, onlyLogging, silentLogger } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { Replica } from './replica.ts';
@@ -12,7 +12,7 @@ test('a master whose claim was slow does not go on in the epoch of the manifest 
   const config = { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis: 10_000, gantryBucketTakeOver: 0 };
   const start = (root: string, fraction: number): Uploader => {
     const uploader = new Uploader({
-      ...{ bucket, clock, config, logger: silentLogger, term: () => 0, tables: () => [], settings: {} },
+      ...{ bucket, clock, config, ...onlyLogging(silentLogger), term: () => 0, tables: () => [], settings: {} },
       store: new Replica({ now: () => clock.now(), later: queueMicrotask }, root, false),
       fs: new MemoryFileSystem({ clock }),
       random: { int: () => 0, fraction: () => fraction },

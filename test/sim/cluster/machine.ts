@@ -1,6 +1,6 @@
 // A machine with a disk, on which a store is started, killed and started again.
 
-import { GantryError, type Logger } from '../../../src/common/index.ts';
+import { GantryError, type Logger, NO_FAIL_STOP } from '../../../src/common/index.ts';
 import { type FileSystem, MemoryFileSystem } from '../../../src/io/index.ts';
 import { hostField } from '../../../src/message/index.ts';
 import type { HAOptions } from '../../../src/replication/ha/index.ts';
@@ -52,7 +52,7 @@ export class Machine {
   async start(settings: Partial<MessageStoreConfig>): Promise<Running> {
     const clock = new Life(this.#network.time, () => this.fs.isDown);
     this.life = clock;
-    const around = { fs: diskOf(this.fs, clock), clock, logger: this.#logger };
+    const around = { fs: diskOf(this.fs, clock), clock, logger: this.#logger, failStop: NO_FAIL_STOP };
     const { random } = this.#network.time;
     this.store = await MessageStore.open(smallConfig(settings), {
       ...around,

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
-import { FakeClock, type Logger, SeededRandom } from '../../../src/common/index.ts';
+import { FakeClock, type Logger, NO_FAIL_STOP, SeededRandom } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { encodeBatch } from '../../../src/message/index.ts';
 import { LedgerMember } from '../../../src/replication/dledger/ledger-member.ts';
@@ -68,7 +68,7 @@ export class Node {
     const info = (text: string) => group.trace?.(`  ${this.id}: ${text}`);
     const warn = (text: string) => this.warnings.push(text) && info(text);
     const logger: Logger = { debug() {}, info, warn, error: warn };
-    const deps = { fs: this.fs, clock: this.clock, random: group.random, logger };
+    const deps = { fs: this.fs, clock: this.clock, random: group.random, logger, failStop: NO_FAIL_STOP };
     // Checksums are kept only if a test asks for them. There is no source for repairs.
     const storeDeps = this.config.gantrySelfRepair ? { ...deps, repair: { sources: undefined } } : deps;
     this.store = await group.finish(MessageStore.open({ storePathRootDir: '/store', ...this.config }, storeDeps));

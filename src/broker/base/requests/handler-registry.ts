@@ -5,7 +5,7 @@ import { errorText, GantryError, reportBroken, toJsonBytes } from '../../../comm
 import { type Request, type RequestHandler, type Responder, ResponseCode } from '../../../remoting/index.ts';
 
 /** A handler that reads no body, and answers with `respond`, needs only this part of a request. */
-export type HeaderRequest = Pick<Request, 'channel' | 'defer' | 'header' | 'logger' | 'respond'>;
+export type HeaderRequest = Pick<Request, 'channel' | 'defer' | 'header' | 'respond' | 'failStop'>;
 
 export interface HeaderHandlerRegistry {
   register(code: number, handler: (request: HeaderRequest) => void): void;
@@ -24,10 +24,10 @@ export const NO_REMARK_SET = 'not set any response code';
  * gets an error answer.
  */
 export function answerLater(request: HeaderRequest, work: (responder: Responder) => Promise<void>): void {
-  const { logger } = request;
+  const { failStop } = request;
   const responder = request.defer();
   work(responder).catch((error: unknown) => {
-    if (logger !== undefined) reportBroken(logger, error);
+    if (failStop !== undefined) reportBroken(failStop, error);
     const code = error instanceof GantryError ? (error.responseCode ?? ResponseCode.SYSTEM_ERROR) : undefined;
     responder.respond(code ?? ResponseCode.SYSTEM_ERROR, errorText(error));
   });

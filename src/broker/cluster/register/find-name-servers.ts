@@ -1,10 +1,13 @@
 // Turns the broker's settings into its list of name servers, and keeps the list in step when they change.
 
-import { addressServerUrl, clearFinding, lookupOf, raiseFinding, splitEntries } from '../../../common/index.ts';
+import { addressServerUrl, lookupOf, splitEntries } from '../../../common/index.ts';
 import { type LookupNetwork, NameServerList } from '../../../discovery/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 
-export type FindNameServersDependencies = Pick<BrokerContext, 'config' | 'logger' | 'peerClock' | 'settings'>;
+export type FindNameServersDependencies = Pick<
+  BrokerContext,
+  'config' | 'logger' | 'peerClock' | 'settings' | 'findings'
+>;
 
 const FINDING = 'no-name-server';
 
@@ -16,12 +19,13 @@ export function findNameServers(
   deps: FindNameServersDependencies,
   options: { given: string; hasOwn: boolean; network: LookupNetwork | undefined },
 ): NameServerList {
-  const { config, logger, peerClock, settings } = deps;
+  const { config, logger, findings, peerClock, settings } = deps;
   let named = splitEntries(options.given);
   const entries = (): string[] => nameServerEntries(config, named);
   const list = new NameServerList(entries(), {
     clock: peerClock,
     logger,
+    findings,
     network: options.network,
     periodMs: () => (named.length === 0 ? config.fetchNamesrvAddrInterval : config.updateNameServerAddrPeriod),
   });
@@ -30,8 +34,8 @@ export function findNameServers(
   });
   settings.onChange(['namesrvAddr', 'fetchNameSrvAddrByDnsLookup'], () => {
     void list.replace(entries());
-    if (entries().length > 0 || options.hasOwn) return clearFinding(logger, FINDING);
-    raiseFinding(logger, {
+    if (entries().length > 0 || options.hasOwn) return findings.clear(FINDING);
+    findings.raise({
       id: FINDING,
       severity: 'error',
       text: 'The setting namesrvAddr has been emptied, so clients cannot find this broker.',

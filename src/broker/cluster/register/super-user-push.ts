@@ -10,14 +10,13 @@ import {
 } from '../../../auth/index.ts';
 import {
   type Clock,
-  clearFinding,
+  type Findings,
   type JsonObject,
   type Logger,
   listText,
   parseJson,
   RETRY_MS,
   Rounds,
-  raiseFinding,
   SLOW_RETRY_MS,
 } from '../../../common/index.ts';
 import { type Credentials, type Invoke, RequestCode, ResponseCode } from '../../../remoting/index.ts';
@@ -26,6 +25,7 @@ import { readInteger } from '../../base/json-fields.ts';
 export interface PushDependencies {
   readonly peerClock: Clock;
   readonly logger: Logger;
+  readonly findings: Findings;
   readonly accounts: AccountStore;
   /** The entries of the users as primary state. They have the versions. */
   readonly entries: { entry(username: string): unknown };
@@ -75,7 +75,7 @@ export class SuperUserPush {
   }
 
   async #round(): Promise<void> {
-    const { controllers, isMaster, logger, nameServers } = this.#deps;
+    const { controllers, isMaster, findings, nameServers } = this.#deps;
     const servers = [
       ...nameServers().map((address) => [address, 'name server'] as const),
       ...controllers().map((address) => [address, 'controller'] as const),
@@ -84,7 +84,7 @@ export class SuperUserPush {
     this.#pauseMs = asked.length === 0 ? RETRY_MS : PERIOD_MS;
     this.#checkOwnSettings();
     const addresses = asked.map(([address]) => address);
-    for (const address of this.#reported) if (!addresses.includes(address)) clearFinding(logger, FINDING, address);
+    for (const address of this.#reported) if (!addresses.includes(address)) findings.clear(FINDING, address);
     this.#reported = addresses;
     const results = await Promise.allSettled(asked.map(([address, kind]) => this.#tell(address, kind)));
     // Other findings name a server that can't be reached.
@@ -160,9 +160,9 @@ export class SuperUserPush {
   }
 
   #report(subject: string, text: string | undefined, advice: string): void {
-    const { logger } = this.#deps;
-    if (text === undefined || this.#rounds.stopped) return clearFinding(logger, FINDING, subject);
-    raiseFinding(logger, { id: FINDING, subject, severity: 'warning', text, advice: `${advice} (${PROCEDURE}).` });
+    const { findings } = this.#deps;
+    if (text === undefined || this.#rounds.stopped) return findings.clear(FINDING, subject);
+    findings.raise({ id: FINDING, subject, severity: 'warning', text, advice: `${advice} (${PROCEDURE}).` });
   }
 }
 

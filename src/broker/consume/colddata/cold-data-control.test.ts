@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FakeClock, silentLogger } from '../../../common/index.ts';
+import { FakeClock, onlyLogging, silentLogger } from '../../../common/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import { defaultStoreConfig } from '../../../store/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from '../../base/broker-config.ts';
@@ -13,7 +13,7 @@ function control(config: Partial<BrokerConfig> = {}): { clock: FakeClock; cold: 
   const clock = new FakeClock();
   const storeConfig = { ...defaultStoreConfig('/store'), coldDataFlowControlEnable: true };
   const broker = { ...defaultBrokerConfig(), cgColdReadThreshold: 100, globalColdReadThreshold: 1000, ...config };
-  const files = { fs: new MemoryFileSystem({ clock }), clock, logger: silentLogger, folder: '/store/config' };
+  const files = { fs: new MemoryFileSystem({ clock }), clock, ...onlyLogging(silentLogger), folder: '/store/config' };
   const cold = new ColdDataControl(clock, broker, storeConfig, new EntryTable(files, 'limits.json'));
   cold.start();
   return { clock, cold };

@@ -37,6 +37,7 @@ type Context = Pick<
   | 'store'
   | 'topics'
   | 'traffic'
+  | 'failStop'
 >;
 
 /** `OrderInfo` notes acknowledgements in a mask of 53 bits, so this must not be more. */
@@ -211,7 +212,7 @@ export class PopLiteProcessor {
       try {
         got = await this.#takeFrom(queue, pop, popTime, left, room);
       } catch (error) {
-        if (reportBroken(this.#context.logger, error)) throw error;
+        if (reportBroken(this.#context.failStop, error)) throw error;
         this.#context.logger.error(`lite pop of ${key}: ${errorText(error)}`);
         this.#context.lite.events.failed(clientId, group);
       } finally {

@@ -24,7 +24,18 @@ import { retryTopicsToRead } from './retry-topics.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'config' | 'groups' | 'logger' | 'orders' | 'peerClock' | 'pop' | 'random' | 'store' | 'topics'
+  | 'clock'
+  | 'config'
+  | 'groups'
+  | 'logger'
+  | 'orders'
+  | 'peerClock'
+  | 'pop'
+  | 'random'
+  | 'store'
+  | 'topics'
+  | 'findings'
+  | 'failStop'
 >;
 
 /** As in RocketMQ, primitive header fields are present even in a refusal. */
@@ -109,7 +120,12 @@ export class NotificationProcessor {
       this.#lookAtRest(notification);
     } catch (error) {
       const { group, topic } = notification;
-      const remark = reportFailure(this.#context.logger, `a notification of ${group} for ${topic}`, error);
+      const remark = reportFailure(
+        this.#context.logger,
+        this.#context.failStop,
+        `a notification of ${group} for ${topic}`,
+        error,
+      );
       notification.answer(ResponseCode.SYSTEM_ERROR, remark, NOTHING);
     }
   }

@@ -14,7 +14,7 @@ import { retryTopicsToRead } from './retry-topics.ts';
 
 type Context = Pick<
   BrokerContext,
-  'config' | 'groups' | 'logger' | 'peerClock' | 'pop' | 'random' | 'rights' | 'store' | 'topics'
+  'config' | 'groups' | 'logger' | 'peerClock' | 'pop' | 'random' | 'rights' | 'store' | 'topics' | 'findings'
 >;
 
 /** This limit holds for all queues together. The last message may exceed it. */

@@ -218,14 +218,19 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     try {
       this.#visitRest(pop);
     } catch (error) {
-      const remark = reportFailure(this.context.logger, `a pop of ${pop.group} from ${pop.topic}`, error);
+      const remark = reportFailure(
+        this.context.logger,
+        this.context.failStop,
+        `a pop of ${pop.group} from ${pop.topic}`,
+        error,
+      );
       this.#refuse(pop, ResponseCode.SYSTEM_ERROR, remark);
     }
   }
 
   #visitRest(pop: Pop): void {
     const { stages } = pop;
-    const { failStop } = this.context.logger;
+    const { failStop } = this.context;
     while (pop.stage < stages.length && failStop?.failure === undefined) {
       const stage = stages[pop.stage]!;
       const visits = stage.only >= 0 ? 1 : stage.queues;

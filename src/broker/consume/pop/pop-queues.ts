@@ -5,6 +5,7 @@ import {
   assert,
   type BaseDependencies,
   type Clock,
+  type FailStop,
   InTurns,
   innerList,
   innerMap,
@@ -26,6 +27,7 @@ const SWEEP_MS = 30_000;
 const MANY_PENDING = 256;
 
 export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables {
+  readonly failStop: FailStop;
   readonly store: MessageStore;
   readonly failing: FailingGroups;
   /** Where check points are stored. */
@@ -111,7 +113,7 @@ export class PopQueues {
 
   /** Records a pop. PoppedRange explains `logEnd`. */
   add(queue: PopQueue, start: number, next: number, logEnd: number): PoppedRange {
-    assert(next > start, 'a pop moves forward in its queue', this.#options.logger);
+    assert(next > start, 'a pop moves forward in its queue', this.#options.failStop);
     const range = queue.add(start, next, logEnd);
     this.#pending.add(queue);
     if (queue.pending % MANY_PENDING === 0) queue.synced(this.#safeEnd);

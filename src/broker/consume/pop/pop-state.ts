@@ -39,7 +39,7 @@
 // become available without any arrival, so the constructor connects three more events to `waiting`: the block of an
 // ordered queue ends, a queue no longer has too many unacknowledged messages, or the time of a pop in `unstored` is up.
 
-import type { Clock, Logger } from '../../../common/index.ts';
+import type { Clock, FailStop, Logger } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
 import { type AckMsg, normalTopicOf } from '../../../message/index.ts';
 import type { Arrivals } from '../../base/longpolling/arrivals.ts';
@@ -58,6 +58,7 @@ export interface PopStateDependencies extends RevivePutDependencies, Consumption
   /** Measures how long clients wait. */
   readonly peerClock: Clock;
   readonly logger: Logger;
+  readonly failStop: FailStop;
   readonly arrivals: Arrivals;
   readonly failing: FailingGroups;
   readonly orders: QueueLevelConsumerManager;

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock } from '../../../common/index.ts';
+import { CollectingLogger, FakeClock, onlyLogging } from '../../../common/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import { Acknowledged } from '../../state/offset/order-info.ts';
 import { QueueLevelConsumerManager } from './queue-level-consumer-manager.ts';
@@ -24,7 +24,7 @@ function world(fs?: MemoryFileSystem, startMs?: number) {
   const groups = new Set(['G', 'GID_fifo', 'G2']);
   const settings = { notifies: true };
   const orders = new QueueLevelConsumerManager(
-    { fs: disk, clock, logger: new CollectingLogger(), folder: '/store/config' },
+    { fs: disk, clock, ...onlyLogging(new CollectingLogger()), folder: '/store/config' },
     {
       enableNotifyAfterPopOrderLockRelease: () => settings.notifies,
       queuesOf: (topic) => topics.get(topic),

@@ -44,6 +44,8 @@ export type VisitContext = Pick<
   | 'stats'
   | 'store'
   | 'traffic'
+  | 'findings'
+  | 'failStop'
 >;
 
 /** What a visit needs from the pop processor. */
@@ -118,7 +120,12 @@ export class QueueVisit {
     // A pop that finds nothing may run again immediately. This pop would only hit the same error, so mark its repeats
     // as used up.
     this.#pop.emptyRuns = Number.POSITIVE_INFINITY;
-    reportFailure(this.#deps.context.logger, `a pop of ${group} from ${topic} queue ${queueId}`, error);
+    reportFailure(
+      this.#deps.context.logger,
+      this.#deps.context.failStop,
+      `a pop of ${group} from ${topic} queue ${queueId}`,
+      error,
+    );
   }
 
   #end(): void {

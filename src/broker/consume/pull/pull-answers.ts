@@ -19,7 +19,10 @@ import { LongCopies } from './long-copies.ts';
 import type { Pull } from './pull.ts';
 import { pullCode } from './pull-code.ts';
 
-type Context = Pick<BrokerContext, 'coldData' | 'config' | 'logger' | 'role' | 'stats' | 'store' | 'traffic'>;
+type Context = Pick<
+  BrokerContext,
+  'coldData' | 'config' | 'logger' | 'role' | 'stats' | 'store' | 'traffic' | 'failStop'
+>;
 
 const SPARE_RESULTS = 64;
 /** Enough for a response header, plus the spare room that its writer reserves. */
@@ -70,10 +73,10 @@ export class PullAnswers {
    * nobody else would answer it. Any other error is thrown again.
    */
   answerBroken(pull: Pull, error: unknown): void {
-    const { logger } = this.#context;
-    if (!reportBroken(logger, error)) throw error;
+    const { failStop } = this.#context;
+    if (!reportBroken(failStop, error)) throw error;
     pull.channel.output?.abandon();
-    pull.answer(ResponseCode.SYSTEM_ERROR, logger.failStop!.failure!.message);
+    pull.answer(ResponseCode.SYSTEM_ERROR, failStop.failure!.message);
   }
 
   /**

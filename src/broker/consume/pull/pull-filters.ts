@@ -16,7 +16,7 @@ import { FORBIDDEN_READ } from '../../state/subscription/subscription-group-mana
 import type { PullWants } from './pull.ts';
 import { Forbidden, type PullRefusal } from './pull-checks.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'consumers' | 'filters' | 'groups' | 'logger'>;
+type Context = Pick<BrokerContext, 'config' | 'consumers' | 'filters' | 'groups' | 'logger' | 'findings'>;
 
 const ALWAYS_PROTECTING: ReadGuard = { isProtecting: true, skipped: () => {} };
 const NOT_LATEST: PullRefusal = {

@@ -58,6 +58,8 @@ type Context = Pick<
   | 'topics'
   | 'traffic'
   | 'unordered'
+  | 'findings'
+  | 'failStop'
 >;
 
 /** The bits of a pull's sysFlag. RocketMQ calls them PullSysFlag. */
@@ -297,7 +299,7 @@ export class PullMessageProcessor {
 
   #step(pull: Pull, mayHold: boolean): void {
     const { wants } = pull;
-    const { config, logger, store, offsets, stats } = this.#context;
+    const { config, failStop, store, offsets, stats } = this.#context;
     const result = this.#answers.result;
     const again = (error?: GantryError): void => {
       if (error === undefined) this.step(pull, mayHold);
@@ -349,7 +351,7 @@ export class PullMessageProcessor {
       // If the next offset did not advance, the client would get the same messages for ever. The comparison allows for
       // a batch record that begins before the requested offset.
       const first = Math.min(wants.offset, result.queueOffsets[0]!);
-      assert(result.nextBeginOffset > first, 'a pull that finds messages moves its consumer forward', logger);
+      assert(result.nextBeginOffset > first, 'a pull that finds messages moves its consumer forward', failStop);
       const entry = this.#notePulled(pull, result);
       if (config.disableConsumeIfConsumerReadSlowly && pull.ration === undefined) this.#noteBehind(wants, result);
       const { count, queueOffsets } = result;

@@ -1,7 +1,7 @@
 // These admin requests concern the broker itself: its settings, its state and the units of its queues. RocketMQ has
 // them in AdminBrokerProcessor.
 
-import { javaStringHash, listText, recordEvent } from '../../../common/index.ts';
+import { javaStringHash, listText } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { SCHEDULE_TOPIC } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../../remoting/index.ts';
@@ -18,7 +18,7 @@ import { getRuntimeInfo } from './runtime-info.ts';
 type Context = SnapshotSource &
   DoubleWriteContext &
   GroupSource &
-  Pick<BrokerContext, 'filters' | 'logger' | 'settings' | 'unread'>;
+  Pick<BrokerContext, 'filters' | 'logger' | 'settings' | 'unread' | 'recordEvent'>;
 
 /** A response holds at most this many queue units. Unlike Gantry, RocketMQ has no limit. */
 const MAX_UNITS = 1024;
@@ -39,7 +39,7 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
       changes.map(({ key }) => key),
       MAX_NAMED_SETTINGS,
     )}.`;
-    if (changes.length > 0) recordEvent(context.logger, { kind: 'change', text, by: senderOf(request) });
+    if (changes.length > 0) context.recordEvent({ kind: 'change', text, by: senderOf(request) });
     if (changes.some(({ key }) => key === 'brokerPermission')) context.topics.touchAll();
     request.respond(ResponseCode.SUCCESS, remark);
   });

@@ -33,7 +33,7 @@ import { noteReset, recordReset } from '../../state/offset/group-positions.ts';
 
 type Context = Pick<
   BrokerContext,
-  'config' | 'consumers' | 'groups' | 'limits' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics'
+  'config' | 'consumers' | 'groups' | 'limits' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics' | 'recordEvent'
 >;
 
 /** A client has this long to report its offsets. */

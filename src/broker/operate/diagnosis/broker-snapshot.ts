@@ -24,6 +24,7 @@ export type SnapshotSource = WaitingSource &
     | 'revive'
     | 'stats'
     | 'topics'
+    | 'findings'
   >;
 
 export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSnapshot> {
@@ -75,7 +76,7 @@ export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSna
     start: { clean, tookMs, scannedBytes, reason },
     losses: lossStates(context.history),
     standing: [
-      ...(context.logger.findings?.list() ?? []),
+      ...(context.findings.list() ?? []),
       ...privacyFindings(context.fs, store.config, allFolders(logFoldersOf(store.config))),
     ],
   };

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withFindings } from '../../../common/index.ts';
+import { StandingFindings } from '../../../common/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { PopWorld } from '../../consume/pop/pop-world.test.support.ts';
 import { registerSendBack } from '../../produce/send/send-back.ts';
@@ -59,9 +59,10 @@ test('the log names a group whose pops are never acknowledged', async () => {
 
 test('the finding needs several failures over some time, and ends when the group has recovered', async () => {
   const { clock, broker } = await PopWorld.open();
-  const logger = withFindings(broker.logger, clock);
-  const failing = new FailingGroups({ clock, logger, offsets: broker.context.offsets });
-  const subjects = () => logger.findings!.list().map(({ subject }) => subject);
+  const logger = broker.logger;
+  const findings = new StandingFindings(logger, clock);
+  const failing = new FailingGroups({ clock, logger, findings, offsets: broker.context.offsets });
+  const subjects = () => findings.list().map(({ subject }) => subject);
   for (let i = 0; i < 50; i++) failing.popFailed('T', 'G', clock.now(), 'reported');
   assert.deepEqual(subjects(), []);
   clock.advance(10_000);
@@ -70,7 +71,7 @@ test('the finding needs several failures over some time, and ends when the group
   assert.deepEqual(subjects(), ['T@G']);
   failing.acknowledged('%RETRY%G_T', 'G', 1);
   assert.deepEqual(
-    logger.findings!.list().map(({ text }) => text.split(':')[0]),
+    findings.list().map(({ text }) => text.split(':')[0]),
     ['Group G has failed 51 of its last 52 deliveries of T'],
   );
   clock.advance(20_000);

@@ -2,7 +2,7 @@
 // message gets the same delete order as from a recall. A delay level has no such thing, so its message is noted in a table
 // (schedule/cancelled-messages.ts).
 
-import { recordEvent, timeText } from '../../../common/index.ts';
+import { timeText } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import { type CancelledMessage, isWaitingTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
@@ -16,7 +16,7 @@ import { deleteKey } from '../../produce/timer/timer-put.ts';
 import { type Copy, isRecall, Search, type SearchContext } from '../trace/copies.ts';
 
 export type CancelContext = SearchContext &
-  Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'schedule' | 'storeHost' | 'timer'>;
+  Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'schedule' | 'storeHost' | 'timer' | 'recordEvent'>;
 
 /** A message that is due within this time may already be on its way. */
 const MIN_LEFT_MS = 1000;
@@ -48,7 +48,7 @@ export function cancelDelayed(context: CancelContext, request: Request): void {
     if (!isPreview && open.length > 0) {
       const text = `Message ${msgId} of ${topic}, which was due at ${timeText(dueMs)}, is cancelled.`;
       context.logger.warn(`${text} ${by} has asked for it`);
-      recordEvent(context.logger, { kind: 'cancelled', text, topic, by, count: 1, msgIds: [msgId] });
+      context.recordEvent({ kind: 'cancelled', text, topic, by, count: 1, msgIds: [msgId] });
     }
     const answer: CancelledMessage = { msgId, topic, dueMs, wasCancelled: open.length === 0 };
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(answer)));

@@ -5,7 +5,7 @@
 // A failure in between leaves a dead letter whose message is still to be delivered, and never the reverse. Only the first
 // unfinished message of a queue can be moved, because an offset can't skip any other.
 
-import { pause, recordEvent } from '../../../common/index.ts';
+import { pause } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage, SysFlag } from '../../../message/index.ts';
 import { dlqTopic, type MovedMessage } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
@@ -21,7 +21,17 @@ import { Perm } from '../../state/topic/topic-config.ts';
 
 export type MoveContext = Pick<
   BrokerContext,
-  'config' | 'consumers' | 'locks' | 'logger' | 'offsets' | 'peerClock' | 'pop' | 'store' | 'storeHost' | 'topics'
+  | 'config'
+  | 'consumers'
+  | 'locks'
+  | 'logger'
+  | 'offsets'
+  | 'peerClock'
+  | 'pop'
+  | 'store'
+  | 'storeHost'
+  | 'topics'
+  | 'recordEvent'
 >;
 
 /** A consumer that pulls or pops learns of a reset within this time. */
@@ -75,13 +85,13 @@ async function move(
   message: StoredMessage,
   by: string,
 ): Promise<MovedMessage['outcome']> {
-  const { logger, offsets, pop } = context;
+  const { logger, recordEvent, offsets, pop } = context;
   const { messageId, queueId, queueOffset, topic } = message;
   await storeDeadLetter(context, group, message);
   const text = `Message ${messageId} of ${topic} is moved to the dead letters of ${group}.`;
   const ranges = [{ queueId, from: queueOffset, to: queueOffset + 1 }];
   logger.warn(`${text} ${by} has asked for it`);
-  recordEvent(logger, { kind: 'dead-lettered', text, topic, group, by, count: 1, ranges, msgIds: [messageId] });
+  recordEvent({ kind: 'dead-lettered', text, topic, group, by, count: 1, ranges, msgIds: [messageId] });
   if (headOf(context, group, topic, queueId) > queueOffset) return 'finished-meanwhile';
   const holder = offsets.find(group, topic)?.pullers?.get(queueId);
   noteReset(context, group, topic, new Map([[queueId, queueOffset + 1]]));

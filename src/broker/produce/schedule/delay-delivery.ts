@@ -1,7 +1,7 @@
 // Stores one delayed message in its real topic when it is due. A message that can never be delivered is set aside: it
 // is logged and counted, and its level goes on without it.
 
-import { type Logger, recordDiscarded, SeldomWarning } from '../../../common/index.ts';
+import { type Logger, type RecordEvent, recordDiscarded, SeldomWarning } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { isHalfTopic, isRetryTopic, topicNameFault } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../store/index.ts';
@@ -33,14 +33,16 @@ export class DelayDelivery {
   readonly #deps: ScheduleDependencies;
   readonly #log: OwnLog;
   readonly #logger: Logger;
+  readonly #recordEvent: RecordEvent;
   readonly #seldom: SeldomWarning;
 
   constructor(files: ConfigDependencies, deps: ScheduleDependencies, log: OwnLog) {
-    const { clock, logger } = files;
+    const { clock, logger, recordEvent } = files;
     this.cancelled = new CancelledMessages(files, 'gantryCancelled.json');
     this.#deps = deps;
     this.#log = log;
     this.#logger = logger;
+    this.#recordEvent = recordEvent;
     this.#seldom = new SeldomWarning(clock, logger);
   }
 
@@ -79,14 +81,14 @@ export class DelayDelivery {
   /** Sets aside a message whose record is damaged or deleted. */
   unreadable(level: number, offset: number): void {
     const text = `delay level ${level}: the message at ${offset} cannot be read and is set aside`;
-    recordDiscarded(this.#logger, text);
+    recordDiscarded(this.#recordEvent, text);
     if (++this.setAside <= MAX_LOGGED) this.#logger.error(text);
   }
 
   #discard({ messageId }: StoredMessage, topic: string, text: string): number {
     this.setAside++;
     this.#logger.error(text);
-    recordDiscarded(this.#logger, text, { topic, msgIds: [messageId] });
+    recordDiscarded(this.#recordEvent, text, { topic, msgIds: [messageId] });
     return DROPPED;
   }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FakeClock, silentLogger } from '../../../common/index.ts';
+import { FakeClock, onlyLogging, silentLogger } from '../../../common/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
@@ -13,7 +13,7 @@ test('an offset that moved while an earlier one waited for its sync is saved, to
   // biome-ignore lint/suspicious/noThenProperty: the test decides when the sync ends
   const flushLog = () => ({ then: (done: () => void) => (synced = done) });
   const offsets = new DelayOffsets(
-    { clock, fs: new MemoryFileSystem({ clock }), logger: silentLogger, folder: '/config' },
+    { clock, fs: new MemoryFileSystem({ clock }), ...onlyLogging(silentLogger), folder: '/config' },
     { config: {} as BrokerConfig, store: { watermarks, flushLog } as unknown as MessageStore },
   );
   t.mock.method(offsets, 'persistInSlices', () => offsets.persistIfChanged());

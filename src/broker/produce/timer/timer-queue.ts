@@ -160,7 +160,7 @@ export class TimerQueue {
     if (!store.select(request, result, again)) return;
     const next = result.nextBeginOffset;
     if (result.status === GetMessageStatus.FOUND) {
-      assert(next > request.offset, "the timer's queue is read in the order of its offsets", state.logger);
+      assert(next > request.offset, "the timer's queue is read in the order of its offsets", state.failStop);
       if (this.#bytes.length < result.totalBytes) this.#bytes = Buffer.allocUnsafe(result.totalBytes);
       if (!store.copyRecords(result, this.#bytes, 0, again)) return;
       const reached = this.#take(this.#bytes, next);

@@ -70,10 +70,10 @@ export class TimerSaving implements TimerProgress {
   #track(save: Promise<void>): void {
     this.#flushing = save
       .then(
-        () => saveSucceeded(this.#state.logger, SAVED),
+        () => saveSucceeded(this.#state.findings, SAVED),
         (error: unknown) => {
           this.#state.changed = true;
-          saveFailed(this.#state.logger, SAVED, error);
+          saveFailed(this.#state.findings, SAVED, error);
         },
       )
       .finally(() => {
@@ -110,9 +110,9 @@ export class TimerSaving implements TimerProgress {
     }
     try {
       await this.#write(true);
-      saveSucceeded(state.logger, SAVED);
+      saveSucceeded(state.findings, SAVED);
     } catch (error) {
-      saveFailed(state.logger, SAVED, error);
+      saveFailed(state.findings, SAVED, error);
     }
   }
 

@@ -1,6 +1,15 @@
 // What the parts of the running timer share: broker parts, the timer's files and its progress.
 
-import { type Clock, type Logger, pause, recordDiscarded, SeldomWarning } from '../../../common/index.ts';
+import {
+  type Clock,
+  type FailStop,
+  type Findings,
+  type Logger,
+  pause,
+  type RecordEvent,
+  recordDiscarded,
+  SeldomWarning,
+} from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
@@ -24,6 +33,9 @@ export class TimerState {
   readonly stats: BrokerStats;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly findings: Findings;
+  readonly failStop: FailStop;
+  readonly recordEvent: RecordEvent;
   readonly seldom: SeldomWarning;
   readonly metrics: TimerMetrics;
   readonly figures: TimerFigures;
@@ -64,7 +76,7 @@ export class TimerState {
   writeMs: number;
 
   constructor(
-    { clock, logger }: ConfigDependencies,
+    { clock, logger, findings, failStop, recordEvent }: ConfigDependencies,
     { config, stats, store, storeHost }: TimerDependencies,
     { metrics, figures, log }: { metrics: TimerMetrics; figures: TimerFigures; log: OwnLog },
     recovered: RecoveredTimer,
@@ -77,6 +89,9 @@ export class TimerState {
     this.stats = stats;
     this.clock = clock;
     this.logger = logger;
+    this.findings = findings;
+    this.failStop = failStop;
+    this.recordEvent = recordEvent;
     this.seldom = new SeldomWarning(clock, logger);
     this.metrics = metrics;
     this.figures = figures;
@@ -178,7 +193,7 @@ export class TimerState {
     this.figures.setAside++;
     const text = `timer message ${message.messageId} (number ${message.queueOffset}, offset ${message.physicalOffset} of the log) is set aside: ${reason}`;
     this.logger.error(text);
-    recordDiscarded(this.logger, text, { msgIds: [message.messageId] });
+    recordDiscarded(this.recordEvent, text, { msgIds: [message.messageId] });
   }
 
   pause(ms: number): Promise<void> {

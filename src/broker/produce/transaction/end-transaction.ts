@@ -44,6 +44,7 @@ type Context = Pick<
   | 'topics'
   | 'traffic'
   | 'transactions'
+  | 'recordEvent'
 >;
 
 /** Half messages with one of these properties take the slow way. */

@@ -6,7 +6,7 @@
 //   any other rollback       a commit                  the commit is refused
 //   a commit                 a rollback                the commit stands
 
-import { type Clock, countOf, type Logger, raiseFinding } from '../../../common/index.ts';
+import { type Clock, countOf, type Findings, type Logger } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { EntryTable } from '../../base/entry-table.ts';
@@ -38,12 +38,14 @@ export class Outcomes {
   contradictions = 0;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #findings: Findings;
   /** The outcomes by `identityOf`, the oldest first. */
   readonly #recent = new Map<string, Outcome>();
 
   constructor(deps: ConfigDependencies) {
     this.#clock = deps.clock;
     this.#logger = deps.logger;
+    this.#findings = deps.findings;
     this.rollbacks = new EntryTable(deps, 'gantryRollbacks.json');
   }
 
@@ -76,7 +78,7 @@ export class Outcomes {
     const result = isDelivered ? 'The message is delivered.' : 'The message is not delivered.';
     const text = `${nameOf(half)} was ${textOf(first)}, and then ${textOf(second)}. ${result}`;
     this.#logger.warn(text);
-    raiseFinding(this.#logger, {
+    this.#findings.raise({
       id: 'transaction-contradicted',
       severity: 'warning',
       text: `${countOf(++this.contradictions, 'transaction')} got both a commit and a rollback. The log names each.`,

@@ -1,7 +1,7 @@
 // Handles RESUME_CHECK_HALF_MESSAGE (323): an operator asks for new checks of a half message, or of a parked one.
 // RocketMQ calls this AdminBrokerProcessor#resumeCheckHalfMessage.
 
-import { attempt, recordEvent } from '../../../common/index.ts';
+import { attempt } from '../../../common/index.ts';
 import { decodeOffsetMessageId, PropertyName } from '../../../message/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus, putStatusName } from '../../../store/index.ts';
@@ -10,7 +10,7 @@ import { senderOf } from '../../base/requests/sender.ts';
 import { messageAt } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 
-type Context = Pick<BrokerContext, 'logger' | 'rights' | 'store' | 'transactions'>;
+type Context = Pick<BrokerContext, 'rights' | 'store' | 'transactions' | 'recordEvent'>;
 
 const RESUME_FAILED = 'Put message back to RMQ_SYS_TRANS_HALF_TOPIC failed.';
 const RESUME_THROWN = 'Exception was thrown when putting message back to RMQ_SYS_TRANS_HALF_TOPIC.';
@@ -33,7 +33,7 @@ function resumeCheck(context: Context, request: Request): void {
       if (status !== PutMessageStatus.PUT_OK)
         return responder.respond(ResponseCode.SYSTEM_ERROR, `${RESUME_FAILED} (${putStatusName(status)} ${reason})`);
       const [topic, text] = [half.properties.get(PropertyName.REAL_TOPIC), 'A transaction is being checked again.'];
-      recordEvent(context.logger, { kind: 'resumed', topic, msgIds: [half.messageId], by, text });
+      context.recordEvent({ kind: 'resumed', topic, msgIds: [half.messageId], by, text });
       responder.respond(ResponseCode.SUCCESS);
     });
     if (!resumed) {

@@ -2,7 +2,6 @@
 // disk if needed, decodes it, and reports problems. RocketMQ calls this EndTransactionProcessor.
 
 import type { Caller } from '../../../auth/index.ts';
-import { recordEvent } from '../../../common/index.ts';
 import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { type Request, type Responder, ResponseCode } from '../../../remoting/index.ts';
@@ -30,6 +29,7 @@ type Context = Pick<
   | 'storeHost'
   | 'traffic'
   | 'transactions'
+  | 'recordEvent'
 >;
 
 /** At most this many records are compared when looking for a message that may already be stored. */
@@ -183,10 +183,10 @@ export class SlowEnds {
 
   /** For an operator, the record of the end is written before that of the journal. So the next master has it. */
   #succeed(responder: Responder, half: StoredMessage, { by, commit, fromOperator }: End): void {
-    const { clock, logger, transactions } = this.#context;
+    const { clock, recordEvent, transactions } = this.#context;
     const respond = (): void => responder.respond(ResponseCode.SUCCESS, commit ? null : NO_REMARK_SET);
     if (!fromOperator) return respond();
-    recordEvent(logger, {
+    recordEvent({
       kind: commit ? 'committed' : 'rolled-back',
       text: `An operator has ${commit ? 'committed' : 'rolled back'} a transaction.`,
       topic: half.properties.get(PropertyName.REAL_TOPIC),

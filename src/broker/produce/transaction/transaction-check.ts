@@ -20,7 +20,14 @@
 // The saved positions move even if a round does not reach the end of the queue. They are committed when everything
 // before them is on disk. RocketMQ calls this TransactionalMessageServiceImpl#check.
 
-import { assert, errorText, recordDiscarded, recordEvent, TimeSlice } from '../../../common/index.ts';
+import {
+  assert,
+  errorText,
+  type FailStop,
+  type RecordEvent,
+  recordDiscarded,
+  TimeSlice,
+} from '../../../common/index.ts';
 import { createOffsetMessageId, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
@@ -46,6 +53,8 @@ const MAX_UNSENT_BYTES = 4 * 1024 * 1024;
 const HOUR_MS = 3_600_000;
 
 export interface CheckDependencies extends OpDependencies {
+  readonly failStop: FailStop;
+  readonly recordEvent: RecordEvent;
   readonly producers: ProducerManager;
   readonly metrics: TransactionMetrics;
   readonly ops: OpBatches;
@@ -177,7 +186,7 @@ export class TransactionCheck {
   }
 
   async #scan(queue: HalfQueue, end: number): Promise<void> {
-    const { clock, logger, store } = this.#deps;
+    const { clock, failStop, store } = this.#deps;
     const min = store.minOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId);
     if (queue.scanned < min) this.#lost(queue, queue.scanned, min);
     const slice = new TimeSlice(clock);
@@ -189,7 +198,7 @@ export class TransactionCheck {
         continue;
       }
       if (!this.#scanRun(queue, await this.#read(queue, from, SLICE_HALVES), end)) return;
-      assert(queue.scanned >= from, 'half messages are scanned in the order of their offsets', logger);
+      assert(queue.scanned >= from, 'half messages are scanned in the order of their offsets', failStop);
       // Nothing could be read at all; the next round tries again.
       if (queue.scanned === from) return;
       await slice.next();
@@ -351,7 +360,7 @@ export class TransactionCheck {
 
   /** Moves a half message to the topic of those that are no longer checked, if it fits there. @throws NotNow */
   park(half: StoredMessage, why: string): PutResult | undefined {
-    const { logger, metrics, createParkTopic } = this.#deps;
+    const { logger, recordEvent, metrics, createParkTopic } = this.#deps;
     if (!createParkTopic()) throw new NotNow(`${TRANS_CHECK_MAX_TIME_TOPIC} cannot be saved`);
     const result = this.#put(parked(half), half);
     if (result === undefined) {
@@ -364,7 +373,7 @@ export class TransactionCheck {
     const topic = half.properties.get(PropertyName.REAL_TOPIC);
     if (topic !== undefined) metrics.add(topic, -1);
     const kind = result === undefined ? 'discarded' : 'parked';
-    recordEvent(logger, {
+    recordEvent({
       kind,
       topic,
       count: 1,
@@ -414,7 +423,7 @@ export class TransactionCheck {
     const which = to - from === 1 ? `half message ${from}` : `half messages ${from} to ${to - 1}`;
     const text = `${which} of queue ${queue.queueId} cannot be read (${count} open): set aside`;
     this.#deps.logger.error(text);
-    recordDiscarded(this.#deps.logger, text, { count });
+    recordDiscarded(this.#deps.recordEvent, text, { count });
   }
 
   #hasProducer(group: string, topic: string | undefined): boolean {

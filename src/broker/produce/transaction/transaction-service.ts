@@ -83,9 +83,9 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   #pending: { positions: readonly Positions[]; end: number } | undefined;
 
   constructor(configDeps: ConfigDependencies, deps: TransactionDependencies) {
-    const { clock, logger } = configDeps;
+    const { clock, logger, failStop, recordEvent } = configDeps;
     const { config, store, topics } = deps;
-    const shared = { ...deps, clock, logger };
+    const shared = { ...deps, clock, logger, failStop, recordEvent };
     this.#configDeps = configDeps;
     this.#deps = deps;
     this.#log = new OwnLog(store);

@@ -30,6 +30,7 @@ type Context = Pick<
   | 'rights'
   | 'topics'
   | 'traffic'
+  | 'findings'
 >;
 
 export function registerClientManage(registry: HandlerRegistry, context: Context): void {
@@ -66,7 +67,7 @@ class ClientManageProcessor {
       isGrpc: heartbeat.isGrpc ?? false,
       lastUpdateMs: peerClock.monotonic(),
     };
-    takeHeartbeatFindings(this.#context.logger, request);
+    takeHeartbeatFindings(this.#context.findings, request);
     const heavy = heavyExpressions(filters, heartbeat.consumers);
     if (heavy.length === 0) {
       this.#take(request, heartbeat, client);

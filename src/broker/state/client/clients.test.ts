@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock } from '../../../common/index.ts';
+import { CollectingLogger, FakeClock, loggedFindings, noHistory } from '../../../common/index.ts';
 import { buildSubscription, type SubscriptionData } from '../../../filter/index.ts';
 import type { MessageQueue } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
@@ -27,7 +27,7 @@ class World {
 
   constructor(config: Partial<BrokerConfig> = {}) {
     const whole = { ...defaultBrokerConfig(), ...config };
-    this.consumers = new ConsumerManager(whole, this.clock, this.logger);
+    this.consumers = new ConsumerManager(whole, this.clock, this.logger, loggedFindings(this.logger), noHistory);
     this.producers = new ProducerManager(whole, this.clock, this.logger);
   }
 

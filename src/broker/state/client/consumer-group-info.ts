@@ -2,7 +2,7 @@
 // RocketMQ's.
 
 import type { Caller } from '../../../auth/index.ts';
-import { clearFinding, type Logger, raiseFinding } from '../../../common/index.ts';
+import type { Findings, Logger } from '../../../common/index.ts';
 import { type SubscriptionData, type TagFilter, tagFilterOf } from '../../../filter/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
@@ -85,11 +85,13 @@ export class ConsumerGroupInfo {
   /** These disagreements between members have been logged. They are forgotten when the group drops a topic. */
   readonly #told = new Set<string>();
   readonly #logger: Logger;
+  readonly #findings: Findings;
 
-  constructor(groupName: string, behaviour: ConsumeBehaviour, logger: Logger) {
+  constructor(groupName: string, behaviour: ConsumeBehaviour, logger: Logger, findings: Findings) {
     this.groupName = groupName;
     this.behaviour = behaviour;
     this.#logger = logger;
+    this.#findings = findings;
   }
 
   get isBroadcasting(): boolean {
@@ -167,7 +169,7 @@ export class ConsumerGroupInfo {
     if (this.#ids.get(clientId) === 1) return;
     const newest = this.successorOf(channel);
     if (newest === undefined) return;
-    raiseFinding(this.#logger, {
+    this.#findings.raise({
       id: 'client-id-shared',
       subject: `${clientId}@${this.groupName}`,
       severity: 'warning',
@@ -227,7 +229,7 @@ export class ConsumerGroupInfo {
     this.channels.delete(channel);
     // The last heartbeat on a client's broken connection can arrive after the first one on its new connection.
     if (clientId !== undefined && count(this.#ids, clientId, -1) < 2)
-      clearFinding(this.#logger, 'client-id-shared', `${clientId}@${this.groupName}`);
+      this.#findings.clear('client-id-shared', `${clientId}@${this.groupName}`);
     const own = this.#members.get(channel);
     if (own === undefined) return;
     const wasLikeOthers = this.#isLargeAndUniform;

@@ -4,7 +4,15 @@
 //
 // RocketMQ has this in ConsumerManager, DefaultConsumerIdsChangeListener and ClientHousekeepingService.
 
-import { type Clock, getOrCreate, InTurns, type Logger, type Timer } from '../../../common/index.ts';
+import {
+  type Clock,
+  type Findings,
+  getOrCreate,
+  InTurns,
+  type Logger,
+  type RecordEvent,
+  type Timer,
+} from '../../../common/index.ts';
 import type { SubscriptionData } from '../../../filter/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
@@ -38,6 +46,7 @@ export class ConsumerManager {
   readonly #clock: Clock;
   readonly #scanning: InTurns;
   readonly #logger: Logger;
+  readonly #findings: Findings;
   readonly #groups = new Map<string, ConsumerGroupInfo>();
   readonly #channelGroups: ChannelGroups;
   readonly #notices: MemberNotices;
@@ -45,14 +54,22 @@ export class ConsumerManager {
   readonly #listener: SubscriptionListener | undefined;
   #timers: Timer[] = [];
 
-  constructor(config: BrokerConfig, clock: Clock, logger: Logger, listener?: SubscriptionListener) {
+  constructor(
+    config: BrokerConfig,
+    clock: Clock,
+    logger: Logger,
+    findings: Findings,
+    recordEvent: RecordEvent,
+    listener?: SubscriptionListener,
+  ) {
     this.#listener = listener;
     this.#config = config;
     this.#clock = clock;
     this.#scanning = new InTurns(clock);
     this.#logger = logger;
+    this.#findings = findings;
     this.#notices = new MemberNotices(clock);
-    this.differences = new SubscriptionDifferences(config, clock, logger);
+    this.differences = new SubscriptionDifferences(config, clock, findings, recordEvent);
     this.#channelGroups = new ChannelGroups('consumer', config, logger, (group, channel) =>
       this.#leave(group, channel),
     );
@@ -122,7 +139,11 @@ export class ConsumerManager {
     subscriptions: readonly SubscriptionData[] | undefined,
     notify: boolean,
   ): boolean {
-    const info = getOrCreate(this.#groups, group, () => new ConsumerGroupInfo(group, behaviour, this.#logger));
+    const info = getOrCreate(
+      this.#groups,
+      group,
+      () => new ConsumerGroupInfo(group, behaviour, this.#logger, this.#findings),
+    );
     this.#channelGroups.add(client.channel, group);
     const newChannel = info.updateChannel(client, behaviour);
     const change = subscriptions === undefined ? 'nothing' : info.updateSubscriptions(client.channel, subscriptions);

@@ -1,6 +1,6 @@
 // Reports the findings that heartbeats give rise to. Each is shown for a while, and the next heartbeat renews it.
 
-import { attempt, type Logger, raiseFinding } from '../../../common/index.ts';
+import { attempt, type Findings } from '../../../common/index.ts';
 import type { Request } from '../../../remoting/index.ts';
 
 /** A finding is kept for three heartbeat intervals. */
@@ -8,18 +8,18 @@ const KEPT_MS = 90_000;
 const MAX_FINDINGS = 20;
 const MAX_TEXT_LENGTH = 1000;
 
-export function takeHeartbeatFindings(logger: Logger, { channel, header }: Request): void {
+export function takeHeartbeatFindings(findings: Findings, { channel, header }: Request): void {
   const [namespace, list] = [header.get('ns'), header.get('gantryFindings')];
-  if (namespace) reportNamespace(logger, short(namespace));
-  if (list !== undefined) takeProxyFindings(logger, list, channel.remoteAddress);
+  if (namespace) reportNamespace(findings, short(namespace));
+  if (list !== undefined) takeProxyFindings(findings, list, channel.remoteAddress);
 }
 
 /**
  * Clients with `namespaceV2` leave it to the server to keep namespaces apart. As in RocketMQ, the broker does not keep
  * them apart.
  */
-function reportNamespace(logger: Logger, namespace: string): void {
-  raiseFinding(logger, {
+function reportNamespace(findings: Findings, namespace: string): void {
+  findings.raise({
     id: 'namespace-ignored',
     subject: `namespaceV2 ${namespace}`,
     severity: 'warning',
@@ -35,12 +35,12 @@ function reportNamespace(logger: Logger, namespace: string): void {
  * the number of findings per id is limited. Each finding also names its sender. Invalid items are ignored, because the
  * heartbeat itself is still good.
  */
-function takeProxyFindings(logger: Logger, list: string, remoteAddress: string): void {
+function takeProxyFindings(findings: Findings, list: string, remoteAddress: string): void {
   const host = remoteAddress.slice(0, remoteAddress.lastIndexOf(':'));
   for (const item of itemsOf(list).slice(0, MAX_FINDINGS)) {
     const { id, subject = '', severity, text, advice } = (item ?? {}) as Record<string, unknown>;
     if (![id, subject, text, advice].every((part) => typeof part === 'string')) continue;
-    raiseFinding(logger, {
+    findings.raise({
       id: 'proxy-reports',
       subject: short(`${host} ${id} ${subject}`),
       severity: severity === 'note' ? 'note' : 'warning',

@@ -4,12 +4,10 @@
 
 import {
   type Clock,
-  clearFinding,
   countOf,
   durationText,
-  type Logger,
-  raiseFinding,
-  recordEvent,
+  type Findings,
+  type RecordEvent,
   removeInner,
   type Timer,
 } from '../../../common/index.ts';
@@ -35,17 +33,19 @@ interface Reported {
 export class SubscriptionDifferences {
   readonly #config: DifferenceSettings;
   readonly #clock: Clock;
-  readonly #logger: Logger;
+  readonly #findings: Findings;
+  readonly #recordEvent: RecordEvent;
   readonly #groups = new Map<string, Map<string, SubscriptionDifference>>();
   readonly #reported = new WeakMap<SubscriptionDifference, Reported>();
   readonly #listeners: Array<(topic: string, group: string, left?: Variant) => void> = [];
   #compared: ((topic: string, group: string) => void) | undefined;
   #timer: Timer | undefined;
 
-  constructor(config: DifferenceSettings, clock: Clock, logger: Logger) {
+  constructor(config: DifferenceSettings, clock: Clock, findings: Findings, recordEvent: RecordEvent) {
     this.#config = config;
     this.#clock = clock;
-    this.#logger = logger;
+    this.#findings = findings;
+    this.#recordEvent = recordEvent;
   }
 
   start(): void {
@@ -136,7 +136,7 @@ export class SubscriptionDifferences {
 
   #remove({ group, topic }: SubscriptionDifference): void {
     removeInner(this.#groups, group, topic);
-    clearFinding(this.#logger, 'subscriptions-differ', `${topic}@${group}`);
+    this.#findings.clear('subscriptions-differ', `${topic}@${group}`);
   }
 
   #reportDifference(difference: SubscriptionDifference): void {
@@ -148,8 +148,8 @@ export class SubscriptionDifferences {
       : `After ${period}, messages no longer wait for a member that wants them.`;
     const subject = `${topic}@${group}`;
     // A finding that is merely updated is not logged again.
-    this.#logger.findings?.withdraw('subscriptions-differ', subject);
-    raiseFinding(this.#logger, {
+    this.#findings.withdraw('subscriptions-differ', subject);
+    this.#findings.raise({
       id: 'subscriptions-differ',
       subject,
       severity: 'note',
@@ -161,8 +161,8 @@ export class SubscriptionDifferences {
   #reportSkipped(difference: SubscriptionDifference, count: number): void {
     const { group, topic, skippedCount } = difference;
     const text = 'One member wanted them, but the subscriptions of the members differed.';
-    recordEvent(this.#logger, { kind: 'skipped', topic, group, count, text });
-    raiseFinding(this.#logger, {
+    this.#recordEvent({ kind: 'skipped', topic, group, count, text });
+    this.#findings.raise({
       id: 'messages-skipped',
       subject: `${topic}@${group}`,
       severity: 'warning',

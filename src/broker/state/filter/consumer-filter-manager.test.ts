@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock } from '../../../common/index.ts';
+import { CollectingLogger, FakeClock, onlyLogging } from '../../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../../io/index.ts';
 import { defaultBrokerConfig } from '../../base/broker-config.ts';
 import { ConsumerFilterManager } from './consumer-filter-manager.ts';
@@ -13,7 +13,7 @@ class Bench {
   readonly logger = new CollectingLogger();
 
   open(config: Partial<ReturnType<typeof defaultBrokerConfig>> = {}): ConsumerFilterManager {
-    const deps = { fs: this.fs, clock: this.clock, logger: this.logger, folder: '/store/config' };
+    const deps = { fs: this.fs, clock: this.clock, ...onlyLogging(this.logger), folder: '/store/config' };
     const manager = new ConsumerFilterManager(deps, { ...defaultBrokerConfig(), ...config });
     manager.load();
     return manager;

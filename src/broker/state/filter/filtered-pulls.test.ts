@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { FakeClock, silentLogger } from '../../../common/index.ts';
+import { FakeClock, onlyLogging, silentLogger } from '../../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../../io/index.ts';
 import { decodeMessages } from '../../../message/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
@@ -361,7 +361,7 @@ test('with filter bits a message that matched nobody is passed over by its ext u
   const clock = new FakeClock();
   const fs = new MemoryFileSystem({ clock, directories: ['/store/config'] });
   const config = { enableCalcFilterBitMap: true };
-  const deps = { fs, clock, logger: silentLogger, folder: '/store/config' };
+  const deps = { fs, clock, ...onlyLogging(silentLogger), folder: '/store/config' };
   const filters = new ConsumerFilterManager(deps, {
     ...config,
     expectConsumerNumUseFilter: 32,
@@ -413,7 +413,7 @@ test('a changed filter ignores the bits of a message that was stored by a clock 
   const fs = new MemoryFileSystem({ clock, directories: ['/store/config'] });
   const config = { enableCalcFilterBitMap: true };
   const filters = new ConsumerFilterManager(
-    { fs, clock, logger: silentLogger, folder: '/store/config' },
+    { fs, clock, ...onlyLogging(silentLogger), folder: '/store/config' },
     { ...config, expectConsumerNumUseFilter: 32, maxErrorRateOfBloomFilter: 20, filterDataCleanTimeSpan: 1 },
   );
   const broker = await Broker.open({

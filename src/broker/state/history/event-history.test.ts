@@ -1,13 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  CollectingLogger,
-  eventText,
-  FakeClock,
-  type NewEvent,
-  raiseFinding,
-  recordEvent,
-} from '../../../common/index.ts';
+import { CollectingLogger, eventText, FakeClock, type NewEvent, onlyLogging } from '../../../common/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import type { Broker } from '../../broker.ts';
@@ -18,7 +11,10 @@ import { EventHistory, MAX_EVENTS } from './event-history.ts';
 function open(fs?: MemoryFileSystem) {
   const clock = new FakeClock();
   const disk = fs ?? new MemoryFileSystem({ clock, directories: ['/store/config'] });
-  const history = new EventHistory({ fs: disk, clock, logger: new CollectingLogger(), folder: '/store/config' }, 'a:1');
+  const history = new EventHistory(
+    { fs: disk, clock, ...onlyLogging(new CollectingLogger()), folder: '/store/config' },
+    'a:1',
+  );
   history.load();
   return { fs: disk, history };
 }
@@ -76,8 +72,8 @@ test('a slave that takes over has the losses, changes and findings of its master
   const [master, slave] = await pair.start();
   const losses = async (broker: Broker) => diagnose(await brokerSnapshot(broker.internals)).filter((one) => one.isPast);
   await pair.createTopic(master, 'orders');
-  recordEvent(master.internals.logger, expired('G'));
-  raiseFinding(master.internals.logger, { id: 'x', subject: 'T@G', severity: 'warning', text: 'Bad.', advice: '' });
+  master.internals.recordEvent(expired('G'));
+  master.internals.findings.raise({ id: 'x', subject: 'T@G', severity: 'warning', text: 'Bad.', advice: '' });
   await pair.current(master, slave);
   assert.deepEqual(await losses(slave), []);
   const next = await pair.promote(master, slave);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, queueOffset } from '../../../common/index.ts';
+import { CollectingLogger, FakeClock, onlyLogging, queueOffset } from '../../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../../io/index.ts';
 import { defaultBrokerConfig } from '../../base/broker-config.ts';
 import { ConsumerOffsetManager } from './consumer-offset-manager.ts';
@@ -11,7 +11,7 @@ function manager(fs = new MemoryFileSystem({ directories: ['/config'] })): {
   offsets: ConsumerOffsetManager;
 } {
   const logger = new CollectingLogger();
-  const deps = { fs, clock: new FakeClock(), logger, folder: '/config' };
+  const deps = { fs, clock: new FakeClock(), ...onlyLogging(logger), folder: '/config' };
   return { fs, logger, offsets: new ConsumerOffsetManager(deps, defaultBrokerConfig()) };
 }
 

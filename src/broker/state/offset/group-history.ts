@@ -11,7 +11,6 @@ import {
   listText,
   type NewEvent,
   type OffsetRange,
-  recordEvent,
 } from '../../../common/index.ts';
 import { normalTopicOf, retryFlagOf } from '../../../message/index.ts';
 import { groupAt } from '../../../tables/index.ts';
@@ -190,7 +189,7 @@ export class GroupHistory extends EntryTable {
 
   #record(key: string, kind: EventKind, text: string, which: Partial<NewEvent> = {}): void {
     const [topic, group] = [key.slice(0, groupAt(key)), key.slice(groupAt(key) + 1)];
-    recordEvent(this.deps.logger, { kind, text, topic, group, ...which });
+    this.deps.recordEvent({ kind, text, topic, group, ...which });
   }
 
   /** The table is saved with the offsets, every few seconds. */

@@ -1,7 +1,7 @@
 // Works out how far the members of a group have been served, and notes that in the group's history (group-history.ts)
 // when their filters change or the group is reset.
 
-import { countOf, type Logger, recordEvent, sumBy } from '../../../common/index.ts';
+import { countOf, type RecordEvent, sumBy } from '../../../common/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../../protocol/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
@@ -57,10 +57,10 @@ export function noteReset(
 /** Adds a reset to the history of events. It must be called before the offsets change. */
 export function recordReset(
   {
-    logger,
+    recordEvent,
     offsets,
     store,
-  }: { logger: Logger; offsets: ConsumerOffsetManager; store: Pick<MessageStore, 'minOffsetInQueue'> },
+  }: { recordEvent: RecordEvent; offsets: ConsumerOffsetManager; store: Pick<MessageStore, 'minOffsetInQueue'> },
   { by, group, topic }: Record<'by' | 'group' | 'topic', string>,
   targets: ReadonlyMap<number, number>,
 ): void {
@@ -75,7 +75,7 @@ export function recordReset(
   const count = sumBy(ranges, ({ from, to }) => to - from);
   const repeated = sumBy(moves, ({ from, to }) => Math.max(0, from - to));
   const text = `Group ${group} is reset in ${topic}. It skips ${countOf(count, 'message')}, and gets ${repeated} again.`;
-  recordEvent(logger, { kind: 'reset', text, topic, group, by, count, ranges });
+  recordEvent({ kind: 'reset', text, topic, group, by, count, ranges });
 }
 
 export function noteFilters(

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { CollectingLogger, MAX_SUBJECTS, systemClock, withFindings } from '../../../common/index.ts';
+import { CollectingLogger, MAX_SUBJECTS, StandingFindings, systemClock } from '../../../common/index.ts';
 import { readWhole, writeWhole } from '../../../io/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import type { Broker } from '../../broker.ts';
@@ -136,11 +136,11 @@ test("a gateway's session is named if it commits on, and not if it has asked for
 
 test('groups beyond the number of findings are named in the log', () => {
   const lines = new CollectingLogger();
-  const logger = withFindings(lines, systemClock);
-  const skipping = new SkippingGroups(logger, () => 'b');
+  const standing = new StandingFindings(lines, systemClock);
+  const skipping = new SkippingGroups(lines, standing, () => 'b');
   const skip = { topic: TOPIC, queues: [{ queueId: 0, offset: 3 }], reason: 'so on', forMs: HOUR_MS };
   for (let n = 0; n < 2 * MAX_SUBJECTS; n++) skipping.name(`${TOPIC}@g${n}`, { ...skip, group: `g${n}` });
-  assert.match(logger.findings!.list().at(-1)!.text, /^More groups/);
+  assert.match(standing.list().at(-1)!.text, /^More groups/);
   assert.match(JSON.stringify(lines.lines), /gantry reset g199 T -b b --queue 0 --offset 3/);
 });
 

@@ -86,7 +86,7 @@ export const committing =
     (await connect(t, broker, 'first', 'CLUSTERING')).commit(2);
 
 export function findings({ internals }: Broker): StandingFinding[] {
-  return internals.logger.findings!.list().filter(({ id }) => id === 'consumers-may-skip');
+  return internals.findings.list().filter(({ id }) => id === 'consumers-may-skip');
 }
 
 export function namedGroups(broker: Broker): unknown[] {

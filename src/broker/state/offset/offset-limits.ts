@@ -11,7 +11,7 @@
 // limit-rules.ts has the rules of a single limit, and limit-checks.ts applies them. Pops need none, because the broker
 // keeps their offsets.
 
-import { type BaseDependencies, listText, recordEvent, TimeSlice } from '../../../common/index.ts';
+import { type BaseDependencies, type Findings, listText, type RecordEvent, TimeSlice } from '../../../common/index.ts';
 import { isLightQueue, isRetryTopic, isSystemPullGroup, LIGHT_QUEUE_PREFIX } from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import { LOSS_CAUSES, type MessageStore, type ShortenedQueues } from '../../../store/index.ts';
@@ -29,6 +29,8 @@ import { SkippingGroups } from './skipping-groups.ts';
 type QueueEnds = (topic: string, queueId: number) => number;
 
 export interface LimitDependencies extends BaseDependencies {
+  readonly findings: Findings;
+  readonly recordEvent: RecordEvent;
   readonly config: { readonly brokerName: string };
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
@@ -65,7 +67,7 @@ export class OffsetLimits {
   constructor(deps: LimitDependencies) {
     this.#deps = deps;
     this.#questions = new RecentQuestions(deps.clock);
-    this.#skipping = new SkippingGroups(deps.logger, () => deps.config.brokerName);
+    this.#skipping = new SkippingGroups(deps.logger, deps.findings, () => deps.config.brokerName);
     this.#checks = new LimitChecks({ ...deps, questions: this.#questions, skipping: this.#skipping });
     deps.offsets.whenReset((group, topic, queueId) => this.#checks.wasReset(group, topic, queueId));
     deps.store.lostEnd.whenUncovered((queues) => this.#nameReaders(queues));
@@ -117,10 +119,10 @@ export class OffsetLimits {
 
   /** Acknowledged messages can be lost only if their sends have waited neither for a sync nor for a replica. */
   #recordPowerFailure(): void {
-    const { logger, store } = this.#deps;
+    const { recordEvent, store } = this.#deps;
     if (store.config.flushDiskType === 'SYNC_FLUSH' || store.replication.needed > 0) return;
     const text = 'The machine may have lost its power, and under ASYNC_FLUSH the last messages were not synced yet.';
-    recordEvent(logger, { kind: 'possibly-lost', text });
+    recordEvent({ kind: 'possibly-lost', text });
   }
 
   /**

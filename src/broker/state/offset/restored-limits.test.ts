@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { restoreStore } from '../../../bucket/index.ts';
-import { silentLogger, systemClock, systemRandom } from '../../../common/index.ts';
+import { onlyLogging, silentLogger, systemClock, systemRandom } from '../../../common/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import { RawClient } from '../../../proxy/grpc-client.test.support.ts';
 import { clusterBrokers, GrpcProxy, localBrokers } from '../../../proxy/index.ts';
@@ -83,7 +83,7 @@ async function member(
 }
 
 async function proxyOf(t: TestContext, group: Group, broker: Broker, mode: string) {
-  const deps = { clock: systemClock, random: systemRandom, logger: silentLogger, config: {} };
+  const deps = { clock: systemClock, random: systemRandom, ...onlyLogging(silentLogger), config: {} };
   const cluster = { namesrvAddr: await group.namesrvAddr(), clusterName: 'DefaultCluster' };
   const brokers = () =>
     mode === 'local'

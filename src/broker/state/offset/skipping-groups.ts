@@ -1,6 +1,6 @@
 // Names the groups that may have skipped messages, each with the commands that reset it.
 
-import { clearFinding, type Logger, listText, MAX_SUBJECTS, raiseFinding } from '../../../common/index.ts';
+import { type Findings, type Logger, listText, MAX_SUBJECTS } from '../../../common/index.ts';
 
 export interface Skip {
   readonly group: string;
@@ -18,16 +18,18 @@ const OTHERS = 'other groups';
 
 export class SkippingGroups {
   readonly #logger: Logger;
+  readonly #findings: Findings;
   readonly #brokerName: () => string;
 
-  constructor(logger: Logger, brokerName: () => string) {
+  constructor(logger: Logger, findings: Findings, brokerName: () => string) {
     this.#logger = logger;
+    this.#findings = findings;
     this.#brokerName = brokerName;
   }
 
   /** Returns the subjects that `doctor` shows now. */
   #shown(): string[] {
-    const findings = this.#logger.findings?.list() ?? [];
+    const findings = this.#findings.list() ?? [];
     return findings.filter(({ id }) => id === FINDING).map(({ subject = '' }) => subject);
   }
 
@@ -42,8 +44,8 @@ export class SkippingGroups {
     const shown = this.#shown();
     const hasRoom = shown.includes(subject) || shown.length < MAX_SUBJECTS - 1;
     if (!hasRoom || commands.length > NAMED_QUEUES) this.#logger.warn(`${text} Run ${commands.join(', ')}.`);
-    if (hasRoom) return raiseFinding(this.#logger, { ...finding, subject, group, topic, text, advice });
-    raiseFinding(this.#logger, {
+    if (hasRoom) return this.#findings.raise({ ...finding, subject, group, topic, text, advice });
+    this.#findings.raise({
       ...finding,
       subject: OTHERS,
       text: 'More groups may have skipped messages than can be listed here.',
@@ -52,6 +54,6 @@ export class SkippingGroups {
   }
 
   clear(subject: string): void {
-    clearFinding(this.#logger, FINDING, subject);
+    this.#findings.clear(FINDING, subject);
   }
 }

@@ -6,9 +6,8 @@ import {
   type BaseDependencies,
   InTurns,
   innerList,
-  type Logger,
   type OffsetRange,
-  recordEvent,
+  type RecordEvent,
   SeldomWarning,
   sumBy,
 } from '../../../common/index.ts';
@@ -22,6 +21,7 @@ import type { ConsumerOffsetManager, GroupOffsets } from './consumer-offset-mana
 const NAMED = 5;
 
 interface Dependencies extends BaseDependencies {
+  readonly recordEvent: RecordEvent;
   readonly offsets: ConsumerOffsetManager;
   readonly consumers: Pick<ConsumerManager, 'hasLeft'>;
   readonly store: Pick<MessageStore, 'config'>;
@@ -55,7 +55,8 @@ export class UnreadRemoved {
     const unread = new Map<string, number>();
     for (const [offsets, ranges] of yield* this.#unread(removal)) {
       unread.set(offsets.group, (unread.get(offsets.group) ?? 0) + countIn(ranges));
-      if (removal.soon === undefined && this.#isLoss(offsets)) recordLoss(this.#deps.logger, removal, offsets, ranges);
+      if (removal.soon === undefined && this.#isLoss(offsets))
+        recordLoss(this.#deps.recordEvent, removal, offsets, ranges);
       yield;
     }
     if (unread.size === 0) return;
@@ -105,9 +106,14 @@ export class UnreadRemoved {
   }
 }
 
-function recordLoss(logger: Logger, { forced }: Removal, { group, topic }: GroupOffsets, ranges: OffsetRange[]): void {
+function recordLoss(
+  recordEvent: RecordEvent,
+  { forced }: Removal,
+  { group, topic }: GroupOffsets,
+  ranges: OffsetRange[],
+): void {
   const [kind, text] = forced
     ? (['deleted-for-space', 'The oldest files were deleted early, to make room on the disk.'] as const)
     : (['expired-unread', 'Their retention time ended before the group had consumed them.'] as const);
-  recordEvent(logger, { kind, text, topic, group, count: countIn(ranges), ranges });
+  recordEvent({ kind, text, topic, group, count: countIn(ranges), ranges });
 }

@@ -6,11 +6,10 @@
 
 import {
   type BaseDependencies,
-  clearFinding,
   countOf,
   countText,
+  type Findings,
   innerMap,
-  raiseFinding,
   removeInner,
   type StandingFinding,
   sumBy,
@@ -64,6 +63,7 @@ interface Progress {
 }
 
 interface Dependencies extends BaseDependencies {
+  readonly findings: Findings;
   readonly offsets: { find(group: string, topic: string): Progress | undefined };
 }
 
@@ -229,11 +229,11 @@ export class FailingGroups {
   }
 
   #report(topic: string, group: string, failures: Failures, finding: StandingFinding | undefined): void {
-    const [{ logger }, subject] = [this.#deps, `${topic}@${group}`];
+    const [{ findings }, subject] = [this.#deps, `${topic}@${group}`];
     if (failures.findingId !== undefined && failures.findingId !== finding?.id)
-      clearFinding(logger, failures.findingId, subject);
+      findings.clear(failures.findingId, subject);
     failures.findingId = finding?.id;
-    if (finding !== undefined) raiseFinding(logger, { ...finding, subject, forMs: KEPT_MS });
+    if (finding !== undefined) findings.raise({ ...finding, subject, forMs: KEPT_MS });
   }
 }
 

@@ -1,6 +1,5 @@
 // Answers GANTRY_SET_QUOTA, GANTRY_DELETE_QUOTA and GANTRY_GET_QUOTAS.
 
-import { recordEvent } from '../../../common/index.ts';
 import type { BrokerQuotas } from '../../../protocol/index.ts';
 import { quotaResource } from '../../../quotas/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
@@ -9,13 +8,13 @@ import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { bodyObject } from '../client/heartbeat-data.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'groups' | 'logger' | 'quotas' | 'rights' | 'topics'>;
+type Context = Pick<BrokerContext, 'config' | 'groups' | 'logger' | 'quotas' | 'rights' | 'topics' | 'recordEvent'>;
 
 export function registerQuotaAdmin(registry: HandlerRegistry, context: Context): void {
-  const { logger, quotas } = context;
+  const { logger, recordEvent, quotas } = context;
   const record = (request: Request, name: 'GANTRY_SET_QUOTA' | 'GANTRY_DELETE_QUOTA'): void => {
     const { kind, name: subject, resource } = quotaResource(request.header.required('resource'));
-    recordEvent(logger, {
+    recordEvent({
       kind: 'change',
       text: `${name} has changed quotas: ${resource}${quotas.table.entry(resource) === undefined ? ' (removed)' : ''}.`,
       by: senderOf(request),

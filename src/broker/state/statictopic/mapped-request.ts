@@ -16,5 +16,5 @@ export function mappedRequest(request: Request, fields: Record<string, string>, 
     opaque: responder.opaque,
     respond: (status, remark, ext, body) => responder.respond(status, remark, ext && change(ext), body),
   });
-  return { ...translating(request), header, logger: request.logger, defer: () => translating(request.defer()) };
+  return { ...translating(request), header, failStop: request.failStop, defer: () => translating(request.defer()) };
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, GantryError } from '../../../common/index.ts';
+import { CollectingLogger, FakeClock, GantryError, onlyLogging } from '../../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../../io/index.ts';
 import { type LogicQueueMappingItem, leaderQueues, type TopicQueueMappingDetail } from './topic-queue-mapping.ts';
 import { TopicQueueMappingManager } from './topic-queue-mapping-manager.ts';
@@ -37,7 +37,7 @@ function mapping(epoch: number, hosted: Record<number, LogicQueueMappingItem[]>)
 function open(fs = new MemoryFileSystem({ directories: ['/config'] })) {
   const logger = new CollectingLogger();
   let changes = 0;
-  const deps = { fs, clock: new FakeClock(), logger, folder: '/config' };
+  const deps = { fs, clock: new FakeClock(), ...onlyLogging(logger), folder: '/config' };
   const mappings = new TopicQueueMappingManager(deps, 'broker-a', () => changes++);
   return { fs, logger, mappings, changes: () => changes };
 }

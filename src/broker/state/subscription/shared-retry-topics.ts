@@ -5,7 +5,7 @@
 // The names are kept, since clients build them, and since a Java broker reads no other retry topic by default. Instead,
 // each group reads only its own records, and skips the others. This is unlike RocketMQ, where each group gets them all.
 
-import { type Logger, raiseFinding } from '../../../common/index.ts';
+import type { Findings, Logger } from '../../../common/index.ts';
 import { nameBytes, PropertyName, PropertyTable } from '../../../message/index.ts';
 import { isRetryTopic, RETRY_GROUP_TOPIC_PREFIX, retryTopic } from '../../../protocol/index.ts';
 import type { RecordFilter, TagFilter } from '../../../store/index.ts';
@@ -20,6 +20,7 @@ const properties = new PropertyTable();
 interface Dependencies {
   readonly groups: SubscriptionGroupManager;
   readonly logger: Logger;
+  readonly findings: Findings;
 }
 
 /** Whether a topic's name is that of a retry topic of the group, in one of the two forms that can be ambiguous. */
@@ -85,7 +86,7 @@ class OwnRetries implements TagFilter, RecordFilter {
   #warn(owner: string): void {
     this.#hasWarned = true;
     const [one, other] = [owner, this.#group].sort();
-    raiseFinding(this.#deps.logger, {
+    this.#deps.findings.raise({
       id: 'retry-topic-shared',
       subject: this.#topic,
       severity: 'note',

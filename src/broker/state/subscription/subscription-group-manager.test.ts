@@ -1,6 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, withFindings } from '../../../common/index.ts';
+import {
+  CollectingLogger,
+  FakeClock,
+  NO_FAIL_STOP,
+  noHistory,
+  onlyLogging,
+  StandingFindings,
+} from '../../../common/index.ts';
 import { until } from '../../../common/until.test.support.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../../io/index.ts';
 import { type JsonObject, parseJson, toJsonBytes } from '../../../remoting/index.ts';
@@ -12,7 +19,7 @@ function manager(
   config: Partial<BrokerConfig> = {},
   fs = new MemoryFileSystem({ directories: ['/config'] }),
 ): { fs: MemoryFileSystem; groups: SubscriptionGroupManager } {
-  const deps = { fs, clock: new FakeClock(), logger: new CollectingLogger(), folder: '/config' };
+  const deps = { fs, clock: new FakeClock(), ...onlyLogging(new CollectingLogger()), folder: '/config' };
   return { fs, groups: new SubscriptionGroupManager(deps, { ...defaultBrokerConfig(), ...config }) };
 }
 
@@ -112,7 +119,7 @@ test('an update merges attributes, a deletion lasts', async () => {
 
 test('a consumer of a missing group, or of one whose name is too long, is named in the log', () => {
   const logger = new CollectingLogger();
-  const deps = { fs: new MemoryFileSystem(), clock: new FakeClock(), logger, folder: '/config' };
+  const deps = { fs: new MemoryFileSystem(), clock: new FakeClock(), ...onlyLogging(logger), folder: '/config' };
   const groups = new SubscriptionGroupManager(deps, { ...defaultBrokerConfig(), autoCreateSubscriptionGroup: false });
   for (const group of ['billing', 'g'.repeat(100_000)]) assert.equal(groups.findOrCreate(group), undefined);
   const [missing, tooLong] = logger.texts('warn');
@@ -122,20 +129,29 @@ test('a consumer of a missing group, or of one whose name is too long, is named 
 
 test('the finding about a missing group ends when the group is copied from the master', () => {
   const clock = new FakeClock();
-  const logger = withFindings(new CollectingLogger(), clock);
-  const deps = { fs: new MemoryFileSystem(), clock, logger, folder: '/config' };
+  const logger = new CollectingLogger();
+  const findings = new StandingFindings(logger, clock);
+  const deps = {
+    fs: new MemoryFileSystem(),
+    clock,
+    logger,
+    findings,
+    failStop: NO_FAIL_STOP,
+    recordEvent: noHistory,
+    folder: '/config',
+  };
   const groups = new SubscriptionGroupManager(deps, { ...defaultBrokerConfig(), autoCreateSubscriptionGroup: false });
   groups.findOrCreate('G');
-  assert.equal(logger.findings!.list().length, 1);
+  assert.equal(findings.list().length, 1);
   const master = manager().groups;
   master.findOrCreate('G');
   groups.adoptEntry('G', parseJson(toJsonBytes(master.entry('G'))) as JsonObject);
-  assert.deepEqual(logger.findings!.list(), []);
+  assert.deepEqual(findings.list(), []);
 });
 
 test('after a long save, the groups that clients create are saved together', async () => {
   const [fs, clock] = [new MemoryFileSystem({ directories: ['/config'] }), new FakeClock()];
-  const deps = { fs, clock, logger: new CollectingLogger(), folder: '/config' };
+  const deps = { fs, clock, ...onlyLogging(new CollectingLogger()), folder: '/config' };
   const groups = new SubscriptionGroupManager(deps, defaultBrokerConfig());
   for (let i = 0; i < 1000; i++) groups.findOrCreate(`old${i}`);
   await groups.saved();

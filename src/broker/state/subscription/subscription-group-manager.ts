@@ -5,14 +5,12 @@
 // groups come back. Here only requests that consume create a group (`findOrCreate`); other requests use `find`.
 
 import {
-  clearFinding,
   innerMap,
   type JsonObject,
   listText,
   type PrettyBean,
   type PrettyDocument,
   PrettyTable,
-  raiseFinding,
   removeInner,
   toJson,
 } from '../../../common/index.ts';
@@ -156,7 +154,7 @@ export class SubscriptionGroupManager extends KeyedManager {
       ? { id: missing.id, text: fault, advice: 'Delete groups that are not needed, or raise gantryMaxGroups.' }
       : { id: 'group-name-refused', text: fault ?? '', advice: 'Give the group another name.' };
     const finding = fault ? refused : missing;
-    raiseFinding(this.deps.logger, { ...finding, subject, severity: 'warning', forMs: REFUSED_MS });
+    this.deps.findings.raise({ ...finding, subject, severity: 'warning', forMs: REFUSED_MS });
   }
 
   /**
@@ -296,7 +294,7 @@ export class SubscriptionGroupManager extends KeyedManager {
   /** A replica on a new disk gets heartbeats before it has copied the groups, so a copy ends the finding too. */
   #set(name: string, group: SubscriptionGroupConfig): void {
     this.#table.set(name, group);
-    clearFinding(this.deps.logger, 'group-missing', name);
+    this.deps.findings.clear('group-missing', name);
   }
 
   #put(group: SubscriptionGroupConfig): void {

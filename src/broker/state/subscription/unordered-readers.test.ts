@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, withFindings } from '../../../common/index.ts';
+import { CollectingLogger, FakeClock, StandingFindings } from '../../../common/index.ts';
 import { PopWorld } from '../../consume/pop/pop-world.test.support.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { RebalanceLockManager } from '../client/rebalance-lock-manager.ts';
@@ -24,14 +24,15 @@ test('a group that pops a FIFO topic without order is named, and no other', asyn
 
 test('a push consumer is named once it has had time to lock its queues, and no longer when it does', () => {
   const clock = new FakeClock();
-  const logger = withFindings(new CollectingLogger(), clock);
+  const logger = new CollectingLogger();
+  const findings = new StandingFindings(logger, clock);
   const locks = new RebalanceLockManager(clock, logger, { gantryRebalanceLockMaxLiveTime: 60_000 });
   const consumers = { find: () => ({ behaviour: { consumeType: 'CONSUME_PASSIVELY' } }) } as unknown as ConsumerManager;
-  const unordered = new UnorderedReaders({ clock, logger, locks, consumers });
+  const unordered = new UnorderedReaders({ clock, logger, findings, locks, consumers });
   const findingsAfter = (ms: number): number => {
     clock.advance(ms);
     unordered.pulled('G', FIFO);
-    return logger.findings!.list().length;
+    return findings.list().length;
   };
   assert.deepEqual([findingsAfter(0), findingsAfter(20_000), findingsAfter(20_000)], [0, 0, 1]);
   locks.tryLockBatch('G', [{ topic: 'F', brokerName: 'b', queueId: 0 }], 'client');

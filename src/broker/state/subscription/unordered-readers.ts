@@ -2,7 +2,7 @@
 // of the group, not of the topic. A group that was created automatically for its first consumer is not orderly, so
 // messages that should be handled one after the other may reach it simultaneously. RocketMQ gives no warning.
 
-import { type BaseDependencies, clearFinding, raiseFinding, setNewest } from '../../../common/index.ts';
+import { type BaseDependencies, type Findings, setNewest } from '../../../common/index.ts';
 import { topicTypeOf } from '../../../message/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { RebalanceLockManager } from '../client/rebalance-lock-manager.ts';
@@ -19,6 +19,7 @@ const RENEW_MS = 30_000;
 const MAX_READERS = 1000;
 
 interface Dependencies extends BaseDependencies {
+  readonly findings: Findings;
   readonly consumers: ConsumerManager;
   readonly locks: RebalanceLockManager;
 }
@@ -37,7 +38,7 @@ export class UnorderedReaders {
     const subject = `${topic.topicName}@${group}`;
     if (isOrder) return this.#end(subject);
     if (this.#note(subject) < RENEW_MS) return;
-    raiseFinding(this.#deps.logger, {
+    this.#deps.findings.raise({
       id: ID,
       subject,
       severity: 'warning',
@@ -53,7 +54,7 @@ export class UnorderedReaders {
    */
   pulled(group: string, topic: TopicConfig): void {
     if (!isFifo(topic)) return;
-    const { consumers, locks, logger } = this.#deps;
+    const { consumers, locks, findings } = this.#deps;
     const info = consumers.find(group);
     if (info?.behaviour.consumeType !== 'CONSUME_PASSIVELY' || info.isBroadcasting) return;
     const subject = `${topic.topicName}@${group}`;
@@ -61,7 +62,7 @@ export class UnorderedReaders {
     // A broker that has just started has no locks yet, so a single pull without a lock proves nothing.
     const sinceMs = this.#note(subject);
     if (sinceMs < RENEW_MS || sinceMs === Number.POSITIVE_INFINITY) return;
-    raiseFinding(logger, {
+    findings.raise({
       id: ID,
       subject,
       severity: 'note',
@@ -85,7 +86,7 @@ export class UnorderedReaders {
   }
 
   #end(subject: string): void {
-    if (this.#notedMs.delete(subject)) clearFinding(this.#deps.logger, ID, subject);
+    if (this.#notedMs.delete(subject)) this.#deps.findings.clear(ID, subject);
   }
 }
 

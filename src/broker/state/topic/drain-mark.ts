@@ -5,13 +5,14 @@
 // still accepts sends until the producers' cached routes have expired, and refuses sends only after that. Unlike
 // brokerPermission=4, a drain lets consumers hand messages back for a retry.
 
-import { clearFinding, GantryError, type Logger, raiseFinding, timeText } from '../../../common/index.ts';
+import { type Findings, GantryError, type Logger, timeText } from '../../../common/index.ts';
 import { type FileSystem, StateFile } from '../../../io/index.ts';
 import { Perm } from '../../../protocol/index.ts';
 
 export interface DrainMarkDependencies {
   readonly fs: FileSystem;
   readonly logger: Logger;
+  readonly findings: Findings;
   readonly config: { readonly brokerPermission: number };
   readonly root: string;
   /** Announces the new permission to the name servers. */
@@ -66,10 +67,10 @@ export class DrainMark {
   }
 
   #take(closesAtMs: number): void {
-    const { logger } = this.#deps;
+    const { findings } = this.#deps;
     this.closesAtMs = closesAtMs;
-    if (!this.isOn) return clearFinding(logger, FINDING);
-    raiseFinding(logger, {
+    if (!this.isOn) return findings.clear(FINDING);
+    findings.raise({
       id: FINDING,
       severity: 'note',
       text: `This broker is being drained, and takes no sends from ${timeText(closesAtMs)} on.`,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, GantryError } from '../../../common/index.ts';
+import { CollectingLogger, FakeClock, GantryError, onlyLogging } from '../../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../../io/index.ts';
 import { groupNameFault, topicNameFault } from '../../../protocol/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from '../../base/broker-config.ts';
@@ -25,7 +25,7 @@ function world(config: Partial<BrokerConfig> = {}, fs = new MemoryFileSystem({ d
     if (operation === 'syncDirectory') saves++;
   };
   const topics = new TopicConfigManager(
-    { fs, clock, logger, folder: '/config' },
+    { fs, clock, ...onlyLogging(logger), folder: '/config' },
     { ...defaultBrokerConfig(), ...config },
     (changed) => told.push(changed.map((topic) => topic.topicName)),
   );
@@ -167,7 +167,7 @@ test('what a send creates after TBW102 is told of once; another example, retry a
   const created: string[] = [];
   const config = { ...defaultBrokerConfig(), brokerName: 'b' };
   const topics = new TopicConfigManager(
-    { fs, clock, logger, folder: '/config' },
+    { fs, clock, ...onlyLogging(logger), folder: '/config' },
     config,
     () => {},
     (topic) => created.push(topic.topicName),

@@ -5,9 +5,9 @@
 
 import {
   type BaseDependencies,
-  clearFinding,
   errorText,
-  raiseFinding,
+  type FailStop,
+  type Findings,
   reportBroken,
   SeldomWarning,
   type Timer,
@@ -26,6 +26,8 @@ const LOOK_MS = 10_000;
 const RENEWED_PART = 1 / 1000;
 
 export interface TopicKeepingDependencies extends BaseDependencies {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
   readonly config: { readonly gantryBucket: string };
@@ -79,7 +81,7 @@ export class TopicKeeping {
   }
 
   async #renewAll(): Promise<void> {
-    const { logger, topics } = this.#deps;
+    const { failStop, topics } = this.#deps;
     if (this.#version !== topics.version) {
       this.#version = topics.version;
       this.#kept = [...topics.all()].filter(
@@ -95,7 +97,7 @@ export class TopicKeeping {
       try {
         await this.#renew(topic);
       } catch (error) {
-        if (this.#timer === undefined || reportBroken(logger, error)) return;
+        if (this.#timer === undefined || reportBroken(failStop, error)) return;
         this.#seldom.warn('keep', `expired messages of ${topic.topicName} stay visible for now (${errorText(error)})`);
       }
     }
@@ -142,14 +144,14 @@ export class TopicKeeping {
 
   /** The bucket may have been turned off, or fileReservedTime lowered, after a topic got its retention time. */
   #reportUnmet(): void {
-    const { logger } = this.#deps;
+    const { findings } = this.#deps;
     const unmet = this.#kept.filter(
       ({ attributes }) => keepFault(this.#deps, attributes.get(KEEP_ATTRIBUTE)) !== undefined,
     );
     const [first] = unmet;
-    if (first === undefined) return clearFinding(logger, 'topic-not-kept');
+    if (first === undefined) return findings.clear('topic-not-kept');
     const others = unmet.length > 1 ? ` and ${unmet.length - 1} more` : '';
-    raiseFinding(logger, {
+    findings.raise({
       id: 'topic-not-kept',
       severity: 'warning',
       text: `Messages of the topic ${first.topicName}${others} are removed too early: ${keepFault(this.#deps, first.attributes.get(KEEP_ATTRIBUTE))}.`,

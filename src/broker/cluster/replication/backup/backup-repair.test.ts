@@ -131,7 +131,7 @@ test('objects that cannot be repaired are all named, and counted until they are 
     return world.group.logger.texts('error').length;
   };
   assert.equal(await waitAndCountErrors(), await waitAndCountErrors(), 'a waiting consumer adds no lines to the log');
-  const { text } = world.broker.internals.logger.findings!.list().find(({ id }) => id === 'backup-damaged')!;
+  const { text } = world.broker.internals.findings.list().find(({ id }) => id === 'backup-damaged')!;
   assert.ok(
     lost.every(([key]) => text.includes(key)),
     text,

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { newestManifest, restoreStore, verifyBucket } from '../../../../bucket/index.ts';
 import type { MemoryBucket } from '../../../../bucket/target/memory-bucket.test.support.ts';
 import { readBrokerSettings, readNamesrvSettings } from '../../../../common/config/index.ts';
-import { type GantryError, silentLogger, systemClock, systemRandom } from '../../../../common/index.ts';
+import { type GantryError, onlyLogging, silentLogger, systemClock, systemRandom } from '../../../../common/index.ts';
 import { Controller } from '../../../../controller/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../../../io/index.ts';
 import { RemotingServer, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
@@ -20,8 +20,7 @@ const ON = { gantryBucket: 'file:///unused', gantryBucketMaxLagMillis: HOUR_MS }
 
 const uploaderOf = (broker: Broker) => broker.internals.backup!.uploader;
 const clientOf = (broker: Broker) => broker.internals.backup!.bucket as MemoryBucket;
-const findingsOf = (broker: Broker) =>
-  broker.internals.logger.findings!.list().filter(({ id }) => id.startsWith('backup'));
+const findingsOf = (broker: Broker) => broker.internals.findings.list().filter(({ id }) => id.startsWith('backup'));
 
 async function restored(group: Group): Promise<{ internals: { fs: MemoryFileSystem } }> {
   const fs = new MemoryFileSystem({ clock: systemClock, directories: ['/store'] });
@@ -133,7 +132,7 @@ test('under a controller only the master uploads, and its successor goes on with
   const controller = await Controller.start({
     settings: readNamesrvSettings({ file: { path: 'controller.conf', text } }),
     storePath: '/controller',
-    deps: { fs, clock: systemClock, logger: group.logger, random: systemRandom },
+    deps: { fs, clock: systemClock, ...onlyLogging(group.logger), random: systemRandom },
   });
   t.after(() => controller.stop());
   const brokers: Broker[] = [];

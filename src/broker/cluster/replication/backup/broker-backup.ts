@@ -12,7 +12,17 @@ import {
   type StoreNote,
 } from '../../../../bucket/index.ts';
 import { BROKER_SETTINGS, STORE_SETTINGS } from '../../../../common/config/index.ts';
-import { errorText, type Logger, silentLogger, type Timer, within, withWallTime } from '../../../../common/index.ts';
+import {
+  errorText,
+  type FailStop,
+  type Findings,
+  type Logger,
+  NO_FAIL_STOP,
+  silentLogger,
+  type Timer,
+  within,
+  withWallTime,
+} from '../../../../common/index.ts';
 import type { DiskDependencies } from '../../../../io/index.ts';
 import { keepOf } from '../../../../protocol/index.ts';
 import { EpochFile, epochFilePath, type ReadOlder } from '../../../../replication/ha/index.ts';
@@ -28,6 +38,8 @@ import { tableSealer } from './table-sealer.ts';
 export interface BackupDependencies
   extends DiskDependencies,
     Pick<Member, 'config' | 'peerClock' | 'random' | 'role' | 'store'> {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   readonly topics: TopicConfigManager;
   readonly state: PrimaryState;
 }
@@ -62,14 +74,24 @@ export class BrokerBackup {
 
   /** Makes no request. @throws GantryError CONFIG_VALUE if the settings name no bucket. */
   constructor(deps: BackupDependencies, bucket?: Bucket) {
-    const { clock, config, fs, logger, peerClock, random, role, store, topics } = deps;
+    const { clock, config, fs, logger, findings, failStop, peerClock, random, role, store, topics } = deps;
     const seal = tableSealer(deps);
     this.#deps = deps;
     this.bucket = bucket ?? bucketOf(deps, logger);
     const elections = store.config.enableControllerMode
-      ? () => new EpochFile(fs, silentLogger, epochFilePath(store.config), Infinity).epochs
+      ? () => new EpochFile(fs, silentLogger, NO_FAIL_STOP, epochFilePath(store.config), Infinity).epochs
       : undefined;
-    const shared = { bucket: this.bucket, store, fs, clock: withWallTime(peerClock, clock), random, logger, elections };
+    const shared = {
+      bucket: this.bucket,
+      store,
+      fs,
+      clock: withWallTime(peerClock, clock),
+      random,
+      logger,
+      findings,
+      failStop,
+      elections,
+    };
     this.uploader = new Uploader({
       ...shared,
       config,
@@ -91,10 +113,10 @@ export class BrokerBackup {
       keepMs: (topic) => keepOf(topics.select(topic)?.attributes ?? new Map())?.ms,
     });
     const localMinimum = (): number => store.watermarks.minimum;
-    this.readOlder = olderLog({ uploader: this.uploader, logger, localMinimum, log: () => this.log() });
-    this.rights = new RightsCheck({ bucket: this.bucket, uploader: this.uploader, clock: peerClock, logger });
+    this.readOlder = olderLog({ uploader: this.uploader, findings, localMinimum, log: () => this.log() });
+    this.rights = new RightsCheck({ bucket: this.bucket, uploader: this.uploader, clock: peerClock, logger, findings });
     const catalogNumber = (): number | undefined => (this.uploader.isWriter ? this.cold.catalogNumber : undefined);
-    this.coldSize = new ColdSize({ bucket: this.bucket, clock: peerClock, logger, catalogNumber });
+    this.coldSize = new ColdSize({ bucket: this.bucket, clock: peerClock, logger, failStop, catalogNumber });
     this.#lookTimer = peerClock.every(store.config.cleanResourceInterval, () => {
       for (const part of [this.rights, this.coldSize]) void part.look();
     });

@@ -1,13 +1,14 @@
 // Warns of gantryBucket values that let a broker start, but give less protection than its operator may expect.
 
 import { resolve, sep } from 'node:path';
-import { raiseFinding } from '../../../../common/index.ts';
 import type { Member } from '../role/member.ts';
 import type { BrokerBackup } from './broker-backup.ts';
 
-type Dependencies = Pick<Member, 'fs' | 'logger' | 'store'> & { readonly backup: BrokerBackup | undefined };
+type Dependencies = Pick<Member, 'fs' | 'logger' | 'store' | 'findings'> & {
+  readonly backup: BrokerBackup | undefined;
+};
 
-export function warnOfBucket({ backup, fs, logger, store }: Dependencies): void {
+export function warnOfBucket({ backup, fs, logger, findings, store }: Dependencies): void {
   const root = store.config.storePathRootDir;
   if (backup === undefined) {
     if (store.watermarks.minimum === 0 || fs.stat(`${root}/gantry/bucket.json`) === undefined) return;
@@ -20,7 +21,7 @@ export function warnOfBucket({ backup, fs, logger, store }: Dependencies): void 
   const { url } = backup.bucket;
   const path = resolve(root).replaceAll(sep, '/').replace(/^\//, '');
   if (!`${url}/`.startsWith(`file:///${path}/`)) return;
-  raiseFinding(logger, {
+  findings.raise({
     id: 'backup-in-store',
     severity: 'warning',
     text: `The backup in ${url} lies inside the store, so whatever removes the store takes the backup too.`,

@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { BucketLog, openBucket } from '../../../../bucket/index.ts';
 import { FAKE_BUCKET, FAKE_CREDENTIALS, refuse, startFakeS3 } from '../../../../bucket/target/fake-s3.test.support.ts';
 import { readNamesrvSettings } from '../../../../common/config/index.ts';
-import { silentLogger, systemClock, systemRandom } from '../../../../common/index.ts';
+import { onlyLogging, silentLogger, systemClock, systemRandom } from '../../../../common/index.ts';
 import { until } from '../../../../common/until.test.support.ts';
 import { Controller } from '../../../../controller/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
@@ -132,7 +132,7 @@ test('under a controller, the next master goes on with the cold tier, and the ol
   const controller = await Controller.start({
     settings: readNamesrvSettings({ file: { path: 'controller.conf', text } }),
     storePath: '/controller',
-    deps: { fs, clock: systemClock, logger: world.group.logger, random: systemRandom },
+    deps: { fs, clock: systemClock, ...onlyLogging(world.group.logger), random: systemRandom },
   });
   t.after(() => controller.stop());
   const patient = { brokerNotActiveTimeoutMillis: 60_000, controllerHeartBeatTimeoutMills: 60_000 };

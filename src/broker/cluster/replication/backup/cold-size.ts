@@ -2,9 +2,10 @@
 // No manifest names them, so they are listed, and only after the catalog has changed.
 
 import { type Bucket, listAll, MAX_PAGE_OBJECTS } from '../../../../bucket/index.ts';
-import { type BaseDependencies, errorText, reportBroken, SharedRun } from '../../../../common/index.ts';
+import { type BaseDependencies, errorText, type FailStop, reportBroken, SharedRun } from '../../../../common/index.ts';
 
 export interface ColdSizeDependencies extends BaseDependencies {
+  readonly failStop: FailStop;
   readonly bucket: Bucket;
   /** Returns the number of the cold tier's catalog, or undefined unless this broker writes the backup and knows it. */
   catalogNumber(): number | undefined;
@@ -30,11 +31,11 @@ export class ColdSize {
 
   /** Lists the objects if that is due. It never rejects. */
   look(): Promise<void> {
-    const { logger } = this.#deps;
+    const { logger, failStop } = this.#deps;
     return this.#looking.run(() =>
       this.#count().catch((error: unknown) => {
         // The next look tries again. A bucket that can't be listed is reported by the uploader.
-        if (!reportBroken(logger, error)) logger.debug(`the cold tier's size is not known: ${errorText(error)}`);
+        if (!reportBroken(failStop, error)) logger.debug(`the cold tier's size is not known: ${errorText(error)}`);
       }),
     );
   }

@@ -200,7 +200,7 @@ test('a mistyped prefix begins no backup that hides the old messages, unless tha
   await assert.rejects(upload(), /old messages are in memory:\/\/bucket/);
   assert.equal(world.bucket.objects.size, 0);
   assert.equal((await world.pull('T', 5)).code, ResponseCode.SYSTEM_ERROR);
-  const findings = world.broker.internals.logger.findings!.list();
+  const findings = world.broker.internals.findings.list();
   const { text, advice } = findings.find(({ id }) => id === 'cold-read-failed')!;
   assert.match(advice, /gantryBucketTakeOver/);
   assert.doesNotMatch(text + advice, /bucket\.json|when the bucket answers/);

@@ -205,7 +205,7 @@ export class ColdWorld {
   }
 
   findings(broker: Broker = this.broker): string[] {
-    return broker.internals.logger.findings!.list().map(({ id }) => id);
+    return broker.internals.findings.list().map(({ id }) => id);
   }
 
   logged(pattern: RegExp): boolean {

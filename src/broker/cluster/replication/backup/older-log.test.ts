@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { UploadStatus } from '../../../../bucket/backup/index.ts';
 import { type BucketLog, type Manifest, restoreStore } from '../../../../bucket/index.ts';
-import { silentLogger } from '../../../../common/index.ts';
+import { onlyLogging, silentLogger } from '../../../../common/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { ColdWorld, range } from './cold-world.test.support.ts';
 import { olderLog } from './older-log.ts';
@@ -28,7 +28,7 @@ test('a slave that was away catches up from the bucket, also from a master that 
 
   const again = await world.add({ ...wishes, fs: slave.internals.fs });
   await world.group.until(() => world.logged(/must wait for the log from .*the bucket is away/));
-  const waiting = () => world.broker.internals.logger.findings!.list().find(({ subject }) => subject === 'slave');
+  const waiting = () => world.broker.internals.findings.list().find(({ subject }) => subject === 'slave');
   assert.match(waiting()!.text, /^A slave waits for the log from \d+ on, .*the bucket is away/);
   world.bucket.outage = undefined;
   await world.settle();
@@ -54,7 +54,7 @@ function masterWith(changes: Partial<Manifest>, state = 'uploading') {
     log,
     read: olderLog({
       uploader,
-      logger: silentLogger,
+      ...onlyLogging(silentLogger),
       localMinimum: () => 400,
       log: async () => log as unknown as BucketLog,
     }),

@@ -7,12 +7,12 @@
 
 import type { Uploader } from '../../../../bucket/backup/index.ts';
 import type { BucketLog, Manifest } from '../../../../bucket/index.ts';
-import { clearFinding, errorText, GantryError, type Logger, raiseFinding } from '../../../../common/index.ts';
+import { errorText, type Findings, GantryError } from '../../../../common/index.ts';
 import type { ReadOlder } from '../../../../replication/ha/index.ts';
 
 export interface OlderLogDependencies {
   readonly uploader: Pick<Uploader, 'manifest' | 'status'>;
-  readonly logger: Logger;
+  readonly findings: Findings;
   /** Returns the physical offset at which the log on disk begins. */
   localMinimum(): number;
   /** Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. */
@@ -37,11 +37,11 @@ export function olderLog(deps: OlderLogDependencies): ReadOlder {
     reads++;
     try {
       const bytes = await readPiece(deps, offset);
-      clearFinding(deps.logger, FINDING.id, FINDING.subject);
+      deps.findings.clear(FINDING.id, FINDING.subject);
       return bytes;
     } catch (error) {
       // The slave sees only that its connection ends, so the master must name the cause.
-      raiseFinding(deps.logger, {
+      deps.findings.raise({
         ...FINDING,
         severity: 'error',
         text: `A slave waits for the log from ${offset} on, which only the bucket has: ${errorText(error)}.`,

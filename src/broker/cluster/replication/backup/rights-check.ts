@@ -3,9 +3,10 @@
 
 import type { Uploader } from '../../../../bucket/backup/index.ts';
 import { type Bucket, EPOCHS, faultOf } from '../../../../bucket/index.ts';
-import { type BaseDependencies, clearFinding, errorText, raiseFinding, SharedRun } from '../../../../common/index.ts';
+import { type BaseDependencies, errorText, type Findings, SharedRun } from '../../../../common/index.ts';
 
 export interface RightsCheckDependencies extends BaseDependencies {
+  readonly findings: Findings;
   readonly bucket: Bucket;
   readonly uploader: Pick<Uploader, 'writer' | 'status'>;
 }
@@ -54,11 +55,11 @@ export class RightsCheck {
   }
 
   async #check(): Promise<void> {
-    const { bucket, clock, logger, uploader } = this.#deps;
+    const { bucket, clock, findings, uploader } = this.#deps;
     const { writer } = uploader;
     if (writer === undefined || uploader.status.state !== 'uploading') {
       // A slave has no backup to warn of, and an upload that fails has a finding of its own.
-      for (const { name } of RIGHTS) logger.findings?.withdraw(FINDING, name);
+      for (const { name } of RIGHTS) findings.withdraw(FINDING, name);
       for (const [name, { missingSinceMs }] of this.#due) if (missingSinceMs !== undefined) this.#due.delete(name);
       return;
     }
@@ -69,12 +70,12 @@ export class RightsCheck {
       try {
         await use(bucket, writer);
         this.#due.set(name, { atMs: nowMs + AGAIN_MS });
-        clearFinding(logger, FINDING, name);
+        findings.clear(FINDING, name);
       } catch (error) {
         if (uploader.writer !== writer) return;
         if (faultOf(error) !== 'refusing') continue;
         this.#due.set(name, { atMs: nowMs + Math.min(AGAIN_MS, (nowMs - missingSinceMs) / 2), missingSinceMs });
-        raiseFinding(logger, {
+        findings.raise({
           id: FINDING,
           subject: name,
           severity: 'warning',

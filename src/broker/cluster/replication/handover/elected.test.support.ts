@@ -2,7 +2,7 @@
 
 import type { TestContext } from 'node:test';
 import { readNamesrvSettings } from '../../../../common/config/index.ts';
-import { silentLogger, systemClock, systemRandom } from '../../../../common/index.ts';
+import { onlyLogging, silentLogger, systemClock, systemRandom } from '../../../../common/index.ts';
 import { Controller } from '../../../../controller/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { type ExtFields, RemotingServer, RequestCode } from '../../../../remoting/index.ts';
@@ -34,7 +34,7 @@ export async function controlledGroup(
   const controller = await Controller.start({
     settings: readNamesrvSettings({ file: { path: 'controller.conf', text } }),
     storePath: '/controller',
-    deps: { fs, clock: systemClock, logger: group.logger, random: systemRandom },
+    deps: { fs, clock: systemClock, ...onlyLogging(group.logger), random: systemRandom },
   });
   t.after(() => controller.stop());
   return async (before) => {

@@ -2,7 +2,7 @@
 // bucket. The store may ask for them while it opens, before the broker has any other part.
 
 import type { Bucket, BucketLog } from '../../../../bucket/index.ts';
-import { errorText, splitEntries } from '../../../../common/index.ts';
+import { errorText, type Findings, splitEntries } from '../../../../common/index.ts';
 import { type LookupNetwork, NameServerList } from '../../../../discovery/index.ts';
 import type { Invoke } from '../../../../remoting/index.ts';
 import { addressText } from '../../../../remoting/index.ts';
@@ -14,6 +14,7 @@ import { bucketSource } from './bucket-source.ts';
 import { replicaSource } from './replica-source.ts';
 
 export interface LogCopiesDependencies extends Pick<Member, 'config' | 'fs' | 'logger' | 'peerClock' | 'random'> {
+  readonly findings: Findings;
   readonly invoke: Invoke;
   readonly lookupNetwork?: LookupNetwork | undefined;
   /** Takes the place of the bucket that the settings name. */
@@ -93,11 +94,20 @@ export class LogCopies {
   }
 
   async #lookUpNameServers(): Promise<readonly string[]> {
-    const { config, peerClock: clock, logger, lookupNetwork: network, namesrvAddrs = '', ownNamesrvAddr } = this.#deps;
+    const {
+      config,
+      peerClock: clock,
+      logger,
+      findings,
+      lookupNetwork: network,
+      namesrvAddrs = '',
+      ownNamesrvAddr,
+    } = this.#deps;
     const periodMs = (): number => config.updateNameServerAddrPeriod;
     const list = new NameServerList(nameServerEntries(config, splitEntries(namesrvAddrs)), {
       clock,
       logger,
+      findings,
       network,
       periodMs,
     });

@@ -3,7 +3,14 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { readBrokerSettings, readNamesrvSettings } from '../../../../common/config/index.ts';
-import { parseJson, SeededRandom, silentLogger, systemClock, systemRandom } from '../../../../common/index.ts';
+import {
+  onlyLogging,
+  parseJson,
+  SeededRandom,
+  silentLogger,
+  systemClock,
+  systemRandom,
+} from '../../../../common/index.ts';
 import { Controller } from '../../../../controller/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { decodeMessages } from '../../../../message/index.ts';
@@ -33,7 +40,7 @@ async function underController(group: Group, t: TestContext): Promise<Start> {
   const controller = await Controller.start({
     settings: readNamesrvSettings({ file: { path: 'controller.conf', text } }),
     storePath: '/controller',
-    deps: { fs, clock: systemClock, logger: group.logger, random: systemRandom },
+    deps: { fs, clock: systemClock, ...onlyLogging(group.logger), random: systemRandom },
   });
   t.after(() => controller.stop());
   return (_, before) =>
@@ -102,9 +109,7 @@ async function rot(group: Group, start: Start): Promise<void> {
   await group.until(() =>
     brokers.every((broker) => logOf(broker).equals(sound) && figuresOf(broker).unmended.log === 0),
   );
-  const told = brokers.map(({ internals: context }) =>
-    context.logger.findings!.list().some(({ id }) => id === 'store-mended'),
-  );
+  const told = brokers.map(({ internals: context }) => context.findings.list().some(({ id }) => id === 'store-mended'));
   assert.deepEqual(
     told,
     brokers.map((broker) => broker === first || broker === second),
@@ -183,11 +188,11 @@ for (const [field, distance] of Object.entries(DAMAGED_FIELDS)) {
     for (let n = 0; n < 3; n++) await group.send(first);
     await first.stop();
     const master = await group.start({}, STORE, first);
-    const { fs, logger, store } = master.internals;
+    const { fs, findings, store } = master.internals;
     const log = logBytes(fs, '/store/commitlog', store.watermarks.wrote);
     flip(fs, `/store/commitlog/${'0'.repeat(20)}`, log.indexOf('body', log.indexOf('body') + 1) + distance);
     const slave = await group.start({ brokerId: 1 }, { ...STORE, brokerRole: 'SLAVE' });
-    const advice = (): string => logger.findings!.list().find(({ id }) => id === 'log-damaged')?.advice ?? '';
+    const advice = (): string => findings.list().find(({ id }) => id === 'log-damaged')?.advice ?? '';
     await group.until(() => advice().includes('gantryDiscardDamage'));
     const [, number] =
       /discard 1 message \(T queue 0 offset 1\) and continue, set gantryDiscardDamage=(\d+)/.exec(advice()) ??
@@ -209,7 +214,7 @@ for (const [field, distance] of Object.entries(DAMAGED_FIELDS)) {
 
 const masterOf = (brokers: Broker[]): Broker | undefined => brokers.find(({ internals }) => !internals.role.isSlave);
 const adviceOf = ({ internals }: Broker): string =>
-  internals.logger.findings!.list().find(({ id }) => id === 'log-damaged')?.advice ?? '';
+  internals.findings.list().find(({ id }) => id === 'log-damaged')?.advice ?? '';
 
 for (const [name, setUp] of [
   ['under a controller', underController],

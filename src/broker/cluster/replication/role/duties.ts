@@ -1,8 +1,7 @@
 // The services that write messages by themselves: delay levels, timer, transaction checks and the return of popped
 // messages. Only one broker of a group may run them. RocketMQ calls this changeSpecialServiceStatus.
 
-import type { Rounds } from '../../../../common/index.ts';
-import { errorText } from '../../../../common/index.ts';
+import { errorText, type Findings, type Rounds } from '../../../../common/index.ts';
 import { reviveTopic } from '../../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../../protocol/index.ts';
 import type { DutySet } from '../../../../replication/index.ts';
@@ -20,6 +19,7 @@ import type { Member } from './member.ts';
 import type { MasterDuty, RoleDuties } from './role.ts';
 
 export interface DutyDependencies extends Pick<Member, 'config' | 'logger' | 'peerClock' | 'reach' | 'store'> {
+  readonly findings: Findings;
   readonly offsets: ConsumerOffsetManager;
   readonly schedule: ScheduleMessageService;
   readonly transactions: TransactionService;
@@ -106,10 +106,10 @@ export class Duties implements RoleDuties {
    * So if no master takes a message, only the progress of that service is held back.
    */
   #escape(): void {
-    const { config, logger, peerClock: clock, pop, schedule, timer } = this.#deps;
+    const { config, logger, findings, peerClock: clock, pop, schedule, timer } = this.#deps;
     const sender = new EscapeSender(this.#deps);
     const connect = (log: OwnLog, options: Pick<EscapeOptions, 'name' | 'pops'>): Escape => {
-      const sink = new Escape({ clock, logger, send: (message) => sender.send(message), ...options });
+      const sink = new Escape({ clock, logger, findings, send: (message) => sender.send(message), ...options });
       log.sink = sink;
       return sink;
     };

@@ -11,15 +11,7 @@
 // The check points and acknowledgements of pops are not set aside, because clients wait for them. If one is not taken,
 // it is dropped with all that follows it, as in a truncation of the log.
 
-import {
-  type BaseDependencies,
-  clearFinding,
-  errorText,
-  RETRY_MS,
-  Rounds,
-  raiseFinding,
-  sumBy,
-} from '../../../../common/index.ts';
+import { type BaseDependencies, errorText, type Findings, RETRY_MS, Rounds, sumBy } from '../../../../common/index.ts';
 import { parsePropertyBytes } from '../../../../message/index.ts';
 import { type AckTarget, PutMessageStatus, type PutRequest, type PutResult } from '../../../../store/index.ts';
 import type { MessageSink } from '../../../base/own-log.ts';
@@ -40,6 +32,7 @@ const ENDED = 'this slave no longer acts as master';
 const FINDING = 'message-not-taken';
 
 export interface EscapeOptions extends BaseDependencies {
+  readonly findings: Findings;
   /** What the messages are, such as "timed messages". */
   readonly name: string;
   readonly send: (message: EscapedMessage) => Promise<void>;
@@ -122,7 +115,7 @@ export class Escape implements MessageSink {
     await Promise.all(this.#sending);
     this.#untried.removeIf(() => true);
     this.#release();
-    clearFinding(this.#options.logger, FINDING, this.#options.name);
+    this.#options.findings.clear(FINDING, this.#options.name);
   }
 
   #refusalOf(topic: string): string | undefined {
@@ -168,13 +161,13 @@ export class Escape implements MessageSink {
   }
 
   #setAside(entry: Entry, failure: string): void {
-    const { logger, name } = this.#options;
+    const { findings, name } = this.#options;
     if (this.#aside.isFull) this.#firstDropped = Math.min(this.#firstDropped, entry.position);
     else {
       this.#aside.add(entry);
       this.#failures.set(entry.message.topic, failure);
     }
-    raiseFinding(logger, {
+    findings.raise({
       id: FINDING,
       subject: name,
       severity: 'warning',
@@ -185,13 +178,13 @@ export class Escape implements MessageSink {
   }
 
   async #tryAgain(): Promise<void> {
-    const { clock, logger, name, pops } = this.#options;
+    const { clock, findings, name, pops } = this.#options;
     if (pops !== undefined && clock.monotonic() >= this.#popsPausedUntil) {
       const refusal = await pops.findMaster().then(() => undefined, errorText);
       if (clock.monotonic() >= this.#popsPausedUntil) this.popRefusal = refusal;
     }
     await this.#track(Promise.all([...this.#failures.keys()].map((topic) => this.#tryTopicAgain(topic))));
-    if (this.watermarks.flushed === this.#tried) clearFinding(logger, FINDING, name);
+    if (this.watermarks.flushed === this.#tried) findings.clear(FINDING, name);
   }
 
   async #tryTopicAgain(topic: string): Promise<void> {

@@ -5,7 +5,7 @@ import type { TestContext } from 'node:test';
 import { innerCredentials, tlsOf } from '../../../../auth/index.ts';
 import { MemoryBucket } from '../../../../bucket/target/memory-bucket.test.support.ts';
 import type { Settings } from '../../../../common/config/index.ts';
-import { type Clock, CollectingLogger, systemClock } from '../../../../common/index.ts';
+import { type Clock, CollectingLogger, onlyLogging, systemClock } from '../../../../common/index.ts';
 import { until } from '../../../../common/until.test.support.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { propertiesTextInJavaOrder } from '../../../../message/index.ts';
@@ -78,7 +78,7 @@ export class Group {
 
   constructor(t: TestContext, settings?: Settings) {
     this.#settings = settings;
-    const deps = { fs: new MemoryFileSystem({ clock: systemClock }), clock: systemClock, logger: this.logger };
+    const deps = { fs: new MemoryFileSystem({ clock: systemClock }), clock: systemClock, ...onlyLogging(this.logger) };
     this.#client = new RemotingClient({
       clock: systemClock,
       logger: this.logger,

@@ -43,11 +43,20 @@ export class LedgerRole implements Elector {
     registration: Registration,
     port: Pick<LedgerServerOptions, 'tls' | 'access' | 'network'>,
   ) {
-    const { fs, peerClock: clock, logger, random, role, store } = deps;
+    const { fs, peerClock: clock, logger, findings, failStop, random, role, store } = deps;
     this.#deps = deps;
     this.#registration = registration;
     this.#seldom = new SeldomWarning(clock, logger);
-    const options = { fs, clock, logger, random, store, hasBucket: deps.config.gantryBucket !== '' };
+    const options = {
+      fs,
+      clock,
+      logger,
+      findings,
+      failStop,
+      random,
+      store,
+      hasBucket: deps.config.gantryBucket !== '',
+    };
     this.#server = new LedgerServer({ ...options, ...port, changed: () => this.#changed() });
     role.awaitRoleFrom('election');
     role.electors = Object.values(parsePeers(store.config.dLegerPeers ?? '', 'dLegerPeers'));

@@ -1,6 +1,6 @@
 // What replication needs to know of the broker that it runs in. Each service names the fields that it uses.
 
-import type { Random } from '../../../../common/index.ts';
+import type { FailStop, Findings, Random } from '../../../../common/index.ts';
 import type { FileSystem } from '../../../../io/index.ts';
 import type { BrokerConfig } from '../../../base/broker-config.ts';
 import type { NameServers } from '../../../base/name-servers.ts';
@@ -8,6 +8,8 @@ import type { PeerDependencies } from '../../../state/dependencies.ts';
 import type { Role } from './role.ts';
 
 export interface Member extends PeerDependencies {
+  readonly findings: Findings;
+  readonly failStop: FailStop;
   readonly config: BrokerConfig;
   /** Clients are told to connect to this `host:port`. */
   readonly brokerAddress: string;

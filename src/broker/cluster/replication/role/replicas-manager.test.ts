@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { readNamesrvSettings } from '../../../../common/config/index.ts';
-import { systemClock, systemRandom } from '../../../../common/index.ts';
+import { onlyLogging, systemClock, systemRandom } from '../../../../common/index.ts';
 import { Controller } from '../../../../controller/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../../../io/index.ts';
 import { parseJson, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
@@ -19,7 +19,7 @@ async function controlled(t: TestContext, minInSyncReplicas = 1) {
     deps: {
       fs: new MemoryFileSystem({ clock: systemClock }),
       clock: systemClock,
-      logger: group.logger,
+      ...onlyLogging(group.logger),
       random: systemRandom,
     },
   });

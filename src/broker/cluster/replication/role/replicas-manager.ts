@@ -2,15 +2,7 @@
 // gives it. The controller announces each election; the broker also asks regularly, in case that news was lost. Only an
 // election with a higher number (epoch) changes anything. RocketMQ calls this ReplicasManager.
 
-import {
-  clearFinding,
-  GantryError,
-  type JsonObject,
-  Rounds,
-  raiseFinding,
-  type Timer,
-  within,
-} from '../../../../common/index.ts';
+import { GantryError, type JsonObject, Rounds, type Timer, within } from '../../../../common/index.ts';
 import {
   type ExtFields,
   MASTER_ID,
@@ -41,7 +33,17 @@ import { PeerBroker } from './peer-broker.ts';
 
 export type ControllerRoleDependencies = Pick<
   Member,
-  'config' | 'fs' | 'peerClock' | 'logger' | 'random' | 'store' | 'role' | 'reach' | 'brokerAddress'
+  | 'config'
+  | 'fs'
+  | 'peerClock'
+  | 'logger'
+  | 'random'
+  | 'store'
+  | 'role'
+  | 'reach'
+  | 'brokerAddress'
+  | 'findings'
+  | 'failStop'
 > & { readonly backup: { readonly readOlder: ReadOlder } | undefined };
 type Answer = Pick<RemotingResponse, 'ext' | 'body'>;
 
@@ -97,7 +99,7 @@ export class ReplicasManager implements Elector {
   #id = -1;
 
   constructor(deps: ControllerRoleDependencies, client: RemotingClient, network: HANetwork) {
-    const { config, fs, logger, peerClock: clock, role, store } = deps;
+    const { config, fs, logger, failStop, peerClock: clock, role, store } = deps;
     this.#deps = deps;
     this.#controller = new ControllerClient(deps, client);
     this.#identity = new BrokerIdentityFile(deps);
@@ -112,6 +114,7 @@ export class ReplicasManager implements Elector {
       store,
       clock,
       logger,
+      failStop,
       fs,
       readOlder: deps.backup?.readOlder,
       alterSyncStateSet: (...spec) => this.#alter(...spec),
@@ -237,13 +240,13 @@ export class ReplicasManager implements Elector {
   }
 
   async #replicaInfo(): Promise<Answer> {
-    const { logger, role } = this.#deps;
+    const { findings, role } = this.#deps;
     const known = role.epoch;
     const response = await this.#askAs(this.#id, RequestCode.CONTROLLER_GET_REPLICA_INFO);
     const epoch = readInteger(response.ext, 'masterEpoch') ?? Number.POSITIVE_INFINITY;
     const isUnknown = response.code === ResponseCode.CONTROLLER_BROKER_METADATA_NOT_EXIST;
-    if (isUnknown || epoch < known) raiseFinding(logger, CONTROLLER_FORGOT);
-    else clearFinding(logger, CONTROLLER_FORGOT.id);
+    if (isUnknown || epoch < known) findings.raise(CONTROLLER_FORGOT);
+    else findings.clear(CONTROLLER_FORGOT.id);
     if (response.code !== ResponseCode.SUCCESS) throw refused(response, 'it names no master: ');
     return response;
   }
@@ -252,7 +255,7 @@ export class ReplicasManager implements Elector {
     const brokerId = await this.#identity.obtain(this.#controller);
     const answer = await this.#askAs(brokerId, RequestCode.CONTROLLER_REGISTER_BROKER);
     if (answer.code !== ResponseCode.SUCCESS) throw refused(answer, 'the registration is refused: ');
-    clearFinding(this.#deps.logger, IDENTITY_TAKEN);
+    this.#deps.findings.clear(IDENTITY_TAKEN);
     this.#deps.store.replication.standing.restartWait();
     this.#id = brokerId;
     if (!this.#polls.stopped) this.#heartbeat();
@@ -269,9 +272,9 @@ export class ReplicasManager implements Elector {
 
   /** Leaves the group until a new registration succeeds. */
   async #giveUpId(reason: string): Promise<never> {
-    const { logger, role, store } = this.#deps;
+    const { findings, role, store } = this.#deps;
     const brokerId = this.#id;
-    raiseFinding(logger, {
+    findings.raise({
       id: IDENTITY_TAKEN,
       severity: 'warning',
       text: `This broker stays out of its group: ${reason}.`,

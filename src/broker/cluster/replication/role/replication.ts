@@ -71,13 +71,13 @@ export class Replication {
     copyBack: (ha: DefaultHAService) => MasterStart,
   ) {
     const network = guardedNetwork(access, client.network);
-    const { config, logger, peerClock: clock, role, store } = deps;
+    const { config, logger, failStop, peerClock: clock, role, store } = deps;
     const { enableSlaveActingMaster } = config;
     this.#deps = deps;
     this.#registration = registration;
     this.#replicas = store.config.enableControllerMode ? new ReplicasManager(deps, client, network) : undefined;
     const master = { masterForks: () => this.#masterForks(), masterMinimum: () => this.#masterMinimum() };
-    const fixed = { store, network, clock, logger, enableSlaveActingMaster, ...master };
+    const fixed = { store, network, clock, logger, failStop, enableSlaveActingMaster, ...master };
     this.ha =
       this.#replicas?.ha ?? new DefaultHAService({ ...fixed, readOlder: deps.backup?.readOlder, leadsLater: true });
     if (this.ha instanceof DefaultHAService && !role.isSlave) this.#copyBack = copyBack(this.ha);

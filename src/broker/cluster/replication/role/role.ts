@@ -1,7 +1,7 @@
 // Holds a broker's role in its group, master or slave. Whoever has a say in that role tells this class, the state machine
 // in role-machine.ts decides, and this class carries out its actions. Nothing else sets the role or the broker's id.
 
-import { errorText, type Logger, recordEvent, reportBroken } from '../../../../common/index.ts';
+import { errorText, type FailStop, type Logger, type RecordEvent, reportBroken } from '../../../../common/index.ts';
 import {
   type Assignment,
   type Authority,
@@ -60,6 +60,8 @@ export interface StateCopy {
 export interface RoleDependencies {
   readonly config: { readonly brokerName: string; readonly enableRemoteEscape: boolean; brokerId: number };
   readonly logger: Logger;
+  readonly failStop: FailStop;
+  readonly recordEvent: RecordEvent;
   readonly store: Pick<MessageStore, 'config' | 'watchLog'>;
   readonly duties: RoleDuties;
   readonly state: StateFollower;
@@ -247,7 +249,7 @@ export class Role {
   }
 
   #carryOut(action: RoleAction): void {
-    const { config, duties, logger, store } = this.#deps;
+    const { config, duties, logger, recordEvent, store } = this.#deps;
     switch (action.type) {
       case 'fence':
         store.config.brokerRole = 'SLAVE';
@@ -261,7 +263,7 @@ export class Role {
         const { epoch } = action.assignment;
         const role = `${this.isSlave ? `slave ${config.brokerId}` : 'the master'} of ${config.brokerName}`;
         logger.info(`this broker is now ${role}`);
-        recordEvent(logger, {
+        recordEvent({
           kind: 'role',
           text: `The broker has become ${role}${epoch ? `, in epoch ${epoch}` : ''}.`,
         });
@@ -290,9 +292,9 @@ export class Role {
 
   /** A failure goes to the caller of `become`, or else to the log, after the given text. */
   #work(work: (() => Promise<void>) | undefined, onFailure: Attempt | string): void {
-    const { logger } = this.#deps;
+    const { logger, failStop } = this.#deps;
     const report = (text: string, error: unknown): void => {
-      if (!reportBroken(logger, error)) logger.error(`${text} (${errorText(error)}); start this broker again`);
+      if (!reportBroken(failStop, error)) logger.error(`${text} (${errorText(error)}); start this broker again`);
     };
     const failed = (error: unknown): void => {
       if (typeof onFailure === 'string') report(onFailure, error);

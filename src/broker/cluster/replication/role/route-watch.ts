@@ -2,14 +2,13 @@
 // place there: Java's name servers don't know about terms, and any name server that has just started trusts the first
 // master that registers. In RocketMQ, clients then find no master until the real master's next periodic registration.
 
-import { clearFinding, raiseFinding } from '../../../../common/index.ts';
 import { MASTER_ID } from '../../../../remoting/index.ts';
 import type { Member, Registration } from './member.ts';
 import { registeredMembers } from './registered-members.ts';
 
 export type RouteWatchDependencies = Pick<
   Member,
-  'config' | 'peerClock' | 'logger' | 'role' | 'reach' | 'brokerAddress'
+  'config' | 'peerClock' | 'logger' | 'role' | 'reach' | 'brokerAddress' | 'findings' | 'failStop'
 >;
 
 const LOOK_MS = 500;
@@ -22,7 +21,7 @@ const FINDING = 'master-not-routed';
  * Returns the function that ends the watch. `isElected` says that this master has a better claim than any other broker.
  */
 export function watchRoute(deps: RouteWatchDependencies, registration: Registration, isElected: boolean): () => void {
-  const { brokerAddress, config, logger, peerClock, reach, role } = deps;
+  const { brokerAddress, config, findings, peerClock, reach, role } = deps;
   const busy = new Set<string>();
   const misses = new Map<string, number>();
   const isMaster = (): boolean => role.isOnline && !role.isSlave && config.brokerId === MASTER_ID;
@@ -30,9 +29,9 @@ export function watchRoute(deps: RouteWatchDependencies, registration: Registrat
   const note = (nameServer: string, named: string | undefined): number => {
     const count = named === brokerAddress || !isMaster() ? 0 : (misses.get(nameServer) ?? 0) + 1;
     misses.set(nameServer, count);
-    if (count === 0) clearFinding(logger, FINDING, nameServer);
+    if (count === 0) findings.clear(FINDING, nameServer);
     if (count !== LASTING_LOOKS) return count;
-    raiseFinding(logger, {
+    findings.raise({
       id: FINDING,
       subject: nameServer,
       severity: 'warning',

@@ -3,12 +3,11 @@
 // go on sending clients here. A master that has lost only its controllers, or only its slaves, stays in the routes.
 // DLedger needs no such watch: its leader steps down under the same condition, and then registers as a slave.
 
-import { clearFinding, raiseFinding } from '../../../../common/index.ts';
 import { type AutoSwitchHAService, PASSING_TROUBLE_MS } from '../../../../replication/ha/index.ts';
 import type { MessageStore } from '../../../../store/index.ts';
 import type { Member, Registration } from './member.ts';
 
-type Dependencies = Pick<Member, 'peerClock' | 'logger'> & { readonly store: MessageStore };
+type Dependencies = Pick<Member, 'peerClock' | 'findings'> & { readonly store: MessageStore };
 
 /** The broker's side of the elections. */
 interface Elected {
@@ -33,8 +32,8 @@ export function withdrawWhenCutOff(deps: Dependencies, elected: Elected, registr
   const timer = deps.peerClock.every(LOOK_MS, () => {
     const isCutOff = elected.controllerLostMs >= PASSING_TROUBLE_MS && lacksSlaves(deps.store, elected.ha);
     const mustLeave = isCutOff || elected.isDisplaced === true;
-    if (isCutOff) raiseFinding(deps.logger, WITHDRAWN);
-    else clearFinding(deps.logger, WITHDRAWN.id);
+    if (isCutOff) deps.findings.raise(WITHDRAWN);
+    else deps.findings.clear(WITHDRAWN.id);
     if (mustLeave === isWithdrawn) return;
     isWithdrawn = mustLeave;
     registration.setWithdrawn(mustLeave);

@@ -9,16 +9,7 @@
 
 import type { AccountStore } from '../../../../auth/index.ts';
 import type { TableSource } from '../../../../bucket/backup/index.ts';
-import {
-  type Clock,
-  clearFinding,
-  type JsonObject,
-  type Logger,
-  listText,
-  type Random,
-  raiseFinding,
-  toJson,
-} from '../../../../common/index.ts';
+import { type Clock, type Findings, type JsonObject, listText, type Random, toJson } from '../../../../common/index.ts';
 import { type FileSystem, readWhole } from '../../../../io/index.ts';
 import { isConfirmedByOthers, type MessageStore } from '../../../../store/index.ts';
 import type { EntryTable } from '../../../base/entry-table.ts';
@@ -31,7 +22,7 @@ export interface AccountDependencies {
   readonly clock: Clock;
   readonly peerClock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
+  readonly findings: Findings;
   readonly store: MessageStore;
   readonly note: CopyNote;
   readonly accounts: AccountStore;
@@ -153,11 +144,11 @@ export class AccountKind implements StateKind {
   }
 
   #report(disputed: readonly string[]): void {
-    const { logger, peerClock } = this.#deps;
-    if (disputed.length === 0) return clearFinding(logger, USERS_DIFFER);
+    const { findings, peerClock } = this.#deps;
+    if (disputed.length === 0) return findings.clear(USERS_DIFFER);
     if (peerClock.monotonic() - this.#changedHereAtMs < QUIET_MS) return;
     const names = disputed.map((name) => JSON.stringify(name));
-    raiseFinding(logger, {
+    findings.raise({
       id: USERS_DIFFER,
       severity: 'warning',
       text: `The users ${listText(names)} differ between this slave and its master, or exist on only one of them. Neither version is overwritten, so a failover would change who has access.`,

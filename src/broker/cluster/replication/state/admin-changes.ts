@@ -1,7 +1,7 @@
 // Holds back the answer to an administrative request until what it has changed is saved and, in a group, is in the
 // journal on the replicas. The handlers need not know of that.
 
-import { errorText, type Logger, recordEvent } from '../../../../common/index.ts';
+import { errorText, type Logger, type RecordEvent } from '../../../../common/index.ts';
 import {
   NOT_REPLICATED,
   type Request,
@@ -18,6 +18,7 @@ import type { StateRegistry } from './registry.ts';
 
 export interface AdminChangeDependencies {
   readonly logger: Logger;
+  readonly recordEvent: RecordEvent;
   readonly registry: StateRegistry;
   readonly journal: Journal;
   /** Whether this broker is a master that has, or should have, replicas. */
@@ -125,7 +126,7 @@ export function partsOfChange(
   deps: AdminChangeDependencies,
   request: Request,
 ): (work: () => Promise<void>) => Promise<void> {
-  const { journal, logger, registry } = deps;
+  const { journal, recordEvent, registry } = deps;
   const eventOf = changeEvent(request);
   const kinds = registry.copied.filter(({ needsLog }) => !needsLog);
   return async (work) => {
@@ -138,7 +139,7 @@ export function partsOfChange(
       registry.unwatch(changes);
     }
     const event = eventOf(changes);
-    if (event !== undefined) recordEvent(logger, event);
+    if (event !== undefined) recordEvent(event);
     const isReplicated = deps.hasReplicas();
     await saving.catch((error: unknown) => {
       if (isReplicated) journal.postpone(changes);
@@ -170,7 +171,7 @@ function handle(
   };
   const respond: Responder['respond'] = (code, remark, ext, body) => {
     const event = eventOf(changes);
-    if (event !== undefined) recordEvent(deps.logger, event);
+    if (event !== undefined) deps.recordEvent(event);
     // A request that has failed may have changed something all the same. One that repeats it may then change nothing,
     // but must still write that change, and wait for it.
     const isReplicated = hadReplicas || deps.hasReplicas();

@@ -16,8 +16,11 @@ const ENTRIES = 3000;
 for (const code of ['REMOTING_TIMEOUT', 'REMOTING_CLOSED'] as const) {
   test(`a copy goes on where it stopped, although answers are lost (${code})`, async () => {
     const broker = await BrokerFixture.open();
-    const { clock, fs, logger, store } = broker.context;
-    const table = new EntryTable({ clock, fs, logger, folder: '/tables' }, 'test.json');
+    const { clock, fs, logger, findings, failStop, recordEvent, store } = broker.context;
+    const table = new EntryTable(
+      { clock, fs, logger, findings, failStop, recordEvent, folder: '/tables' },
+      'test.json',
+    );
     for (let i = 0; i < ENTRIES; i++) table.adoptEntry(`key${i}`, { text: 'x'.repeat(500) });
     const kind = tableKind(clock, 'test', 'test', table);
     const registry = new StateRegistry(clock, [kind]);

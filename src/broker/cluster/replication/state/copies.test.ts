@@ -8,8 +8,8 @@ import {
   FakeClock,
   GantryError,
   Rounds,
+  StandingFindings,
   systemClock,
-  withFindings,
 } from '../../../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../../../io/index.ts';
 import { RequestCode, ResponseCode, TOPIC_PAGES } from '../../../../remoting/index.ts';
@@ -330,8 +330,9 @@ test('a table that changes between any two of its pages is read all the same', a
 
 test('a copy that stays behind is a finding until it is current again', () => {
   const peerClock = new FakeClock();
-  const logger = withFindings(new CollectingLogger(), peerClock);
-  const status = new CopyStatus({ config: defaultBrokerConfig(), logger, peerClock }, 'm:1', [
+  const logger = new CollectingLogger();
+  const findings = new StandingFindings(logger, peerClock);
+  const status = new CopyStatus({ config: defaultBrokerConfig(), logger, findings, peerClock }, 'm:1', [
     'topics',
     'groups',
     'timer',
@@ -343,8 +344,8 @@ test('a copy that stays behind is a finding until it is current again', () => {
       }
       peerClock.advance(1000);
     }
-    return logger
-      .findings!.list()
+    return findings
+      .list()
       .map(({ text }) => text)
       .join();
   };

@@ -5,13 +5,12 @@
 
 import {
   type Clock,
-  clearFinding,
   errorText,
+  type Findings,
   GantryError,
   pause,
   RETRY_MS,
   Rounds,
-  raiseFinding,
 } from '../../../../common/index.ts';
 import type { Invoke } from '../../../../remoting/index.ts';
 import type { DefaultHAService } from '../../../../replication/ha/index.ts';
@@ -30,6 +29,7 @@ import { lossOf, nextStartStep, type StartFacts, type StartStep } from './start-
 import type { Pass } from './state-reader.ts';
 
 export interface CopyBackDependencies extends PeerDependencies, ConsumptionTables {
+  readonly findings: Findings;
   readonly brokerAddress: string;
   readonly clock: Clock;
   readonly config: BrokerConfig;
@@ -106,7 +106,7 @@ export class CopyBack {
    * broker has become master.
    */
   async start(then: () => Promise<void>): Promise<void> {
-    const { logger, peerClock: clock } = this.#deps;
+    const { logger, findings, peerClock: clock } = this.#deps;
     const lead = this.#lead;
     if (lead === undefined) return await then();
     const work = async (): Promise<void> => {
@@ -114,7 +114,7 @@ export class CopyBack {
       await lead();
       if (rounds.stopped) return;
       rounds.stop();
-      clearFinding(logger, FINDING);
+      findings.clear(FINDING);
       await then();
     };
     const rounds = new Rounds({ clock, logger, failure: 'cannot copy the log back', work, pauseMs: () => RETRY_MS });
@@ -223,14 +223,14 @@ export class CopyBack {
   }
 
   async #copyFrom({ address, isIncomplete, logEnd }: Slave): Promise<void> {
-    const { logger, state, store } = this.#deps;
+    const { findings, state, store } = this.#deps;
     const { wrote } = store.watermarks;
     const slave = state.peer(address);
     const adopt = async (step: 'adoptDefinitions' | 'adoptProgress', pass: Pass): Promise<void> => {
       for (const failure of (await state[step](pass, slave, () => !this.#rounds!.stopped)).values()) throw failure;
     };
     if (wrote < logEnd) {
-      raiseFinding(logger, {
+      findings.raise({
         id: FINDING,
         severity: 'error',
         text: `The log of this master ends at ${wrote}, and that of its slave ${address} at ${logEnd}. It copies the rest back, and serves nobody until then.`,

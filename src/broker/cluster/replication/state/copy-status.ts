@@ -3,11 +3,10 @@
 
 import {
   type Clock,
-  clearFinding,
   errorText,
+  type Findings,
   GantryError,
   type Logger,
-  raiseFinding,
   type Timer,
 } from '../../../../common/index.ts';
 import { NO_MASTER } from '../role/peer-broker.ts';
@@ -15,6 +14,7 @@ import { NO_MASTER } from '../role/peer-broker.ts';
 interface Dependencies {
   readonly config: { readonly gantrySlaveSyncInterval: number };
   readonly logger: Logger;
+  readonly findings: Findings;
   readonly peerClock: Clock;
 }
 
@@ -85,8 +85,8 @@ export class CopyStatus {
 
   /** Reports the tables that this master has no request for. */
   cannotCopy(tables: readonly string[]): void {
-    if (tables.length === 0 || this.#stopped) return clearFinding(this.#deps.logger, CANNOT_COPY);
-    raiseFinding(this.#deps.logger, {
+    if (tables.length === 0 || this.#stopped) return this.#deps.findings.clear(CANNOT_COPY);
+    this.#deps.findings.raise({
       id: CANNOT_COPY,
       severity: 'note',
       text: `The master ${this.#masterAddr} does not send its ${tables.join(', ')}. After a failover this slave would have only its own.`,
@@ -98,21 +98,21 @@ export class CopyStatus {
   stop(): void {
     this.#stopped = true;
     this.#timer.cancel();
-    for (const id of [FINDING, CANNOT_COPY, USERS_DIFFER, SETTINGS_DIFFER]) clearFinding(this.#deps.logger, id);
+    for (const id of [FINDING, CANNOT_COPY, USERS_DIFFER, SETTINGS_DIFFER]) this.#deps.findings.clear(id);
   }
 
   #check(): void {
-    const { config, logger, peerClock } = this.#deps;
+    const { config, findings, peerClock } = this.#deps;
     const now = peerClock.monotonic();
     const late = [...this.#tables].filter(
       ([, { currentAtMs }]) => now - currentAtMs > config.gantrySlaveSyncInterval + MAX_LATE_MS,
     );
-    if (late.length === 0) return clearFinding(logger, FINDING);
+    if (late.length === 0) return findings.clear(FINDING);
     const seconds = Math.round((now - Math.min(...late.map(([, { currentAtMs }]) => currentAtMs))) / 1000);
     const reasons = new Set(
       late.map(([, { failure }]) => failure?.text ?? "its log has not caught up with the master's"),
     );
-    raiseFinding(logger, {
+    findings.raise({
       id: FINDING,
       severity: 'warning',
       text:

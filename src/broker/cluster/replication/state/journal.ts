@@ -5,12 +5,12 @@ import { createCipheriv, createDecipheriv, scryptSync } from 'node:crypto';
 import {
   type BaseDependencies,
   errorText,
+  type Findings,
   GantryError,
   type JsonObject,
   nextTurn,
   parseJson,
   type Random,
-  raiseFinding,
   TimeSlice,
   WorkQueue,
 } from '../../../../common/index.ts';
@@ -26,6 +26,7 @@ import { wholePart } from './kind.ts';
 import type { StateRegistry } from './registry.ts';
 
 export interface JournalDependencies extends BaseDependencies {
+  readonly findings: Findings;
   readonly random: Random;
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
@@ -258,7 +259,7 @@ export class Journal {
   }
 
   #setAside(queueOffset: number, why: string): void {
-    raiseFinding(this.#deps.logger, {
+    this.#deps.findings.raise({
       id: 'journal-record-set-aside',
       subject: String(queueOffset),
       severity: 'warning',

@@ -93,4 +93,4 @@ export class Pair {
 
 export const passwordOf = (broker: Broker, username: string): string | undefined =>
   broker.access.accounts.get(username)?.user.password;
-export const findings = (broker: Broker): string[] => broker.internals.logger.findings!.list().map(({ id }) => id);
+export const findings = (broker: Broker): string[] => broker.internals.findings.list().map(({ id }) => id);

@@ -2,7 +2,7 @@
 // copies from a master, and completes the state before this broker leads.
 
 import type { TableSource } from '../../../../bucket/backup/index.ts';
-import { errorText, GantryError, toJsonBytes } from '../../../../common/index.ts';
+import { errorText, GantryError, type RecordEvent, toJsonBytes } from '../../../../common/index.ts';
 import { type Invoke, MASTER_ID, type Request, RequestCode, type RequestHandler } from '../../../../remoting/index.ts';
 import { isConfirmedByOthers } from '../../../../store/index.ts';
 import type { ConfigManager } from '../../../base/config-manager.ts';
@@ -20,6 +20,7 @@ import { type Pass, StateReader } from './state-reader.ts';
 import type { TopicRecovery } from './topic-recovery.ts';
 
 export interface StateDependencies extends JournalDependencies, StateCopyDependencies {
+  readonly recordEvent: RecordEvent;
   readonly config: StateCopyDependencies['config'] & { readonly brokerId: number };
   readonly reach: { readonly invoke: Invoke };
   readonly recovery: TopicRecovery;
@@ -32,6 +33,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   readonly registry: StateRegistry;
   readonly journal: Journal;
   readonly logger: StateDependencies['logger'];
+  readonly recordEvent: RecordEvent;
   /** Whether the master that this copy follows is Java or an older Gantry, which doesn't send its deletions. */
   hasForeignMaster = false;
   readonly #deps: StateDependencies;
@@ -42,6 +44,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
     this.#deps = deps;
     this.registry = deps.registry;
     this.logger = deps.logger;
+    this.recordEvent = deps.recordEvent;
     this.journal = new Journal(deps);
     this.#feed = new ChangeFeed({
       ...deps,

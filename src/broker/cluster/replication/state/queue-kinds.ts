@@ -2,7 +2,7 @@
 // expired, and the compaction logs.
 
 import type { TableSource } from '../../../../bucket/backup/index.ts';
-import { type Logger, raiseFinding } from '../../../../common/index.ts';
+import type { Findings } from '../../../../common/index.ts';
 import { type FileSystem, readWhole } from '../../../../io/index.ts';
 import { isLightQueue, type QueueEnd } from '../../../../store/index.ts';
 import { QUEUE_ENDS } from '../../../../tables/index.ts';
@@ -14,6 +14,7 @@ import type { CopyNote } from './copy-note.ts';
 import { forEachKey, type StateKind } from './kind.ts';
 
 export interface QueueKindDependencies extends PeerDependencies {
+  readonly findings: Findings;
   readonly fs: FileSystem;
   readonly topics: TopicConfigManager;
   readonly note: CopyNote;
@@ -74,7 +75,7 @@ function deletionKind({ beginSnapshot, fs, note, peerClock: clock, store }: Queu
  * The ends are sent only in a first pass. From then on the log tells them. `at` is the position up to which the master
  * had dispatched, and `deletedAt` its deletion of an earlier topic of this name.
  */
-function endKind({ logger, peerClock: clock, store, topics }: QueueKindDependencies): StateKind {
+function endKind({ logger, findings, peerClock: clock, store, topics }: QueueKindDependencies): StateKind {
   const { queues } = store.replication;
   const own = { keys: () => queues.topics() };
   const endsOf = (topic: string): Map<string, number> =>
@@ -128,7 +129,7 @@ function endKind({ logger, peerClock: clock, store, topics }: QueueKindDependenc
       await queues.continueQueues(lacking);
       if (lacking.length > 0)
         logger.info(`${lacking.length} queues without a message here continue at the master's ends`);
-      reportDiffering(logger, [...differing]);
+      reportDiffering(findings, [...differing]);
     },
     files() {
       const version = `${store.watermarks.dispatched} ${deletions}`;
@@ -137,11 +138,11 @@ function endKind({ logger, peerClock: clock, store, topics }: QueueKindDependenc
   };
 }
 
-function reportDiffering(logger: Logger, topics: readonly string[]): void {
+function reportDiffering(findings: Findings, topics: readonly string[]): void {
   const id = 'queues-differ';
-  if (topics.length === 0) return logger.findings?.clear(id);
+  if (topics.length === 0) return findings.clear(id);
   const more = topics.length > MAX_NAMED ? ` and ${topics.length - MAX_NAMED} more` : '';
-  raiseFinding(logger, {
+  findings.raise({
     id,
     severity: 'warning',
     text: `The queues of ${topics.slice(0, MAX_NAMED).join(', ')}${more} end at other offsets here than on the master. One of the two was a new replica of an earlier version, and lacks the ends of queues whose messages had expired.`,

@@ -2,7 +2,7 @@
 // once, and saves it in its own file like any other. So an operator who edits that file later is not overruled.
 
 import { editProperties, MACHINE_SETTINGS } from '../../../../common/config/index.ts';
-import { type BaseDependencies, clearFinding, errorText, GantryError, raiseFinding } from '../../../../common/index.ts';
+import { type BaseDependencies, errorText, type Findings, GantryError } from '../../../../common/index.ts';
 import type { EntryTable } from '../../../base/entry-table.ts';
 import { readInteger, readObject, readText } from '../../../base/json-fields.ts';
 import type { RuntimeConfig } from '../../../base/runtime-config.ts';
@@ -10,6 +10,7 @@ import { SETTINGS_DIFFER } from './copy-status.ts';
 import type { Entries, Part, StateKind } from './kind.ts';
 
 export interface SettingDependencies extends BaseDependencies {
+  readonly findings: Findings;
   readonly settings: RuntimeConfig;
   readonly table: EntryTable;
   isMaster(): boolean;
@@ -93,10 +94,10 @@ export class SettingKind implements StateKind {
 
   /** A master lacks a change if it ran an older version when that was made. Its own value is not known here. */
   #report(onlyHere: readonly string[]): void {
-    const { isMaster, logger } = this.#deps;
+    const { isMaster, findings } = this.#deps;
     this.#onlyHere = onlyHere;
-    if (onlyHere.length === 0 || isMaster()) return clearFinding(logger, SETTINGS_DIFFER);
-    raiseFinding(logger, {
+    if (onlyHere.length === 0 || isMaster()) return findings.clear(SETTINGS_DIFFER);
+    findings.raise({
       id: SETTINGS_DIFFER,
       severity: 'note',
       text: `This slave has the live settings ${onlyHere.map((key) => `${key}=${this.#valueOf(key)}`).join(', ')}, of which its master has no record. A failover may change their values.`,
@@ -119,16 +120,16 @@ export class SettingKind implements StateKind {
 
   /** A setting that this member refuses holds up nothing else. @throws GantryError DISK_FULL if `isRetried` */
   #change(key: string, value: string, isRetried = false): boolean {
-    const { clock, logger, settings } = this.#deps;
+    const { clock, findings, settings } = this.#deps;
     try {
       // An earlier change may be in force without being in the file, if the disk was full.
       if (value !== this.#valueOf(key) || this.#atStart.has(key))
         settings.change(Buffer.from(editProperties('', key, value)), 'the master', clock.now());
-      clearFinding(logger, FINDING, key);
+      findings.clear(FINDING, key);
       return true;
     } catch (error) {
       if (isRetried && error instanceof GantryError && error.code === 'DISK_FULL') throw error;
-      raiseFinding(logger, {
+      findings.raise({
         id: FINDING,
         subject: key,
         severity: 'warning',

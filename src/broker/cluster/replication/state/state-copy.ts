@@ -5,7 +5,7 @@
 // What describes messages must not arrive before them, or the slave would skip messages after a failover. It waits here
 // until the slave's log is durable up to where the master's ended. RocketMQ's SlaveSynchronize applies it immediately.
 
-import { GantryError, RETRY_MS, Rounds, waitFor } from '../../../../common/index.ts';
+import { type Findings, GantryError, RETRY_MS, Rounds, waitFor } from '../../../../common/index.ts';
 import type { PeerDependencies } from '../../../state/dependencies.ts';
 import { NO_MASTER, type PeerBroker } from '../role/peer-broker.ts';
 import { CopyStatus, isAway } from './copy-status.ts';
@@ -24,6 +24,7 @@ export interface Adopter {
 }
 
 export interface StateCopyDependencies extends PeerDependencies {
+  readonly findings: Findings;
   readonly config: { readonly gantrySlaveSyncInterval: number };
 }
 

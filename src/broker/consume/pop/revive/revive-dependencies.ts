@@ -1,7 +1,7 @@
 // The parts of the broker that reviving needs, and the counters of what it did. If a message was popped but not
 // acknowledged in time, reviving makes it available again.
 
-import type { BaseDependencies } from '../../../../common/index.ts';
+import type { BaseDependencies, FailStop, RecordEvent } from '../../../../common/index.ts';
 import type { BrokerStats } from '../../../base/broker-stats.ts';
 import type { NameServers } from '../../../base/name-servers.ts';
 import type { TimerMessageService } from '../../../produce/timer/timer-message-service.ts';
@@ -10,6 +10,8 @@ import type { PopQueues } from '../pop-queues.ts';
 import type { RevivePut } from '../revive-put.ts';
 
 export interface ReviveDependencies extends BaseDependencies, PutDependencies, ConsumptionTables {
+  readonly failStop: FailStop;
+  readonly recordEvent: RecordEvent;
   readonly timer: TimerMessageService;
   readonly stats: BrokerStats;
   readonly checkPoints: RevivePut;

@@ -138,7 +138,7 @@ export class ReviveQueue {
   /** Returns false if there is nothing to read now. */
   async #readSome(): Promise<boolean> {
     const { topic, counts } = this.#state;
-    const { logger, store } = this.#state.deps;
+    const { failStop, store } = this.#state.deps;
     const result = this.#result;
     const request = {
       topic,
@@ -151,7 +151,7 @@ export class ReviveQueue {
     await repeated((ready) => store.select(request, result, ready));
     const next = result.nextBeginOffset;
     if (result.status !== GetMessageStatus.FOUND) return this.#skip(next);
-    assert(next > this.scanned, 'a revive queue is read in the order of its offsets', logger);
+    assert(next > this.scanned, 'a revive queue is read in the order of its offsets', failStop);
     if (result.totalBytes > this.#bytes.length) this.#bytes = Buffer.allocUnsafe(result.totalBytes);
     const bytes = this.#bytes;
     await repeated((ready) => store.copyRecords(result, bytes, 0, ready));

@@ -53,7 +53,7 @@ export class ReviveState {
 
   /** Logs that records have been given up on. By default, it is unknown whose messages they describe, and how many. */
   logLoss(text: string, which: Partial<NewEvent> = { count: undefined }): void {
-    recordDiscarded(this.deps.logger, `revive: ${text}`, which);
+    recordDiscarded(this.deps.recordEvent, `revive: ${text}`, which);
     this.#log(text);
   }
 
