@@ -4,6 +4,7 @@
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { posix } from 'node:path';
+import { withoutInternal } from './strip-internal.ts';
 
 const BUFFER =
   'type Buffer = typeof globalThis extends { Buffer: { prototype: infer B extends Uint8Array } } ? B : Uint8Array;';
@@ -18,12 +19,13 @@ function withoutNode(text: string): string {
 }
 
 const { dependencies } = JSON.parse(readFileSync('package.json', 'utf8'));
+const released = new Set(readFileSync('scripts/released-internals.txt', 'utf8').split(/\r?\n/));
 const entries = readdirSync('src/entry').map((name) => name.replace(/\.ts$/, ''));
 rmSync('dist/types', { recursive: true, force: true });
 // The set grows while it is walked.
 const needed = new Set(entries.map((name) => `entry/${name}`));
 for (const name of needed) {
-  const text = readFileSync(`dist/src/${name}.d.ts`, 'utf8');
+  const text = withoutInternal(readFileSync(`dist/src/${name}.d.ts`, 'utf8'), (member) => released.has(member));
   for (const [, specifier = ''] of codeOf(text).matchAll(IMPORT)) {
     if (specifier.startsWith('.')) needed.add(posix.join(name, '..', specifier.replace(/\.[jt]s$/, '')));
     else if (!specifier.startsWith('node:') && !(specifier in dependencies)) {

@@ -16,7 +16,7 @@ export interface SignedCall {
   readonly peer: { readonly remoteAddress: string };
   readonly isConnected: boolean;
   disconnect(): void;
-  probe: CountedConnection['probe'];
+  probe(): () => boolean;
 }
 
 /** The name is empty if a whitelist has admitted the call without a valid signature. */

@@ -13,8 +13,8 @@ const PROBE_MS = 5000;
 
 export interface CountedConnection {
   readonly isOpen: boolean;
-  /** Asks the peer for any answer. The result tells whether the peer has been silent since. */
-  probe(): () => boolean;
+  /** Asks the peer for any answer. The result tells whether the peer has been silent since. @internal */
+  probe?(): () => boolean;
   close(reason: string): void;
   onClose?(listener: () => void): void;
 }
@@ -78,7 +78,7 @@ export class UserConnections {
         connection.close('it answers no probe, and its user needs another connection');
         return;
       }
-      this.#probes.set(connection, { atMs: nowMs, isSilent: connection.probe() });
+      if (connection.probe !== undefined) this.#probes.set(connection, { atMs: nowMs, isSilent: connection.probe() });
     }
   }
 }

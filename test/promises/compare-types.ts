@@ -41,9 +41,9 @@ export interface EntryPair {
 const [READONLY, MAPPED] = [1 << 3, 1 << 18];
 
 const opposite = (use: Use): Use => (use === 'receives' ? 'supplies' : 'receives');
-const isOptional = (symbol: TsSymbol): boolean => (symbol.flags & SymbolFlags.Optional) !== 0;
+export const isOptional = (symbol: TsSymbol): boolean => (symbol.flags & SymbolFlags.Optional) !== 0;
 const isObject = (type: Type): boolean => type.isObjectType() || type.isIntersectionType();
-const isForeignFile = (path: string): boolean => /\/node_modules\/(?!gantry\/)|^bundled:/.test(path);
+export const isForeignFile = (path: string): boolean => /\/node_modules\/(?!gantry\/)|^bundled:/.test(path);
 
 /** The members of a union. A parameter of the type `Accepted<T>` is `T` in a call, and `any` in a fake. */
 function membersOf(type: Type, use: Use): readonly Type[] {
@@ -53,29 +53,36 @@ function membersOf(type: Type, use: Use): readonly Type[] {
 }
 
 /** Whether an export comes from `export type`, which hides the constructor of a class. */
-function isTypeOnly(checker: Checker, symbol: TsSymbol | undefined): boolean {
+export function isTypeOnly(checker: Checker, symbol: TsSymbol | undefined): boolean {
   if (symbol === undefined || (symbol.flags & SymbolFlags.Alias) === 0) return false;
   const node = symbol.declarations[0]?.resolve();
   const isMarked = [node, node?.parent.parent].some((one) => one && 'isTypeOnly' in one && one.isTypeOnly === true);
   return isMarked || isTypeOnly(checker, checker.getImmediateAliasedSymbol(symbol));
 }
 
-function modifiersOf(symbol: TsSymbol): number {
+export function modifiersOf(symbol: TsSymbol): number {
   const node = symbol.declarations[0]?.resolve();
   return node !== undefined && 'modifierFlags' in node ? Number(node.modifierFlags) : 0;
 }
 
-function isReadonly(symbol: TsSymbol): boolean {
+export function isReadonly(symbol: TsSymbol): boolean {
   if ((symbol.checkFlags & MAPPED) !== 0) return (symbol.checkFlags & READONLY) !== 0;
   if ((symbol.flags & SymbolFlags.Accessor) !== 0) return (symbol.flags & SymbolFlags.SetAccessor) === 0;
   return (modifiersOf(symbol) & ModifierFlags.Readonly) !== 0;
 }
 
-const isPrivate = (symbol: TsSymbol): boolean =>
+export const isPrivate = (symbol: TsSymbol): boolean =>
   symbol.name.includes('#private') || (modifiersOf(symbol) & ModifierFlags.Private) !== 0;
 
 /** The name of a member without the number that the compiler appends to a symbol such as `Symbol.dispose`. */
-const keyOf = (symbol: TsSymbol): string => symbol.name.replace(/^\W*_*@(\w+)@\d+$/, '[$1]');
+export const keyOf = (symbol: TsSymbol): string => symbol.name.replace(/^\W*_*@(\w+)@\d+$/, '[$1]');
+
+export function isCallable(signature: Signature): boolean {
+  const node = signature.declaration?.kind === SyntaxKind.Constructor ? signature.declaration.resolve() : undefined;
+  if (node === undefined) return true;
+  const isHidden = 'modifierFlags' in node && (Number(node.modifierFlags) & ModifierFlags.Private) !== 0;
+  return !isHidden && !node.getSourceFile().text.slice(node.pos, node.end).includes('@internal');
+}
 
 class Comparison {
   readonly breaks = new Map<string, TypeBreak>();
@@ -244,12 +251,12 @@ class Comparison {
   /** Chooses the member of a union that corresponds to an object type: the one with its name, or the most similar. */
   #partnerOf(type: Type, candidates: readonly Type[]): Type | undefined {
     const checker = this.#checker;
-    const isCallable = (one: Type) => checker.getSignaturesOfType(one, SignatureKind.Call).length > 0;
+    const hasCall = (one: Type) => checker.getSignaturesOfType(one, SignatureKind.Call).length > 0;
     const likeness = (other: Type): number => {
       if (!isObject(other) || this.#isForeign(type) !== this.#isForeign(other)) return 0;
       if (checker.typeToString(type) === checker.typeToString(other)) return Infinity;
       if (this.#isForeign(type)) return Number(this.#familyOf(type) === this.#familyOf(other));
-      if (isCallable(type) !== isCallable(other)) return 0;
+      if (hasCall(type) !== hasCall(other)) return 0;
       const [own, others] = [this.#propertiesOf(type), this.#propertiesOf(other)];
       let score = own.size === 0 || others.size === 0 ? 0.5 : 0;
       for (const [key, symbol] of own) {
@@ -331,21 +338,14 @@ class Comparison {
       else this.#compare(index.valueType, after.valueType, use, `${place}[]`);
     }
     for (const kind of [SignatureKind.Call, SignatureKind.Construct]) {
-      const after = checker.getSignaturesOfType(today, kind).filter((one) => this.#isCallable(one));
+      const after = checker.getSignaturesOfType(today, kind).filter(isCallable);
       const name = kind === SignatureKind.Call ? place : `${place}.constructor`;
-      for (const before of checker.getSignaturesOfType(old, kind).filter((one) => this.#isCallable(one))) {
+      for (const before of checker.getSignaturesOfType(old, kind).filter(isCallable)) {
         const partner = this.#overloadFor(before, after);
         if (partner === undefined) this.#report(name, 'removed', 'it can no longer be called');
         else this.#signatures(before, partner, use, name);
       }
     }
-  }
-
-  #isCallable(signature: Signature): boolean {
-    const node = signature.declaration?.kind === SyntaxKind.Constructor ? signature.declaration.resolve() : undefined;
-    if (node === undefined) return true;
-    const isHidden = 'modifierFlags' in node && (Number(node.modifierFlags) & ModifierFlags.Private) !== 0;
-    return !isHidden && !node.getSourceFile().text.slice(node.pos, node.end).includes('@internal');
   }
 
   /** Chooses the overload whose parameters are most like those of a released signature. */
