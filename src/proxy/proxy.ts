@@ -1,8 +1,7 @@
 // Opens the proxy's ports, which serve both gRPC and remoting clients. The gRPC service is loaded at the first
 // connection, to keep the start fast. In RocketMQ, see ProxyStartup, GrpcServer and MultiProtocolRemotingServer.
 
-import { once } from 'node:events';
-import { createServer, type Server, type Socket } from 'node:net';
+import type { Server, Socket } from 'node:net';
 import { tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import {
@@ -17,7 +16,15 @@ import {
   type SharedReporters,
 } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
-import { DescriptorReserve, Preamble, plainIp, TLS_HELLO, type Tls } from '../remoting/index.ts';
+import {
+  DescriptorReserve,
+  type Network,
+  Preamble,
+  plainIp,
+  systemNetwork,
+  TLS_HELLO,
+  type Tls,
+} from '../remoting/index.ts';
 import type { Brokers } from './brokers/brokers.ts';
 import { Dismissal } from './dismissal.ts';
 import { defaultProxyConfig, type ProxyConfig } from './proxy-config.ts';
@@ -45,6 +52,8 @@ export interface ProxyOptions extends BaseDependencies, SharedReporters {
    */
   readonly brokers: () => Promise<Brokers>;
   readonly random: Random;
+  /** @internal */
+  readonly network?: Network | undefined;
 }
 
 /** A remoting frame is shorter than 32 MiB, so its first byte is at most this. HTTP/2 begins with a letter. */
@@ -94,7 +103,7 @@ export class GrpcProxy {
   static async start(options: ProxyOptions): Promise<GrpcProxy> {
     const config = { ...defaultProxyConfig(), ...options.config };
     const tls = withOwnCertificate(options.tls ?? tlsOf(undefined, { ...options, fs: nodeFileSystem }), config);
-    const server = newServer();
+    const server = newServer(options);
     const port = await listen(server, options.host, options.port ?? config.grpcServerPort, options.logger);
     const { logger, findings, failStop } = ownerReporters(options);
     return new GrpcProxy(
@@ -108,7 +117,7 @@ export class GrpcProxy {
 
   /** Opens `remotingListenPort`, and returns the port. @throws GantryError PORT_TAKEN or ADDRESS */
   async openRemotingPort(): Promise<number> {
-    const server = newServer();
+    const server = newServer(this.#options);
     const port = await listen(server, this.#options.host, this.#config.remotingListenPort, this.#options.logger);
     this.#servers.push(server);
     server.on('connection', (socket) => this.#accept(socket, this.#config.enableRemotingLocalProxyGrpc));
@@ -263,12 +272,16 @@ function withOwnCertificate(tls: Tls, config: ProxyConfig): Tls {
 }
 
 /** Half-open connections are allowed, because a remoting client may end its side and still wait for answers. */
-function newServer(): Server {
-  return createServer({ allowHalfOpen: true, noDelay: true });
+function newServer({ network = systemNetwork }: ProxyOptions): Server {
+  // The proxy listens for the event `connection` once it exists.
+  return network.createServer({ allowHalfOpen: true, noDelay: true }, () => {});
 }
 
 async function listen(server: Server, host: string, port: number, logger: Logger): Promise<number> {
-  await once(server.listen({ host, port }), 'listening').catch((error: NodeJS.ErrnoException) => {
+  const listening = new Promise<void>((resolve, reject) =>
+    server.once('error', reject).listen({ host, port }, resolve),
+  );
+  await listening.catch((error: NodeJS.ErrnoException) => {
     const isTaken = error.code === 'EADDRINUSE';
     const text = isTaken ? `port ${port} is in use` : `cannot listen on ${host}:${port}: ${errorText(error)}`;
     throw new GantryError(isTaken ? 'PORT_TAKEN' : 'ADDRESS', text, { cause: error });

@@ -1,5 +1,5 @@
 // A test for each cell of the table in docs/concepts/guarantees.md: what an acknowledged message survives on a single
-// broker. What replicas add is tested in cluster/.
+// broker. The rows with replicas are in brokers/guarantees.test.ts.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -12,7 +12,6 @@ import { LOG, SmallStore } from './small-store.ts';
 const ROWS = [
   { row: 'async', settings: { flushDiskType: 'ASYNC_FLUSH' } },
   { row: 'sync', settings: { flushDiskType: 'SYNC_FLUSH' } },
-  { row: 'replicated', settings: { flushDiskType: 'SYNC_FLUSH', brokerRole: 'SYNC_MASTER' } },
 ] as const;
 
 /** Each seed gives another power cut, with its own choice of the unsynced bytes that are kept. */

@@ -4,7 +4,7 @@
 // is that slave's decision. The client watches for new masters, and the route is asked for again when a request fails,
 // so a new master is used moments after it has registered. RocketMQ's proxy waits for its next poll of the routes.
 
-import { ClientInstance, type SecurityOptions } from '../../client/index.ts';
+import { ClientInstance, type ClientOptions, type SecurityOptions } from '../../client/index.ts';
 import {
   type BaseDependencies,
   type Clock,
@@ -39,6 +39,8 @@ export interface ClusterReach extends BaseDependencies, SecurityOptions, SharedR
   /** Cached topics and groups are refreshed after this many ms. */
   readonly refreshMs: number;
   readonly random: Random;
+  /** A simulation passes its network, and the address that the proxy has in it. @internal */
+  readonly simulated?: Pick<ClientOptions, 'clientIp' | 'network'>;
 }
 
 /** Where a request goes. The topic's route gives the broker's addresses. */
@@ -102,6 +104,7 @@ export class Cluster {
         findings,
         failStop,
         pollNameServerIntervalMs: refreshMs,
+        ...reach.simulated,
       },
       { nameServers },
     );

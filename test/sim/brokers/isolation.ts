@@ -4,7 +4,18 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 
 const SOURCES = new URL('../../../src/', import.meta.url);
-const FOLDERS = ['auth', 'broker', 'bucket', 'client', 'controller', 'log-history', 'replication', 'store', 'tables'];
+const FOLDERS = [
+  'auth',
+  'broker',
+  'bucket',
+  'client',
+  'controller',
+  'log-history',
+  'proxy',
+  'replication',
+  'store',
+  'tables',
+];
 
 let loaded: Promise<unknown> | undefined;
 
@@ -18,7 +29,7 @@ function loadLazyModules(): Promise<unknown> {
       ([, path]) => new URL(path!, file).href,
     ),
   );
-  return Promise.all(lazy.map((url) => import(url)));
+  return Promise.all([...lazy, 'protobufjs'].map((url) => import(url)));
 }
 
 /** @throws what `run` throws, or the first rejection that nobody has handled meanwhile. */

@@ -184,7 +184,7 @@ export class SimulatedNetwork implements Wires {
         if (this.#listeners.has(`${ip}:${port}`))
           process.after(0, () => server.emit('error', systemError('EADDRINUSE')));
         else {
-          this.#listeners.set(`${ip}:${port}`, listener);
+          this.#listeners.set(`${ip}:${port}`, { ...listener, accept: (socket) => server.emit('connection', socket) });
           server.listening = true;
           process.after(0, rest.at(-1) as () => void);
         }
@@ -195,7 +195,7 @@ export class SimulatedNetwork implements Wires {
         if (done !== undefined) process.after(0, done);
       },
     });
-    return server as unknown as Server;
+    return server.on('connection', listener.accept) as unknown as Server;
   }
 }
 

@@ -20,6 +20,7 @@ const FEATURE_NAMES = [
   'batches',
   'queue locks',
   'quotas',
+  'proxy',
 ] as const;
 export type FeatureName = (typeof FEATURE_NAMES)[number];
 

@@ -60,6 +60,7 @@ export class SimulatedSocket extends EventEmitter {
   /** The segments that wait for a retransmission. */
   readonly #dropped: Segment[] = [];
   readonly #unread: Array<Buffer | 'FIN'> = [];
+  readonly #putBack: Buffer[] = [];
   /** The bytes that the kernel has taken, and the peer has not read. */
   #unreadByPeer = 0;
   #lastArrival = 0;
@@ -129,6 +130,12 @@ export class SimulatedSocket extends EventEmitter {
     this.#isPaused = false;
     this.#readSoon();
     return this;
+  }
+
+  /** Puts bytes back that were read. */
+  unshift(bytes: Buffer): void {
+    this.#putBack.unshift(bytes);
+    this.#readSoon();
   }
 
   setKeepAlive(isOn = false, idleMs = 0): this {
@@ -336,11 +343,12 @@ export class SimulatedSocket extends EventEmitter {
   }
 
   #readSoon(): void {
-    if (this.#isReadDue || !this.#isOpen || this.#isPaused || this.#unread.length === 0) return;
+    if (this.#isReadDue || !this.#isOpen || this.#isPaused || this.#unread.length + this.#putBack.length === 0) return;
     this.#isReadDue = true;
     this.process.after(0, () => {
       this.#isReadDue = false;
       const before = this.bytesRead;
+      while (!this.destroyed && !this.#isPaused && this.#putBack.length > 0) this.emit('data', this.#putBack.shift());
       while (!this.destroyed && !this.#isPaused && this.#unread.length > 0) this.#read(this.#unread.shift()!);
       this.peer!.#makeRoom(this.bytesRead - before);
     });

@@ -83,7 +83,11 @@ export async function createTopic(
   });
 }
 
-export async function createGroup({ operator }: World, groupName: string, config = {}): Promise<void> {
+export async function createGroup(
+  { operator }: Pick<World, 'operator'>,
+  groupName: string,
+  config = {},
+): Promise<void> {
   await operator.ask('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { groupName, ...config });
 }
 
@@ -129,7 +133,12 @@ export interface QueueContent {
  * Reads a whole queue, as a consumer does that follows the broker's corrections of its offset. Without the address of a
  * slave, it reads from the master.
  */
-export function readQueue(world: World, topic: string, queueId: number, slave?: string): Promise<QueueContent> {
+export function readQueue(
+  world: Pick<World, 'operator' | 'setUp'>,
+  topic: string,
+  queueId: number,
+  slave?: string,
+): Promise<QueueContent> {
   const { operator, setUp } = world;
   // A quota puts pulls off with empty answers.
   const maxIdle = setUp.features.includes('quotas') ? 50 : 3;

@@ -16,6 +16,7 @@ import { type Application, type Feature, isAtRisk, type World } from './feature.
 import { JavaTier } from './java-tier.ts';
 import { OrderedPops, Pops } from './pops.ts';
 import { Progress } from './progress.ts';
+import { Proxied } from './proxied.ts';
 import { QueueLocks } from './queue-locks.ts';
 import { Queues } from './queues.ts';
 import { Quotas } from './quotas.ts';
@@ -74,6 +75,7 @@ export class Model implements World {
       batches: [new Batches(this)],
       'queue locks': [new QueueLocks(this)],
       quotas: [new Quotas(this)],
+      proxy: this.setUp.features.includes('proxy') ? [new Proxied(this, cluster, around)] : [],
     };
     const drawn = this.setUp.features.flatMap((name) => features[name]);
     this.#features = [this.#queues, ...drawn, ...(this.setUp.hasTier ? [new JavaTier(this)] : [])];

@@ -1,0 +1,47 @@
+// The replicated rows of the table in docs/concepts/guarantees.md, and fencing.
+
+import assert from 'node:assert/strict';
+import { scenario } from './scenario.ts';
+
+for (const mode of ['pair', 'controller', 'dledger'] as const) {
+  scenario(`${mode}: acknowledged messages survive a crash of the master`, { mode }, async (s) => {
+    const master = await s.master();
+    const sent = await s.send(5);
+    master.end('kill');
+    master.start();
+    await s.healthy();
+    assert.deepEqual(await s.read(), sent);
+  });
+
+  scenario(`${mode}: acknowledged messages survive a power loss on every machine`, { mode }, async (s) => {
+    for (const broker of s.cluster.brokers) broker.diskMs = 20;
+    const sent = await s.send(5);
+    for (const server of s.cluster.servers) server.end('power cut');
+    for (const server of s.cluster.servers) server.start();
+    await s.healthy();
+    assert.deepEqual(await s.read(), sent);
+  });
+
+  scenario(`${mode}: acknowledged messages survive the loss of the master's disk`, { mode }, async (s) => {
+    const master = await s.master();
+    const sent = await s.send(5);
+    master.end('power cut');
+    master.replaceDisk();
+    master.start();
+    await s.healthy();
+    for (const broker of s.cluster.brokers) assert.deepEqual(await s.read(broker), sent);
+  });
+}
+
+for (const mode of ['controller', 'dledger'] as const) {
+  scenario(`${mode}: a master that is cut off acknowledges nothing, and follows its successor`, { mode }, async (s) => {
+    const [old, before] = [await s.master(), await s.send(2)];
+    const heal = s.network.separate([old], s.cluster.servers);
+    assert.equal(await s.trySend(), undefined);
+    const after = await s.send(2);
+    heal();
+    await s.healthy();
+    assert.notEqual((await s.master()).name, old.name);
+    assert.deepEqual(await s.read(old), [...before, ...after]);
+  });
+}
