@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { readBrokerSettings } from '../common/config/index.ts';
+import { loggedFinding } from '../common/findings.test.support.ts';
 import { encodeBatch } from '../message/index.ts';
 import { TRANS_HALF_TOPIC } from '../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
@@ -93,6 +94,7 @@ test('a record with an impossible queue offset is set aside, also at the next st
   assert.equal(slave.internals.store.appendRaw(0, log), undefined);
   await group.until(() => slave.internals.store.watermarks.dispatched === log.length);
   assert.equal(stored(slave), 3);
+  assert.match(loggedFinding(group.logger, 'record-set-aside'), /claims queue offset 2097152/);
   await slave.stop();
   const again = await group.start({}, {}, slave);
   await group.send(again);

@@ -16,7 +16,8 @@ function open(t: TestContext, entries: string[], network: LookupNetwork) {
   const findings = new StandingFindings(logger, clock);
   const list = new NameServerList(entries, { clock, logger, findings, network });
   t.after(() => list.stop());
-  return { clock, lines, list, findings: () => findings.list().map(({ severity }) => severity) };
+  const raised = () => findings.list().filter(({ id }) => id === 'name-servers-not-found');
+  return { clock, lines, list, findings: () => raised().map(({ severity }) => severity) };
 }
 
 /** A DNS that knows only the names in `names`. */

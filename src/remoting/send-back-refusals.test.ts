@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { loggedFinding } from '../common/findings.test.support.ts';
 import { CollectingLogger, FakeClock } from '../common/index.ts';
 import { RequestCode, ResponseCode } from './codes.ts';
 import { RawPeer, stop } from './raw-peer.test.support.ts';
@@ -39,5 +40,5 @@ test('a Go client gets no answer to a send-back that is refused, since it would 
     [3, 4],
   );
   assert.equal(server.inFlight, 0);
-  assert.match(logger.texts('warn')[0]!, /cannot return a failed message for a retry: read-only/);
+  assert.match(loggedFinding(logger, 'send-back-refused'), /cannot return a failed message for a retry: read-only/);
 });

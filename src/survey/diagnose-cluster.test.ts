@@ -376,3 +376,15 @@ test('a group without a master names the members that have every acknowledged me
   assert.doesNotMatch(await adviceWith(true), /must hear from/);
   assert.match(await adviceWith(true), /gives up the messages that only they had/);
 });
+
+test("a Java member is named beside one of Gantry's, but not among its own kind", async () => {
+  const survey = await new Scripted(CONTROLLED).survey();
+  const named = (members: readonly MemberState[]) =>
+    groupFindings(survey, members).find(({ id }) => id === 'member-copies-less')?.figures;
+  const report = { broker: { replication: { hasSnapshot: true } }, findings: [] as unknown };
+  assert.equal(named(survey.members), undefined);
+  assert.deepEqual(
+    named(survey.members.map((one) => (one.address === B ? one : ({ ...one, report } as MemberState)))),
+    { addresses: B },
+  );
+});

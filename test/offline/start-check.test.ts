@@ -8,7 +8,7 @@ import { checkMigration } from '../../src/cli/migration/migration-check.ts';
 import { diagnoseStore } from '../../src/cli/store/diagnosis.ts';
 import { nodeFileSystem } from '../../src/io/index.ts';
 import { StoreDirectory } from '../../src/offline/index.ts';
-import { MessageStore, PutResult } from '../../src/store/index.ts';
+import { MessageStore, PutResult, RESTORE_STATE } from '../../src/store/index.ts';
 import { putRequest } from '../../src/store/put/put-request.test.support.ts';
 import { fingerprint, flipInLog } from './stores.ts';
 
@@ -66,4 +66,24 @@ test('migrate --check loads the users as a start does, and stores none', async (
   );
   assert.match(await said(), /^warning .*white addresses are not migrated[^\n]*$/);
   assert.equal(nodeFileSystem.stat(`${root}/config/users`), undefined);
+});
+
+test('doctor reports a restore that has not ended, and nothing else about that store', async () => {
+  const root = await filledStore('half');
+  writeFileSync(`${root}/${RESTORE_STATE}`, '{}');
+  assert.deepEqual(
+    (await diagnoseStore(root, {})).map(({ id }) => id),
+    ['half-restored'],
+  );
+});
+
+test("doctor does not guess whether a DLedger member starts without that member's settings", async () => {
+  const root = `${base}/ledger`;
+  const ledger = { enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerSelfId: 'n0', dLegerPeers: 'n0-127.0.0.1:0' };
+  await (await MessageStore.open({ ...SIZES, ...ledger, storePathRootDir: root })).close();
+  const ids = (await diagnoseStore(root, {})).map(({ id }) => id);
+  assert.deepEqual(
+    ids.filter((id) => id.startsWith('start-')),
+    ['start-not-tried'],
+  );
 });

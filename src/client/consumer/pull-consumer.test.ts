@@ -26,6 +26,14 @@ async function rig(
   return { cluster, consumer };
 }
 
+/** Lets a periodic commit fall due, and returns the broker's offset once such a commit must have arrived. */
+async function offsetAfterInterval(cluster: FakeCluster, consumer: PullConsumer): Promise<number | undefined> {
+  cluster.clock.advance(10_000);
+  // A commit is written during the first round trip at the latest, and the second one follows it on the connection.
+  for (let trip = 0; trip < 2; trip++) await consumer.maxOffset(q0);
+  return cluster.broker.offsets.get('G@T@0');
+}
+
 test('poll hands out the messages of one queue at a time, in order, and the queues take turns', async (t) => {
   const { cluster, consumer } = await rig(t);
   for (const body of ['a0', 'a1', 'a2']) cluster.broker.append('T', 0, body);
@@ -85,9 +93,9 @@ test('what was handed out is committed by the next poll, not before', async (t) 
   for (const body of ['m0', 'm1', 'm2']) cluster.broker.append('T', 0, body);
   await consumer.assign([q0]);
   assert.equal((await consumer.poll(5000, 2)).length, 2);
-  cluster.clock.advance(5000);
-  assert.equal(cluster.broker.offsets.get('G@T@0'), undefined);
+  assert.equal(await offsetAfterInterval(cluster, consumer), undefined);
   assert.equal((await consumer.poll(5000, 2)).length, 1);
+  assert.equal(await offsetAfterInterval(cluster, consumer), 2);
   await consumer.close();
   assert.equal(cluster.broker.offsets.get('G@T@0'), 2);
 });
@@ -98,7 +106,7 @@ test('without autoCommit only commit saves, up to what was handed out', async (t
   await consumer.assign([q0]);
   await consumer.poll(5000, 1);
   await consumer.poll(5000, 1);
-  assert.equal(cluster.broker.offsets.get('G@T@0'), undefined);
+  assert.equal(await offsetAfterInterval(cluster, consumer), undefined);
   await consumer.commit();
   assert.equal(cluster.broker.offsets.get('G@T@0'), 2);
   assert.equal(await consumer.committed(q0), 2);

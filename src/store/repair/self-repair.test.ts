@@ -4,7 +4,9 @@ import { CollectingLogger, FakeClock, SeededRandom, StandingFindings } from '../
 import { until } from '../../common/until.test.support.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
+import { ConsumeQueueStore } from '../consume-queue/consume-queue-store.ts';
 import { IndexLayout } from '../index-file/index.ts';
+import { LostKeys } from '../index-file/lost-keys.ts';
 import { MessageStore } from '../message-store.ts';
 import { PutResult } from '../put/index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
@@ -514,6 +516,18 @@ test('the pass writes damaged units of a queue anew, and look-ups find keys that
   assert.deepEqual(readWhole(world.fs, queue), sound);
   assert.equal((await find()).length, 1);
   assert.deepEqual(world.figures.mended, { log: 0, queues: 4, index: 1 });
+});
+
+test('a unit that cannot be written, and a lost key for which there is no room, are reported', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  await world.open();
+  t.mock.method(ConsumeQueueStore.prototype, 'mendUnit', () => false);
+  t.mock.method(LostKeys.prototype, 'add', () => false);
+  flip(world.fs, `/s/consumequeue/T/0/${segmentName(0)}`, 10 * 20 + 6);
+  flip(world.fs, `/s/index/${world.fs.list('/s/index')[0]}`, new IndexLayout(50, 5000).unitPosition(1 + 2 * 77) + 11);
+  await world.pass();
+  assert.deepEqual(world.findings.sort(), ['index-damaged', 'queue-damaged']);
 });
 
 test('a block that the disk cannot read is written again', async (t) => {

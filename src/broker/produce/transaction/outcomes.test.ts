@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { loggedFinding } from '../../../common/findings.test.support.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import { COMMIT, type Half, ROLLBACK, World } from './transaction.test.support.ts';
 
@@ -15,6 +16,7 @@ async function restart(w: World): Promise<void> {
 function contradictions(w: World): string[] {
   const lines = w.broker.logger.texts('warn').flatMap((text) => /^half message .* was (.*)/.exec(text)?.[1] ?? []);
   assert.equal(w.broker.context.transactions.outcomes.contradictions, lines.length);
+  assert.equal(loggedFinding(w.broker.logger, 'transaction-contradicted') !== '', lines.length > 0);
   return lines;
 }
 

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { loggedFinding } from '../../../common/findings.test.support.ts';
 import { SeededRandom } from '../../../common/index.ts';
 import { buildSubscription } from '../../../filter/index.ts';
 import { decodeMessages } from '../../../message/index.ts';
@@ -194,7 +195,10 @@ test('after the grace period, messages are skipped, counted once, and logged', a
   for (let i = 0; i < 2; i++) assert.deepEqual(await one.read(0), ['a1', 4]);
   await w.pass(1000, 1000);
   assert.deepEqual(await difference(), { protectedMs: 0, skipped: 2 });
-  assert.match(w.broker.logger.texts('warn').join(), /^Group G has skipped 2 messages of T .* has "a", .* has "b"/);
+  assert.match(
+    loggedFinding(w.broker.logger, 'messages-skipped'),
+    /^Group G has skipped 2 messages of T .* has "a", .* has "b"/,
+  );
 });
 
 test('each member of a broadcasting group gets what it subscribes to, and waits for nobody', async () => {

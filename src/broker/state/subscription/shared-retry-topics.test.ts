@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { loggedFinding } from '../../../common/findings.test.support.ts';
 import { decodeMessages } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { Group, HOUR_MS, stored } from '../../cluster/replication/role/group.test.support.ts';
@@ -39,7 +40,7 @@ test('two popping groups and a pulling one that share a retry topic each get the
   assert.deepEqual(await readers.beginPulling(broker, 'pay_order_events', SHARED), ['of other']);
   const seenByTool = decodeMessages((await readers.pullAnswer(broker, 'TOOLS_CONSUMER', SHARED, 0)).body);
   assert.equal(seenByTool.length, 3);
-  assert.match(cluster.logger.texts().join('\n'), /groups pay and pay_order share the retry topic/);
+  assert.match(loggedFinding(cluster.logger, 'retry-topic-shared'), /groups pay and pay_order share the retry topic/);
 });
 
 test('a deleted group takes no retries of another with it, and its successor gets none of its own', async (t) => {

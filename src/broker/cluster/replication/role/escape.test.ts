@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { loggedFinding } from '../../../../common/findings.test.support.ts';
 import { sumBy } from '../../../../common/index.ts';
 import { recallHandleOf } from '../../../../message/index.ts';
 import { TIMER_TOPIC, TRANS_GROUP, TRANS_HALF_TOPIC } from '../../../../protocol/index.ts';
@@ -125,7 +126,7 @@ test('a master that copies back from an acting slave delivers the timed message 
   await readers.send(master, TOPIC, ['m'], 0, { TIMER_DELAY_SEC: '600' });
   await fail();
   cluster.aheadMs += HOUR_MS;
-  await cluster.until(() => cluster.logger.texts('warn').some((line) => line.includes('wait for the master')));
+  await cluster.until(() => loggedFinding(cluster.logger, 'message-not-taken').includes('wait for the master'));
   const back = await cluster.start(ACTING);
   await cluster.until(() => back.internals.role.isOnline);
   await readers.send(back, 'Later', ['m'], 0, { TIMER_DELAY_SEC: '5' });
