@@ -33,7 +33,7 @@ test('every footnote quotes the title of a test in the file that it names', () =
     const cited = Array.from(text.matchAll(/`(\S+\.test\.ts)`: ([^;]+)/g));
     assert.equal(cited.length === 0, UNTESTED.includes(name), name);
     for (const [, file, quotes] of cited) {
-      const titles = matches(read(file!), /\b(?:test|it)\(\s*(['"`].*)/g);
+      const titles = matches(read(file!), /\b(?:test|it|scenario)\(\s*(['"`].*)/g);
       const wanted = matches(quotes!, /"([^"]+)"/g);
       assert.ok(wanted.length > 0, name);
       for (const words of wanted) if (!titles.some((title) => title.includes(words))) missing.push(`${file}: ${words}`);

@@ -37,9 +37,16 @@ test('each finding has one runbook in src/common/runbooks.ts, and a description 
 });
 
 test('each finding is named by a test that raises it', () => {
-  const files = ['src', 'test'].flatMap((folder) => readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => `${folder}/${name}`));
-  const words = new Set(files.filter((path) => path.endsWith('.test.ts')).flatMap((path) => read(path).split(/[^a-z-]+/)));
-  assert.deepEqual(findingIds().filter((id) => !words.has(id)), []);
+  const files = ['src', 'test'].flatMap((folder) =>
+    readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => `${folder}/${name}`),
+  );
+  const words = new Set(
+    files.filter((path) => path.endsWith('.test.ts')).flatMap((path) => read(path).split(/[^a-z-]+/)),
+  );
+  assert.deepEqual(
+    findingIds().filter((id) => !words.has(id)),
+    [],
+  );
 });
 
 test('each finding has a Chinese name on the dashboard', () => {
