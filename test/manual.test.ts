@@ -185,7 +185,12 @@ test('every gantry command that a page names exists, with its options', () => {
 test("every setting or field of Gantry's own that a page names is in the source", () => {
   const name = /\b(gantry[A-Z]\w*|GANTRY_[A-Z_]+)/g;
   // Variables of the environment are also read by Compose, and by the programs that test Gantry.
-  const programs = [...SOURCES, 'compose.yaml', 'test/sim/brokers/scenario.ts', ...filesBelow('test/interop').filter((file) => file.endsWith('.ts'))];
+  const programs = [
+    ...SOURCES,
+    'compose.yaml',
+    'test/sim/brokers/scenario.ts',
+    ...filesBelow('test/interop').filter((file) => file.endsWith('.ts')),
+  ];
   const known = new Set(programs.flatMap((file) => matches(read(file), name)));
   checkAll(
     (page) => codeOf(page).flatMap((code) => matches(code, name)),

@@ -53,7 +53,7 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
   notCopied("operators' rollbacks", 'rollbacks'),
   fault(
     'a new slave links every copy of a long timer',
-    '../../timer/timer-queue',
+    '../../../produce/timer/timer-queue',
     '(known || this.#isRecovering)',
     'false',
   ),

@@ -53,3 +53,12 @@ scenario('a proxy keeps its client through a drop-out of its network', { mode: '
   assert.ok((await sendFor(s, client, 20_000)) > 20);
   assert.equal(client.connections, 1);
 });
+
+scenario(
+  'a proxy is no consumer of a missing group where groups are not created automatically',
+  { mode: 'single' },
+  async (s) => {
+    await clientOfTwoProxies(s);
+    assert.deepEqual(await s.operator.doctor(), []);
+  },
+);

@@ -3,7 +3,7 @@
 
 import { errorText } from '../../../common/index.ts';
 import { isTagType } from '../../../filter/index.ts';
-import { retryTopic } from '../../../protocol/index.ts';
+import { isSystemPullGroup, retryTopic } from '../../../protocol/index.ts';
 import { type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
 import { readObject, readText } from '../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
@@ -123,6 +123,8 @@ class ClientManageProcessor {
   /** Returns false if there is no such group and none may be made. */
   #registerConsumer(consumer: ConsumerData, client: ClientChannelInfo, keepSubscriptions: boolean): boolean {
     const { clock, config, topics, groups, consumers, traffic } = this.#context;
+    // A proxy announces itself in such a group, and reads nothing. Only a refused pull is worth a finding.
+    if (isSystemPullGroup(consumer.groupName) && groups.findOrDefault(consumer.groupName) === undefined) return false;
     const group = groups.findOrCreate(consumer.groupName);
     if (group === undefined) return false;
     const ordered = consumer.subscriptions.some((subscription) => topics.isOrderTopic(subscription.topic));
