@@ -4,7 +4,7 @@
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { posix } from 'node:path';
-import { withoutInternal } from './strip-internal.ts';
+import { withoutInternal, withoutPicksOf } from './strip-internal.ts';
 
 const BUFFER =
   'type Buffer = typeof globalThis extends { Buffer: { prototype: infer B extends Uint8Array } } ? B : Uint8Array;';
@@ -20,20 +20,29 @@ function withoutNode(text: string): string {
 
 const { dependencies } = JSON.parse(readFileSync('package.json', 'utf8'));
 const released = new Set(readFileSync('scripts/released-internals.txt', 'utf8').split(/\r?\n/));
+const stripped = new Set<string>();
+const isKept = (member: string): boolean => {
+  if (!released.has(member)) stripped.add(member);
+  return released.has(member);
+};
+const texts = new Map<string, string>();
 const entries = readdirSync('src/entry').map((name) => name.replace(/\.ts$/, ''));
 rmSync('dist/types', { recursive: true, force: true });
 // The set grows while it is walked.
 const needed = new Set(entries.map((name) => `entry/${name}`));
 for (const name of needed) {
-  const text = withoutInternal(readFileSync(`dist/src/${name}.d.ts`, 'utf8'), (member) => released.has(member));
+  const text = withoutInternal(readFileSync(`dist/src/${name}.d.ts`, 'utf8'), isKept);
   for (const [, specifier = ''] of codeOf(text).matchAll(IMPORT)) {
     if (specifier.startsWith('.')) needed.add(posix.join(name, '..', specifier.replace(/\.[jt]s$/, '')));
     else if (!specifier.startsWith('node:') && !(specifier in dependencies)) {
       throw new Error(`the declarations of src/${name}.ts import ${specifier}, which users don't have`);
     }
   }
+  texts.set(name, text);
+}
+for (const [name, text] of texts) {
   mkdirSync(posix.dirname(`dist/types/${name}`), { recursive: true });
-  writeFileSync(`dist/types/${name}.d.ts`, withoutNode(text));
+  writeFileSync(`dist/types/${name}.d.ts`, withoutNode(withoutPicksOf(text, stripped)));
 }
 writeFileSync('dist/types/package.json', '{ "type": "commonjs" }\n');
 for (const name of entries) writeFileSync(`dist/lib/${name}.d.ts`, `export * from '../types/entry/${name}.js';\n`);

@@ -17,3 +17,11 @@ export function withoutInternal(text: string, isKept: (name: string) => boolean)
     return name === 'constructor' ? `${indent}protected constructor();\n` : '';
   });
 }
+
+/** Takes the members that were stripped out of each `Pick`, which would not compile with them. */
+export function withoutPicksOf(text: string, stripped: ReadonlySet<string>): string {
+  return text.replaceAll(/\bPick<(\w+), ('\w+'(?: \| '\w+')*)>/g, (_, owner: string, keys: string) => {
+    const kept = keys.split(' | ').filter((key) => !stripped.has(`${owner}.${key.slice(1, -1)}`));
+    return `Pick<${owner}, ${kept.join(' | ') || 'never'}>`;
+  });
+}

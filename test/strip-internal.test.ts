@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withoutInternal } from '../scripts/strip-internal.ts';
+import { withoutInternal, withoutPicksOf } from '../scripts/strip-internal.ts';
 
 const KEPT = `export declare class A {
     /** Public. */
@@ -21,4 +21,9 @@ const INTERNAL = `    /**
 test('new internal members leave the declarations, and released ones stay', () => {
   const stripped = withoutInternal(`${KEPT}${INTERNAL}    last: string;\n}\n`, (name) => name === 'A.released');
   assert.equal(stripped, `${KEPT}    protected constructor();\n    last: string;\n}\n`);
+});
+
+test('a stripped member is no longer picked', () => {
+  const text = "Pick<A, 'one' | 'two'> & Pick<A, 'two'> & Pick<B, 'two'>";
+  assert.equal(withoutPicksOf(text, new Set(['A.two'])), "Pick<A, 'one'> & Pick<A, never> & Pick<B, 'two'>");
 });

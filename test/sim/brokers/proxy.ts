@@ -22,7 +22,13 @@ export function proxyMachine(cluster: Cluster, around: Surroundings, at = 0): Ma
       from: 'the set-up',
     }));
     const settings = readBrokerSettings({ overrides });
-    const shared = { clock, failStop, logger, random, config: { grpcClientConsumerMinLongPollingTimeoutMillis: POLL_MS } };
+    const shared = {
+      clock,
+      failStop,
+      logger,
+      random,
+      config: { grpcClientConsumerMinLongPollingTimeoutMillis: POLL_MS },
+    };
     const brokers = () =>
       clusterBrokers({
         ...shared,
