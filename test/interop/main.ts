@@ -13,7 +13,7 @@ import type { SystemKind } from './system.ts';
 import { type Need, prepareTools, withJavaProxy } from './toolchain.ts';
 
 const USAGE = `usage: npm run test:interop -- [options] [PART OF A SCENARIO NAME…]
-  --smoke        one scenario for each real client, and one for the Java broker
+  --smoke        each real client, each kind of message, and the Java broker, briefly
   --long         adds the suites that take minutes
   --only-long    runs those alone
   --list         names the scenarios

@@ -1,7 +1,7 @@
 // Installs the packed package with npm, pnpm and Yarn, and uses it in each project as the manual says: as a command, in
 // Jest and Vitest, in a bundle, and in NestJS. It needs a registry, and takes the newest release of each tool.
 //
-//   npm run tool-chains [-- WORD…]    the checks whose name contains a word, such as `yarn` or `bundle`
+//   npm run tool-chains [-- WORD…]    the checks whose name has a word, such as `yarn`, `bundle` or `npm-jest`
 
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -170,7 +170,7 @@ for (const manager of Object.keys(MANAGERS)) {
   let project: Promise<Project> | undefined;
   for (const [name, check] of Object.entries(manager === 'npm' ? { ...CHECKS, nest } : CHECKS)) {
     const title = `${manager}-${name}`;
-    if (words.length > 0 && !words.some((word) => title.includes(word))) continue;
+    if (words.length > 0 && !words.some((word) => `-${title}`.includes(`-${word}`))) continue;
     project ??= new Project(manager).create(tarball);
     const failure = await project.then(check).catch((error: Error) => error);
     counts[failure === undefined ? 'passed' : 'failed']++;

@@ -62,7 +62,10 @@ import { topicKinds } from './topic-kinds.ts';
 import { transactions } from './transactions.ts';
 import { wire } from './wire.ts';
 
-/** What `--smoke` runs: a producer and a consumer of each real client, and a store that goes from Java to Gantry and back. */
+/**
+ * What `--smoke` runs: a producer and a consumer of each real client, transactions, order and delays over both
+ * protocols, a group with a Java member, and a store that goes from Java to Gantry and back.
+ */
 export const SMOKE: readonly string[] = [
   'round-trip/Java writes, Gantry appends, Java reads',
   'java-consumer/push in cluster mode',
@@ -72,6 +75,13 @@ export const SMOKE: readonly string[] = [
   'grpc-go/normal messages',
   'grpc-python/normal messages',
   'grpc-node/normal messages',
+  'transactions/commit, rollback, and unknown that a check ends',
+  'java-consumer/orderly: every queue in order',
+  'java-producer/a message with a delay level',
+  'grpc-java/transactions',
+  'grpc-java/messages in order',
+  'grpc-java/delayed messages',
+  'replication/a Java slave copies the log of a Gantry master',
 ];
 
 export const suites: readonly Suite[] = [
