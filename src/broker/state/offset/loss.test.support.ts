@@ -1,7 +1,7 @@
 // Clients and disks for the tests of queues that lose their ends.
 
 import type { TestContext } from 'node:test';
-import { type StandingFinding, silentLogger, systemClock } from '../../../common/index.ts';
+import { type StandingFinding, silentLogger } from '../../../common/index.ts';
 import type { MemoryFileSystem } from '../../../io/index.ts';
 import {
   type ExtFields,
@@ -13,6 +13,7 @@ import {
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { Broker } from '../../broker.ts';
 import { GROUP, Group, HOUR_MS, TOPIC } from '../../cluster/replication/role/group.test.support.ts';
+import { hostOf } from '../../cluster/replication/role/host.test.support.ts';
 
 export const ASYNC = { flushDiskType: 'ASYNC_FLUSH' } as const;
 export const QUEUE: { consumerGroup: string; topic: string; queueId: number } = {
@@ -42,7 +43,7 @@ export async function connect(
   clientID?: string,
   messageModel = 'BROADCASTING',
 ): Promise<Client> {
-  const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+  const client = new RemotingClient({ ...hostOf(t).deps, logger: silentLogger });
   t.after(() => client.close());
   const ask = (code: number, ext: ExtFields, body: Uint8Array | null = null) =>
     client.invoke(address, code, ext, body, HOUR_MS);

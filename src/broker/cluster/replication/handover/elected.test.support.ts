@@ -1,14 +1,15 @@
-// Groups whose master is elected, on real sockets and disks in memory.
+// Groups whose master is elected, on disks in memory.
 
 import type { TestContext } from 'node:test';
 import { readNamesrvSettings } from '../../../../common/config/index.ts';
-import { onlyLogging, silentLogger, systemClock, systemRandom } from '../../../../common/index.ts';
+import { onlyLogging, silentLogger } from '../../../../common/index.ts';
 import { Controller } from '../../../../controller/index.ts';
-import { MemoryFileSystem } from '../../../../io/index.ts';
+import type { MemoryFileSystem } from '../../../../io/index.ts';
 import { type ExtFields, RemotingServer, RequestCode } from '../../../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../../../store/index.ts';
 import type { Broker } from '../../../broker.ts';
 import type { Group } from '../role/group.test.support.ts';
+import { hostOf } from '../role/host.test.support.ts';
 import type { HandoverState } from './types.ts';
 
 /** A loaded machine must not make a handover give up. */
@@ -30,11 +31,13 @@ export async function controlledGroup(
   controllerSettings = '',
 ): Promise<(before?: Broker) => Promise<Broker>> {
   const text = `controllerDLegerSelfId=n0\ncontrollerDLegerPeers=n0-127.0.0.1:0\n${controllerSettings}`;
-  const fs = new MemoryFileSystem({ clock: systemClock });
+  const fs = group.newDisk();
+  const { clock, network, random } = hostOf(t).deps;
   const controller = await Controller.start({
     settings: readNamesrvSettings({ file: { path: 'controller.conf', text } }),
     storePath: '/controller',
-    deps: { fs, clock: systemClock, ...onlyLogging(group.logger), random: systemRandom },
+    network,
+    deps: { fs, clock, ...onlyLogging(group.logger), random },
   });
   t.after(() => controller.stop());
   return async (before) => {
@@ -53,7 +56,7 @@ export async function ledgerGroup(
   settings: Partial<MessageStoreConfig> = {},
 ): Promise<Broker[]> {
   // Each port stays taken until its broker needs it.
-  const holders = [0, 1, 2].map(() => new RemotingServer({ clock: systemClock, logger: silentLogger }));
+  const holders = [0, 1, 2].map(() => new RemotingServer({ ...hostOf(t).deps, logger: silentLogger }));
   t.after(() => Promise.all(holders.map((holder) => holder.close(0))));
   const ports = await Promise.all(holders.map((holder) => holder.listen('127.0.0.1', 0)));
   const dLegerPeers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';');

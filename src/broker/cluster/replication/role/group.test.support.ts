@@ -1,12 +1,11 @@
-// Brokers of a group with a name server, on real sockets and disks in memory. Messages become due only when a test
-// raises `aheadMs`; connections and heartbeats run on the real clock.
+// Brokers of a group with a name server, on disks in memory. Messages become due only when a test raises `aheadMs`;
+// connections and heartbeats run on the clock of the test's host.
 
 import type { TestContext } from 'node:test';
 import { innerCredentials, tlsOf } from '../../../../auth/index.ts';
 import { MemoryBucket } from '../../../../bucket/target/memory-bucket.test.support.ts';
 import type { Settings } from '../../../../common/config/index.ts';
-import { type Clock, CollectingLogger, onlyLogging, systemClock } from '../../../../common/index.ts';
-import { until } from '../../../../common/until.test.support.ts';
+import { type Clock, CollectingLogger, onlyLogging } from '../../../../common/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { propertiesTextInJavaOrder } from '../../../../message/index.ts';
 import { NameServer } from '../../../../namesrv/index.ts';
@@ -20,6 +19,7 @@ import {
 import type { MessageStoreConfig } from '../../../../store/index.ts';
 import type { BrokerConfig } from '../../../base/broker-config.ts';
 import { Broker } from '../../../broker.ts';
+import { type Host, hostOf } from './host.test.support.ts';
 
 export const TOPIC = 'T';
 export const GROUP = 'G';
@@ -64,12 +64,14 @@ export class Group {
   skippedMs = 0;
   /** The brokers that have gantryBucket share this bucket, each through a client of its own. */
   readonly bucket: MemoryBucket = new MemoryBucket();
+  readonly peerClock: Clock;
+  readonly #host: Host;
   readonly #clock: Clock = {
-    now: () => systemClock.now() + this.aheadMs,
-    monotonic: () => systemClock.monotonic() + this.skippedMs,
-    after: (ms, run) => systemClock.after(ms, run),
-    every: (ms, run) => systemClock.every(ms, run),
-    soon: (run) => systemClock.soon(run),
+    now: () => this.peerClock.now() + this.aheadMs,
+    monotonic: () => this.peerClock.monotonic() + this.skippedMs,
+    after: (ms, run) => this.peerClock.after(ms, run),
+    every: (ms, run) => this.peerClock.every(ms, run),
+    soon: (run) => this.peerClock.soon(run),
   };
   readonly #client: RemotingClient;
   readonly #settings: Settings | undefined;
@@ -78,9 +80,11 @@ export class Group {
 
   constructor(t: TestContext, settings?: Settings) {
     this.#settings = settings;
-    const deps = { fs: new MemoryFileSystem({ clock: systemClock }), clock: systemClock, ...onlyLogging(this.logger) };
+    this.#host = hostOf(t);
+    this.peerClock = this.#host.deps.clock;
+    const deps = { ...this.#host.deps, fs: this.newDisk(), ...onlyLogging(this.logger) };
     this.#client = new RemotingClient({
-      clock: systemClock,
+      ...this.#host.deps,
       logger: this.logger,
       credentials: innerCredentials(settings),
       tls: tlsOf(settings, deps),
@@ -91,6 +95,10 @@ export class Group {
       await Promise.all(this.#brokers.map((broker) => broker.stop()));
       await (await this.#nameServer).stop();
     });
+  }
+
+  newDisk(): MemoryFileSystem {
+    return new MemoryFileSystem({ clock: this.peerClock });
   }
 
   async namesrvAddr(): Promise<string> {
@@ -104,7 +112,7 @@ export class Group {
     before?: { readonly internals: Pick<Broker['internals'], 'fs'> },
   ): Promise<Broker> {
     const bucket = new MemoryBucket(this.bucket.objects);
-    const fs = before?.internals.fs ?? new MemoryFileSystem({ clock: systemClock });
+    const fs = before?.internals.fs ?? this.newDisk();
     const broker = await Broker.start({
       config: { ...QUICK, ...config },
       ...(this.#settings && { settings: this.#settings }),
@@ -112,7 +120,7 @@ export class Group {
       namesrvAddrs: (await this.#nameServer).address,
       host: '127.0.0.1',
       haPort: 0,
-      deps: { fs, bucket, clock: this.#clock, peerClock: systemClock, logger: this.logger },
+      deps: { ...this.#host.deps, fs, bucket, clock: this.#clock, peerClock: this.peerClock, logger: this.logger },
     });
     this.#brokers.push(broker);
     return broker;
@@ -127,7 +135,7 @@ export class Group {
 
   async until(condition: () => boolean | Promise<boolean>): Promise<void> {
     const what = (): string => `${condition}\n${JSON.stringify(this.logger.lines.slice(-20), null, 1)}`;
-    await until(condition, { what, limitMs: LIMIT_MS, everyMs: 5 });
+    await this.#host.until(condition, { what, limitMs: LIMIT_MS });
   }
 
   /** Lets `slave` get only the log. The returned function ends that, and waits until it has copied the rest. */
@@ -139,7 +147,7 @@ export class Group {
     });
     await this.until(() => !slave.internals.role.hasMaster);
     return () => {
-      const since = systemClock.monotonic();
+      const since = this.peerClock.monotonic();
       isHeld = false;
       return this.until(() => slave.internals.role.hasCopiedSince(since));
     };
@@ -183,7 +191,7 @@ export class Group {
       ...queue,
       invisibleTime: HOUR_MS,
       pollTime: LIMIT_MS,
-      bornTime: systemClock.now(),
+      bornTime: this.peerClock.now(),
     });
   }
 }

@@ -1,12 +1,13 @@
 // A DLedger leader whose majority is late answers with an error, but the record stays in its log and takes effect.
 
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
-import { decodeOffsetMessageId, propertiesText, SysFlag } from '../../../message/index.ts';
-import { TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
-import { type ExtFields, RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { ledgerGroup } from '../../cluster/replication/handover/elected.test.support.ts';
-import { Group, HOUR_MS, stored, TOPIC } from '../../cluster/replication/role/group.test.support.ts';
+import type { TestContext } from 'node:test';
+import { ledgerGroup } from '../../../src/broker/cluster/replication/handover/elected.test.support.ts';
+import { Group, HOUR_MS, stored, TOPIC } from '../../../src/broker/cluster/replication/role/group.test.support.ts';
+import { decodeOffsetMessageId, propertiesText, SysFlag } from '../../../src/message/index.ts';
+import { TRANS_HALF_TOPIC } from '../../../src/protocol/index.ts';
+import { type ExtFields, RequestCode, ResponseCode } from '../../../src/remoting/index.ts';
+import { test } from './simulated-host.ts';
 
 /** Starts three members. Their topic has one message. */
 async function start(t: TestContext) {
@@ -24,7 +25,7 @@ async function start(t: TestContext) {
       ...queue,
       sysFlag,
       flag: 0,
-      bornTimestamp: Date.now(),
+      bornTimestamp: group.peerClock.now(),
       properties,
     });
     assert.equal(answer.code, ResponseCode.SUCCESS);

@@ -1,23 +1,23 @@
 // DLedger does not replicate the CommitLog from before an upgrade in place, so a member with a new disk lacks it.
 
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
+import type { TestContext } from 'node:test';
 import {
   controlledPair,
   handOver,
   ledgerGroup,
   PATIENT,
   stateOf,
-} from '../src/broker/cluster/replication/handover/elected.test.support.ts';
-import { Group, HOUR_MS, stored } from '../src/broker/cluster/replication/role/group.test.support.ts';
-import type { Broker } from '../src/broker/index.ts';
-import { systemClock } from '../src/common/index.ts';
-import { MemoryFileSystem } from '../src/io/index.ts';
-import { RequestCode, ResponseCode } from '../src/remoting/index.ts';
-import { backupOf, restore } from './sim/cluster/backup.ts';
+} from '../../../src/broker/cluster/replication/handover/elected.test.support.ts';
+import { Group, HOUR_MS, stored } from '../../../src/broker/cluster/replication/role/group.test.support.ts';
+import type { Broker } from '../../../src/broker/index.ts';
+import { MemoryFileSystem } from '../../../src/io/index.ts';
+import { RequestCode, ResponseCode } from '../../../src/remoting/index.ts';
+import { backupOf, restore } from '../cluster/backup.ts';
+import { test } from './simulated-host.ts';
 
 function diskWith(source: Broker, folder: string): MemoryFileSystem {
-  const fs = new MemoryFileSystem({ clock: systemClock });
+  const fs = new MemoryFileSystem({ clock: source.internals.peerClock });
   restore(fs, backupOf(source.internals.fs as MemoryFileSystem, folder), 'copy', '/store');
   return fs;
 }

@@ -1,13 +1,20 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { GantryError, systemClock } from '../../../../common/index.ts';
-import { MemoryFileSystem, writeWhole } from '../../../../io/index.ts';
-import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
-import type { Broker } from '../../../broker.ts';
-import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
-import { PeerBroker } from '../role/peer-broker.ts';
-import { Role } from '../role/role.ts';
-import { PrimaryState } from './primary-state.ts';
+import type { Broker } from '../../../src/broker/broker.ts';
+import {
+  GROUP,
+  Group,
+  HOUR_MS,
+  offsetOf,
+  stored,
+  TOPIC,
+} from '../../../src/broker/cluster/replication/role/group.test.support.ts';
+import { PeerBroker } from '../../../src/broker/cluster/replication/role/peer-broker.ts';
+import { Role } from '../../../src/broker/cluster/replication/role/role.ts';
+import { PrimaryState } from '../../../src/broker/cluster/replication/state/primary-state.ts';
+import { GantryError } from '../../../src/common/index.ts';
+import { type MemoryFileSystem, writeWhole } from '../../../src/io/index.ts';
+import { RequestCode, ResponseCode } from '../../../src/remoting/index.ts';
+import { test } from './simulated-host.ts';
 
 const SYNC = { brokerRole: 'SYNC_MASTER', inSyncReplicas: 2, mappedFileSizeCommitLog: 4096 } as const;
 const SLAVE = { brokerRole: 'SLAVE', mappedFileSizeCommitLog: 4096 } as const;
@@ -48,7 +55,7 @@ async function expectWhole(group: Group, master: Broker, slave: Broker): Promise
 test('a master on an empty disk copies log, topics and progress back from its slave', async (t) => {
   const group = new Group(t);
   const { slave } = await afterBackup(group);
-  const empty = onDisk(new MemoryFileSystem({ clock: systemClock }));
+  const empty = onDisk(group.newDisk());
   await expectWhole(group, await group.start({}, SYNC, empty), slave);
 });
 
@@ -57,7 +64,7 @@ test('a master on an empty disk waits for a registered slave whose answer times 
   const { slave } = await afterBackup(group);
   const timeOut = () => Promise.reject(new GantryError('REMOTING_TIMEOUT', 'too slow'));
   t.mock.method(PeerBroker.prototype, 'ask', timeOut);
-  const master = await group.start({}, SYNC, onDisk(new MemoryFileSystem({ clock: systemClock })));
+  const master = await group.start({}, SYNC, onDisk(group.newDisk()));
   assert.equal(master.internals.role.isOnline, false);
   await slave.stop();
   t.mock.restoreAll();
@@ -80,7 +87,7 @@ for (const brokerRole of ['SYNC_MASTER', 'ASYNC_MASTER'] as const) {
     const group = new Group(t);
     const { slave } = await afterBackup(group);
     await slave.stop();
-    const master = await group.start({}, { ...SYNC, brokerRole }, onDisk(new MemoryFileSystem({ clock: systemClock })));
+    const master = await group.start({}, { ...SYNC, brokerRole }, onDisk(group.newDisk()));
     assert.equal(master.internals.role.isOnline, false);
     await expectWhole(group, master, await group.start({ brokerId: 1 }, SLAVE, slave));
   });
@@ -90,7 +97,7 @@ test('a master whose copy back was interrupted waits for its slave, even if no n
   const group = new Group(t);
   const { slave } = await afterBackup(group);
   t.mock.method(PrimaryState.prototype, 'adoptProgress', () => Promise.reject(new Error('interrupted')));
-  const first = await group.start({}, SYNC, onDisk(new MemoryFileSystem({ clock: systemClock })));
+  const first = await group.start({}, SYNC, onDisk(group.newDisk()));
   await group.until(() => stored(first) === 40);
   await Promise.all([first.stop(), slave.stop()]);
   t.mock.restoreAll();
@@ -172,7 +179,7 @@ async function afterLostTail(group: Group, committed?: number) {
   await group.pull(master, 1);
   for (let n = 0; n < 2; n++) await group.send(master);
   if (committed !== undefined) await commit(group, master, committed);
-  const since = systemClock.monotonic();
+  const since = group.peerClock.monotonic();
   await group.until(() => first.internals.role.hasCopiedSince(since));
   await first.stop();
   for (let n = 0; n < 2; n++) await group.send(master);
@@ -246,7 +253,7 @@ test('the slave also moves back a consumer that had read what its master lost', 
   const master = await group.start({}, SYNC);
   await group.until(() => master.internals.role.isActive && slave.internals.role.hasMaster);
   for (let n = 0; n < 4; n++) await group.send(master);
-  const since = systemClock.monotonic();
+  const since = group.peerClock.monotonic();
   await group.until(() => slave.internals.role.hasCopiedSince(since));
   assert.deepEqual(await pulled(group, slave, 5), [ResponseCode.PULL_OFFSET_MOVED, 2]);
 });
@@ -289,7 +296,7 @@ async function restartAndSend(group: Group, first: Broker, slave: Broker, count:
   const master = await group.start({}, SYNC, first);
   const { role } = slave.internals;
   await group.until(() => role.masterAddr === master.address && role.hasMaster);
-  const since = systemClock.monotonic();
+  const since = group.peerClock.monotonic();
   await group.until(() => role.hasCopiedSince(since));
   for (let n = 0; n < count; n++) assert.equal(await group.send(master), ResponseCode.SUCCESS);
   return master;
@@ -341,7 +348,7 @@ for (const does of ['has lost nothing', 'seeks after a graceful stop', 'seeks lo
 test('a second copy back keeps the limit of a consumer that has not pulled since the first', async (t) => {
   const group = new Group(t);
   const { slave } = await afterLostTail(group, 2);
-  const empty = () => onDisk(new MemoryFileSystem({ clock: systemClock }));
+  const empty = () => onDisk(group.newDisk());
   await (await restartAndSend(group, empty(), slave, 4)).stop();
   const master = await restartAndSend(group, empty(), slave, 0);
   assert.deepEqual(await pulled(group, master, 5), [ResponseCode.PULL_OFFSET_MOVED, 2]);

@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
-import { readBrokerSettings } from '../../../../common/config/index.ts';
-import { silentLogger, systemClock } from '../../../../common/index.ts';
+import type { TestContext } from 'node:test';
+import type { Broker } from '../../../src/broker/broker.ts';
+import { Group, HOUR_MS, stored } from '../../../src/broker/cluster/replication/role/group.test.support.ts';
+import { hostOf } from '../../../src/broker/cluster/replication/role/host.test.support.ts';
+import { replicationState } from '../../../src/broker/operate/diagnosis/replication.ts';
+import { readBrokerSettings } from '../../../src/common/config/index.ts';
+import { silentLogger } from '../../../src/common/index.ts';
 import {
   MASTER_ID,
   parseJson,
@@ -9,10 +13,8 @@ import {
   RemotingServer,
   RequestCode,
   ResponseCode,
-} from '../../../../remoting/index.ts';
-import type { Broker } from '../../../broker.ts';
-import { replicationState } from '../../../operate/diagnosis/replication.ts';
-import { Group, HOUR_MS, stored } from './group.test.support.ts';
+} from '../../../src/remoting/index.ts';
+import { test } from './simulated-host.ts';
 
 test('the next leader has the topic, and delivers the delayed and timed messages of the last', (t) =>
   failOver(t, false));
@@ -26,7 +28,7 @@ async function startMembers(
   prepare?: (broker: Broker) => void,
 ): Promise<Broker[]> {
   // Each port stays taken until its broker needs it.
-  const holders = [0, 1, 2].map(() => new RemotingServer({ clock: systemClock, logger: silentLogger }));
+  const holders = [0, 1, 2].map(() => new RemotingServer({ ...hostOf(t).deps, logger: silentLogger }));
   t.after(() => Promise.all(holders.map((holder) => holder.close(0))));
   const ports = await Promise.all(holders.map((holder) => holder.listen('127.0.0.1', 0)));
   const dLegerPeers = ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';');
@@ -56,7 +58,7 @@ test('a leader whose promotion has failed tries again', async (t) => {
 test('a leader that has lost its majority withdraws its route as master', async (t) => {
   const group = new Group(t);
   const brokers = await startMembers(t, group, {});
-  const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+  const client = new RemotingClient({ ...hostOf(t).deps, logger: silentLogger });
   t.after(() => client.close());
   const routedMaster = async (): Promise<string | undefined> => {
     const { body } = await client.invoke(

@@ -1,12 +1,13 @@
 // Which elections count as a loss, so that a consumer which had read more than the new master has is moved back.
 
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
-import type { MemoryFileSystem } from '../../../io/index.ts';
-import type { Broker } from '../../broker.ts';
-import { controlledGroup, ledgerGroup } from '../../cluster/replication/handover/elected.test.support.ts';
-import { Group, stored } from '../../cluster/replication/role/group.test.support.ts';
-import { committing, connect } from './loss.test.support.ts';
+import type { TestContext } from 'node:test';
+import type { Broker } from '../../../src/broker/broker.ts';
+import { controlledGroup, ledgerGroup } from '../../../src/broker/cluster/replication/handover/elected.test.support.ts';
+import { Group, stored } from '../../../src/broker/cluster/replication/role/group.test.support.ts';
+import { committing, connect } from '../../../src/broker/state/offset/loss.test.support.ts';
+import type { MemoryFileSystem } from '../../../src/io/index.ts';
+import { test } from './simulated-host.ts';
 
 const NO_WAIT = { allAckInSyncStateSet: false, minInSyncReplicas: 1 };
 
