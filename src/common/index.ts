@@ -106,3 +106,4 @@ export { InTurns, TimeSlice } from './time-slice.ts';
 export { bytesText, countOf, countText, durationText, listText, percentText, rateText, timeText } from './units.ts';
 export { BUILD, type Build, buildText } from './version.ts';
 export { endsWithin, nextTurn, pause, promised, Waiter, waitFor, within } from './wait.ts';
+export { isFarSlower, Latencies } from './latencies.ts';

@@ -5,6 +5,7 @@
 // broker says so in its heartbeats until it has caught up with a master. During that time it can be elected only after
 // its log has been compared with the others'. This is unlike RocketMQ, which elects the first member that returns.
 
+import { isFarSlower } from '../common/index.ts';
 import { electable, yieldAfterMs } from './eligible.ts';
 import type { Liveness } from './liveness.ts';
 import type { BrokerHeartbeat } from './protocol.ts';
@@ -120,13 +121,19 @@ export class Candidates {
   }
 
   /**
-   * Returns the replica that takes over from a living master whose disk is full or has failed. It must have the
-   * master's whole log.
+   * Returns the replica that takes over from a living master whose disk is full, has failed, or hangs. It must have all
+   * that the master may have acknowledged. Unless enough replicas are better off to take sends, the roles stay.
    */
   get relief(): number | undefined {
     const master = this.#alive.find(({ brokerId }) => brokerId === this.#set.masterBrokerId);
     if (master === undefined || !isUnfit(master)) return undefined;
-    return this.#inSync.find((one) => isCurrent(one) && !isUnfit(one) && one.maxOffset >= master.maxOffset)?.brokerId;
+    const { confirmOffset, gantryMinInSync = 1, gantryStalledMs, maxOffset } = master;
+    const isBetterOff = (one: BrokerHeartbeat): boolean =>
+      !isUnfit(one) && (gantryStalledMs === undefined || isFarSlower(gantryStalledMs, one.gantryDiskMs ?? 0));
+    if (this.#alive.filter(isBetterOff).length < gantryMinInSync) return undefined;
+    // While syncs hang, the log still grows by messages that are never acknowledged.
+    const needed = gantryStalledMs === undefined ? maxOffset : confirmOffset;
+    return this.#inSync.find((one) => isCurrent(one) && isBetterOff(one) && one.maxOffset >= needed)?.brokerId;
   }
 
   /**

@@ -152,7 +152,7 @@ export class ControllerCore {
 
   #refuseRival(brokerName: string, claim: Claim): Decision | undefined {
     const { brokerId } = claim;
-    const holder = this.liveness.latest(brokerName, brokerId);
+    const holder = this.liveness.holder(brokerName, brokerId, claim.brokerAddress);
     if (holder === undefined || !losesTo(holder, claim, this.#addressOf(brokerName, brokerId))) return undefined;
     this.#rivals.add(brokerName, claim, holder.brokerAddr);
     const remark = `id ${brokerId} of ${brokerName} belongs to the broker at ${holder.brokerAddr}, whose heartbeats have not ended`;

@@ -22,6 +22,7 @@ import {
   addressText,
   type Channel,
   clientOptionsOf,
+  confirmExit,
   type Network,
   RemotingClient,
   RemotingServer,
@@ -41,6 +42,7 @@ import type { ControllerEvents, ControllerFigures, ElectionResult } from './figu
 import { ELECTION_TICKS, GroupMember } from './group-member.ts';
 import { checkMembers, folderOf, type GroupPlan, planGroup } from './group-plan.ts';
 import { importJavaLog } from './java-log.ts';
+import type { Suspect } from './liveness.ts';
 import type { ControllerMetadata } from './protocol.ts';
 import { RaftFile, readRaftFile } from './raft-file.ts';
 import { CONTROLLER_RAFT_MESSAGE, decodeRaftMessage } from './raft-wire.ts';
@@ -340,10 +342,24 @@ export class Controller {
     for (const [id, peerChannel] of this.#peerChannels) {
       if (peerChannel !== channel) continue;
       this.#peerChannels.delete(id);
-      this.#member.suspect(id);
+      this.#examine({
+        address: this.#addressOf(id) ?? '',
+        isOpen: () => this.#member.leader === id && !this.#peerChannels.has(id),
+        exited: () => this.#member.suspect(id),
+      });
     }
-    this.#core.liveness.disconnected(channel.id);
-    this.#queue.decideOverdue();
+    for (const suspect of this.#core.liveness.disconnected(channel.id)) this.#examine(suspect);
+  }
+
+  /** A peer is replaced before its time-out only if its process has ended. */
+  #examine({ address, exited, isOpen }: Suspect): void {
+    const { clock, logger } = this.#options.deps;
+    const act = (hasExited: boolean): void => {
+      if (!hasExited) return;
+      exited();
+      this.#queue.decideOverdue();
+    };
+    void confirmExit(this.#client, clock, address, isOpen).then(guarded(logger, act));
   }
 
   #receiveFromPeer(request: Request): void {

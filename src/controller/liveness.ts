@@ -13,9 +13,19 @@ export const HEARTBEAT_TIMEOUT_MS = 10_000;
 interface Heard {
   heartbeat: BrokerHeartbeat;
   readonly connection: number;
+  isDisconnected: boolean;
   /** The broker has been alive without a break since this time. */
   readonly since: number;
   aliveUntil: number;
+}
+
+/** A broker whose connection has closed, and whose process may have ended. */
+export interface Suspect {
+  readonly address: string;
+  /** Returns false once the broker has sent another heartbeat, or counts as dead anyway. */
+  isOpen(): boolean;
+  /** Makes it count as dead before its time-out. */
+  exited(): void;
 }
 
 export class Liveness {
@@ -37,14 +47,15 @@ export class Liveness {
    */
   heartbeat(heartbeat: BrokerHeartbeat, connection: number, registered?: string): boolean {
     const { brokerAddr: brokerAddress, brokerName, brokerId, gantryRunId, heartbeatTimeoutMills } = heartbeat;
-    const holder = this.latest(brokerName, brokerId);
+    const holder = this.holder(brokerName, brokerId, brokerAddress);
     if (holder !== undefined && losesTo(holder, { brokerAddress, gantryRunId }, registered)) return false;
     if (this.#dismissed.has(keyOf(brokerName, brokerId))) return false;
     const group = innerMap(this.#heard, brokerName);
     const now = this.#clock.monotonic();
-    const wasAlive = holder !== undefined;
+    if (isOutdated(heartbeat, group.get(brokerId)?.heartbeat)) return false;
+    const wasAlive = this.isAlive(brokerName, brokerId);
     const since = wasAlive ? group.get(brokerId)!.since : now;
-    group.set(brokerId, { heartbeat, connection, since, aliveUntil: now + heartbeatTimeoutMills });
+    group.set(brokerId, { heartbeat, connection, isDisconnected: false, since, aliveUntil: now + heartbeatTimeoutMills });
     return !wasAlive;
   }
 
@@ -83,11 +94,26 @@ export class Liveness {
       .map(({ heartbeat, since }) => ({ heartbeat, forMs: now - since }));
   }
 
-  /** A broker is dead as soon as the connection of its latest heartbeat closes. */
-  disconnected(connection: number): void {
-    for (const heard of this.#all()) {
-      if (heard.connection === connection) heard.aliveUntil = Number.NEGATIVE_INFINITY;
-    }
+  /** Returns the brokers whose latest heartbeat came over a connection that has closed. They stay alive for now. */
+  disconnected(connection: number): Suspect[] {
+    const affected = [...this.#all()].filter((heard) => heard.connection === connection);
+    for (const heard of affected) heard.isDisconnected = true;
+    return affected.map((heard) => ({
+      address: heard.heartbeat.brokerAddr,
+      isOpen: () => this.latest(heard.heartbeat.brokerName, heard.heartbeat.brokerId) === heard.heartbeat,
+      exited: () => {
+        heard.aliveUntil = Number.NEGATIVE_INFINITY;
+      },
+    }));
+  }
+
+  /**
+   * Returns the latest heartbeat of the broker that holds an id against a process at `address`. One that has
+   * disconnected does not, if that address is its own: it has restarted before its exit could be confirmed.
+   */
+  holder(brokerName: string, id: number, address: string): BrokerHeartbeat | undefined {
+    const heard = this.#heard.get(brokerName)?.get(id);
+    return heard?.isDisconnected && heard.heartbeat.brokerAddr === address ? undefined : this.latest(brokerName, id);
   }
 
   /** Notes a pause of this process. The time in which it did not run does not count against any broker. */
@@ -124,6 +150,11 @@ export class Liveness {
   *#all(): Iterable<Heard> {
     for (const group of this.#heard.values()) yield* group.values();
   }
+}
+
+function isOutdated({ gantryRunId, gantrySequence }: BrokerHeartbeat, known: BrokerHeartbeat | undefined): boolean {
+  if (gantrySequence === undefined || known?.gantryRunId !== gantryRunId) return false;
+  return gantrySequence <= (known?.gantrySequence ?? 0);
 }
 
 function keyOf(brokerName: string, id: number): string {

@@ -74,6 +74,8 @@ export type BrokerHeartbeat = {
   /** This field and the next ones come only from Gantry brokers. */
   gantryTrust?: Trust | undefined;
   gantryRunId?: number | undefined;
+  /** Counts the heartbeats of a run, since one on a replaced connection may arrive after newer ones. */
+  gantrySequence?: number | undefined;
   /** As a master, it acknowledges and confirms nothing with a smaller set. It is sent with allAckInSyncStateSet. */
   gantryMinInSync?: number | undefined;
   /** From a master: for how long its set has been below that minimum, in this epoch. */
@@ -82,8 +84,12 @@ export type BrokerHeartbeat = {
   gantryReaches?: readonly number[] | undefined;
   /** Where its log begins, if messages before that would not have expired yet. Otherwise it is 0. */
   gantryLacksBefore?: number | undefined;
-  /** Its disk is full or has failed. */
+  /** Its disk is full, has failed, or hangs. */
   gantryUnfit?: boolean | undefined;
+  /** If its disk hangs: for how long it has stored nothing. */
+  gantryStalledMs?: number | undefined;
+  /** The longest time that a write or sync has taken lately. */
+  gantryDiskMs?: number | undefined;
   /** It has a log, but not yet the snapshot of the state that goes with it. */
   gantryIncomplete?: boolean | undefined;
   /** The last election that it has heard of. */

@@ -11,6 +11,8 @@ export interface ElectionHost {
   readonly random: Pick<Random, 'int'>;
   /** A leader counts as lost after this many ticks of silence. */
   electionTicks(): number;
+  /** Each member waits longer by a random number of ticks below this. The default is `electionTicks`. */
+  spreadTicks?(): number;
   voters(): readonly string[];
   lastEntry(): { readonly index: number; readonly term: number };
   mayLead(): boolean;
@@ -59,14 +61,21 @@ export class Election {
   }
 
   tick(): void {
-    if (++this.#elapsed < this.#timeout) return;
-    if (this.role !== 'leader') this.campaign(true);
-    // Thesis §6.2: a leader that no majority answers steps down, so that clients look elsewhere.
-    else if (!this.#hasMajority()) this.stepDown();
-    else {
+    this.#elapsed++;
+    if (this.role === 'leader') this.#checkQuorum();
+    else if (this.#elapsed >= this.#timeout) this.campaign(true);
+  }
+
+  /** Thesis §6.2: a leader that no majority answers steps down, so that clients look elsewhere. */
+  #checkQuorum(): void {
+    if (this.#hasMajority()) {
       this.#supporters.clear();
-      this.#restartTimer();
-    }
+      this.#elapsed = 0;
+    } else if (this.#elapsed >= this.#host.electionTicks() + this.#spreadTicks) this.stepDown();
+  }
+
+  get #spreadTicks(): number {
+    return this.#host.spreadTicks?.() ?? this.#host.electionTicks();
   }
 
   /** Thesis §9.6: a pre-vote changes nobody's term, so a member that was cut off does not depose a leader. */
@@ -111,7 +120,7 @@ export class Election {
   }
 
   /**
-   * The connection from `id` has closed. If `id` is the leader, the others campaign without waiting for the usual
+   * The process of `id` has ended. If `id` is the leader, the others campaign without waiting for the usual
    * timeout, two ticks apart.
    */
   suspect(id: string): void {
@@ -188,6 +197,6 @@ export class Election {
   #restartTimer(): void {
     const ticks = this.#host.electionTicks();
     this.#elapsed = 0;
-    this.#timeout = ticks + this.#host.random.int(ticks);
+    this.#timeout = ticks + this.#host.random.int(this.#spreadTicks);
   }
 }

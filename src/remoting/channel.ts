@@ -23,7 +23,7 @@ import type { SlabPool } from './slab-pool.ts';
 import { peerCertificateOf, TLS_HELLO, type Tls } from './tls.ts';
 import { earlyCloseText } from './tls-failures.ts';
 import { readTlsInto } from './tls-reads.ts';
-import type { ChannelMeter, ExtFields, RemotingResponse, ResponseCallback, Traffic } from './types.ts';
+import type { ChannelMeter, ExtFields, RemotingResponse, ReplacedListener, ResponseCallback, Traffic } from './types.ts';
 
 /** A peer that does not end its side after we ended ours is cut off after this long. */
 const LINGER_MS = 5_000;
@@ -102,7 +102,8 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   #activeAt: number;
 
   inFlight = 0;
-  readonly #requests: OutgoingRequests;
+  /** @internal */
+  readonly requests: OutgoingRequests;
   readonly #closeListeners: Array<() => void> = [];
   readonly #sink: FrameSink = (buffer, start, end) => this.#frame(buffer, start, end);
 
@@ -114,7 +115,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     this.#preamble = options.preamble;
     this.#tls = options.tls;
     this.divert = options.divert;
-    this.#requests = new OutgoingRequests(this, options);
+    this.requests = new OutgoingRequests(this, options);
     const claimant: Claimant = { granted: () => this.#queueInput(), evicted: (reason) => this.#fault(reason) };
     this.#reader = new FrameReader(hub.limits.frameLimit, hub.frameSlabs, (size) => hub.budget?.claim(size, claimant));
     this.#backlog = new InputBacklog(hub);
@@ -209,7 +210,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     if (this.#discardsInput || !this.#open) return true;
     this.#hub.wake();
     this.#activeAt = this.#hub.now;
-    this.#requests.watch?.heard(this.#activeAt);
+    this.requests.watch?.heard(this.#activeAt);
     this.#beginTurn();
     if (this.#backlog.bytes !== undefined) {
       this.#backlog.append(buffer.subarray(0, length));
@@ -394,7 +395,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     this.#lastFrameBytes = end - start;
     const bodyStart = decodeFrame(buffer, start, end, header, layouts);
     if ((header.flag & FLAG_RESPONSE) !== 0) {
-      this.#requests.pending.answer(header, buffer, bodyStart, end);
+      this.requests.pending.answer(header, buffer, bodyStart, end);
     } else {
       this.languageCode = header.languageCode;
       this.version = header.version;
@@ -533,7 +534,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     this.#resumeReading();
     this.#open = false;
     this.#activeAt = this.#hub.now;
-    this.#requests.watch?.stop();
+    this.requests.watch?.stop();
     this.#socket.end();
     this.#hub.watcher?.();
   }
@@ -557,7 +558,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   // Our own requests
 
   sendOneway(code: number, ext?: ExtFields | null, body?: Uint8Array | null): void {
-    this.#requests.sendOneway(code, ext, body);
+    this.requests.sendOneway(code, ext, body);
   }
 
   invoke(code: number, ext: ExtFields | null, body: Uint8Array | null, timeoutMs: number): Promise<RemotingResponse> {
@@ -571,7 +572,17 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     timeoutMs: number,
     done: ResponseCallback,
   ): void {
-    this.#requests.request(code, ext, body, timeoutMs, done);
+    this.requests.request(code, ext, body, timeoutMs, done);
+  }
+
+  /** @internal */
+  get isUnreachable(): boolean {
+    return this.requests.isUnreachable;
+  }
+
+  /** @internal */
+  onReplaced(fn: ReplacedListener): void {
+    this.requests.replacedListeners.push(fn);
   }
 
   // The end
@@ -632,7 +643,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
       this.destroy();
     } else if (!this.#open) {
       if (now - this.#activeAt >= LINGER_MS) this.destroy();
-    } else if (now - this.#activeAt >= limits.idleMs) {
+    } else if (now - this.#activeAt >= limits.idleMs && !(this.requests.watch && this.requests.pending.size > 0)) {
       this.close(`idle for ${limits.idleMs / 1000} s`);
     }
   }

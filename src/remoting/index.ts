@@ -83,3 +83,6 @@ export type {
   ResponseCallback,
   Traffic,
 } from './types.ts';
+export { confirmExit } from './peer-exit.ts';
+export { WithdrawnError } from './pending-calls.ts';
+export { sequenceOf } from './request-traits.ts';

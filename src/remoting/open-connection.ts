@@ -6,7 +6,6 @@ import { splitAddress } from './address.ts';
 import type { SocketChannel } from './channel.ts';
 import type { ConnectionHub } from './connection-hub.ts';
 import { dial, type Network } from './dial.ts';
-import { type AskAgain, PROBE_FIELD, type SecondOpinion } from './link-watch.ts';
 import { dialSocks, type SocksProxy } from './socks.ts';
 import type { TlsDialer } from './tls.ts';
 import { failureText } from './tls-failures.ts';
@@ -19,13 +18,20 @@ export interface Dialer {
   readonly proxies: readonly SocksProxy[];
 }
 
-export interface Attempt {
+export interface AttemptEvents {
+  /** The peer's system has accepted the TCP connection. A TLS handshake may follow. */
+  accepted?(): void;
+  opened(channel: SocketChannel): void;
+  failed(error: GantryError): void;
+}
+
+export interface Attempt extends AttemptEvents {
   readonly timeoutMs: number;
   createChannel(socket: Socket): SocketChannel;
-  opened(channel: SocketChannel): void;
-  /** `isAccepted` says that the peer's system has accepted the TCP connection, so only the TLS handshake has failed. */
-  failed(error: GantryError, isAccepted: boolean): void;
 }
+
+/** Works like `openConnection`, for one address. */
+export type Open = (events: AttemptEvents) => (reason: string) => void;
 
 /** Returns a function that makes the attempt fail. @throws GantryError ADDRESS. */
 export function openConnection(dialer: Dialer, address: string, attempt: Attempt): (reason: string) => void {
@@ -44,8 +50,12 @@ export function openConnection(dialer: Dialer, address: string, attempt: Attempt
     if (proxy !== undefined) channel.readData();
     attempt.opened(channel);
   };
-  const tunnelled = (): void => {
+  const accepted = (): void => {
     isAccepted = true;
+    attempt.accepted?.();
+  };
+  const tunnelled = (): void => {
+    accepted();
     if (tls?.clientOptions() === undefined) return connected();
     socket = dial({ host, port, socket, noDelay: true, allowHalfOpen: true }, tls, connected).once('error', onError);
   };
@@ -57,44 +67,22 @@ export function openConnection(dialer: Dialer, address: string, attempt: Attempt
     timer.cancel();
     socket.destroy();
     const error = new GantryError('REMOTING_CONNECT', `cannot connect to ${address}: ${reason}`, { cause });
-    attempt.failed(error, isAccepted);
+    attempt.failed(error);
   };
   const timer = hub.clock.after(attempt.timeoutMs, () =>
     fail(`${isAccepted ? 'the TLS handshake did not end' : 'no answer'} in ${attempt.timeoutMs} ms`),
   );
   const onError = (error: NodeJS.ErrnoException): void => fail(failureText(error), error);
-  socket.once('error', onError).once('connect', () => {
-    isAccepted ||= proxy === undefined;
-  });
+  socket.once('error', onError);
+  if (proxy === undefined) socket.once('connect', accepted);
   return fail;
 }
 
-/** Returns a function that probes `address` over a connection of its own, which it closes afterwards. */
-export function secondOpinion(
-  dialer: Dialer,
-  address: string,
-  connectTimeoutMs: number,
-  createChannel: Attempt['createChannel'],
-): AskAgain {
-  return (code, timeoutMs, done) => {
-    let second: SocketChannel | undefined;
-    let isOver = false;
-    const end = (opinion?: SecondOpinion): void => {
-      if (isOver) return;
-      isOver = true;
-      if (second === undefined) fail('it is no longer needed');
-      else second.destroy();
-      if (opinion !== undefined) done(opinion);
-    };
-    const fail = openConnection(dialer, address, {
-      timeoutMs: connectTimeoutMs,
-      createChannel,
-      opened(channel) {
-        second = channel;
-        channel.request(code, { [PROBE_FIELD]: true }, null, timeoutMs, (error) => end(error ? 'silent' : 'answers'));
-      },
-      failed: (_error, isAccepted) => end(isAccepted ? 'silent' : 'unreachable'),
-    });
-    return () => end();
-  };
+/** Returns the system's code for a failure to connect, such as ECONNRESET. */
+export function systemCodeOf(error: GantryError): string | undefined {
+  return (error.cause as NodeJS.ErrnoException | undefined)?.code;
+}
+
+export function isRefused(error: GantryError): boolean {
+  return systemCodeOf(error) === 'ECONNREFUSED';
 }

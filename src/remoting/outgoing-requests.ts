@@ -4,10 +4,11 @@
 import { encodeBinaryFrame } from './binary-header.ts';
 import { FLAG_ONEWAY, SerializeType } from './codes.ts';
 import type { ConnectionHub } from './connection-hub.ts';
-import { type AskAgain, LinkWatch, PROBE_FIELD } from './link-watch.ts';
+import { LinkWatch, PROBE_FIELDS, type SilenceListener } from './link-watch.ts';
 import { PendingCalls } from './pending-calls.ts';
+import { type Sequence, sequenceOf } from './request-traits.ts';
 import { type Credentials, signedFields } from './signing.ts';
-import type { Channel, ExtFields, ResponseCallback } from './types.ts';
+import type { Channel, ExtFields, ReplacedListener, ResponseCallback } from './types.ts';
 
 type Fields = ExtFields | null | undefined;
 type Body = Uint8Array | null | undefined;
@@ -16,8 +17,6 @@ type Body = Uint8Array | null | undefined;
 export interface RequestChannel extends Pick<Channel, 'close' | 'isOpen' | 'remoteAddress' | 'send'> {
   /** Adds a frame with a JSON header to the output of this turn. */
   writeFrame(code: number, opaque: number, flag: number, remark: undefined, ext: Fields, body: Body): void;
-  /** Closes a connection that carries nothing any more. */
-  giveUp(reason: string): void;
 }
 
 export interface RequestOptions {
@@ -26,8 +25,8 @@ export interface RequestOptions {
   serializeType?: SerializeType;
   /** Signs our own requests. */
   credentials?: Credentials | undefined;
-  /** With this, the connection is closed once it is dead. Only the side that has opened it can ask again. */
-  askAgain?: AskAgain | undefined;
+  /** With this, the connection is watched for silence. Only the side that has opened it can replace it. */
+  silence?: SilenceListener | undefined;
 }
 
 export class OutgoingRequests {
@@ -38,22 +37,26 @@ export class OutgoingRequests {
   readonly pending: PendingCalls;
   /** The channel tells it of all bytes that arrive, and stops it when the connection closes. */
   readonly watch: LinkWatch | undefined;
+  readonly replacedListeners: ReplacedListener[] = [];
+  /** Whether the connection is silent, and no other could be opened. */
+  isUnreachable = false;
+  /** The opaque of the last request of each sequence. Of sends, only one-way requests are noted. */
+  readonly #last: Record<Sequence, number | undefined> = { sends: undefined, locks: undefined, offsets: undefined };
   readonly #channel: RequestChannel;
   readonly #hub: ConnectionHub;
   readonly #serializeType: SerializeType;
   readonly #credentials: Credentials | undefined;
 
-  constructor(channel: RequestChannel, { askAgain, credentials, hub, serializeType }: RequestOptions) {
+  constructor(channel: RequestChannel, { credentials, hub, serializeType, silence }: RequestOptions) {
     const pending = new PendingCalls(hub.clock, () => channel.remoteAddress);
     const link = {
       get hasOpenCalls() {
         return pending.size > 0;
       },
       probe: (code: number) => this.probe(code),
-      giveUp: (reason: string) => channel.giveUp(reason),
     };
     this.pending = pending;
-    this.watch = askAgain && new LinkWatch(hub.clock, link, askAgain);
+    this.watch = silence && new LinkWatch(hub.clock, link, silence);
     this.#channel = channel;
     this.#hub = hub;
     this.#serializeType = serializeType ?? SerializeType.JSON;
@@ -65,9 +68,26 @@ export class OutgoingRequests {
     if (this.#channel.isOpen) this.#write(code, this.pending.nextOpaque(), FLAG_ONEWAY, ext, body);
   }
 
-  /** Makes the peer send something. The answer has no call, and is dropped. */
-  probe(code: number): void {
-    if (this.#channel.isOpen) this.#write(code, this.pending.nextOpaque(), 0, { [PROBE_FIELD]: true }, null);
+  /** Makes the peer send something, and returns the probe's opaque. The answer has no call, and is dropped. */
+  probe(code: number): number {
+    const opaque = this.pending.nextOpaque();
+    if (this.#channel.isOpen) this.#write(code, opaque, 0, PROBE_FIELDS, null);
+    return opaque;
+  }
+
+  /** Whether closing the connection now would fail a request, or could lose a message. */
+  get hasUnfinished(): boolean {
+    return this.pending.size > 0 || this.isUnderWay('sends');
+  }
+
+  /**
+   * Tells whether a request of this sequence may still take effect. A send that has timed out does not count, since its
+   * caller knows that its outcome is unknown. A late unlock or commit, however, would undo a newer request.
+   */
+  isUnderWay(sequence: Sequence): boolean {
+    const last = this.#last[sequence];
+    if (last !== undefined && !this.pending.hasArrived(last)) return true;
+    return this.pending.has((code) => sequenceOf(code) === sequence);
   }
 
   /** Sends a request, and calls `done` exactly once. */
@@ -99,6 +119,8 @@ export class OutgoingRequests {
     const ext = this.#credentials === undefined ? fields : signedFields(this.#credentials, fields, body);
     if (this.#serializeType === SerializeType.ROCKETMQ) channel.send(encodeBinaryFrame(code, opaque, flag, ext, body));
     else channel.writeFrame(code, opaque, flag, undefined, ext, body);
-    this.watch?.wrote(this.#hub.now, code, body?.length ?? 0, flag === FLAG_ONEWAY);
+    const sequence = sequenceOf(code);
+    if (sequence !== undefined && (sequence !== 'sends' || flag === FLAG_ONEWAY)) this.#last[sequence] = opaque;
+    this.watch?.wrote(this.#hub.now, code);
   }
 }

@@ -16,12 +16,17 @@ interface PendingCall {
   timer: Timer;
 }
 
+/** Ends a request on a silent connection that is harmless to repeat on another. */
+export class WithdrawnError extends GantryError {}
+
 export class PendingCalls {
   readonly #clock: Clock;
   /** Returns the peer's address, for the texts of errors. */
   readonly #peer: () => string;
   readonly #calls = new Map<number, PendingCall>();
   #opaque: number = FIRST_OPAQUE;
+  /** The newest opaque that was answered. The peer has read all requests up to that one. */
+  #answered: number = FIRST_OPAQUE;
   #closeCause = '';
 
   constructor(clock: Clock, peer: () => string) {
@@ -54,6 +59,7 @@ export class PendingCalls {
 
   /** Hands a response frame to its call. A response that comes too late is dropped. */
   answer(header: HeaderView, buffer: Buffer, bodyStart: number, end: number): void {
+    if (!this.hasArrived(header.opaque)) this.#answered = header.opaque;
     if (!this.#calls.has(header.opaque)) return;
     this.settle(header.opaque, {
       code: header.code,
@@ -71,6 +77,27 @@ export class PendingCalls {
     this.#calls.delete(opaque);
     call.timer.cancel();
     call.done(undefined, response);
+  }
+
+  /** Tells whether the peer is known to have read this request. Opaques wrap around. */
+  hasArrived(opaque: number): boolean {
+    return ((this.#answered - opaque) | 0) >= 0;
+  }
+
+  /** Tells whether a call with such a code is open. */
+  has(isChosen: (code: number) => boolean): boolean {
+    for (const { code } of this.#calls.values()) if (isChosen(code)) return true;
+    return false;
+  }
+
+  /** Fails the calls with such a code, with a WithdrawnError. */
+  withdraw(isChosen: (code: number) => boolean): void {
+    for (const [opaque, { code, done, timer }] of [...this.#calls]) {
+      if (!isChosen(code) || !this.#calls.delete(opaque)) continue;
+      timer.cancel();
+      const text = `nothing has arrived from ${this.#peer()} since request ${code}`;
+      done(new WithdrawnError('REMOTING_CLOSED', text), undefined);
+    }
   }
 
   /** Fails all open calls: the connection has gone. `cause` says why, if that is known. */

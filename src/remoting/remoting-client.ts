@@ -1,6 +1,5 @@
 // Keeps one outgoing connection for each address, and opens it on demand. Requests from the peer go to registered
-// handlers. A connection that has gone silent is closed (link-watch.ts), so the next request resolves the host name
-// again and opens a new one.
+// handlers. A connection that has gone silent is replaced (peer-link.ts), for which the host name is resolved again.
 
 import type { Socket } from 'node:net';
 import {
@@ -12,12 +11,15 @@ import {
   type SharedReporters,
 } from '../common/index.ts';
 import { SocketChannel } from './channel.ts';
-import { ResponseCode, SerializeType } from './codes.ts';
+import { RequestCode, ResponseCode, SerializeType } from './codes.ts';
 import { ConnectionHub, type ConnectionLimits } from './connection-hub.ts';
 import { type Network, systemNetwork } from './dial.ts';
 import { FrameDispatcher } from './dispatcher.ts';
-import type { AskAgain } from './link-watch.ts';
-import { type Dialer, openConnection, secondOpinion } from './open-connection.ts';
+import { PROBE_FIELDS, type SilenceListener } from './link-watch.ts';
+import { type Dialer, isRefused, openConnection, systemCodeOf } from './open-connection.ts';
+import { PeerLink } from './peer-link.ts';
+import { WithdrawnError } from './pending-calls.ts';
+import { type Sequence, sequenceOf } from './request-traits.ts';
 import type { Credentials } from './signing.ts';
 import type { SocketTuner } from './socket-buffers.ts';
 import type { SocksProxy } from './socks.ts';
@@ -67,10 +69,8 @@ export class RemotingClient {
   readonly #credentials: Credentials | undefined;
   readonly #reconnectsForGoAway: boolean;
   readonly #tune: SocketTuner | undefined;
-  readonly #channels = new Map<string, SocketChannel>();
-  readonly #connecting = new Map<string, Promise<SocketChannel>>();
-  /** Each of these ends a connection attempt that is under way. */
-  readonly #attempts = new Map<string, (reason: string) => void>();
+  readonly #links = new Map<string, PeerLink>();
+  readonly #replacements = new WeakSet<Channel>();
   readonly #connectListeners: Array<(address: string, channel: Channel) => void> = [];
   readonly #closeListeners: Array<(address: string, channel: Channel) => void> = [];
   #closed = false;
@@ -110,8 +110,22 @@ export class RemotingClient {
 
   /** Returns the open connection to an address, if there is one. */
   channel(address: string): Channel | undefined {
-    const channel = this.#channels.get(address);
-    return channel?.isOpen === true ? channel : undefined;
+    return this.#links.get(address)?.channel;
+  }
+
+  /** @internal Returns all connections to an address, also those that take no new requests. */
+  channelsTo(address: string): Channel[] {
+    return this.#links.get(address)?.channels ?? [];
+  }
+
+  /** @internal Tells whether a connection has taken the place of one that was still open. */
+  isReplacement(channel: Channel): boolean {
+    return this.#replacements.has(channel);
+  }
+
+  /** @internal */
+  get isClosed(): boolean {
+    return this.#closed;
   }
 
   /**
@@ -127,7 +141,19 @@ export class RemotingClient {
    * down (GO_AWAY), this reconnects and sends the request once more.
    * @throws GantryError REMOTING_CONNECT, REMOTING_TIMEOUT, REMOTING_CLOSED or ADDRESS.
    */
-  async invoke(
+  invoke(
+    address: string,
+    code: number,
+    ext: ExtFields | null,
+    body: Uint8Array | null,
+    timeoutMs: number,
+  ): Promise<RemotingResponse> {
+    return this.invokeInSequence(sequenceOf(code), address, code, ext, body, timeoutMs);
+  }
+
+  /** @internal Works like `invoke`. Without a sequence, the request may overtake those on a replaced connection. */
+  async invokeInSequence(
+    sequence: Sequence | undefined,
     address: string,
     code: number,
     ext: ExtFields | null,
@@ -135,29 +161,75 @@ export class RemotingClient {
     timeoutMs: number,
   ): Promise<RemotingResponse> {
     const start = this.#clock.monotonic();
-    const channel = await this.#connect(address);
-    const response = await channel.invoke(code, ext, body, this.#timeLeft(address, code, start, timeoutMs));
-    if (response.code !== ResponseCode.GO_AWAY) return response;
-    if (!this.#reconnectsForGoAway) throw new GantryError('REMOTING_CLOSED', `${address} is shutting down`);
-    if (this.#channels.get(address) === channel) channel.close('the peer is shutting down');
-    const again = await this.#connect(address);
-    return again.invoke(code, ext, body, this.#timeLeft(address, code, start, timeoutMs));
+    for (let wasSentAway = false; ; ) {
+      const channel = await this.#connect(address);
+      const leftMs = this.#timeLeft(address, code, start, timeoutMs);
+      const turn = sequence && this.#links.get(address)?.turnOf(sequence, start + timeoutMs + 1);
+      if (turn !== undefined) {
+        await turn;
+        continue;
+      }
+      try {
+        const response = await channel.invoke(code, ext, body, leftMs);
+        if (response.code !== ResponseCode.GO_AWAY || wasSentAway) return response;
+      } catch (error) {
+        if (error instanceof WithdrawnError) continue;
+        throw error;
+      }
+      if (!this.#reconnectsForGoAway) throw new GantryError('REMOTING_CLOSED', `${address} is shutting down`);
+      channel.close('the peer is shutting down');
+      wasSentAway = true;
+    }
   }
 
   /** Sends a one-way request; resolves once it is on its way. @throws GantryError REMOTING_CONNECT or ADDRESS. */
-  async invokeOneway(address: string, code: number, ext: ExtFields | null, body: Uint8Array | null): Promise<void> {
-    const channel = await this.#connect(address);
-    channel.sendOneway(code, ext, body);
+  invokeOneway(address: string, code: number, ext: ExtFields | null, body: Uint8Array | null): Promise<void> {
+    return this.sendInSequence(sequenceOf(code), address, code, ext, body);
+  }
+
+  /** @internal Works like `invokeOneway`, with a sequence as for `invokeInSequence`. */
+  async sendInSequence(
+    sequence: Sequence | undefined,
+    address: string,
+    code: number,
+    ext: ExtFields | null,
+    body: Uint8Array | null,
+  ): Promise<void> {
+    for (;;) {
+      const channel = await this.#connect(address);
+      const turn = sequence && this.#links.get(address)?.turnOf(sequence, Number.POSITIVE_INFINITY);
+      if (turn === undefined) return channel.sendOneway(code, ext, body);
+      await turn;
+    }
+  }
+
+  /**
+   * @internal Tells, over a connection of its own, whether nothing serves an address. Its machine then refuses the
+   * connection, or a forwarder of ports closes it unanswered. Silence shows nothing, and gives false.
+   */
+  isAbsent(address: string): Promise<boolean> {
+    const timeoutMs = this.#connectTimeoutMs;
+    const asked = new Promise<boolean>((resolve) =>
+      openConnection(this.#dialer, address, {
+        timeoutMs,
+        createChannel: (socket) => this.#createChannel(socket),
+        opened: (channel) =>
+          channel.request(RequestCode.GANTRY_IS_RELAYING, PROBE_FIELDS, null, timeoutMs, (error) => {
+            channel.destroy();
+            resolve(error?.code === 'REMOTING_CLOSED');
+          }),
+        failed: (error) => resolve(isRefused(error) || systemCodeOf(error) === 'ECONNRESET'),
+      }),
+    );
+    // The address may be malformed.
+    return asked.catch(() => false);
   }
 
   /** Closes all connections once their output has been sent; open calls are rejected. */
   async close(): Promise<void> {
     this.#closed = true;
-    await Promise.allSettled(this.#connecting.values());
-    const gone = [...this.#channels.values()].map((channel) => {
-      channel.end();
-      return new Promise<void>((resolve) => channel.onClose(resolve));
-    });
+    await Promise.allSettled(Array.from(this.#links.values(), (link) => link.connecting));
+    const gone = [...this.#links.values()].map((link) => link.end());
     const timer = this.#clock.after(1_000, () => this.destroy());
     await Promise.all(gone);
     timer.cancel();
@@ -165,8 +237,7 @@ export class RemotingClient {
 
   /** @internal Makes `close` end now, without waiting for servers that don't answer. */
   destroy(): void {
-    for (const fail of this.#attempts.values()) fail('the client is closed');
-    for (const channel of this.#channels.values()) channel.destroy();
+    for (const link of this.#links.values()) link.destroy();
   }
 
   #timeLeft(address: string, code: number, start: number, timeoutMs: number): number {
@@ -178,36 +249,28 @@ export class RemotingClient {
   #connect(address: string): Promise<SocketChannel> {
     const failure = this.#hub.failStop.failure;
     if (failure !== undefined) return Promise.reject(failure);
-    const open = this.#channels.get(address);
-    if (open?.isOpen === true) return Promise.resolve(open);
-    return getOrCreate(this.#connecting, address, () => this.#dial(address));
+    const open = this.#links.get(address)?.channel;
+    if (open !== undefined) return Promise.resolve(open);
+    if (!this.#closed) return getOrCreate(this.#links, address, () => this.#createLink(address)).connect();
+    const connecting = this.#links.get(address)?.connecting;
+    return connecting ?? Promise.reject(new GantryError('CLIENT_STATE', 'the remoting client is closed'));
   }
 
-  #dial(address: string): Promise<SocketChannel> {
-    return new Promise<SocketChannel>((resolve, reject) => {
-      if (this.#closed) throw new GantryError('CLIENT_STATE', 'the remoting client is closed');
-      const fail = openConnection(this.#dialer, address, {
-        timeoutMs: this.#connectTimeoutMs,
-        createChannel: (socket) => this.#createChannel(socket, this.#askAgainAt(address)),
-        opened: (channel) => {
-          this.#attempts.delete(address);
-          this.#adopt(address, channel);
-          resolve(channel);
-        },
-        failed: (error) => {
-          this.#attempts.delete(address);
-          reject(error);
-        },
-      });
-      this.#attempts.set(address, fail);
-    }).finally(() => this.#connecting.delete(address));
+  #createLink(address: string): PeerLink {
+    const link: PeerLink = new PeerLink({
+      dialer: this.#dialer,
+      address,
+      connectTimeoutMs: this.#connectTimeoutMs,
+      createChannel: (socket, silence) => this.#createChannel(socket, silence),
+      adopted: (channel, isReplacement) => this.#adopt(address, channel, isReplacement),
+      ended: () => {
+        if (this.#links.get(address) === link) this.#links.delete(address);
+      },
+    });
+    return link;
   }
 
-  #askAgainAt(address: string): AskAgain {
-    return secondOpinion(this.#dialer, address, this.#connectTimeoutMs, (socket) => this.#createChannel(socket));
-  }
-
-  #createChannel(socket: Socket, askAgain?: AskAgain): SocketChannel {
+  #createChannel(socket: Socket, silence?: SilenceListener): SocketChannel {
     this.#tune?.(socket, this.#hub.logger);
     return new SocketChannel({
       hub: this.#hub,
@@ -215,14 +278,13 @@ export class RemotingClient {
       handler: (from, header, buffer, bodyStart, end) => this.#dispatcher.handle(from, header, buffer, bodyStart, end),
       serializeType: this.#serializeType,
       credentials: this.#credentials,
-      askAgain,
+      silence,
     });
   }
 
-  #adopt(address: string, channel: SocketChannel): void {
-    this.#channels.set(address, channel);
+  #adopt(address: string, channel: SocketChannel, isReplacement: boolean): void {
+    if (isReplacement) this.#replacements.add(channel);
     channel.onClose(() => {
-      if (this.#channels.get(address) === channel) this.#channels.delete(address);
       for (const fn of this.#closeListeners) fn(address, channel);
     });
     for (const fn of this.#connectListeners) fn(address, channel);

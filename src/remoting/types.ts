@@ -177,6 +177,10 @@ export interface Channel {
   close(reason: string): void;
   /** Calls `fn` once, after the connection has gone, or immediately if it has already gone. */
   onClose(fn: () => void): void;
+  /** Whether this outgoing connection is silent, and no other to its address could be opened. @internal */
+  readonly isUnreachable?: boolean;
+  /** Calls `fn` if another connection takes the place of this outgoing one. @internal */
+  onReplaced?(fn: ReplacedListener): void;
   /**
    * Sends whole frames with this turn's output. Short ones are copied; long ones must not change afterwards. `answered`
    * is the number of requests that they answer, after `Request.takeOver`. `slab` is the pooled buffer that holds the
@@ -199,6 +203,9 @@ export interface Channel {
   /** Says that `count` requests that were taken over will not be answered. */
   drop(count: number): void;
 }
+
+/** The old connection is kept until `release` is called, once, or it has been silent for `stallMs`. @internal */
+export type ReplacedListener = (successor: Channel, release: () => void) => void;
 
 /** Called exactly once, with an error or a response. */
 export type ResponseCallback = (error: GantryError | undefined, response: RemotingResponse | undefined) => void;

@@ -43,6 +43,12 @@ export function isNetworkError(error: unknown): boolean {
   );
 }
 
+/** Returns whether a connection could not be opened because the network drops or delays packets, which may pass. */
+export function isLinkDown(error: unknown): boolean {
+  if (!(error instanceof GantryError) || error.code !== 'REMOTING_CONNECT') return false;
+  return / in \d+ ms$|\bE(HOST|NET)UNREACH\b/.test(error.message);
+}
+
 /** Returns whether a failed request could succeed once its broker has another master. */
 export function isMasterAway(error: unknown): boolean {
   return isNetworkError(error) || isFromSlave(error) || (error instanceof GantryError && error.code === 'NO_ROUTE');

@@ -175,7 +175,7 @@ export class ClientInstance {
     const remoting = new RemotingClient(frameLimit ? { ...settings, limits: { frameLimit } } : settings);
     registerBrokerRequests(remoting, this);
     this.#connections = new Connections(remoting, settings.clock, {
-      connected: (address, channel) => this.#connected(address, channel),
+      connected: (address, channel, isReplacement) => this.#connected(address, channel, isReplacement),
       failed: (address) => this.#failed(address),
     });
     this.#nameServers = new NameServers(this.#givenList ?? this.#openList(), this.#connections, {
@@ -463,13 +463,19 @@ export class ClientInstance {
   }
 
   /** Brokers refuse pulls of a group that they do not know, so consumers wait for the first heartbeat. */
-  async #connected(address: string, channel: Channel): Promise<void> {
+  async #connected(address: string, channel: Channel, isReplacement: boolean): Promise<void> {
     const event = {
       address,
       server: this.#nameServers?.addresses.includes(address) ? 'nameServer' : 'broker',
     } as const;
-    this.events.emit('connected', event);
-    channel.onClose(() => this.events.emit('disconnected', event));
+    // To the application, a connection and its replacements are one.
+    let isReplaced = false;
+    channel.onReplaced?.((_successor, release) => {
+      isReplaced = true;
+      release();
+    });
+    if (!isReplacement) this.events.emit('connected', event);
+    channel.onClose(() => isReplaced || this.events.emit('disconnected', event));
     if (!this.isRunning || !this.#hasMembers() || this.routes.brokerAt(address) === undefined) return;
     const sent = this.#heartbeatOn(address, channel).catch((error) => this.#heartbeatFailed(address, error));
     if (this.#consumers.size > 0) await sent;

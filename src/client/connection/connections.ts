@@ -3,20 +3,20 @@
 // asked for messages.
 
 import { type Clock, checkArgument, GantryError, is } from '../../common/index.ts';
-import type { Channel, ExtFields, RemotingClient, RemotingResponse } from '../../remoting/index.ts';
+import { type Channel, type ExtFields, type RemotingClient, type RemotingResponse, sequenceOf } from '../../remoting/index.ts';
 import { isNetworkError } from './client-errors.ts';
 
 /**
- * If a connection has more unsent bytes than this for longer than MAX_BEHIND_MS, further requests on it fail until the
- * peer has caught up.
+ * A request fails at once if its connection has had more unsent bytes than this for longer than the request's time-out,
+ * and at least for MIN_BEHIND_MS.
  */
 const MAX_UNSENT_BYTES = 32 * 1024 * 1024;
-const MAX_BEHIND_MS = 3000;
+const MIN_BEHIND_MS = 3000;
 
 /** The owner of the connections gets these events. */
 export interface ConnectionEvents {
   /** Called for a new connection, before anything else is sent over it. It must not reject. */
-  connected(address: string, channel: Channel): Promise<void>;
+  connected(address: string, channel: Channel, isReplacement: boolean): Promise<void>;
   /** Called when an address cannot be connected to, or has not answered a request. */
   failed(address: string): void;
 }
@@ -51,7 +51,7 @@ export class Connections {
     this.#remoting = remoting;
     this.#clock = clock;
     this.#events = events;
-    remoting.onConnect((address, channel) => this.#turns.set(channel, events.connected(address, channel)));
+    remoting.onConnect((address, channel) => this.#turns.set(channel, events.connected(address, channel, remoting.isReplacement(channel))));
   }
 
   /** Returns the connection to an address. @throws GantryError REMOTING_CONNECT, or CLIENT_STATE after `close`. */
@@ -68,7 +68,8 @@ export class Connections {
   }
 
   /**
-   * Sends a request and waits for the answer, whatever its code.
+   * Sends a request and waits for the answer, whatever its code. With `mayOvertake`, it does not wait for earlier
+   * requests on a connection that was replaced.
    * @throws GantryError REMOTING_CONNECT, REMOTING_TIMEOUT, REMOTING_CLOSED, CLIENT_STATE
    */
   async invoke(
@@ -77,17 +78,19 @@ export class Connections {
     ext: ExtFields | null,
     body: Uint8Array | null,
     timeoutMs: number,
+    mayOvertake = false,
   ): Promise<RemotingResponse> {
     checkBody(body);
     const deadline = this.#clock.monotonic() + timeoutMs;
     this.#count(address, 1);
     try {
-      this.#checkRoom(address, await this.get(address));
+      this.#checkRoom(address, await this.get(address), timeoutMs);
       const left = deadline - this.#clock.monotonic();
       if (left <= 0) {
         throw new GantryError('REMOTING_TIMEOUT', `no connection to ${address} within ${Math.round(timeoutMs)} ms`);
       }
-      return await this.#remoting.invoke(address, code, ext, body, Math.ceil(left));
+      const sequence = mayOvertake ? undefined : sequenceOf(code);
+      return await this.#remoting.invokeInSequence(sequence, address, code, ext, body, Math.ceil(left));
     } catch (error) {
       if (isNetworkError(error)) this.#events.failed(address);
       throw error;
@@ -97,12 +100,11 @@ export class Connections {
   }
 
   /** Sends a request that is not answered. @throws GantryError REMOTING_CONNECT, REMOTING_TIMEOUT, CLIENT_STATE */
-  async sendOneway(address: string, code: number, ext: ExtFields | null, body: Uint8Array | null): Promise<void> {
+  async sendOneway(address: string, code: number, ext: ExtFields | null, body: Uint8Array | null, mayOvertake = false): Promise<void> {
     checkBody(body);
     this.#count(address, 0);
-    const channel = await this.get(address);
-    this.#checkRoom(address, channel);
-    channel.sendOneway(code, ext, body);
+    this.#checkRoom(address, await this.get(address));
+    await this.#remoting.sendInSequence(mayOvertake ? undefined : sequenceOf(code), address, code, ext, body);
   }
 
   /**
@@ -126,7 +128,7 @@ export class Connections {
   /** Fails all requests that wait for this address. A former master whose process is paused would never answer them. */
   abandon(address: string, reason: string): void {
     this.#opening.get(address)?.giveUp(new GantryError('REMOTING_CONNECT', `cannot use ${address}: ${reason}`));
-    this.#remoting.channel(address)?.close(reason);
+    for (const channel of this.#remoting.channelsTo(address)) channel.close(reason);
     for (const other of [...this.#others]) if (other.address === address) other.abandoned();
   }
 
@@ -173,7 +175,7 @@ export class Connections {
    * Throws if too much output waits for the peer. A time-out alone does not bound the memory, because a request's bytes
    * stay in the socket's queue until the peer takes them.
    */
-  #checkRoom(address: string, channel: Channel): void {
+  #checkRoom(address: string, channel: Channel, timeoutMs = 0): void {
     if (channel.unsentBytes <= MAX_UNSENT_BYTES) {
       this.#behindSince.delete(channel);
       return;
@@ -181,7 +183,7 @@ export class Connections {
     const now = this.#clock.monotonic();
     const since = this.#behindSince.get(channel);
     if (since === undefined) this.#behindSince.set(channel, now);
-    else if (now - since > MAX_BEHIND_MS) {
+    else if (now - since > Math.max(MIN_BEHIND_MS, timeoutMs)) {
       const mib = Math.round(channel.unsentBytes / 1024 / 1024);
       throw new GantryError('REMOTING_TIMEOUT', `${address} has yet to take ${mib} MiB of earlier requests`);
     }

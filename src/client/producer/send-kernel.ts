@@ -12,7 +12,7 @@ import {
   type TopicRoute,
 } from '../../remoting/index.ts';
 import { type AbortSignalLike, throwIfAborted } from '../connection/abort.ts';
-import { BrokerError, isFromSlave, isMasterAway, isQueueGone, isResponse } from '../connection/client-errors.ts';
+import { BrokerError, isFromSlave, isLinkDown, isMasterAway, isQueueGone, isResponse } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { type EncodedMessage, sendHeader } from '../message/message-encoder.ts';
 import type { SendResult, SendStatus } from '../message/message-types.ts';
@@ -46,6 +46,8 @@ const STATUS: ReadonlyMap<number, SendStatus> = new Map([
 /** An error lists at most this many earlier tries, each in at most this many characters. */
 const MAX_TRIES_LISTED = 3;
 const MAX_TRY_CHARACTERS = 300;
+/** While the network is down, a send tries to connect at most this often. */
+const RECONNECT_MS = 250;
 
 /** Chooses one of the queues. The list is never empty. */
 export type QueueSelector = (queues: readonly MessageQueue[]) => MessageQueue;
@@ -100,6 +102,7 @@ export class SendKernel {
     let stored: SendResult | undefined;
     let lastBroker: string | undefined;
     let refusals = 0;
+    let unreachable = 0;
     for (let i = 1; ; i++) {
       throwIfAborted(signal);
       const queue = chosen ?? this.#nextQueue(topic, queues, lastBroker);
@@ -111,7 +114,8 @@ export class SendKernel {
       try {
         if (left <= 0)
           throw new GantryError('REMOTING_TIMEOUT', `the send took longer than ${Math.round(timeoutMs)} ms`);
-        const result = await this.#sendTo(queue, message, isLast ? left : Math.min(left, this.#timeoutMsPerTry));
+        const tryMs = isLast ? left : Math.min(left, this.#timeoutMsPerTry);
+        const result = await this.#sendTo(queue, message, tryMs, chosen === undefined);
         this.#faults?.succeeded(queue.brokerName, clock.monotonic() - began);
         if (result.status === 'SEND_OK' || !this.#retryNotStoreOK || isLast) return result;
         stored = result;
@@ -126,6 +130,13 @@ export class SendKernel {
         }
         this.#faults?.failed(queue.brokerName, error instanceof BrokerError);
         const rest = deadline - clock.monotonic();
+        if (i < tries && rest > 2 * RECONNECT_MS && isLinkDown(error)) {
+          // Nothing was sent, so this is no try, and only the send's own time-out ends the wait for the network.
+          const hasFailedAtOnce = clock.monotonic() - began < RECONNECT_MS;
+          if (hasFailedAtOnce && ++unreachable > 1) await pause(clock, RECONNECT_MS);
+          i--;
+          continue;
+        }
         const others = rest > 0 && isQueueGone(error) ? await this.#queuesWithout(queue, queues) : [];
         const rechosen = others.length > 0 ? selector?.(others) : undefined;
         if (others.length > 0 && (rechosen === undefined || queueKey(rechosen) !== queueKey(queue))) {
@@ -175,7 +186,8 @@ export class SendKernel {
     const queues = await this.#queuesToTry(message.topic, selector !== undefined);
     const queue = selector === undefined ? this.#nextQueue(message.topic, queues, undefined) : selector(queues);
     const address = await this.#client.masterAddress(queue);
-    await this.#client.connections.sendOneway(address, this.#code(message), this.#header(queue, message), message.body);
+    const header = this.#header(queue, message);
+    await this.#client.connections.sendOneway(address, this.#code(message), header, message.body, selector === undefined);
   }
 
   /**
@@ -229,11 +241,12 @@ export class SendKernel {
     return queues[chosen % queues.length]!;
   }
 
-  async #sendTo(queue: MessageQueue, message: EncodedMessage, timeoutMs: number): Promise<SendResult> {
+  async #sendTo(queue: MessageQueue, message: EncodedMessage, timeoutMs: number, mayOvertake: boolean): Promise<SendResult> {
+    const { connections } = this.#client;
     const address = await this.#client.masterAddress(queue);
     const header = this.#header(queue, message);
     const since = this.#trace === undefined ? 0 : this.#client.clock.now();
-    const response = await this.#client.invokeBroker(address, this.#code(message), header, message.body, timeoutMs);
+    const response = await connections.invoke(address, this.#code(message), header, message.body, timeoutMs, mayOvertake);
     this.#client.noteAnswer(address, response);
     const result = readSendResult(message, queue, address, response);
     this.#trace?.sent(message, address, response, result, since);

@@ -62,6 +62,23 @@ export const REPLICATION = {
     live: true,
     text: 'How long a restarted replica waits for absent members of its group before it takes part in an election without them, and how long a SYNC_MASTER waits for its slaves after a crash. A store that is empty or a copy waits without limit. With -1 every store does, which also covers a disk that was rolled back to a snapshot.',
   },
+  gantryDLedgerElectionTimeoutMillis: {
+    type: 'int',
+    default: 4000,
+    unit: 'ms',
+    min: 500,
+    live: true,
+    text: 'How long the leader of a DLedger group may be silent before the others elect a new one. A leader whose process has ended is replaced at once.',
+  },
+  gantryDiskStallMillis: {
+    type: 'int',
+    default: 5000,
+    unit: 'ms',
+    min: 1000,
+    max: 300_000,
+    live: true,
+    text: 'A disk hangs if a write or sync of the log is unfinished for this long. A disk or a slave is slow if for this long each sync or acknowledgement has taken a twentieth of it. A master then yields, and a slave leaves the sync state set, but only if enough other replicas are four times as fast.',
+  },
   gantryUncleanElections: {
     type: 'bool',
     default: false,

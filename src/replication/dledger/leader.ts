@@ -109,11 +109,11 @@ export class Leader {
   }
 
   /**
-   * Gives up the lead because this member's disk is full or has failed, but only if the others are a majority that can
-   * go on. Otherwise this member keeps the lead, so that consumers are still served.
+   * Gives up the lead because this member's disk is full, has failed, or has hung for `stalledMs`, but only if the others
+   * are a majority that can go on. Otherwise this member keeps the lead, so that consumers are still served.
    */
-  resign(): void {
-    const fit = [...this.#pushers].filter(([, pusher]) => pusher.isFit);
+  resign(stalledMs: number = Number.POSITIVE_INFINITY): void {
+    const fit = [...this.#pushers].filter(([, { diskMs, isFit }]) => isFit && isFarSlower(stalledMs, diskMs));
     if (this.#transfer !== undefined || 2 * fit.length <= this.#pushers.size + 1) return;
     // A transfer is quicker than an election after a silence. But it needs all entries committed, and so may fail.
     const { endIndex, committedIndex } = this.#ledger;

@@ -40,10 +40,13 @@ export interface MemberOptions extends DiskDependencies {
 }
 
 /**
- * An election begins after a silence of random length, between this many seconds and twice as many. A Java leader sends
- * a heartbeat only every two seconds.
+ * Without a leader, an election begins after this many seconds, and a random time of up to as many more. With one, that
+ * is gantryDLedgerElectionTimeoutMillis.
  */
-const Patience = { CANDIDATE: 0.5, GANTRY_LEADER: 1.5, ANY_LEADER: 3 } as const;
+const Patience = { PRE_CANDIDATE: 0.5, CANDIDATE: 1.5, START: 3 } as const;
+const MAX_SPREAD_SECONDS = 1.5;
+/** A Java leader sends a heartbeat only this often. */
+const JAVA_HEARTBEAT_SECONDS = 2;
 const TAKE_OVER_TICKS = 2 * TICKS_PER_SECOND;
 
 export class LedgerMember {
@@ -60,7 +63,7 @@ export class LedgerMember {
   readonly #probation: Probation;
   readonly #seldom: SeldomWarning;
   #leader: Leader | undefined;
-  #patience: number = Patience.ANY_LEADER;
+  #patience: number = Patience.START;
   #leaderConnection: number | undefined;
   #takeOver: { readonly term: number; readonly index: number; readonly reply: Reply; ticksLeft: number } | undefined;
   #timer: Timer | undefined;
@@ -91,7 +94,8 @@ export class LedgerMember {
       {
         id: this.#id,
         random,
-        electionTicks: () => this.#patience * TICKS_PER_SECOND,
+        electionTicks: () => Math.ceil(this.#patience * TICKS_PER_SECOND),
+        spreadTicks: () => Math.ceil(Math.min(this.#patience, MAX_SPREAD_SECONDS) * TICKS_PER_SECOND),
         voters: () => Object.keys(peers),
         lastEntry: () => ({ index: ledger.endIndex, term: ledger.endTerm }),
         mayLead: () => this.#isFit && this.#probation.isOver && this.#follower.work === undefined,
@@ -122,6 +126,10 @@ export class LedgerMember {
   /** After a broken invariant a member neither votes nor leads, so that the others go on without it. */
   get #isStopped(): boolean {
     return this.#timer === undefined || this.#options.failStop.failure !== undefined;
+  }
+
+  get #timeoutSeconds(): number {
+    return this.#options.store.config.gantryDLedgerElectionTimeoutMillis / 1000;
   }
 
   get #others(): string[] {
@@ -197,8 +205,14 @@ export class LedgerMember {
     }
   }
 
+  /** Tells whether the leader's latest request came over this connection. */
+  isLeaderOn(connection: number): boolean {
+    return connection === this.#leaderConnection;
+  }
+
+  /** Called when the process at the other end of a connection has ended. */
   disconnected(connection: number): void {
-    if (connection === this.#leaderConnection) this.#guarded(() => this.#election.suspect(this.leaderId!));
+    if (this.isLeaderOn(connection)) this.#guarded(() => this.#election.suspect(this.leaderId!));
   }
 
   #fromPeer(code: number, packet: Packet, connection: number, reply: Reply): void {
@@ -208,14 +222,14 @@ export class LedgerMember {
     this.#probation.met(from);
     if (code === LedgerRequest.VOTE) return this.#vote(from, packet, reply);
     if (term < election.term) return reply({ code: LedgerCode.EXPIRED_TERM });
-    this.#patience = packet.gantry ? Patience.GANTRY_LEADER : Patience.ANY_LEADER;
+    this.#patience = this.#timeoutSeconds + (packet.gantry ? 0 : JAVA_HEARTBEAT_SECONDS);
     election.follow(from, term);
     this.#leaderConnection = connection;
     this.#ballots.save(election.ballot);
     if (!this.#probation.mayAcknowledge) return reply({ code: LedgerCode.TERM_NOT_READY });
     if (code !== LedgerRequest.PUSH)
       return reply(
-        this.#isFit && !this.#standing.hasDiskFault ? { gantryPlainLog: this.#plainLog } : { gantryUnfit: true },
+        this.#isFit && !this.#standing.hasDiskFault ? { gantryPlainLog: this.#plainLog, gantryDiskMs: this.#options.store.replication.disk.peakMs } : { gantryUnfit: true },
       );
     assert(this.#leader === undefined, 'a DLedger leader never takes entries or truncations from another member');
     this.#follower.push(packet, connection, reply);
@@ -252,7 +266,7 @@ export class LedgerMember {
     this.#probation.tick();
     this.#election.tick();
     this.#leader?.tick();
-    if (this.#standing.isUnfit) this.#leader?.resign();
+    if (this.#standing.isUnfit) this.#leader?.resign(this.#standing.stalledMs);
     const takeOver = this.#takeOver;
     if (takeOver === undefined) return;
     if (this.#leader !== undefined || --takeOver.ticksLeft <= 0) {
@@ -298,10 +312,10 @@ export class LedgerMember {
     this.#leader = undefined;
     this.#leaderConnection = undefined;
     this.#follower.reset();
-    if (role === 'pre-candidate') this.#patience = Patience.CANDIDATE;
+    if (role === 'pre-candidate') this.#patience = Patience.PRE_CANDIDATE;
     if (role === 'candidate') {
       this.#ballots.save(ballot);
-      this.#patience = Patience.GANTRY_LEADER;
+      this.#patience = Patience.CANDIDATE;
     }
     if (role === 'leader') this.#lead();
     if (leader !== undefined) this.#options.logger.info(`${leader} leads the DLedger group in term ${term}`);
@@ -310,6 +324,7 @@ export class LedgerMember {
 
   #lead(): void {
     assert(this.#follower.work === undefined, 'a DLedger member never leads while its log is being truncated');
+    this.#patience = this.#timeoutSeconds;
     this.#follower.lostEntries();
     this.#leader = new Leader({
       selfId: this.#id,

@@ -68,8 +68,10 @@ export interface Packet {
   readonly gantryPreVoteTerm?: number;
   /** In a vote, this says whether the voter's log may have lost its end. */
   readonly gantryLostEnd?: boolean;
-  /** In the answer to a heartbeat, this says that the member's disk is full or has failed. */
+  /** In the answer to a heartbeat, this says that the member's disk is full, has failed, or hangs. */
   readonly gantryUnfit?: boolean;
+  /** In the answer to a heartbeat, this is the longest time that a write or sync has taken lately. */
+  readonly gantryDiskMs?: number;
   /** In the answer to a heartbeat, this is the member's `Ledger.plainLog`. */
   readonly gantryPlainLog?: 'present' | 'missing' | undefined;
 }

@@ -35,6 +35,7 @@ export class Pusher {
   isFit = false;
   /** What the follower has said in its answer to the last heartbeat. */
   plainLog: Packet['gantryPlainLog'];
+  diskMs = 0;
   readonly #host: PusherHost;
   #stream: Stream | undefined;
   #ticksToHeartbeat = 0;
@@ -85,7 +86,8 @@ export class Pusher {
   /** A Java member leaves pushes unanswered until a heartbeat has made it a follower. */
   #heartbeat(): void {
     this.#awaitsHeartbeat = true;
-    this.#host.send(LedgerRequest.HEART_BEAT, {}, ({ code, gantryPlainLog, gantryUnfit }) => {
+    this.#host.send(LedgerRequest.HEART_BEAT, {}, ({ code, gantryDiskMs = 0, gantryPlainLog, gantryUnfit }) => {
+      this.diskMs = gantryDiskMs;
       this.plainLog = gantryPlainLog;
       this.isFit = code === LedgerCode.SUCCESS && gantryUnfit !== true;
       this.#awaitsHeartbeat = false;

@@ -17,6 +17,7 @@ const NUMBERS = [
   'endIndex',
   'takeLeadershipLedgerIndex',
   'gantryPreVoteTerm',
+  'gantryDiskMs',
 ] as const;
 const TEXTS = ['group', 'localId', 'remoteId', 'leaderId', 'type', 'transferId', 'transfereeId'] as const;
 

@@ -12,18 +12,14 @@
 // Slaves that leave a set which falls below minInSyncReplicas stay eligible (controller/eligible.ts). While the
 // controller names any, the master acknowledges and confirms nothing.
 
-import { BackOff, type BaseDependencies, errorText, SeldomWarning } from '../../common/index.ts';
+import { BackOff, type BaseDependencies, errorText, isFarSlower, Latencies, SeldomWarning } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
+import { Laggards } from './laggards.ts';
 import { PASSING_TROUBLE_MS } from './passing-trouble.ts';
 import type { SlaveFeed } from './slave-feed.ts';
 
-/** A slave may begin to join the set when it lags by no more than this time. */
+/** A slave may begin to join the set when it lags by no more than this, beyond what the members need. */
 const JOIN_LAG_MS = 250;
-
-/** A slave that has stalled this often, each time soon after the last, is left out of a set that can spare it. */
-const MAX_STALLS = 3;
-/** Stalls are forgotten after this many times haMaxTimeSlaveNotCatchup without one. A stall lasts half of that setting. */
-const STALL_MEMORY = 5;
 
 export interface SyncStateSet {
   /** The broker ids, the master's included. */
@@ -54,6 +50,8 @@ export interface SyncStateOptions extends BaseDependencies {
 }
 
 class Replica {
+  /** How long it has needed to reach each goal. */
+  readonly latencies = new Latencies();
   acked = 0;
   isConnected = false;
   /** The slave has everything that the master's log had at this time. */
@@ -71,8 +69,7 @@ export class SyncState {
   readonly #options: SyncStateOptions;
   readonly #seldom: SeldomWarning;
   readonly #replicas = new Map<number, Replica>();
-  /** The recent stalls of each slave. They outlive its connections. */
-  readonly #stalls = new Map<number, { count: number; atMs: number; isOver: boolean }>();
+  readonly #laggards: Laggards;
   #set: SyncStateSet = { members: [], epoch: Number.NEGATIVE_INFINITY };
   /** The members in the request that is under way. */
   #proposed: readonly number[] | undefined;
@@ -84,6 +81,7 @@ export class SyncState {
   constructor(options: SyncStateOptions, set: SyncStateSet) {
     this.#options = options;
     this.#seldom = new SeldomWarning(options.clock, options.logger);
+    this.#laggards = new Laggards(options.store.config, options.logger);
     this.adopt(set);
   }
 
@@ -137,7 +135,7 @@ export class SyncState {
     }
     const { members } = this.#set;
     const wanted = [brokerId];
-    // The steady members that are left must suffice for sends, and for a failover.
+    const laggards = this.#laggards;
     let steady = 1;
     for (const [id, replica] of this.#replicas) {
       this.#measure(
@@ -145,16 +143,17 @@ export class SyncState {
         slaves.find(({ hello }) => hello!.brokerId === id && !hello!.asyncLearner),
         now,
       );
-      const isUnsteady = this.#noteStall(id, now - replica.caughtUpAt, now);
-      if (members.includes(id) && !isUnsteady && now - replica.caughtUpAt <= this.#stallMs) steady++;
+      const lag = now - replica.caughtUpAt;
+      laggards.noteLag(id, lag, lag <= JOIN_LAG_MS, now);
+      if (replica.latencies.notedAt === now) this.#compare(id, replica, now);
+      if (members.includes(id) && !laggards.has(id, now) && lag <= laggards.stallMs) steady++;
     }
-    const canSpare = steady >= Math.max(2, store.config.minInSyncReplicas, store.config.inSyncReplicas);
     for (const [id, replica] of this.#replicas) {
       const lag = now - replica.caughtUpAt;
-      const isLeftOut = canSpare && (this.#stalls.get(id)?.count ?? 0) >= MAX_STALLS;
+      const isLeftOut = steady >= this.#neededMembers && laggards.has(id, now);
       const keepsUp = lag <= store.config.haMaxTimeSlaveNotCatchup && !isLeftOut;
       if (members.includes(id) || !keepsUp) replica.joinsAt = undefined;
-      else if (lag <= JOIN_LAG_MS) replica.joinsAt ??= store.watermarks.wrote;
+      else if (lag <= this.#joinLagMs) replica.joinsAt ??= store.watermarks.wrote;
       const hasAll = replica.joinsAt !== undefined && replica.acked >= replica.joinsAt;
       if (hasAll || (keepsUp && members.includes(id))) wanted.push(id);
       if (!replica.isConnected && !this.#isWaitedFor(id, replica)) this.#replicas.delete(id);
@@ -167,31 +166,34 @@ export class SyncState {
     if (!isSame && this.#proposed === undefined && now >= this.#retryAt) void this.#propose(wanted);
   }
 
-  get #stallMs(): number {
-    return this.#options.store.config.haMaxTimeSlaveNotCatchup / 2;
+  /** The members that stay without a laggard must suffice for sends, and for a failover. */
+  get #neededMembers(): number {
+    const { inSyncReplicas, minInSyncReplicas } = this.#options.store.config;
+    return Math.max(2, minInSyncReplicas, inSyncReplicas);
   }
 
-  /**
-   * Counts the times that a connected slave has fallen behind, and returns whether they are too many. A slave on a link
-   * that keeps failing would otherwise rejoin each time, and hold up all sends again.
-   */
-  #noteStall(id: number, lagMs: number, now: number): boolean {
-    const { logger, store } = this.#options;
-    const memoryMs = STALL_MEMORY * store.config.haMaxTimeSlaveNotCatchup;
-    let stalls = this.#stalls.get(id);
-    if (lagMs > this.#stallMs && Number.isFinite(lagMs)) {
-      const count = (stalls?.count ?? 0) + Number(stalls?.isOver !== false);
-      if (count === MAX_STALLS && stalls?.isOver)
-        logger.warn(
-          `the slave ${id} keeps stalling; unless it is needed, it stays out of the sync state set until it has kept up for ${memoryMs} ms`,
-        );
-      stalls = { count, atMs: now, isOver: false };
-      this.#stalls.set(id, stalls);
-    } else if (stalls !== undefined) {
-      stalls.isOver ||= lagMs <= JOIN_LAG_MS;
-      if (now - stalls.atMs > memoryMs) this.#stalls.delete(id);
-    }
-    return (this.#stalls.get(id)?.count ?? 0) >= MAX_STALLS;
+  /** Where all disks or links are slow, no slave comes closer than two of their latencies while messages arrive. */
+  get #joinLagMs(): number {
+    const { config, replication } = this.#options.store;
+    let usualMs = replication.disk.slowMs ?? 0;
+    for (const id of this.#set.members)
+      usualMs = Math.max(usualMs, this.#replicas.get(id)?.latencies.slowMs(config.gantryDiskStallMillis) ?? 0);
+    return JOIN_LAG_MS + 2 * usualMs;
+  }
+
+  /** Notes a slave without which sends would be far faster. One that is still catching up is not judged. */
+  #compare(id: number, { latencies }: Replica, now: number): void {
+    const { config, replication } = this.#options.store;
+    const windowMs = config.gantryDiskStallMillis;
+    const ms = latencies.slowMs(windowMs);
+    if (ms === undefined || !config.allAckInSyncStateSet) return;
+    const { members } = this.#set;
+    if (!members.includes(id) && !this.#laggards.isSlow(id, now)) return;
+    if (config.flushDiskType === 'SYNC_FLUSH' && !isFarSlower(ms, replication.disk.peakMs)) return;
+    const faster = members
+      .flatMap((member) => this.#replicas.get(member) ?? [])
+      .filter((other) => other.isConnected && isFarSlower(ms, Math.max(other.latencies.peakMs(windowMs), now - other.goalAt)));
+    if (1 + faster.length >= this.#neededMembers) this.#laggards.noteSlow(id, ms, now);
   }
 
   #add(id: number): Replica {
@@ -204,8 +206,10 @@ export class SyncState {
     if (slave === undefined && replica.isConnected) replica.caughtUpAt = Number.NEGATIVE_INFINITY;
     replica.isConnected = slave !== undefined;
     if (slave === undefined) return;
+    const hasAdvanced = slave.acked > replica.acked;
     replica.acked = slave.acked;
     if (slave.acked < replica.goal) return;
+    if (hasAdvanced && Number.isFinite(replica.goalAt)) replica.latencies.note(now - replica.goalAt, now);
     const { committed } = this.#options.store.watermarks;
     replica.caughtUpAt = Math.max(replica.caughtUpAt, slave.acked >= committed ? now : replica.goalAt);
     replica.goal = committed;

@@ -347,6 +347,16 @@ export class CommitLog {
     return this.#sync.isUnderWay;
   }
 
+  /** Returns for how long the present sync has been running, or 0. @internal */
+  get syncingMs(): number {
+    return this.#sync.isUnderWay ? this.#clock.monotonic() - this.#sync.startedAt : 0;
+  }
+
+  /** @internal */
+  get syncTimes(): Latencies {
+    return this.#sync.times;
+  }
+
   /** These return the duration of the last sync in ms, and the number of bytes that it covered. */
   get lastSyncMs(): number {
     return this.#sync.lastMs;

@@ -3,7 +3,7 @@
 //    flushed ........ target = committed when it began, at most the end of the file
 //            └── one sync ──┘     └─ its end starts the next one
 
-import { assert, attempt, type GantryError, guarded } from '../../common/index.ts';
+import { assert, attempt, type GantryError, guarded, Latencies } from '../../common/index.ts';
 import { BufferedMemory, type SegmentFile, segmentAt, zeroBytes } from '../segment/index.ts';
 import type { CommitLogDependencies } from './commit-log.ts';
 
@@ -29,6 +29,9 @@ export class LogSync {
   /** The last sync covered this many bytes. */
   lastBytes = 0;
   isUnderWay = false;
+  /** When the last sync began. */
+  startedAt = 0;
+  readonly times: Latencies = new Latencies();
   /** Once set, nothing above `flushed` will ever count as durable. */
   failure: GantryError | undefined;
   readonly #deps: CommitLogDependencies;
@@ -63,6 +66,7 @@ export class LogSync {
       this.isUnderWay = false;
       reads.yieldTo(false);
       this.lastMs = clock.monotonic() - started;
+      this.times.note(this.lastMs, started + this.lastMs);
       // Only a store with SYNC_FLUSH has a lane, and only its senders wait for syncs.
       if (lane !== undefined) reads.rate.noteWait(this.lastMs);
       this.#ended(file, target, error);

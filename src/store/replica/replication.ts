@@ -22,6 +22,7 @@ import { segmentAt } from '../segment/index.ts';
 import { copyAside } from '../truncation/keep-aside.ts';
 import { type TruncationOptions, truncate } from '../truncation/truncation.ts';
 import { reserveOffsets } from '../truncation/unconfirmed.ts';
+import { DiskProgress } from './disk-progress.ts';
 import { QueueState, type QueueStateDependencies } from './queue-state.ts';
 import { Standing, type StandingDependencies } from './standing.ts';
 
@@ -43,12 +44,15 @@ export type ReplicationDependencies = StandingDependencies &
 export class Replication {
   /** @internal */
   readonly queues: QueueState;
+  /** @internal */
+  readonly disk: DiskProgress;
   readonly #deps: ReplicationDependencies;
   #standing: Standing | undefined;
 
   constructor(deps: ReplicationDependencies) {
     this.#deps = deps;
     this.queues = new QueueState(deps);
+    this.disk = new DiskProgress(deps);
   }
 
   /**
@@ -58,10 +62,11 @@ export class Replication {
    */
   get standing(): Standing {
     const { log, disk } = this.#deps;
-    this.#standing ??= new Standing(this.#deps, () => {
+    const diskFault = (): string | undefined => {
       disk.probe();
       return log.syncFailure?.message ?? disk.reason;
-    });
+    };
+    this.#standing ??= new Standing(this.#deps, diskFault, () => this.disk.blockedMs);
     return this.#standing;
   }
 

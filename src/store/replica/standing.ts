@@ -26,7 +26,7 @@ export interface StandingDependencies extends DiskDependencies {
 const QUIET_WAIT_MS = 5000;
 /**
  * A disk fault is acted on once it has lasted this long. A failed write is tried again after a second, so one failure
- * causes no election.
+ * causes no election. Nor does a pause of this process, after which a sync seems to hang for a moment.
  */
 const LASTING_FAULT_MS = 1500;
 /**
@@ -42,10 +42,13 @@ export class Standing {
   readonly copyId: string | undefined;
   /** Set from when the log begins anew until the state that belongs to it has been copied. */
   awaitsSnapshot = false;
+  /** If the only fault at the last look was a disk that hangs: for how long it had stored nothing. @internal */
+  stalledMs: number | undefined;
   readonly #deps: StandingDependencies;
   readonly #file: OriginFile;
   /** Measures the disk anew. */
   readonly #diskFault: () => string | undefined;
+  readonly #blockedMs: () => number | undefined;
   #startedAt: number;
   #isCurrent = false;
   #saidWaiting = false;
@@ -56,7 +59,8 @@ export class Standing {
   #stopped: string | undefined;
 
   /** @throws GantryError IO */
-  constructor(deps: StandingDependencies, diskFault: () => string | undefined) {
+  constructor(deps: StandingDependencies, diskFault: () => string | undefined, blockedMs: () => number | undefined = () => undefined) {
+    this.#blockedMs = blockedMs;
     this.#deps = deps;
     this.#diskFault = diskFault;
     this.#file = new OriginFile(deps.fs, deps.config.storePathRootDir);
@@ -185,12 +189,12 @@ export class Standing {
     });
   }
 
-  /** Tells whether `watchDisk` has found the disk full or failing for a while. Such a replica should not lead. */
+  /** Tells whether `watchDisk` has found the disk full, failing or hanging for a while. Such a replica should not lead. */
   get isUnfit(): boolean {
     return this.#isUnfit;
   }
 
-  /** Tells whether the disk was full or failing at the last look. That is enough not to take over from a master. */
+  /** Tells whether the disk was full, failing or hanging at the last look. That is enough not to take over from a master. */
   get hasDiskFault(): boolean {
     return this.#faultSince !== undefined;
   }
@@ -200,7 +204,9 @@ export class Standing {
     const { clock, findings } = this.#deps;
     if (clock.monotonic() - this.#measuredAt < MEASURE_MS) return;
     this.#measuredAt = clock.monotonic();
-    const fault = this.#diskFault();
+    const failure = this.#diskFault();
+    this.stalledMs = failure === undefined ? this.#blockedMs() : undefined;
+    const fault = this.stalledMs === undefined ? failure : 'a write or sync has not ended within gantryDiskStallMillis';
     this.#faultSince = fault === undefined ? undefined : (this.#faultSince ?? clock.monotonic());
     const isUnfit = this.#faultSince !== undefined && clock.monotonic() - this.#faultSince >= LASTING_FAULT_MS;
     if (isUnfit === this.#isUnfit) return;
@@ -210,7 +216,7 @@ export class Standing {
       id: 'disk-cannot-lead',
       severity: 'error',
       text: `This replica stores nothing, and leaves the master's role to one that is in sync and can: ${fault}.`,
-      advice: 'Make room on the disk, or repair it and start this broker again.',
+      advice: failure === undefined ? 'Check the disk, or the server of its volume ("iostat -x 1", "dmesg"). The replica returns by itself when the disk does.' : 'Make room on the disk, or repair it and start this broker again.',
     });
   }
 

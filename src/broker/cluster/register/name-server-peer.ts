@@ -24,6 +24,7 @@ import {
   type RemotingResponse,
   RequestCode,
   ResponseCode,
+  WithdrawnError,
 } from '../../../remoting/index.ts';
 import { refused } from '../../base/name-servers.ts';
 import { PART_TOPICS, type RegistrationBodies, type RegistrationBody, type WholeFormat } from './registration-body.ts';
@@ -84,6 +85,8 @@ export class NameServerPeer {
   readonly address: string;
   readonly #options: PeerOptions;
   #channel: Channel | undefined;
+  /** These release the replaced connections, to one of which the name server may still tie the registration. */
+  readonly #releases = new Map<Channel, () => void>();
   #connectedAt = 0;
   #whole: Whole = 'yes';
   /** The changed topics that are not confirmed yet. */
@@ -112,12 +115,13 @@ export class NameServerPeer {
 
   /** Tells whether the name server currently knows this broker. */
   get isRegistered(): boolean {
-    return this.#channel !== undefined && this.#error === undefined && this.#everRegistered;
+    return this.#channel !== undefined && this.error === undefined && this.#everRegistered;
   }
 
   /** Returns the reason of the last failure, or undefined after a success. */
   get error(): string | undefined {
-    return this.#error;
+    const isUnreachable = this.#channel?.isUnreachable === true;
+    return this.#error ?? (isUnreachable ? `cannot connect to ${this.address}: no answer` : undefined);
   }
 
   /**
@@ -135,14 +139,15 @@ export class NameServerPeer {
   renew(isForced: boolean): Promise<void> {
     const isInParts = this.#options.bodies.isLarge && !this.#hasRefusedParts;
     this.#owesPart = isForced && isInParts;
-    return this.registerWhole(!isForced || isInParts);
+    return this.registerWhole((!isForced || isInParts) && this.#releases.size === 0);
   }
 
   /** Sends changed topics. Resolves after success or failure, or immediately if this name server is already failing. */
   registerTopics(names: Iterable<string>): Promise<void> {
     for (const name of names) this.#owed.add(name);
     if (this.#error !== undefined) return Promise.resolve();
-    return this.#workAndWait();
+    const done = this.#workAndWait();
+    return this.#channel?.isUnreachable ? Promise.resolve() : done;
   }
 
   /**
@@ -189,6 +194,7 @@ export class NameServerPeer {
     this.#retry?.cancel();
     const channel = this.#channel;
     this.#channel = undefined;
+    this.#releaseReplaced();
     channel?.close('this name server is no longer in the list');
   }
 
@@ -237,6 +243,7 @@ export class NameServerPeer {
         await this.#step(channel);
         this.#succeeded();
       } catch (error) {
+        if (error instanceof WithdrawnError && !this.#channel?.isUnreachable) continue;
         this.#failed(error);
         return this.#release(this.#waiting.splice(0));
       } finally {
@@ -254,6 +261,7 @@ export class NameServerPeer {
     this.#whole = 'yes';
     this.#version = undefined;
     const sent = channel?.invoke(RequestCode.UNREGISTER_BROKER, fields, null, UNREGISTER_TIMEOUT_MS);
+    this.#releaseReplaced();
     if ((await sent?.catch(() => undefined))?.code !== ResponseCode.SUCCESS) channel?.close('this master withdraws');
   }
 
@@ -268,11 +276,36 @@ export class NameServerPeer {
       channel.close('this broker stops');
       throw new GantryError('CLIENT_STATE', 'the broker stops');
     }
+    this.#use(channel);
+    return channel;
+  }
+
+  #use(channel: Channel): void {
     this.#channel = channel;
     this.#version = undefined;
     this.#connectedAt = this.#options.clock.monotonic();
     channel.onClose(() => this.#connectionEnded(channel));
-    return channel;
+    channel.onReplaced?.((successor, release) => this.#replaced(channel, successor, release));
+  }
+
+  /**
+   * Heartbeats take the new connection at once. If a registration is under way, the next one waits for its period: the
+   * silence may be its transfer over a slow link, and each further one would then cause another replacement.
+   */
+  #replaced(old: Channel, successor: Channel, release: () => void): void {
+    if (this.#channel !== old) return release();
+    this.#releases.set(old, release);
+    this.#use(successor);
+    old.onClose(() => {
+      this.#releases.delete(old);
+      void this.registerWhole(true);
+    });
+    if (this.#running === undefined || old.isUnreachable) void this.registerWhole(false);
+  }
+
+  #releaseReplaced(): void {
+    for (const release of this.#releases.values()) release();
+    this.#releases.clear();
   }
 
   #connectionEnded(channel: Channel): void {
@@ -383,6 +416,7 @@ export class NameServerPeer {
     const response = await channel.invoke(RequestCode.REGISTER_BROKER, ext, body.bytes, this.#options.requestTimeoutMs);
     tenure?.answered(this.address, response);
     this.#version = response.code === ResponseCode.SUCCESS ? body.dataVersion : undefined;
+    if (response.code === ResponseCode.SUCCESS && channel === this.#channel) this.#releaseReplaced();
     return response;
   }
 

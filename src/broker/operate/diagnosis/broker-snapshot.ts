@@ -91,6 +91,8 @@ async function logState({ store, watch }: SnapshotSource): Promise<LogState> {
     flushDiskType: config.flushDiskType,
     watermarks,
     ...watch.waits(),
+    hungMs: store.replication.disk.hungMs,
+    slowSyncMs: store.replication.disk.slowMs,
     dispatchBehind,
     troubles: figures.troubles,
     files: figures.logFiles,

@@ -94,6 +94,10 @@ export interface LogState {
   readonly waitMs: Readonly<Record<Follower, number>>;
   /** For how long the present sync has been running; 0 if there is none. */
   readonly syncingMs: number;
+  /** The age of a write or sync that has not ended within gantryDiskStallMillis. */
+  readonly hungMs?: number | undefined;
+  /** If senders wait for syncs, and all recent ones were slow, this is the shortest of them. */
+  readonly slowSyncMs?: number | undefined;
   readonly dispatchBehind: { readonly bytes: number; readonly ms: number };
   /** Why the queues or the index can't be written to disk, if they can't. */
   readonly troubles: Readonly<Record<'queues' | 'index', string | undefined>>;

@@ -47,6 +47,8 @@ export interface HandOverParts {
 
 /** Clients give a send 3 s by default. This leaves half of that for the election. */
 export const DEFAULT_HOLD_MS = 1500;
+/** The last messages wait for the sync that is under way and for their own. The third is a margin. */
+const HELD_SYNCS = 3;
 /** The change feed brings the successor all locks. Up to this many are passed as well, with their last renewals. */
 const MAX_PASSED_LOCKS = 5000;
 const PREPARE_MS = 10_000;
@@ -69,13 +71,16 @@ export class HandOver {
 
   /**
    * Begins a handover. It fails if the successor has not caught up by the time requests have been held for `holdMs`.
+   * A slow disk adds the time of the last syncs to that.
    */
   begin(id: number, successor: string, holdMs: number): void {
-    const { logger } = this.#deps;
+    const { logger, store } = this.#deps;
+    const { disk } = store.replication;
+    const syncMs = disk.slowMs === undefined ? 0 : Math.min(disk.peakMs, store.config.gantryDiskStallMillis);
     const attempt: HandoverAttempt = { phase: 'preparing', successor };
     this.attempt = attempt;
     logger.info(`this master hands over to ${successor}`);
-    this.#run(attempt, id, holdMs).then(
+    this.#run(attempt, id, holdMs + HELD_SYNCS * syncMs).then(
       () => {
         attempt.phase = 'done';
         logger.info(`${successor} has taken over; ${attempt.heldRequests} requests waited up to ${attempt.pauseMs} ms`);
@@ -118,7 +123,7 @@ export class HandOver {
     } catch (error) {
       // If this does not arrive, the successor stops holding by itself.
       this.#ask(successor, 'cancel', PREPARE_MS).catch(() => {});
-      await role.resume();
+      await endsWithin(peerClock, holdMs, role.resume());
       throw error;
     } finally {
       attempt.heldRequests = relay.release(role.isSlave ? successor : undefined);
@@ -141,11 +146,15 @@ export class HandOver {
     // A request that takes longer than this, such as a search, does not need the master. If it does store something,
     // the wait below covers that too.
     await reached(this.#deps, leftMs() / 3, isAnswered);
-    await role.rest();
-    await endsWithin(peerClock, Math.max(0, leftMs()), store.flushLog());
+    // The duties save their progress as they stop, for which a failing disk is not awaited. What they have not passed on
+    // by then is repeated, as after a failover.
+    const { hungMs, slowMs } = store.replication.disk;
+    const rested = role.rest();
+    await ((hungMs ?? slowMs) === undefined ? rested : endsWithin(peerClock, leftMs() / 4, rested));
+    if (hungMs === undefined) await endsWithin(peerClock, Math.max(0, leftMs()), store.flushLog());
     const isSafe = (): boolean => {
       const { dispatched, flushed, wrote } = store.watermarks;
-      return Math.min(dispatched, flushed) >= wrote;
+      return dispatched >= wrote && (flushed >= wrote || hungMs !== undefined);
     };
     if (!(await reached(this.#deps, leftMs(), isSafe)))
       throw new GantryError('RESPONSE', 'the last messages were not synced and confirmed in time');

@@ -7,6 +7,7 @@ import type { Member } from '../role/member.ts';
 import { Forwarded } from './forwarded.ts';
 import { DEFAULT_HOLD_MS, HandOver, type HandOverDependencies, type HandOverParts } from './hand-over.ts';
 import { type PlanDependencies, planHandover, whyNeeded } from './plan.ts';
+import { SlowMasterWatch } from './slow-master.ts';
 import { MAX_STEP_MS, TakeOver } from './take-over.ts';
 import type { HandoverPlan, HandoverState } from './types.ts';
 
@@ -27,6 +28,7 @@ export function registerHandover(deps: Dependencies, parts: Omit<HandOverParts, 
   const forwarded = new Forwarded(server);
   const handOver = new HandOver(deps, { ...parts, forwarded });
   const takeOver = new TakeOver(deps, relay, elector, registration);
+  deps.role.addMasterDuty(new SlowMasterWatch(deps, elector, handOver));
 
   /**
    * Answers with the state. If `act` is given, a master also makes a plan, passes it to `act`, and includes it in the
@@ -39,7 +41,7 @@ export function registerHandover(deps: Dependencies, parts: Omit<HandOverParts, 
       const plan = act === undefined || deps.role.isSlave ? undefined : await planHandover(deps, elector, spec);
       if (plan !== undefined) act?.(plan);
       const neededBecause = asksIfNeeded ? await whyNeeded(deps, elector) : undefined;
-      const own = { neededBecause, electedBy: elector.kind, attempt: handOver.attempt, forwarding: relay.forwarding };
+      const own = { disk: diskOf(deps), neededBecause, electedBy: elector.kind, attempt: handOver.attempt, forwarding: relay.forwarding };
       responder.respond(ResponseCode.SUCCESS, null, null, bytesOf({ ...stateOf(deps), ...own, ...(plan && { plan }) }));
     });
   };
@@ -78,6 +80,11 @@ function stateOf({ brokerAddress, config, pop, role }: Dependencies): HandoverSt
     attempt: undefined,
     forwarding: undefined,
   };
+}
+
+function diskOf({ store }: Dependencies): HandoverState['disk'] {
+  const { disk, standing } = store.replication;
+  return standing.hasDiskFault ? undefined : { peakMs: disk.peakMs, flushed: store.watermarks.flushed };
 }
 
 function bytesOf(state: HandoverState): Uint8Array {

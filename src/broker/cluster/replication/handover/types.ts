@@ -45,6 +45,8 @@ export interface HandoverState {
   readonly isFollowing: boolean;
   /** An older Gantry doesn't, nor does a broker without kvStore. */
   readonly copiesPopRows?: boolean;
+  /** The longest time that a write or sync has taken lately, and the end of the synced log. A faulty disk has none. */
+  readonly disk?: { readonly peakMs: number; readonly flushed: number } | undefined;
   /** The last handover that this broker has begun since its start. */
   readonly attempt: HandoverAttempt | undefined;
   readonly forwarding: Forwarding | undefined;

@@ -3,6 +3,7 @@
 import { endsWithin, errorText, GantryError, splitEntries, systemLookup, within } from '../../../../common/index.ts';
 import {
   addressText,
+  type Channel,
   type ExtFields,
   type RemotingClient,
   type RemotingResponse,
@@ -21,6 +22,12 @@ const OVERDUE_MS = 250;
 export class ControllerClient {
   readonly #deps: Dependencies;
   readonly #client: RemotingClient;
+  /**
+   * The oldest open connection to each controller. RocketMQ's controller elects another master when that one closes, so
+   * it is kept after a replacement, and gets the heartbeats too.
+   */
+  readonly #oldest = new Map<string, Channel>();
+  #heartbeats = 0;
   #addresses: readonly string[] = [];
   #leader: string | undefined;
   #leaderUntil = 0;
@@ -79,17 +86,37 @@ export class ControllerClient {
     return response;
   }
 
-  heartbeat(header: ExtFields): void {
+  heartbeat(fields: ExtFields): void {
+    const header = { ...fields, gantrySequence: ++this.#heartbeats };
     for (const address of this.#addresses) {
       // The failure is ignored here. Requests that need an answer report a controller that is down.
-      this.#client.invokeOneway(address, RequestCode.BROKER_HEARTBEAT, header, null).catch(() => {});
+      this.#heartbeatTo(address, header).catch(() => {});
     }
   }
 
-  /** Closes the connections that carry the heartbeats, which makes the controller elect another master immediately. */
+  async #heartbeatTo(address: string, header: ExtFields): Promise<void> {
+    const channel = await this.#client.connect(address);
+    channel.sendOneway(RequestCode.BROKER_HEARTBEAT, header);
+    const oldest = this.#oldest.get(address);
+    if (oldest?.isOpen !== true) {
+      this.#oldest.set(address, channel);
+      // It is never released.
+      channel.onReplaced?.(() => {});
+    } else if (oldest !== channel) oldest.sendOneway(RequestCode.BROKER_HEARTBEAT, header);
+  }
+
+  /** Calls `fn` whenever a silent connection to a controller has been replaced. */
+  onReplaced(fn: () => void): void {
+    this.#client.onConnect((address, channel) => {
+      if (!this.#closed && this.#addresses.includes(address) && this.#client.isReplacement(channel)) fn();
+    });
+  }
+
+  /** Closes the connections that carry the heartbeats. The controller then finds the port closed, and elects at once. */
   close(): void {
     this.#closed = true;
-    for (const address of this.#addresses) this.#client.channel(address)?.close('this broker stops');
+    for (const address of this.#addresses)
+      for (const channel of this.#client.channelsTo(address)) channel.close('this broker stops');
   }
 
   async #send(address: string, code: number, ext: ExtFields, body: Uint8Array | null): Promise<RemotingResponse> {

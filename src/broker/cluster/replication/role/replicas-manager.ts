@@ -153,6 +153,7 @@ export class ReplicasManager implements Elector {
       // The news of an election can be lost with a dead connection, so a slave that has lost its master asks at once.
       if (this.#isUnsettled) void this.#polls.run();
     });
+    this.#controller.onReplaced(() => this.#heartbeat());
     this.#candidacy.start();
     return this.#polls.run();
   }
@@ -411,6 +412,8 @@ export class ReplicasManager implements Elector {
       ...this.#candidacy.fields(set?.eligible !== undefined),
       gantryTrust: standing.trust,
       gantryUnfit: role.isSlave ? standing.hasDiskFault : standing.isUnfit,
+      gantryDiskMs: store.replication.disk.peakMs,
+      gantryStalledMs: standing.stalledMs,
       ...(standing.isIncomplete && { gantryIncomplete: true }),
       gantryMasterEpoch: role.epoch,
       ...(set && { gantrySyncStateSet: set.members.join(), gantrySyncStateSetEpoch: set.epoch }),

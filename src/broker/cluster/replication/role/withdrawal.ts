@@ -30,7 +30,9 @@ const WITHDRAWN = {
 export function withdrawWhenCutOff(deps: Dependencies, elected: Elected, registration: Registration): () => void {
   let isWithdrawn = false;
   const timer = deps.peerClock.every(LOOK_MS, () => {
-    const isCutOff = elected.controllerLostMs >= PASSING_TROUBLE_MS && lacksSlaves(deps.store, elected.ha);
+    // No successor is elected before the controller's limit has passed.
+    const limitMs = Math.max(PASSING_TROUBLE_MS, deps.config.controllerHeartBeatTimeoutMills);
+    const isCutOff = elected.controllerLostMs >= limitMs && lacksSlaves(deps.store, elected.ha);
     const mustLeave = isCutOff || elected.isDisplaced === true;
     if (isCutOff) deps.findings.raise(WITHDRAWN);
     else deps.findings.clear(WITHDRAWN.id);

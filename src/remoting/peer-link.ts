@@ -1,0 +1,254 @@
+// Holds a client's connections to one address. Silence does not tell a dead connection from one that crosses a slow link
+// or waits for a retransmission. So a silent connection is replaced before it is closed, and a wrong guess costs only a
+// socket.
+//
+//   silent ─► a new connection ─► is answered           it takes the new requests, and the old one finishes its own
+//                                 is refused            the process has gone, and the old one is closed
+//                                 gets no response      new requests try to connect, and the open ones keep waiting
+//                                 opens, but is silent  the peer is slow or paused, and nothing changes
+//
+// request-traits.ts says which requests move to the new connection, and which must not overtake those on the old one.
+
+import type { Socket } from 'node:net';
+import { durationText, getOrCreate, type Timer } from '../common/index.ts';
+import type { SocketChannel } from './channel.ts';
+import { PROBE_MS, type SilenceListener } from './link-watch.ts';
+import { type Dialer, type Open, openConnection } from './open-connection.ts';
+import { isRepeatable, isRepeatableAfterOutage, type Sequence } from './request-traits.ts';
+import { SuccessorSearch } from './successor-search.ts';
+
+/** On a slow link each successor falls silent in its turn. No more are opened while this many are still finishing. */
+const MAX_REPLACED = 3;
+/** Replaced connections, and the requests that wait for them, are checked this often. */
+const LOOK_MS = 50;
+
+export interface PeerLinkOptions {
+  readonly dialer: Dialer;
+  readonly address: string;
+  readonly connectTimeoutMs: number;
+  createChannel(socket: Socket, listener: SilenceListener): SocketChannel;
+  /** Called for each connection before it takes requests. */
+  adopted(channel: SocketChannel, isReplacement: boolean): void;
+  /** Called when there is neither a connection nor an attempt to open one. */
+  ended(): void;
+}
+
+interface Replaced {
+  readonly atMs: number;
+  /** The number of listeners to `Channel.onReplaced` that still need it. */
+  holds: number;
+}
+
+interface Opening {
+  readonly promise: Promise<SocketChannel>;
+  resolve(channel: SocketChannel): void;
+  /** It is undefined once the attempt has ended. */
+  fail: ((reason: string) => void) | undefined;
+}
+
+interface Turn {
+  readonly sequence: Sequence;
+  readonly untilMs: number;
+  resolve(): void;
+}
+
+export class PeerLink {
+  readonly #options: PeerLinkOptions;
+  readonly #replaced = new Map<SocketChannel, Replaced>();
+  /** The requests that wait for earlier ones on a replaced connection, the oldest first. */
+  readonly #turns = new Set<Turn>();
+  #current: SocketChannel | undefined;
+  /** The opaque of the probe that follows the first requests on the current connection. */
+  #greeting: number | undefined;
+  #opening: Opening | undefined;
+  #search: SuccessorSearch | undefined;
+  #looks: Timer | undefined;
+
+  constructor(options: PeerLinkOptions) {
+    this.#options = options;
+  }
+
+  /** The connection that takes new requests. */
+  get channel(): SocketChannel | undefined {
+    const channel = this.#current;
+    return channel?.isOpen === true && !channel.isUnreachable ? channel : undefined;
+  }
+
+  get channels(): SocketChannel[] {
+    return [...this.#replaced.keys(), ...(this.#current === undefined ? [] : [this.#current])];
+  }
+
+  get connecting(): Promise<SocketChannel> | undefined {
+    return this.#opening?.promise;
+  }
+
+  /** Opens a connection, or joins the attempt that is under way. @throws GantryError REMOTING_CONNECT or ADDRESS. */
+  connect(): Promise<SocketChannel> {
+    if (this.#opening !== undefined) return this.#opening.promise;
+    let resolve!: Opening['resolve'];
+    let reject!: (error: unknown) => void;
+    const promise = new Promise<SocketChannel>((...settle) => {
+      [resolve, reject] = settle;
+    });
+    const opening: Opening = { promise, resolve, fail: undefined };
+    const opened = (channel: SocketChannel): void => {
+      opening.fail = undefined;
+      this.#adopt(channel);
+    };
+    const failed = (error: unknown): void => {
+      this.#opening = undefined;
+      reject(error);
+      this.#look();
+    };
+    this.#opening = opening;
+    try {
+      opening.fail = this.#open({ opened, failed });
+    } catch (error) {
+      failed(error);
+    }
+    return promise;
+  }
+
+  /**
+   * Returns a promise if a request must wait, because it could overtake one of its sequence. It resolves at `untilMs` at
+   * the latest.
+   */
+  turnOf(sequence: Sequence, untilMs: number): Promise<void> | undefined {
+    if (this.#looks === undefined) return undefined;
+    if (!this.#isBlocked(sequence) && ![...this.#turns].some((turn) => turn.sequence === sequence)) return undefined;
+    return new Promise((resolve) => this.#turns.add({ sequence, untilMs, resolve }));
+  }
+
+  destroy(): void {
+    this.#endSearch();
+    this.#opening?.fail?.('the client is closed');
+    for (const channel of this.channels) channel.destroy();
+  }
+
+  /** Ends all connections once their output has been sent, and resolves when they have gone. */
+  async end(): Promise<void> {
+    this.#endSearch();
+    const gone = this.channels.map((channel) => {
+      channel.end();
+      return new Promise<void>((resolve) => channel.onClose(resolve));
+    });
+    await Promise.all(gone);
+  }
+
+  readonly #open: Open = (events) => {
+    const { address, connectTimeoutMs, dialer } = this.#options;
+    const createChannel = (socket: Socket): SocketChannel => {
+      const channel: SocketChannel = this.#options.createChannel(socket, {
+        silent: (ms) => this.#silent(channel, ms),
+        heard: () => this.#heard(channel),
+      });
+      return channel;
+    };
+    return openConnection(dialer, address, { ...events, timeoutMs: connectTimeoutMs, createChannel });
+  };
+
+  #silent(channel: SocketChannel, ms: number): void {
+    const { requests } = channel;
+    const silence = `nothing has arrived for ${durationText(ms)}`;
+    // Output that the system has not taken yet is judged by its progress, in the channel's `sweep`.
+    const isUnused = requests.pending.size === 0 && channel.unsentBytes === 0;
+    if (isUnused && ms >= this.#options.dialer.hub.limits.stallMs) return channel.giveUp(silence);
+    if (channel !== this.#current || !channel.isOpen) return;
+    this.#search ??= new SuccessorSearch(this.#open, requests.watch!.probeCode, {
+      found: (successor) => (this.#mayReplace(channel) ? this.#adopt(successor) : successor.destroy()),
+      refused: () => channel.giveUp('it is silent, and a new connection is refused (ECONNREFUSED)'),
+      unreachable: () => {
+        requests.isUnreachable = true;
+        requests.pending.withdraw(isRepeatableAfterOutage);
+      },
+    });
+    this.#search.advance(ms);
+  }
+
+  #mayReplace(channel: SocketChannel): boolean {
+    return channel.isUnreachable || this.#replaced.size < MAX_REPLACED;
+  }
+
+  #heard(channel: SocketChannel): void {
+    channel.requests.isUnreachable = false;
+    if (channel === this.#current) this.#settleOn(channel);
+  }
+
+  /** Ends all attempts to connect. Those who wait for one get `channel`. */
+  #settleOn(channel: SocketChannel): void {
+    const opening = this.#opening;
+    this.#opening = undefined;
+    this.#endSearch();
+    opening?.resolve(channel);
+    opening?.fail?.('it is no longer needed');
+  }
+
+  #endSearch(): void {
+    this.#search?.stop();
+    this.#search = undefined;
+  }
+
+  #adopt(channel: SocketChannel): void {
+    const old = this.#current?.isOpen === true ? this.#current : undefined;
+    this.#current = channel;
+    this.#greeting = undefined;
+    this.#settleOn(channel);
+    channel.onClose(() => this.#closed(channel));
+    this.#options.adopted(channel, old !== undefined);
+    if (old !== undefined) this.#retire(old, channel);
+  }
+
+  #retire(old: SocketChannel, successor: SocketChannel): void {
+    const { clock, logger } = this.#options.dialer.hub;
+    const { requests } = old;
+    const { probeCode } = requests.watch!;
+    const replaced: Replaced = { atMs: clock.monotonic(), holds: 0 };
+    logger.info(`the connection to ${this.#options.address} is silent, so new requests take another`);
+    this.#replaced.set(old, replaced);
+    this.#looks ??= clock.every(LOOK_MS, () => this.#look());
+    // The answer to this probe shows that the one-way requests before it have arrived.
+    requests.probe(probeCode);
+    for (const listener of requests.replacedListeners.splice(0)) {
+      replaced.holds++;
+      listener(successor, () => replaced.holds--);
+    }
+    this.#greeting = successor.requests.probe(probeCode);
+    requests.pending.withdraw(old.isUnreachable ? isRepeatableAfterOutage : isRepeatable);
+  }
+
+  #closed(channel: SocketChannel): void {
+    this.#replaced.delete(channel);
+    if (channel === this.#current) {
+      this.#current = undefined;
+      this.#greeting = undefined;
+      this.#endSearch();
+    }
+    this.#look();
+  }
+
+  #look(): void {
+    const now = this.#options.dialer.hub.clock.monotonic();
+    // A server drops a client from its groups with its last connection, so it must first have read the heartbeat on the
+    // new one. RocketMQ may handle that after the probe, in another thread, and gets a moment for it.
+    const isGreeted = this.#greeting === undefined || this.#current!.requests.pending.hasArrived(this.#greeting);
+    for (const [channel, { atMs, holds }] of this.#replaced) {
+      const isNeeded = holds > 0 || channel.inFlight > 0 || channel.requests.hasUnfinished;
+      if (!isNeeded && isGreeted && now - atMs >= PROBE_MS) channel.giveUp('another has replaced it');
+    }
+    const blocked = new Map<Sequence, boolean>();
+    for (const turn of this.#turns) {
+      const isBlocked = getOrCreate(blocked, turn.sequence, () => this.#isBlocked(turn.sequence));
+      if (isBlocked && now < turn.untilMs) continue;
+      this.#turns.delete(turn);
+      turn.resolve();
+    }
+    if (this.#replaced.size > 0) return;
+    this.#looks?.cancel();
+    this.#looks = undefined;
+    if (this.#current === undefined && this.#opening === undefined) this.#options.ended();
+  }
+
+  #isBlocked(sequence: Sequence): boolean {
+    return [...this.#replaced.keys()].some((channel) => channel.isOpen && channel.requests.isUnderWay(sequence));
+  }
+}
