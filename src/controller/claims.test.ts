@@ -36,7 +36,7 @@ test('a broker that has moved gets its id when the old heartbeats have ended, an
 
 test('an original that returns after its clone has taken the id is refused, and is never elected', () => {
   const scene = new Scene([1, 2]);
-  scene.core.liveness.disconnected(1);
+  scene.kill(1);
   assert.deepEqual(
     [register(scene, 'clone', 8), scene.master, scene.alter([1, 2])],
     [SUCCESS, 2, ResponseCode.CONTROLLER_BROKER_NOT_ALIVE],

@@ -29,7 +29,7 @@ test('a slave that left the set as it fell below its minimum is elected, and one
   const scene = short([1, 2], [1]);
   scene.beat(3, { ...STRICT, maxOffset: 500 });
   assert.equal(scene.elect(3, true), ResponseCode.CONTROLLER_ELECT_MASTER_FAILED);
-  scene.core.liveness.disconnected(1);
+  scene.kill(1);
   assert.deepEqual([scene.master, scene.set.uncleanAtMs, eligibleOf(scene.set)], [2, undefined, [1]]);
 });
 
@@ -46,7 +46,7 @@ test('nobody stays eligible once the master can acknowledge without them', () =>
 test('the list that a controller of an earlier release has carried along is not used', () => {
   const scene = short([1]);
   scene.core.apply({ brokerName: 'b', set: { ...scene.set, syncStateSetEpoch: scene.set.syncStateSetEpoch + 2 } });
-  scene.core.liveness.disconnected(1);
+  scene.kill(1);
   assert.equal(scene.master, undefined);
 });
 
@@ -76,8 +76,8 @@ test('a replica that lacks old messages is elected only if no other is', () => {
   const scene = short();
   scene.beat(2, { ...STRICT, maxOffset: 200, gantryLacksBefore: 64 });
   scene.beat(3, { ...STRICT, gantryLacksBefore: 0 });
-  scene.core.liveness.disconnected(1);
+  scene.kill(1);
   assert.equal(scene.master, 3);
-  scene.core.liveness.disconnected(3);
+  scene.kill(3);
   assert.equal(scene.master, 2);
 });

@@ -49,7 +49,7 @@ test('nobody waits for the old id of an emptied store, and it is dropped', () =>
 test('a replica without its snapshot is elected only by an operator', () => {
   const scene = new Scene([1, 2, 3]);
   scene.beat(2, { gantryIncomplete: true });
-  scene.core.liveness.disconnected(1);
+  scene.kill(1);
   assert.equal(scene.master, 3);
 
   const alone = new Scene([1, 2]).killAll();
@@ -98,7 +98,7 @@ for (const how of ['lost', 'restored']) {
     scene.beat(3, { epoch: 7 });
     scene.clock.advance(3000);
     assert.deepEqual([scene.master, scene.set.masterEpoch, scene.set.syncStateSetEpoch], [2, 7, 11]);
-    scene.core.liveness.disconnected(2);
+    scene.kill(2);
     assert.deepEqual([scene.master, scene.set.masterEpoch], [3, 8]);
   });
 }

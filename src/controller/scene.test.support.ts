@@ -66,8 +66,12 @@ export class Scene {
     );
   }
 
+  kill(id: number): void {
+    for (const suspect of this.core.liveness.disconnected(id)) suspect.exited();
+  }
+
   killAll(): this {
-    for (const id of [1, 2, 3]) this.core.liveness.disconnected(id);
+    for (const id of [1, 2, 3]) this.kill(id);
     assert.equal(this.master, undefined);
     return this;
   }

@@ -25,7 +25,7 @@ export class Monitoring {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #servers: Server[] = [];
-  #whyNotReady: () => string | undefined = () => 'starting';
+  #whyNotReady: () => Promise<string | undefined> | string | undefined = () => 'starting';
   #whyBehind: () => string | undefined = () => undefined;
   #whyNotAlive: () => string | undefined = () => undefined;
   #source: MetricSource | undefined;
@@ -79,16 +79,18 @@ export class Monitoring {
 
   /**
    * Publishes a broker's metrics and readiness. A broker that refuses sends is still ready, since consumers need it.
+   * One whose disk hangs is not, but it stays alive, because a restart would not help.
    */
   async watchBroker(broker: Broker): Promise<void> {
     await this.count(broker);
+    const { role, store } = broker.internals;
     const whyNotReady = (): string | undefined => {
+      if (store.replication.disk.blockedMs !== undefined) return 'the disk hangs: a write or sync of the log does not end';
       const states = broker.registration.states();
       return states.length > 0 && !states.some(({ registered }) => registered)
         ? 'no name server knows this broker'
         : undefined;
     };
-    const { role, store } = broker.internals;
     this.#whyBehind = () => {
       if (!store.config.enableControllerMode) return undefined;
       if (store.replication.standing.trust !== 'current')
@@ -113,7 +115,7 @@ export class Monitoring {
    */
   async watch(
     source: MetricSource,
-    whyNotReady: () => string | undefined = () => undefined,
+    whyNotReady: () => Promise<string | undefined> | string | undefined = () => undefined,
     whyNotAlive: () => string | undefined = () => undefined,
   ): Promise<void> {
     this.#whyNotAlive = whyNotAlive;
@@ -183,7 +185,7 @@ export class Monitoring {
     const [path, query] = url.split('?');
     // With `?caughtUp`, readiness is stricter. A rolling restart needs that: the next replica may stop only when this
     // one has caught up.
-    const why = this.#whyNotReady() ?? (query === 'caughtUp' ? this.#whyBehind() : undefined);
+    const why = (await this.#whyNotReady()) ?? (query === 'caughtUp' ? this.#whyBehind() : undefined);
     const failure = this.#whyNotAlive();
     if (path === '/healthz') return failure === undefined ? [200, 'alive\n'] : [503, `${failure}\n`];
     if (path === '/readyz') return why === undefined ? [200, 'ready\n'] : [503, `${why}\n`];

@@ -86,7 +86,7 @@ export async function startCluster(wish: ClusterSpec): Promise<number> {
     running.push(() => monitoring.unwatch());
     await monitoring.watch(
       metricsOfMembers(supervisor, String(settings.value('brokerClusterName'))),
-      () => (supervisor.members.some(({ isUp }) => isUp) ? undefined : 'no broker serves'),
+      () => supervisor.whyNotReady(),
       () => {
         if (!supervisor.members.every(({ isHung, hasFailed }) => isHung || hasFailed)) return undefined;
         return supervisor.members.some(({ hasFailed }) => hasFailed)

@@ -254,7 +254,7 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
       yield problem(
         'not-in-sync',
         text,
-        "It joins when it has caught up. If it does not, check that it reaches the master's haListenPort.",
+        "It joins when it has caught up. If it does not, check that it reaches the master's haListenPort. One with a slow disk or link is left out for a while, as the master's log says.",
       );
     } else if (member.isMaster && masterAddress !== address) {
       const text = `${address} takes itself for the master, but the controller names ${masterAddress ?? 'none'}.`;

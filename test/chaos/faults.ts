@@ -20,6 +20,8 @@ export interface Scene {
   readonly leader: Server;
   /** Resolves when the fault has lasted long enough for `doctor` to name it, and for a failover. */
   lasts(): Promise<void>;
+  /** Resolves when a message that Gantry's client has sent since this call is acknowledged, with the ms until then. */
+  served(): Promise<number>;
   /** Resolves when `doctor` says healthy. */
   healed(): Promise<void>;
 }

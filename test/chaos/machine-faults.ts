@@ -1,6 +1,8 @@
 // The faults of `--machines`. They hit whole machines and the network between them, and no peer is told of any.
 
 import assert from 'node:assert/strict';
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Fault, Scene } from './faults.ts';
 import { isolateProxy } from './isolated-proxy.ts';
@@ -9,6 +11,10 @@ import type { Server } from './server.ts';
 
 /** Faults that heal by themselves, and that `doctor` need not see, get this long to do harm. */
 const QUIET_MS = 12_000;
+/** Under the limits of `gantry cluster init`, the short drop-outs must cause no election, and the long ones may. */
+const SHORT_DROP_OUTS_MS = [1000, 1600, 2200];
+const LONG_DROP_OUTS_MS = [3500, 5000];
+const MAX_HANG_MS = 15_000;
 
 async function vanished(scene: Scene, { machine }: Server, meanwhile: (machine: Machine) => Promise<unknown>) {
   const servers = scene.servers.all.filter((server) => server.machine === machine);
@@ -48,6 +54,26 @@ async function losePackets({ currentMaster, master }: Scene): Promise<void> {
   assert.equal(currentMaster().name, master.name, 'the loss of 1 % of the packets has caused an election');
 }
 
+async function dropOut({ currentMaster, healed, master }: Scene): Promise<void> {
+  for (const ms of [...SHORT_DROP_OUTS_MS, ...LONG_DROP_OUTS_MS]) {
+    await currentMaster().machine!.dropOut(ms);
+    await delay(ms + 2000);
+    await healed();
+    if (SHORT_DROP_OUTS_MS.includes(ms))
+      assert.equal(currentMaster().name, master.name, `a drop-out of ${ms} ms has caused an election`);
+  }
+}
+
+/** The name server and the controller of that machine share the disk. */
+async function hangDisk({ lasts, master, served, servers }: Scene): Promise<void> {
+  const flags = servers.all.filter(({ machine }) => machine === master.machine).map(({ dir }) => join(dir, 'disk-hangs'));
+  for (const flag of flags) writeFileSync(flag, '');
+  const [ms] = await Promise.all([served(), lasts()]).finally(() => {
+    for (const flag of flags) rmSync(flag);
+  });
+  assert.ok(ms < MAX_HANG_MS, `the client has sent again only after ${ms} ms`);
+}
+
 export const MACHINE_FAULTS: Readonly<Record<string, Fault>> = {
   'vanish-master': { strike: (s) => vanished(s, s.master, s.lasts), failsOver: true },
   'vanish-slave': { strike: (s) => vanished(s, s.slave, s.lasts) },
@@ -66,5 +92,7 @@ export const MACHINE_FAULTS: Readonly<Record<string, Fault>> = {
     isCuredByFailover: true,
   },
   'isolate-proxy': { strike: isolateProxy },
+  'drop-outs': { strike: dropOut },
+  'hang-disk': { strike: hangDisk, failsOver: true },
   'lose-packets': { strike: losePackets },
 };

@@ -1,11 +1,12 @@
 // Machines for `--machines`: network namespaces that hang on a bridge, with the kernel's own TCP between them. This
 // process is the clients' machine. It must run in namespaces of its own, from which no link leads out.
 
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 
 export const CLIENTS_IP = '10.0.0.100';
 /** This name has the addresses of all three machines. */
@@ -20,9 +21,10 @@ export const IN_NAMESPACES: readonly string[] = [
 ];
 
 /** `ip` and `nft` lie in sbin, which an ordinary user's PATH may lack. */
+const env = { PATH: `${process.env['PATH']}:/usr/sbin:/sbin` };
+
 function shell(line: string, before: readonly string[] = [], input = ''): string {
   const [command, ...args] = [...before, 'sh', '-ec', line];
-  const env = { PATH: `${process.env['PATH']}:/usr/sbin:/sbin` };
   return execFileSync(command!, args, { input, env, encoding: 'utf8', stdio: 'pipe' });
 }
 
@@ -74,6 +76,12 @@ export class Machine {
   vanish(): void {
     shell(`ip link delete ${this.name}`);
     this.#holder!.stdin!.end();
+  }
+
+  /** Takes the machine off the bridge for a while. Its own link stays up, as when a switch further away fails over. */
+  async dropOut(ms: number): Promise<void> {
+    const line = `ip link set ${this.name} nomaster; sleep ${ms / 1000}; ip link set ${this.name} master lan`;
+    await promisify(execFile)('sh', ['-ec', line], { env });
   }
 
   /** Silently drops the packets from other machines that match any of these nft expressions, and lets all others pass. */

@@ -136,7 +136,16 @@ async function runFault(servers: Servers, witness: Witness, name: string): Promi
     const last = await untilHealthy(servers, `a step of ${name}`);
     notes.push(`doctor: ${last.join(', ') || 'healthy'} for ${seconds(Date.now() - sinceMs)}`);
   };
-  await fault.strike({ servers, random, brokers, master, currentMaster, slave, leader, lasts, healed });
+  const served = async (): Promise<number> => {
+    const sinceMs = Date.now();
+    const ackTimes = (): number[] =>
+      [...load.history.sent.values()].flatMap(({ ackedMs, by, sentMs }) => (by === 'remoting' && sentMs > sinceMs && ackedMs) || []);
+    await until(`a send during ${name}`, () => ackTimes().length > 0, FAILOVER_MS);
+    const ms = Math.min(...ackTimes()) - sinceMs;
+    notes.push(`the client sent again after ${seconds(ms)}`);
+    return ms;
+  };
+  await fault.strike({ servers, random, brokers, master, currentMaster, slave, leader, lasts, healed, served });
   episode.toMs = Date.now();
   await until(`the group takes messages after ${name}`, () => witness.beats.at(-1)!.atMs > episode.toMs, HEAL_MS);
   await Promise.all([delay(CALM_MS), untilHealthy(servers, name)]);

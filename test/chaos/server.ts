@@ -17,6 +17,7 @@ export const HOST = '127.0.0.1';
 export const GANTRY: string = join(import.meta.dirname, '../../lib/gantry.js');
 export const run: (command: string, args: string[]) => Promise<unknown> = promisify(execFile);
 const PRELOAD = new URL('preload.js', import.meta.url).href;
+const HANGING_DISK = new URL('hanging-disk.js', import.meta.url).href;
 const UNKNOWN_REQUEST = 9999;
 
 type Command = 'namesrv' | 'controller' | 'broker' | 'proxy' | 'start';
@@ -138,7 +139,7 @@ export class OwnProcess extends Server {
 
   async start(): Promise<void> {
     const { dir } = this;
-    const preload = this.hasPreload ? ['--import', PRELOAD] : [];
+    const preload = ['--import', this.hasPreload ? PRELOAD : HANGING_DISK];
     const args = [...preload, this.program, this.#command, '-c', this.confFile, ...this.words];
     const options = { cwd: dir, env: { PATH: process.env['PATH'], HOME: dir }, logFile: join(dir, 'process.log') };
     const [program, ...words] = [...(this.machine?.enter ?? []), process.execPath, ...args];

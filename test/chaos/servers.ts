@@ -109,6 +109,7 @@ function settingsOf(plan: Plan): Conf {
   const withFullDisk = { gantrySegments: 'buffered', cleanFileForciblyEnable: false };
   return {
     ...(plan.faults.some((name) => name.startsWith('full-')) && withFullDisk),
+    ...(plan.faults.includes('hang-disk') && { flushDiskType: 'SYNC_FLUSH' }),
     ...(plan.acl && { ...CHECKS, initAuthenticationUser: FIRST_USER }),
     // Off the loopback address, `doctor` warns of a replication port without a login.
     ...(plan.acl && plan.hasMachines && { gantryHaLoginRequired: true }),

@@ -88,11 +88,9 @@ follow('Slow broker', 'a master whose disk is slow, and one whose disk hangs', a
   await book.resolved('slow-sync');
 
   const hung = await holdSyncs();
-  await book.run('gantry cluster handover -b BROKER --yes', { more: '--timeout 1s', exitCode: 1 });
-  book.says('kill the master');
-  const killing = cluster.kill(hung.master);
+  book.says('yields by itself');
+  await until(() => hung.master.broker.internals.role.isSlave);
   hung.hold.end();
-  await killing;
   await cluster.waitUntilReady();
   await book.gantry('produce orders served');
   assert.equal((await cluster.messages('orders')).length, 3);

@@ -70,7 +70,7 @@ function simulate(
   { episode, histories, from = 0 }: Mutation,
   first = values.from ?? String(from),
 ): Promise<Outcome> {
-  const limitMs = LIMIT_MS + (/^--(brokers|cluster)/.test(histories ?? '') ? Number(seeds) * BROKERS_SEED_MS : 0);
+  const limitMs = LIMIT_MS + (/^--(brokers|calm|cluster)/.test(histories ?? '') ? Number(seeds) * BROKERS_SEED_MS : 0);
   const args = [join(root, 'test/sim/nightly.js'), '--seeds', seeds, '--from', first, '--first-failure'];
   // The seeds that the lists name were found without self-repair, whose reads and writes change a history.
   args.push('--no-self-repair');

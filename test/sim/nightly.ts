@@ -2,6 +2,8 @@
 // events (`npm run sim -- --seed 17`). It names each seed that fails, and ends with exit code 1 if there is one.
 //
 //   --brokers                        simulates real brokers with their name server, controllers, bucket and clients
+//   --calm                           works like --brokers, with only drop-outs, thin links, bursts and slow disks, which
+//                                    must harm nobody
 //   --mode NAME                      replaces the set-up that the seed of --brokers chooses: controller, dledger, pair
 //                                    or single
 //   --episode WORDS                  passes over the seeds of --brokers that draw no episode with these words in its
@@ -24,7 +26,7 @@ import { mock } from 'node:test';
 import { parseArgs } from 'node:util';
 import { FailStop } from '../../src/common/assert.ts';
 import { runElectionsHistory } from './brokers/elections.ts';
-import { episodesOf, runBrokersHistory } from './brokers/history.ts';
+import { episodesOf, runBrokersHistory, runCalmHistory } from './brokers/history.ts';
 import { MODES } from './brokers/set-up.ts';
 import { runColdHistory } from './bucket/cold-history.ts';
 import { runBucketHistory } from './bucket/history.ts';
@@ -47,6 +49,7 @@ const { values } = parseArgs({
     seed: { type: 'string' },
     flush: { type: 'string' },
     brokers: { type: 'boolean', default: false },
+    calm: { type: 'boolean', default: false },
     mode: { type: 'string' },
     episode: { type: 'string' },
     bucket: { type: 'boolean', default: false },
@@ -100,7 +103,7 @@ const flags =
   (values.cluster ? ' --cluster' : '') +
   (values.brokers ? ' --brokers' : '') +
   (mode === undefined ? '' : ` --mode ${mode}`) +
-  (['no-self-repair', 'recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger', 'bucket', 'cold'] as const)
+  (['no-self-repair', 'recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger', 'bucket', 'cold', 'calm'] as const)
     .map((kind) => (values[kind] ? ` --${kind}` : ''))
     .join('');
 /** A store that has failed an assertion only refuses its callers, which a history might take for a fault of the disk. */
@@ -115,6 +118,7 @@ const run = async (seed: number, more: HistoryOptions): Promise<object> => {
 };
 
 const runOne = async (seed: number, more: HistoryOptions): Promise<object> => {
+  if (values.calm) return await runCalmHistory(seed, more.trace, mode);
   if (values.brokers) return await runBrokersHistory(seed, more.trace, mode);
   if (values.bucket)
     return { ...(await runBucketHistory(seed, more.trace)), ...(await runColdHistory(seed, more.trace)) };

@@ -51,6 +51,8 @@ export const FAILOVER_TIMES: { readonly controller: SettingTexts; readonly broke
     haSendHeartbeatInterval: '500',
     haHousekeepingInterval: '4000',
     haMaxTimeSlaveNotCatchup: '4000',
+    // A send waits until a silent slave has either answered or left the set.
+    slaveTimeout: '5000',
   },
 };
 

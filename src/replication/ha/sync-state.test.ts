@@ -12,17 +12,20 @@ function groupOf(...slaveIds: number[]) {
   const clock = new FakeClock();
   const config = {
     haMaxTimeSlaveNotCatchup: 4000,
+    gantryDiskStallMillis: 5000,
     allAckInSyncStateSet: true,
     minInSyncReplicas: 2,
     inSyncReplicas: 1,
   };
   const watermarks = { wrote: 0, committed: 0 };
   const slaves = slaveIds.map((brokerId) => ({ hello: { brokerId }, acked: 0 }));
+  /** How long each slave takes to acknowledge. */
+  const delays = new Map<number, number>();
   const state = new SyncState(
     {
       clock,
       logger: silentLogger,
-      store: { config, watermarks } as unknown as MessageStore,
+      store: { config, watermarks, replication: { disk: {} } } as unknown as MessageStore,
       alterSyncStateSet: async (_, members, epoch) => ({ members, epoch: epoch + 1 }),
       masterEpoch: 1,
       brokerId: 1,
@@ -36,14 +39,14 @@ function groupOf(...slaveIds: number[]) {
     for (let left = ms; left > 0; left -= STEP_MS) {
       clock.advance(STEP_MS);
       watermarks.committed = ++watermarks.wrote;
-      for (const slave of slaves) if (slave.hello.brokerId !== silent) slave.acked = watermarks.wrote;
+      for (const slave of slaves) if (slave.hello.brokerId !== silent) slave.acked = Math.max(slave.acked, watermarks.wrote - (delays.get(slave.hello.brokerId) ?? 0) / STEP_MS);
       state.update(slaves as unknown as SlaveFeed[]);
       await new Promise(setImmediate);
       if (state.acked < watermarks.wrote) waitedMs += STEP_MS;
     }
     return waitedMs;
   };
-  return { pass, members: () => state.set.members };
+  return { delays, pass, members: () => state.set.members };
 }
 
 test('a slave whose link keeps failing is left out, and rejoins when it has been steady', async () => {
@@ -68,4 +71,29 @@ test('the only slave stays, however often it stalls', async () => {
   const { members, pass } = groupOf(2);
   for (let i = 0; i < 6; i++) for (const silent of [2, undefined]) await pass(3000, silent);
   assert.deepEqual(members(), [1, 2]);
+});
+
+test('a slave that is far slower leaves, and takes longer to return after a relapse', async () => {
+  const { delays, members, pass } = groupOf(2, 3);
+  for (const returnMs of [20_000, 40_000]) {
+    delays.set(3, 900);
+    await pass(8000);
+    assert.deepEqual([await pass(60_000), members()], [0, [1, 2]]);
+    delays.clear();
+    await pass(returnMs - 2000);
+    assert.deepEqual(members(), [1, 2]);
+    await pass(3000);
+    assert.deepEqual(members(), [1, 2, 3]);
+  }
+});
+
+test('slaves that are all slow stay, and one of them can rejoin', async () => {
+  const { delays, members, pass } = groupOf(2, 3);
+  delays.set(2, 600).set(3, 900);
+  await pass(60_000);
+  assert.deepEqual(members(), [1, 2, 3]);
+  await pass(5000, 3);
+  assert.deepEqual(members(), [1, 2]);
+  await pass(5000);
+  assert.deepEqual(members(), [1, 2, 3]);
 });

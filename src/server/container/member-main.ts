@@ -75,6 +75,7 @@ function endWithSupervisor(): void {
 interface Watched {
   readonly source: MetricSource | undefined;
   readonly store: { readonly failure: Error | undefined };
+  leads(): boolean;
 }
 
 async function openMember(
@@ -95,7 +96,9 @@ async function openMember(
     memoryBytes,
   });
   undoStore.keep();
-  watch({ source: counts?.source, store: broker.internals.store });
+  const { role, store } = broker.internals;
+  const leads = (): boolean => role.isActive && broker.whyUnregistered === undefined && store.replication.disk.blockedMs === undefined;
+  watch({ source: counts?.source, store, leads });
   running.push(() => watch(undefined));
   if (!isShared && settings.isGiven('gantryDashboardPort')) {
     const options = { logLevel: 'info' } as const;
@@ -138,7 +141,8 @@ async function serve(spec: MemberSpec, resources: MemberResources): Promise<numb
     process.on('SIGTERM', () => resolve());
     process.on('message', ({ type }: ToMember) => {
       if (type === 'stop') resolve();
-      else void (type === 'ping' ? tell({ type: 'pong', hasFailed: watched?.store.failure !== undefined }) : collect());
+      else if (type === 'collect') void collect();
+      else void tell({ type: 'pong', hasFailed: watched?.store.failure !== undefined, leads: watched?.leads() === true });
     });
   });
   const running = new Running();

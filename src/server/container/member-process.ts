@@ -29,6 +29,8 @@ export interface MemberLife {
   ping(): Promise<unknown>;
   /** Whether, at the last ping, the member's store took no writes until a restart. */
   readonly hasFailed?: boolean;
+  /** Whether it was then a master that is in the routes, and whose disk does not hang. It is unknown before a ping. */
+  readonly leads?: boolean;
   stop(): void;
   /** Ends the process at once. `ended` then gives this reason. */
   kill(reason: string): void;
@@ -58,6 +60,7 @@ export class MemberProcess implements MemberLife {
   #failure: string | undefined;
   #stderr = '';
   /** Only one request of each kind is open at a time, so requests don't pile up while a member hangs. */
+  leads?: boolean;
   readonly #open = new Map<'collect' | 'ping', Array<(metrics?: MemberMetrics) => void>>();
 
   constructor(spec: MemberSpec, resources: MemberResources, log: (line: LogLine) => void) {
@@ -94,6 +97,7 @@ export class MemberProcess implements MemberLife {
         else if (message.type === 'metrics') this.#answer('collect', message.metrics);
         else if (message.type === 'pong') {
           this.hasFailed = message.hasFailed;
+          this.leads = message.leads;
           this.#answer('ping');
         } else this.stopState = message.state;
       });

@@ -54,7 +54,7 @@ export interface LogLine {
 
 export type FromMember =
   | { readonly type: 'listening' }
-  | { readonly type: 'pong'; readonly hasFailed: boolean }
+  | { readonly type: 'pong'; readonly hasFailed: boolean; readonly leads: boolean }
   | ({ readonly type: 'log' } & LogLine)
   | { readonly type: 'ready'; readonly facts: MemberFacts }
   | { readonly type: 'failed'; readonly reason: string }

@@ -68,6 +68,15 @@ export class Supervisor {
     return [...this.#members.values()];
   }
 
+  /** Asks the members whether any of them serves as a master. The last answers may be from before an election. */
+  async whyNotReady(): Promise<string | undefined> {
+    const lives = [...this.#members.values()].flatMap(({ isUp, life }) => (isUp && life) || []);
+    if (lives.length === 0) return 'no broker serves';
+    const hasMaster = (): boolean => lives.some(({ leads }) => leads !== false);
+    if (!hasMaster()) await within(this.#deps.clock, PROMPT_MS, Promise.all(lives.map((life) => life.ping())), undefined);
+    return hasMaster() ? undefined : 'no master serves';
+  }
+
   /** Describes the members that have started, for the banner. */
   get lines(): MemberLine[] {
     const started = this.members.flatMap(({ facts }) => facts ?? []);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runElectionsHistory } from './elections.ts';
-import { runBrokersHistory } from './history.ts';
+import { runBrokersHistory, runCalmHistory } from './history.ts';
 
 // A history takes seconds, so this has only a few. `npm run sim -- --brokers` runs many, in all modes.
 test("clients can't tell a pair from one broker that never fails, and the seed replays exactly", async () => {
@@ -32,4 +32,11 @@ test('three brokers lose nothing through crashes and partitions, and end with th
     throw new Error('replay: npm run sim -- --cluster --seed 0', { cause });
   });
   assert.ok(report['acknowledged messages']! > 20, JSON.stringify(report));
+});
+
+test('drop-outs below the limits, thin links, bursts and slow disks harm nobody', async () => {
+  const report = await runCalmHistory(0).catch((cause: unknown) => {
+    throw new Error('replay: npm run sim -- --calm --seed 0', { cause });
+  });
+  assert.ok(report['acknowledged messages']! > 20 && report['a machine drops out']! > 0, JSON.stringify(report));
 });

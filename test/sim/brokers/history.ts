@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { SeededRandom } from '../../../src/common/index.ts';
 import { readWhole } from '../../../src/io/index.ts';
 import { BACKUPS } from './backups.ts';
+import { drawCalmSetUp, playCalm } from './calm.ts';
 import { untilHealthy } from './care.ts';
 import { addressOf, Cluster } from './cluster.ts';
 import { Faults } from './faults.ts';
@@ -20,6 +21,7 @@ import { drawOdds } from './odds.ts';
 import { Operator } from './operator.ts';
 import { OUTAGES } from './outages.ts';
 import { drawSetUp, drawVariants, HOUR_MS, MODES, type Mode, SETTLE_MS, STORE } from './set-up.ts';
+import { SLOW_PARTS } from './slow-parts.ts';
 import { type Episode, isGroup, type Stage } from './stage.ts';
 import { Timeline } from './timeline.ts';
 import { DAYS_PASS, GROWTH, skipHours, UPKEEP } from './upkeep.ts';
@@ -47,15 +49,30 @@ const STORM_WITHOUT_FEED: Episode = {
 };
 
 /** Without a mode, the seed chooses one. @throws if the group differs from the model, or does not recover. */
-export async function runBrokersHistory(
+export function runBrokersHistory(
   seed: number,
   trace?: Trace,
   mode: Mode = modeOf(seed),
 ): Promise<Record<string, number>> {
+  return runHistory(seed, trace, mode, drawSetUp, play);
+}
+
+/** Works like `runBrokersHistory`, with only such troubles as must harm nobody. */
+export function runCalmHistory(seed: number, trace?: Trace, mode: Mode = modeOf(seed)): Promise<Record<string, number>> {
+  return runHistory(seed, trace, mode, drawCalmSetUp, (stage) => startServers(stage).then(() => playCalm(stage)));
+}
+
+async function runHistory(
+  seed: number,
+  trace: Trace,
+  mode: Mode,
+  draw: typeof drawSetUp,
+  story: (stage: Stage) => Promise<void>,
+): Promise<Record<string, number>> {
   const time = new Timeline();
   return await isolated(async () => {
-    const stage = setStage(seed, mode, time, trace && ((line) => trace(`${time.elapsed.toFixed(1)} ${line}`)));
-    await time.run(play(stage), MAX_HISTORY_MS);
+    const stage = setStage(seed, mode, time, trace && ((line) => trace(`${time.elapsed.toFixed(1)} ${line}`)), draw);
+    await time.run(story(stage), MAX_HISTORY_MS);
     return reportOf(stage);
   });
 }
@@ -69,10 +86,10 @@ function modeOf(seed: number): Mode {
   return MODES_OF_SEEDS[seed % MODES_OF_SEEDS.length]!;
 }
 
-function setStage(seed: number, mode: Mode, time: Timeline, trace: Trace): Stage {
+function setStage(seed: number, mode: Mode, time: Timeline, trace: Trace, draw = drawSetUp): Stage {
   const random = new SeededRandom(seed * MODES.length + MODES.indexOf(mode));
   const choices = forkRandom(random);
-  const setUp = drawVariants(drawSetUp(mode, choices), choices);
+  const setUp = drawVariants(draw(mode, choices), choices);
   const odds = drawOdds(forkRandom(random));
   trace?.(JSON.stringify({ ...setUp, odds }));
   const around = { time, random, trace, network: new SimulatedNetwork(time, forkRandom(random), setUp.socketBytes) };
@@ -102,7 +119,7 @@ function reportOf({ faults, liveness, model, time }: Stage): Record<string, numb
 /** Returns a storm, and one or two other episodes, in any order. */
 function drawEpisodes({ cluster: { setUp }, random }: Stage): Episode[] {
   const fits = (episode: Episode): boolean => episode.fits?.(setUp) ?? true;
-  const families = [[STORM], [STORM, STORM_WITHOUT_FEED], OUTAGES, OUTAGES, LOST_DISKS, UPKEEP, BACKUPS]
+  const families = [[STORM], [STORM, STORM_WITHOUT_FEED], OUTAGES, OUTAGES, LOST_DISKS, UPKEEP, BACKUPS, SLOW_PARTS]
     .map((family) => family.filter(fits))
     .filter(({ length }) => length > 0);
   const drawn = [STORM];
@@ -115,12 +132,16 @@ function drawEpisodes({ cluster: { setUp }, random }: Stage): Episode[] {
   return [...first, ...drawn, ...(fits(ANOTHER_LEADS) && random.int(3) === 0 ? [ANOTHER_LEADS] : [])];
 }
 
-async function play(stage: Stage): Promise<void> {
-  const { cluster, liveness, model, operator } = stage;
-  const episodes = drawEpisodes(stage);
+async function startServers({ cluster, healthy, operator }: Stage): Promise<void> {
   for (const machine of cluster.servers) machine.start();
   await operator.admin.start();
-  await stage.healthy();
+  await healthy();
+}
+
+async function play(stage: Stage): Promise<void> {
+  const { liveness, model, operator } = stage;
+  const episodes = drawEpisodes(stage);
+  await startServers(stage);
   await model.connect();
   await liveness.start(operator);
   for (const episode of episodes) {

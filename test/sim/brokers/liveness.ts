@@ -11,6 +11,7 @@ import { defaultClientOptionsOf, type Operator } from './operator.ts';
 
 const TOPIC = 'pulse';
 const PAUSE_MS = 200;
+const QUICK_MS = 250;
 
 export class Liveness {
   readonly machine: Machine;
@@ -40,6 +41,21 @@ export class Liveness {
   /** Starts the time anew, because the operator has done what `doctor` asks for. */
   excuse(): void {
     this.#excusedAt = this.#around.time.elapsed;
+  }
+
+  /** Resolves when sends have been quick for `forMs`. @throws if one is slow or fails after `limitMs`. */
+  async expectQuickSends(cause: string, limitMs: number, forMs: number): Promise<void> {
+    const { time } = this.#around;
+    const startedAt = time.elapsed;
+    for (let quickSince = startedAt; time.elapsed - quickSince < forMs; await time.sleep(PAUSE_MS)) {
+      const sentAt = time.elapsed;
+      const sent = this.#producers[0]!.send({ topic: TOPIC, body: 'pulse' });
+      const outcome = await sent.then(({ status }) => status, errorText);
+      const ms = Math.round(time.elapsed - sentAt);
+      if (outcome === 'SEND_OK' && ms < QUICK_MS) continue;
+      quickSince = time.elapsed;
+      assert.ok(quickSince - startedAt < limitMs, `${limitMs} ms after "${cause}", a send takes ${ms} ms: ${outcome}`);
+    }
   }
 
   /** Resolves when each producer has had an acknowledgement. @throws if that takes longer than `limitMs`. */

@@ -7,16 +7,26 @@ function fault(name: string, episode: string, ...changes: Change[]): Mutation {
   return { name: `network: ${name}`, histories: '--brokers --mode controller', episode, changes };
 }
 
+/** Such a mutation takes something slow for dead, which the calm histories notice. */
+function haste(name: string, ...changes: Change[]): Mutation {
+  return { name: `slow: ${name}`, histories: '--calm --mode controller', changes };
+}
+
+function closingWhen(condition: string): Change {
+  const find = 'found: (successor) => (';
+  return { file: 'remoting/peer-link.js', find, replace: `${find}${condition} && channel.giveUp('it is silent'), ` };
+}
+
 export const NETWORK_MUTATIONS: readonly Mutation[] = [
   fault('a connection that a firewall has forgotten is kept', 'a firewall forgets', {
     file: 'remoting/outgoing-requests.js',
-    find: 'askAgain && new LinkWatch(',
+    find: 'silence && new LinkWatch(',
     replace: 'undefined && new LinkWatch(',
   }),
   fault("one-way messages go to a machine's old address", 'another address', {
-    file: 'remoting/link-watch.js',
-    find: 'this.#lastCode = code;',
-    replace: 'if (isOneway) return; this.#lastCode = code;',
+    file: 'remoting/outgoing-requests.js',
+    find: 'this.watch?.wrote(',
+    replace: 'if (flag !== FLAG_ONEWAY) this.watch?.wrote(',
   }),
   fault(
     'clients stay with a name server that is cut off',
@@ -33,4 +43,21 @@ export const NETWORK_MUTATIONS: readonly Mutation[] = [
     find: 'if (!isShort || ids.length === 0)',
     replace: 'if (true)',
   }),
+  haste('a drop-out resets the heartbeats, and the reset causes an election', closingWhen("this.#options.address.endsWith(':9878')"), {
+    file: 'remoting/peer-exit.js',
+    find: 'await client.isAbsent(address)',
+    replace: 'true',
+  }),
+  haste('an upload is closed because a second connection is answered', closingWhen("requests.isUnderWay('sends')")),
+  haste('ordered sends overtake those on a replaced connection', {
+    file: 'remoting/peer-link.js',
+    find: 'if (this.#looks === undefined)',
+    replace: 'if (true)',
+  }),
+  {
+    name: 'slow: a heartbeat stands for a working disk',
+    histories: '--brokers --mode controller',
+    episode: 'disk hangs',
+    changes: [{ file: 'store/replica/disk-progress.js', find: 'return ms >= ', replace: 'return false && ms >= ' }],
+  },
 ];

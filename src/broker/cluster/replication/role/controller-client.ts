@@ -27,6 +27,9 @@ export class ControllerClient {
    * it is kept after a replacement, and gets the heartbeats too.
    */
   readonly #oldest = new Map<string, Channel>();
+  /** The controllers that have answered the last question for their leader, and know none. */
+  readonly #leaderless = new Set<string>();
+  #groupSize = 0;
   #heartbeats = 0;
   #addresses: readonly string[] = [];
   #leader: string | undefined;
@@ -41,8 +44,12 @@ export class ControllerClient {
     this.#client = client;
   }
 
-  /** For how many ms no leader has answered, although it was asked. */
+  /**
+   * For how many ms no leader has answered, although it was asked. It is 0 while a majority of the controllers answers
+   * that there is none, as with full disks, since nothing is then elected behind this broker's back.
+   */
   get lostMs(): number {
+    if (2 * this.#addresses.filter((address) => this.#leaderless.has(address)).length > this.#groupSize) return 0;
     return this.#lostSince === undefined ? 0 : this.#deps.peerClock.monotonic() - this.#lostSince;
   }
 
@@ -154,13 +161,16 @@ export class ControllerClient {
   #askForLeader(): Promise<string> {
     const addresses = this.#addresses;
     const questions = addresses.map(async (address) => {
-      const { ext } = await this.#send(address, RequestCode.CONTROLLER_GET_METADATA_INFO, {}, null);
+      const asked = this.#send(address, RequestCode.CONTROLLER_GET_METADATA_INFO, {}, null);
+      const { ext } = await asked.finally(() => this.#leaderless.delete(address));
       // The controllers' own list, of entries such as n0:host:port, is the same however a broker spells their addresses.
       const peers = splitEntries(ext['peers'] ?? '').map((peer) => peer.slice(peer.indexOf(':') + 1));
       this.#deps.role.electors = [...new Set([...peers, ...this.#addresses])];
+      this.#groupSize = Math.max(peers.length, addresses.length);
       if (ext['isLeader'] === 'true') return address;
       const named = ext['controllerLeaderAddress'];
       if (named && !addresses.includes(named)) return named;
+      if (!named) this.#leaderless.add(address);
       throw new GantryError('RESPONSE', named ? `${address} follows ${named}` : `${address} knows no leader`);
     });
     return Promise.any(questions).catch(({ errors }: AggregateError) => {

@@ -17,7 +17,8 @@ test('a master withdraws only while it lacks both its controllers and a slave th
     },
   };
   const registration = { setWithdrawn: (is: boolean) => state.calls.push(is) };
-  const deps = { peerClock, logger: silentLogger, store };
+  const config = { controllerHeartBeatTimeoutMills: 4000 };
+  const deps = { config, peerClock, logger: silentLogger, store };
   withdrawWhenCutOff(...([deps, elected, registration] as unknown as Arguments));
   const after = (controllerLostMs: number, slaves: number): boolean[] => {
     elected.controllerLostMs = controllerLostMs;
@@ -30,6 +31,8 @@ test('a master withdraws only while it lacks both its controllers and a slave th
   assert.deepEqual(after(4000, 0), []);
   assert.deepEqual(after(5000, 1), [true]);
   assert.deepEqual(after(0, 1), [false]);
+  config.controllerHeartBeatTimeoutMills = 10_000;
+  assert.deepEqual(after(9000, 1), []);
   store.config.allAckInSyncStateSet = false;
   assert.deepEqual(after(60_000, 0), []);
   store.config.inSyncReplicas = 2;
