@@ -101,7 +101,7 @@ export async function assembleBroker(
     failStop,
     tls,
     ...serverOptionsOf(settings),
-    budget: new MemoryBudget(peerClock, budgetBytes, logger),
+    budget: new MemoryBudget(peerClock, budgetBytes, logger, config.gantryConnectionStallMillis),
     network: deps.network,
   });
   const client = new RemotingClient({

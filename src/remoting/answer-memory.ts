@@ -34,7 +34,8 @@ const MAX_WAIT_MS = 2_000;
 const CHECK_MS = 100;
 /** A peer's time is counted in checks, so that none is dropped merely because our own event loop was blocked. */
 const CHECKS_PER_LOOK = 10;
-const MAX_STALLED_LOOKS = 5;
+/** The default of gantryConnectionStallMillis. */
+export const DEFAULT_STALL_MS = 5000;
 
 /** A request that waits for room. Exactly one of its methods is called, in a later turn. */
 export interface AnswerWaiter {
@@ -93,6 +94,7 @@ export class AnswerMemory extends SharedSum {
   readonly slabs: SlabPool;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #maxStalledLooks: number;
   readonly #short = new Set<Wait>();
   readonly #long = new Set<Wait>();
   readonly #holders = new Set<Iterable<AnswerHolder>>();
@@ -107,8 +109,9 @@ export class AnswerMemory extends SharedSum {
   #endingBytes = 0;
   #turnBytes = 0;
 
-  constructor(clock: Clock, logger: Logger, limit: number, slabs: SlabPool) {
+  constructor(clock: Clock, logger: Logger, limit: number, slabs: SlabPool, stallMs: number = DEFAULT_STALL_MS) {
     super(limit);
+    this.#maxStalledLooks = Math.ceil(stallMs / (CHECKS_PER_LOOK * CHECK_MS));
     this.slabs = slabs;
     this.#clock = clock;
     this.#logger = logger;
@@ -253,8 +256,8 @@ export class AnswerMemory extends SharedSum {
         if (unsentBytes === 0) continue;
         const seen = this.#stalled.get(holder);
         if (seen?.mark !== mark) this.#stalled.set(holder, { mark, looks: 0 });
-        else if (++seen.looks === MAX_STALLED_LOOKS) {
-          const seconds = (MAX_STALLED_LOOKS * CHECKS_PER_LOOK * CHECK_MS) / 1000;
+        else if (++seen.looks === this.#maxStalledLooks) {
+          const seconds = (this.#maxStalledLooks * CHECKS_PER_LOOK * CHECK_MS) / 1000;
           holder.evict(`it took none of ${unsentBytes} bytes for ${seconds} s, while others waited for the memory`);
         }
       }

@@ -12,7 +12,7 @@
 // for a claim.
 
 import { assert, type Clock, type Logger, silentLogger, type Timer } from '../common/index.ts';
-import { AnswerMemory } from './answer-memory.ts';
+import { AnswerMemory, DEFAULT_STALL_MS } from './answer-memory.ts';
 import { SharedSum } from './shared-sum.ts';
 import { SlabPool } from './slab-pool.ts';
 
@@ -31,8 +31,8 @@ export function budgetFor(memoryBytes: number): number {
  * the clock. So no peer is dropped merely because our own event loop was blocked.
  */
 const CHECK_MS = 1_000;
-const MAX_SILENT_CHECKS = 3;
-const MAX_CHECKS = 60;
+/** A request whose bytes keep arriving has this multiple of the time of a silent one. */
+const TRICKLE_FACTOR = 12;
 
 /** The reader of a long request. */
 export interface Claimant {
@@ -87,14 +87,16 @@ export class MemoryBudget {
   readonly unfinished: SharedSum;
   readonly #clock: Clock;
   readonly #limit: number;
+  readonly #maxSilentChecks: number;
   /** Granted and waiting claims, the oldest first. */
   readonly #claims = new Set<Claim>();
   #used = 0;
   #waiting = 0;
   #checker: Timer | undefined;
 
-  constructor(clock: Clock, limit: number = MAX_BUDGET_BYTES, logger: Logger = silentLogger) {
-    this.unsent = new AnswerMemory(clock, logger, limit, this.slabs);
+  constructor(clock: Clock, limit: number = MAX_BUDGET_BYTES, logger: Logger = silentLogger, stallMs: number = DEFAULT_STALL_MS) {
+    this.#maxSilentChecks = Math.ceil(stallMs / CHECK_MS);
+    this.unsent = new AnswerMemory(clock, logger, limit, this.slabs, stallMs);
     this.unfinished = new SharedSum(limit);
     this.#clock = clock;
     this.#limit = limit;
@@ -160,12 +162,13 @@ export class MemoryBudget {
   }
 
   #check(): void {
+    const maxChecks = TRICKLE_FACTOR * this.#maxSilentChecks;
     for (const claim of [...this.#claims].filter(({ isGranted }) => isGranted)) {
-      const isSilent = ++claim.silentChecks > MAX_SILENT_CHECKS;
-      if (!isSilent && ++claim.checks <= MAX_CHECKS) continue;
+      const isSilent = ++claim.silentChecks > this.#maxSilentChecks;
+      if (!isSilent && ++claim.checks <= maxChecks) continue;
       const fault = isSilent
-        ? `sent nothing more of a request of ${claim.bytes} bytes for ${(MAX_SILENT_CHECKS * CHECK_MS) / 1000} s`
-        : `did not finish a request of ${claim.bytes} bytes in ${(MAX_CHECKS * CHECK_MS) / 1000} s`;
+        ? `sent nothing more of a request of ${claim.bytes} bytes for ${(this.#maxSilentChecks * CHECK_MS) / 1000} s`
+        : `did not finish a request of ${claim.bytes} bytes in ${(maxChecks * CHECK_MS) / 1000} s`;
       claim.claimant?.evicted(`it ${fault}, while others waited for the memory`);
       claim.release();
     }

@@ -59,6 +59,13 @@ const OTHERS = {
     min: 0,
     text: 'Memory for long answers that are being read or sent, and as much again for long requests. Consumers and producers wait while it is used up. With 0 it is a tenth of the memory of the machine or container, from 8 to 48 MiB.',
   },
+  gantryConnectionStallMillis: {
+    type: 'int',
+    default: 5000,
+    unit: 'ms',
+    min: 1000,
+    text: 'While others wait for gantryConnectionMemoryBytes, a connection that holds some of it is closed if it has moved no bytes for this long, or has not finished one request in twelve times as long.',
+  },
   gantrySendDeduplicationMaxBytes: {
     type: 'long',
     default: 67_108_864,

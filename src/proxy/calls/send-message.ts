@@ -19,7 +19,9 @@ import { beginWithStatus, EntriesAnswer, endAnswer, type ResultEntry, writeStatu
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { lookUpTopic, topicOf } from './routes.ts';
 
-const SEND_TIMEOUT_MS = 3_000;
+/** A send waits for the broker until the client's deadline, within these bounds. Without one, it takes the first. */
+const MIN_TIMEOUT_MS = 3_000;
+const MAX_TIMEOUT_MS = 120_000;
 
 const notSafe = (code: number, name: string): Status => status(code, `send message failed, sendStatus=${name}`);
 /** The response codes which mean that the broker has stored the message, each with the status for the client. */
@@ -55,10 +57,12 @@ export function sendMessage(
   if (info === undefined || (info.awaitsMaster && found === undefined))
     return lookUpTopic(deps, topic).then((result) => sendMessage(deps, caller, request, result));
   if (info.messageType !== sends[0]!.type && isChecked(deps, topic)) expectType(info.messageType, sends[0]!.type);
+  const leftMs = caller.call.deadline - deps.clock.monotonic();
+  const timeoutMs = Number.isFinite(leftMs) ? Math.min(MAX_TIMEOUT_MS, Math.max(MIN_TIMEOUT_MS, Math.ceil(leftMs))) : MIN_TIMEOUT_MS;
   for (const send of sends) {
     const queue = queueToWrite(deps, topic, info.queues, send.queueKey);
     if (queue === undefined) send.failed(noQueue(topic, info));
-    else send.start(caller.session.link, topic, queue);
+    else send.start(caller.session.link, topic, queue, timeoutMs);
   }
   return undefined;
 }
@@ -116,7 +120,7 @@ class Send implements AnswerListener, ResultEntry {
     return key.length === 0 ? '' : key.toString();
   }
 
-  start(link: BrokerLink, topic: string, { brokerName, queueId }: Queue): void {
+  start(link: BrokerLink, topic: string, { brokerName, queueId }: Queue, timeoutMs: number): void {
     const message = this.#message;
     this.#brokerName = brokerName;
     const ext = {
@@ -135,7 +139,7 @@ class Send implements AnswerListener, ResultEntry {
       n: brokerName,
     };
     link.call(
-      { brokerName, code: RequestCode.SEND_MESSAGE_V2, ext, body: message.body, timeoutMs: SEND_TIMEOUT_MS },
+      { brokerName, code: RequestCode.SEND_MESSAGE_V2, ext, body: message.body, timeoutMs },
       this,
     );
   }

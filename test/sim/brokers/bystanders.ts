@@ -107,9 +107,9 @@ export class Bystanders {
       group: GROUP,
       instanceName: machine.name,
       consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
-      orderlyHandler: ({ body, queueId }) => {
+      orderlyHandler: ({ body, queue }) => {
         try {
-          this.#received(machine.name, queueId, Buffer.from(body).toString());
+          this.#received(machine.name, queue.queueId, Buffer.from(body).toString());
         } catch (error) {
           time.fail(error);
         }
