@@ -53,7 +53,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
     'a master without elections has a shorter log than its slave. It copies the rest back if that slave was running at its start',
   'settings-differ':
     "the members' files differ in a setting that turns access control or a kind of message on, such as `timerWheelEnable`, or in `messageDelayLevel`, `timerPrecisionMs`, `timerRollWindowSlot` or `reviveQueueNum`",
-  'disk-cannot-lead': "a replica's disk is full or has failed",
+  'disk-cannot-lead': "a replica's disk is full, has failed, or hangs",
   'failover-may-lose': 'under a controller, `allAckInSyncStateSet` is off (a note)',
   'wrong-route':
     'a name server does not list a broker, or lists it in another role; a member that waits for an election need not be listed',
@@ -93,7 +93,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'connections-refused':
     'new connections were refused in the last minute, to keep file descriptors for the store. A name server reports its refusals only in its log',
   'not-saved': 'the last save of a table, a checkpoint or the timer has failed',
-  'slow-sync': 'a sync has run for 5 s, or syncs average 100 ms (ASYNC_FLUSH: 2 s)',
+  'slow-sync': 'a write or sync has run for `gantryDiskStallMillis`, or syncs take 100 ms (ASYNC_FLUSH: 2 s)',
   'dispatch-behind': 'queues or index are 5 s behind the log, or cannot be written',
   'log-folder': 'one of several folders of the log is missing, or too full to get new files',
   'disk-nearly-full':

@@ -76,6 +76,7 @@ export {
 export { toJson, toJsonBytes } from './json/write.ts';
 export { loadKoffi } from './koffi.ts';
 export { GROUP_STATES, type GroupState, type Lag, NOT_READ_MS, totalLag, worstState } from './lag.ts';
+export { isFarSlower, Latencies } from './latencies.ts';
 export { everyLive } from './live-interval.ts';
 export { CollectingLogger, guardedLogger, type Logger, loggerOf, silentLogger } from './logger.ts';
 export { loopShare, spareTime } from './loop-share.ts';
@@ -106,4 +107,3 @@ export { InTurns, TimeSlice } from './time-slice.ts';
 export { bytesText, countOf, countText, durationText, listText, percentText, rateText, timeText } from './units.ts';
 export { BUILD, type Build, buildText } from './version.ts';
 export { endsWithin, nextTurn, pause, promised, Waiter, waitFor, within } from './wait.ts';
-export { isFarSlower, Latencies } from './latencies.ts';

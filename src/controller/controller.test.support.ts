@@ -69,6 +69,11 @@ export class FakeBroker extends Caller {
     await this.ask(controller, 'CONTROLLER_ELECT_MASTER', { brokerId: this.id });
   }
 
+  async exit(): Promise<void> {
+    await this.server.close(0);
+    await this.client.close();
+  }
+
   register(controller: Controller): Promise<RemotingResponse> {
     return this.ask(controller, 'CONTROLLER_REGISTER_BROKER', { brokerId: this.id, brokerAddress: this.address });
   }

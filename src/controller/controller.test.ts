@@ -18,7 +18,7 @@ test('when the connection of the master closes, the longest log wins at once, al
   const { world, controller, first, second, third } = await setUp(t);
   await second.heartbeat(controller, { maxOffset: 5 });
   await third.heartbeat(controller, { maxOffset: 3e9 });
-  await first.client.close();
+  await first.exit();
   assert.deepEqual(
     { ...(await world.until(() => second.notices[0])) },
     {
@@ -44,7 +44,7 @@ test('a silent master is replaced when its heartbeat expires, and priority decid
 test('a group without a master gets a warning only when that has lasted', async (t) => {
   const { world, controller, first } = await setUp(t, [1]);
   const warnings = (): string[] => world.logger.texts('warn').filter((line) => line.includes('b has no master'));
-  await first.client.close();
+  await first.exit();
   await world.until(async () => (await world.master(controller)) === 'none@2');
   world.clock.advance(4_000);
   assert.equal(warnings().length, 0);
@@ -54,7 +54,7 @@ test('a group without a master gets a warning only when that has lasted', async 
 
 test('a replica that is out of sync is elected only after unclean elections are turned on', async (t) => {
   const { world, controller, first } = await setUp(t, [1]);
-  await first.client.close();
+  await first.exit();
   await world.until(async () => (await world.master(controller)) === 'none@2');
   const forced = await world.ask(controller, 'CONTROLLER_ELECT_MASTER', { brokerId: 2, designateElect: true });
   assert.equal(forced.code, ResponseCode.CONTROLLER_ELECT_MASTER_FAILED);
@@ -182,7 +182,7 @@ test('one controller grows to three, and the other two carry on without it', asy
   assert.match((await change(`n0-${controller.address}`)).remark!, /one controller at a time/);
   assert.equal((await world.ask(group[0]!, 'CONTROLLER_GET_REPLICA_INFO')).code, ResponseCode.CONTROLLER_NOT_LEADER);
   await controller.stop();
-  await first.client.close();
+  await first.exit();
   assert.equal((await world.until(() => second.notices[0], 5))['masterBrokerId'], '2');
 });
 
@@ -213,7 +213,7 @@ test('a controller whose disk was full decides again when there is room, and its
   const claim = (id: number) => ({ appliedBrokerId: id, registerCheckCode: `host${id};1` });
   for (let id = 4; (await world.ask(controller, 'CONTROLLER_APPLY_BROKER_ID', claim(id))).code === 0; ) id++;
   assert.match(world.logger.texts().join(), /decides nothing until there is room/);
-  await first.client.close();
+  await first.exit();
   world.clock.advance(5000);
   world.fs.freeSpace();
   await world.until(async () => (await world.master(controller)) === '2@2', 100);

@@ -353,13 +353,13 @@ export class Controller {
 
   /** A peer is replaced before its time-out only if its process has ended. */
   #examine({ address, exited, isOpen }: Suspect): void {
-    const { clock, logger } = this.#options.deps;
+    const { clock, failStop } = this.#options.deps;
     const act = (hasExited: boolean): void => {
       if (!hasExited) return;
       exited();
       this.#queue.decideOverdue();
     };
-    void confirmExit(this.#client, clock, address, isOpen).then(guarded(logger, act));
+    void confirmExit(this.#client, clock, address, isOpen).then(guarded(failStop, act));
   }
 
   #receiveFromPeer(request: Request): void {

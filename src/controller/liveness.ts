@@ -55,7 +55,13 @@ export class Liveness {
     if (isOutdated(heartbeat, group.get(brokerId)?.heartbeat)) return false;
     const wasAlive = this.isAlive(brokerName, brokerId);
     const since = wasAlive ? group.get(brokerId)!.since : now;
-    group.set(brokerId, { heartbeat, connection, isDisconnected: false, since, aliveUntil: now + heartbeatTimeoutMills });
+    group.set(brokerId, {
+      heartbeat,
+      connection,
+      isDisconnected: false,
+      since,
+      aliveUntil: now + heartbeatTimeoutMills,
+    });
     return !wasAlive;
   }
 

@@ -85,7 +85,8 @@ export class Monitoring {
     await this.count(broker);
     const { role, store } = broker.internals;
     const whyNotReady = (): string | undefined => {
-      if (store.replication.disk.blockedMs !== undefined) return 'the disk hangs: a write or sync of the log does not end';
+      if (store.replication.disk.blockedMs !== undefined)
+        return 'the disk hangs: a write or sync of the log does not end';
       const states = broker.registration.states();
       return states.length > 0 && !states.some(({ registered }) => registered)
         ? 'no name server knows this broker'

@@ -67,6 +67,8 @@ export class NamesrvProcessor {
   /** The brokers that have unregistered. */
   readonly #stopped = new LostBrokers();
   /** Channels that brokers have registered over, by id. */
+  /** The address and run id of the Gantry broker that has registered over each open connection. */
+  readonly #runs = new Map<number, string>();
   readonly #channels = new Map<number, Channel>();
   readonly #missing: MissingTopics;
   readonly #startedAt: number;
@@ -217,6 +219,8 @@ export class NamesrvProcessor {
       channelId: channel.id,
     };
     this.#watch(channel);
+    if (this.#isOvertaken(request, who.brokerAddr))
+      return request.respond(ResponseCode.SYSTEM_ERROR, 'this broker has since registered over a newer connection');
     const claimant = claimantOf(request, registration);
     let responder: Responding = request;
     let isDecided = false;
@@ -226,6 +230,16 @@ export class NamesrvProcessor {
       this.#takeRegistration(responder, { ...registration, isDeposed: this.#claims.isDeposed(claimant) });
     });
     if (!isDecided) responder = request.defer();
+  }
+
+  /** A registration on a connection that its broker has replaced may arrive late. It must not undo the newer one. */
+  #isOvertaken({ channel, header }: Request, brokerAddr: string): boolean {
+    const runId = header.get('gantryRunId');
+    if (runId === undefined) return false;
+    const run = `${runId} ${brokerAddr}`;
+    this.#runs.set(channel.id, run);
+    for (const [id, other] of this.#runs) if (other === run && id > channel.id) return true;
+    return false;
   }
 
   #takeRegistration(request: Responding, registration: Registration): void {
@@ -402,6 +416,7 @@ export class NamesrvProcessor {
     this.#channels.set(channel.id, channel);
     channel.onClose(() => {
       this.#channels.delete(channel.id);
+      this.#runs.delete(channel.id);
       this.#bodies.forget(channel.id);
       this.#claims.channelClosed(channel);
       if (this.#stopping) return;

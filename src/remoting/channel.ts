@@ -23,7 +23,14 @@ import type { SlabPool } from './slab-pool.ts';
 import { peerCertificateOf, TLS_HELLO, type Tls } from './tls.ts';
 import { earlyCloseText } from './tls-failures.ts';
 import { readTlsInto } from './tls-reads.ts';
-import type { ChannelMeter, ExtFields, RemotingResponse, ReplacedListener, ResponseCallback, Traffic } from './types.ts';
+import type {
+  ChannelMeter,
+  ExtFields,
+  RemotingResponse,
+  ReplacedListener,
+  ResponseCallback,
+  Traffic,
+} from './types.ts';
 
 /** A peer that does not end its side after we ended ours is cut off after this long. */
 const LINGER_MS = 5_000;
@@ -666,8 +673,8 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     this.#gone = true;
     this.#output.abandon();
     guarded(this.#hub.failStop, () => this.#reader.abandon())();
-    this.#requests.watch?.stop();
-    this.#requests.pending.fail(this.#silence ?? earlyCloseText(this.#socket, this.#error));
+    this.requests.watch?.stop();
+    this.requests.pending.fail(this.#silence ?? earlyCloseText(this.#socket, this.#error));
     this.#hub.cleanUp(() => {
       for (const fn of this.#closeListeners.splice(0)) fn();
       this.#hub.remove(this);

@@ -54,8 +54,11 @@ export { KeptBody } from './kept-body.ts';
 export { PROBE_FIELD } from './link-watch.ts';
 export { type AnswerListener, type LoopbackChannel, type LoopbackPeer, textsOf } from './loopback-channel.ts';
 export { budgetFor, type Claim, MemoryBudget } from './memory-budget.ts';
+export { confirmExit } from './peer-exit.ts';
+export { WithdrawnError } from './pending-calls.ts';
 export { Preamble } from './preamble.ts';
 export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts';
+export { sequenceOf } from './request-traits.ts';
 export * from './route.ts';
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';
 export { GROUP_PAGES, type PagedTable, type RequestName, ServerRequests, TOPIC_PAGES } from './server-requests.ts';
@@ -83,6 +86,3 @@ export type {
   ResponseCallback,
   Traffic,
 } from './types.ts';
-export { confirmExit } from './peer-exit.ts';
-export { WithdrawnError } from './pending-calls.ts';
-export { sequenceOf } from './request-traits.ts';

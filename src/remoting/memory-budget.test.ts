@@ -50,7 +50,7 @@ test('a peer that trickles loses its claim after a minute, and a slow answer jus
   }
   assert.equal(seconds, 61);
   slow.arrived();
-  clock.advance(4_000);
+  clock.advance(6_000);
   assert.equal(last.isGranted, true);
   assert.deepEqual(reasons, ['it did not finish a request of 50 bytes in 60 s, while others waited for the memory']);
 });
@@ -112,7 +112,7 @@ for (const reading of ['onread', 'data'] as const) {
     honest.write(long(ANSWER));
     await until(() => budget.waiting === 1);
     assert.deepEqual(logger.texts('warn'), []);
-    clock.advance(4_000);
+    clock.advance(6_000);
     assert.equal((await honest.answer(1)).code, 0);
     await until(() => stalled.ended || stalled.closed);
     assert.match(

@@ -94,7 +94,12 @@ export class MemoryBudget {
   #waiting = 0;
   #checker: Timer | undefined;
 
-  constructor(clock: Clock, limit: number = MAX_BUDGET_BYTES, logger: Logger = silentLogger, stallMs: number = DEFAULT_STALL_MS) {
+  constructor(
+    clock: Clock,
+    limit: number = MAX_BUDGET_BYTES,
+    logger: Logger = silentLogger,
+    stallMs: number = DEFAULT_STALL_MS,
+  ) {
     this.#maxSilentChecks = Math.ceil(stallMs / CHECK_MS);
     this.unsent = new AnswerMemory(clock, logger, limit, this.slabs, stallMs);
     this.unfinished = new SharedSum(limit);

@@ -66,7 +66,9 @@ async function dropOut({ currentMaster, healed, master }: Scene): Promise<void> 
 
 /** The name server and the controller of that machine share the disk. */
 async function hangDisk({ lasts, master, served, servers }: Scene): Promise<void> {
-  const flags = servers.all.filter(({ machine }) => machine === master.machine).map(({ dir }) => join(dir, 'disk-hangs'));
+  const flags = servers.all
+    .filter(({ machine }) => machine === master.machine)
+    .map(({ dir }) => join(dir, 'disk-hangs'));
   for (const flag of flags) writeFileSync(flag, '');
   const [ms] = await Promise.all([served(), lasts()]).finally(() => {
     for (const flag of flags) rmSync(flag);

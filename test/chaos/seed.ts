@@ -139,7 +139,9 @@ async function runFault(servers: Servers, witness: Witness, name: string): Promi
   const served = async (): Promise<number> => {
     const sinceMs = Date.now();
     const ackTimes = (): number[] =>
-      [...load.history.sent.values()].flatMap(({ ackedMs, by, sentMs }) => (by === 'remoting' && sentMs > sinceMs && ackedMs) || []);
+      [...load.history.sent.values()].flatMap(
+        ({ ackedMs, by, sentMs }) => (by === 'remoting' && sentMs > sinceMs && ackedMs) || [],
+      );
     await until(`a send during ${name}`, () => ackTimes().length > 0, FAILOVER_MS);
     const ms = Math.min(...ackTimes()) - sinceMs;
     notes.push(`the client sent again after ${seconds(ms)}`);

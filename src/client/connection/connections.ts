@@ -3,7 +3,13 @@
 // asked for messages.
 
 import { type Clock, checkArgument, GantryError, is } from '../../common/index.ts';
-import { type Channel, type ExtFields, type RemotingClient, type RemotingResponse, sequenceOf } from '../../remoting/index.ts';
+import {
+  type Channel,
+  type ExtFields,
+  type RemotingClient,
+  type RemotingResponse,
+  sequenceOf,
+} from '../../remoting/index.ts';
 import { isNetworkError } from './client-errors.ts';
 
 /**
@@ -51,7 +57,9 @@ export class Connections {
     this.#remoting = remoting;
     this.#clock = clock;
     this.#events = events;
-    remoting.onConnect((address, channel) => this.#turns.set(channel, events.connected(address, channel, remoting.isReplacement(channel))));
+    remoting.onConnect((address, channel) =>
+      this.#turns.set(channel, events.connected(address, channel, remoting.isReplacement(channel))),
+    );
   }
 
   /** Returns the connection to an address. @throws GantryError REMOTING_CONNECT, or CLIENT_STATE after `close`. */
@@ -100,7 +108,13 @@ export class Connections {
   }
 
   /** Sends a request that is not answered. @throws GantryError REMOTING_CONNECT, REMOTING_TIMEOUT, CLIENT_STATE */
-  async sendOneway(address: string, code: number, ext: ExtFields | null, body: Uint8Array | null, mayOvertake = false): Promise<void> {
+  async sendOneway(
+    address: string,
+    code: number,
+    ext: ExtFields | null,
+    body: Uint8Array | null,
+    mayOvertake = false,
+  ): Promise<void> {
     checkBody(body);
     this.#count(address, 0);
     this.#checkRoom(address, await this.get(address));

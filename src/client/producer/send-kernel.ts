@@ -12,7 +12,14 @@ import {
   type TopicRoute,
 } from '../../remoting/index.ts';
 import { type AbortSignalLike, throwIfAborted } from '../connection/abort.ts';
-import { BrokerError, isFromSlave, isLinkDown, isMasterAway, isQueueGone, isResponse } from '../connection/client-errors.ts';
+import {
+  BrokerError,
+  isFromSlave,
+  isLinkDown,
+  isMasterAway,
+  isQueueGone,
+  isResponse,
+} from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { type EncodedMessage, sendHeader } from '../message/message-encoder.ts';
 import type { SendResult, SendStatus } from '../message/message-types.ts';
@@ -187,7 +194,13 @@ export class SendKernel {
     const queue = selector === undefined ? this.#nextQueue(message.topic, queues, undefined) : selector(queues);
     const address = await this.#client.masterAddress(queue);
     const header = this.#header(queue, message);
-    await this.#client.connections.sendOneway(address, this.#code(message), header, message.body, selector === undefined);
+    await this.#client.connections.sendOneway(
+      address,
+      this.#code(message),
+      header,
+      message.body,
+      selector === undefined,
+    );
   }
 
   /**
@@ -241,12 +254,24 @@ export class SendKernel {
     return queues[chosen % queues.length]!;
   }
 
-  async #sendTo(queue: MessageQueue, message: EncodedMessage, timeoutMs: number, mayOvertake: boolean): Promise<SendResult> {
+  async #sendTo(
+    queue: MessageQueue,
+    message: EncodedMessage,
+    timeoutMs: number,
+    mayOvertake: boolean,
+  ): Promise<SendResult> {
     const { connections } = this.#client;
     const address = await this.#client.masterAddress(queue);
     const header = this.#header(queue, message);
     const since = this.#trace === undefined ? 0 : this.#client.clock.now();
-    const response = await connections.invoke(address, this.#code(message), header, message.body, timeoutMs, mayOvertake);
+    const response = await connections.invoke(
+      address,
+      this.#code(message),
+      header,
+      message.body,
+      timeoutMs,
+      mayOvertake,
+    );
     this.#client.noteAnswer(address, response);
     const result = readSendResult(message, queue, address, response);
     this.#trace?.sent(message, address, response, result, since);

@@ -160,7 +160,9 @@ export class ClientLink implements BrokerLink {
       // The broker of this process is a slave, and stands in for its master.
       if (address === own?.broker.address) return this.#own!.ask({ ...request, ext });
       return askWithRoom(budget.unsent, { code, ext }, (fields) => {
-        return cluster.client.invokeBroker(address, code, fields, body ?? null, timeoutMs);
+        // Open gRPC calls have no order among each other.
+        const mayOvertake = code === RequestCode.SEND_MESSAGE_V2;
+        return cluster.client.connections.invoke(address, code, fields, body ?? null, timeoutMs, mayOvertake);
       });
     });
     const isWatched = slowBrokers !== undefined && code === RequestCode.SEND_MESSAGE_V2;

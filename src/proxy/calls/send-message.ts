@@ -58,7 +58,9 @@ export function sendMessage(
     return lookUpTopic(deps, topic).then((result) => sendMessage(deps, caller, request, result));
   if (info.messageType !== sends[0]!.type && isChecked(deps, topic)) expectType(info.messageType, sends[0]!.type);
   const leftMs = caller.call.deadline - deps.clock.monotonic();
-  const timeoutMs = Number.isFinite(leftMs) ? Math.min(MAX_TIMEOUT_MS, Math.max(MIN_TIMEOUT_MS, Math.ceil(leftMs))) : MIN_TIMEOUT_MS;
+  const timeoutMs = Number.isFinite(leftMs)
+    ? Math.min(MAX_TIMEOUT_MS, Math.max(MIN_TIMEOUT_MS, Math.ceil(leftMs)))
+    : MIN_TIMEOUT_MS;
   for (const send of sends) {
     const queue = queueToWrite(deps, topic, info.queues, send.queueKey);
     if (queue === undefined) send.failed(noQueue(topic, info));
@@ -138,10 +140,7 @@ class Send implements AnswerListener, ResultEntry {
       m: 'false',
       n: brokerName,
     };
-    link.call(
-      { brokerName, code: RequestCode.SEND_MESSAGE_V2, ext, body: message.body, timeoutMs },
-      this,
-    );
+    link.call({ brokerName, code: RequestCode.SEND_MESSAGE_V2, ext, body: message.body, timeoutMs }, this);
   }
 
   answered(code: number, remark: string | undefined, ext: ExtFields): void {

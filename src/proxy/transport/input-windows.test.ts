@@ -104,7 +104,7 @@ test('a client that stalls in a message loses that call, but only when another o
   clock.advance(600_000);
   honest.send(openCall(1), dataFrames(1, FIRST));
   assert.deepEqual([await stalled.status(1), await honest.widened(1)], [undefined, 0]);
-  clock.advance(4_000);
+  clock.advance(6_000);
   assert.deepEqual([await stalled.status(1), await stalled.faults()], [GrpcStatus.RESOURCE_EXHAUSTED, []]);
   assert.ok((await honest.widened(1)) > 0);
   assert.match(

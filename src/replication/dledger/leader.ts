@@ -1,6 +1,6 @@
 // Does the work of a DLedger leader in one term: it commits what a majority has, and hands the lead over.
 
-import { assert, type FailStop, type Logger } from '../../common/index.ts';
+import { assert, type FailStop, isFarSlower, type Logger } from '../../common/index.ts';
 import { majorityValue } from '../../raft/index.ts';
 import type { Entries, Ledger } from '../../store/index.ts';
 import { LedgerCode, LedgerRequest, type Reply, type Send, TICKS_PER_SECOND } from './protocol.ts';

@@ -229,7 +229,9 @@ export class LedgerMember {
     if (!this.#probation.mayAcknowledge) return reply({ code: LedgerCode.TERM_NOT_READY });
     if (code !== LedgerRequest.PUSH)
       return reply(
-        this.#isFit && !this.#standing.hasDiskFault ? { gantryPlainLog: this.#plainLog, gantryDiskMs: this.#options.store.replication.disk.peakMs } : { gantryUnfit: true },
+        this.#isFit && !this.#standing.hasDiskFault
+          ? { gantryPlainLog: this.#plainLog, gantryDiskMs: this.#options.store.replication.disk.peakMs }
+          : { gantryUnfit: true },
       );
     assert(this.#leader === undefined, 'a DLedger leader never takes entries or truncations from another member');
     this.#follower.push(packet, connection, reply);

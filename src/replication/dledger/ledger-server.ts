@@ -50,6 +50,7 @@ export class LedgerServer {
   /** @throws GantryError CONFIG_VALUE, STORE_DAMAGED, IO */
   constructor(options: LedgerServerOptions) {
     const { access, store, clock, logger, findings, failStop, network, tls } = options;
+    this.#options = options;
     this.#peers = parsePeers(store.config.dLegerPeers ?? '', 'dLegerPeers');
     this.#address = this.#peers[store.config.dLegerSelfId ?? ''] ?? '';
     this.member = new LedgerMember(options, this.#peers, (to, code, packet, done) =>

@@ -39,7 +39,9 @@ function groupOf(...slaveIds: number[]) {
     for (let left = ms; left > 0; left -= STEP_MS) {
       clock.advance(STEP_MS);
       watermarks.committed = ++watermarks.wrote;
-      for (const slave of slaves) if (slave.hello.brokerId !== silent) slave.acked = Math.max(slave.acked, watermarks.wrote - (delays.get(slave.hello.brokerId) ?? 0) / STEP_MS);
+      for (const slave of slaves)
+        if (slave.hello.brokerId !== silent)
+          slave.acked = Math.max(slave.acked, watermarks.wrote - (delays.get(slave.hello.brokerId) ?? 0) / STEP_MS);
       state.update(slaves as unknown as SlaveFeed[]);
       await new Promise(setImmediate);
       if (state.acked < watermarks.wrote) waitedMs += STEP_MS;

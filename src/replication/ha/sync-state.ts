@@ -12,7 +12,14 @@
 // Slaves that leave a set which falls below minInSyncReplicas stay eligible (controller/eligible.ts). While the
 // controller names any, the master acknowledges and confirms nothing.
 
-import { BackOff, type BaseDependencies, errorText, isFarSlower, Latencies, SeldomWarning } from '../../common/index.ts';
+import {
+  BackOff,
+  type BaseDependencies,
+  errorText,
+  isFarSlower,
+  Latencies,
+  SeldomWarning,
+} from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { Laggards } from './laggards.ts';
 import { PASSING_TROUBLE_MS } from './passing-trouble.ts';
@@ -192,7 +199,9 @@ export class SyncState {
     if (config.flushDiskType === 'SYNC_FLUSH' && !isFarSlower(ms, replication.disk.peakMs)) return;
     const faster = members
       .flatMap((member) => this.#replicas.get(member) ?? [])
-      .filter((other) => other.isConnected && isFarSlower(ms, Math.max(other.latencies.peakMs(windowMs), now - other.goalAt)));
+      .filter(
+        (other) => other.isConnected && isFarSlower(ms, Math.max(other.latencies.peakMs(windowMs), now - other.goalAt)),
+      );
     if (1 + faster.length >= this.#neededMembers) this.#laggards.noteSlow(id, ms, now);
   }
 

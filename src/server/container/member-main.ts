@@ -97,7 +97,8 @@ async function openMember(
   });
   undoStore.keep();
   const { role, store } = broker.internals;
-  const leads = (): boolean => role.isActive && broker.whyUnregistered === undefined && store.replication.disk.blockedMs === undefined;
+  const leads = (): boolean =>
+    role.isActive && broker.whyUnregistered === undefined && store.replication.disk.blockedMs === undefined;
   watch({ source: counts?.source, store, leads });
   running.push(() => watch(undefined));
   if (!isShared && settings.isGiven('gantryDashboardPort')) {
@@ -142,7 +143,8 @@ async function serve(spec: MemberSpec, resources: MemberResources): Promise<numb
     process.on('message', ({ type }: ToMember) => {
       if (type === 'stop') resolve();
       else if (type === 'collect') void collect();
-      else void tell({ type: 'pong', hasFailed: watched?.store.failure !== undefined, leads: watched?.leads() === true });
+      else
+        void tell({ type: 'pong', hasFailed: watched?.store.failure !== undefined, leads: watched?.leads() === true });
     });
   });
   const running = new Running();

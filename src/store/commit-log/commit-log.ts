@@ -13,7 +13,7 @@
 // 8 bytes closes each file. Only its first 8 bytes are written; the rest of the file stays empty. Written and
 // dispatched chunks stay in memory for readers, within a budget.
 
-import { assert, type Clock, type FailStop, type GantryError, guarded } from '../../common/index.ts';
+import { assert, type Clock, type FailStop, type GantryError, guarded, type Latencies } from '../../common/index.ts';
 import { type FileHandle, removeDurably, type SyncLane, withFile } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
 import {

@@ -61,6 +61,7 @@ export class LogSync {
     const handle = file.handle();
     file.pin();
     const started = clock.monotonic();
+    this.startedAt = started;
     const ended = guarded(failStop, (error: GantryError | undefined): void => {
       file.unpin();
       this.isUnderWay = false;

@@ -59,7 +59,11 @@ export class Standing {
   #stopped: string | undefined;
 
   /** @throws GantryError IO */
-  constructor(deps: StandingDependencies, diskFault: () => string | undefined, blockedMs: () => number | undefined = () => undefined) {
+  constructor(
+    deps: StandingDependencies,
+    diskFault: () => string | undefined,
+    blockedMs: () => number | undefined = () => undefined,
+  ) {
     this.#blockedMs = blockedMs;
     this.#deps = deps;
     this.#diskFault = diskFault;
@@ -216,7 +220,10 @@ export class Standing {
       id: 'disk-cannot-lead',
       severity: 'error',
       text: `This replica stores nothing, and leaves the master's role to one that is in sync and can: ${fault}.`,
-      advice: failure === undefined ? 'Check the disk, or the server of its volume ("iostat -x 1", "dmesg"). The replica returns by itself when the disk does.' : 'Make room on the disk, or repair it and start this broker again.',
+      advice:
+        failure === undefined
+          ? 'Check the disk, or the server of its volume ("iostat -x 1", "dmesg"). The replica returns by itself when the disk does.'
+          : 'Make room on the disk, or repair it and start this broker again.',
     });
   }
 

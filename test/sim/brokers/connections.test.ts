@@ -71,15 +71,18 @@ simulate('one-way messages on a replaced connection arrive, and no lock overtake
   assert.deepEqual(world.arrived, ['upload', 'unlock', 'lock']);
 });
 
-simulate('a forgotten connection is replaced: a pull is repeated, and a send waits for its own time-out', async (world) => {
-  world.network.forget(() => true);
-  const lost = world.ask(SEND, 'lost', 0, 20_000);
-  assert.equal(await world.ask(PULL, 'pull', 0, 3000), 'ok');
-  assert.match(await lost, /did not answer request 310 within 20000 ms/);
-  assert.equal(await world.ask(SEND, 'next', 0, 3000), 'ok');
-  await world.time.sleep(1000);
-  assert.deepEqual([world.arrived, world.client.channelsTo(ADDRESS).length], [['pull', 'next'], 1]);
-});
+simulate(
+  'a forgotten connection is replaced: a pull is repeated, and a send waits for its own time-out',
+  async (world) => {
+    world.network.forget(() => true);
+    const lost = world.ask(SEND, 'lost', 0, 20_000);
+    assert.equal(await world.ask(PULL, 'pull', 0, 3000), 'ok');
+    assert.match(await lost, /did not answer request 310 within 20000 ms/);
+    assert.equal(await world.ask(SEND, 'next', 0, 3000), 'ok');
+    await world.time.sleep(1000);
+    assert.deepEqual([world.arrived, world.client.channelsTo(ADDRESS).length], [['pull', 'next'], 1]);
+  },
+);
 
 simulate('an open request survives an outage, while new ones learn that the server is unreachable', async (world) => {
   const heal = world.network.separate([world.near], [world.far]);

@@ -58,7 +58,11 @@ export function runBrokersHistory(
 }
 
 /** Works like `runBrokersHistory`, with only such troubles as must harm nobody. */
-export function runCalmHistory(seed: number, trace?: Trace, mode: Mode = modeOf(seed)): Promise<Record<string, number>> {
+export function runCalmHistory(
+  seed: number,
+  trace?: Trace,
+  mode: Mode = modeOf(seed),
+): Promise<Record<string, number>> {
   return runHistory(seed, trace, mode, drawCalmSetUp, (stage) => startServers(stage).then(() => playCalm(stage)));
 }
 

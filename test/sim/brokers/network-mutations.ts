@@ -43,11 +43,15 @@ export const NETWORK_MUTATIONS: readonly Mutation[] = [
     find: 'if (!isShort || ids.length === 0)',
     replace: 'if (true)',
   }),
-  haste('a drop-out resets the heartbeats, and the reset causes an election', closingWhen("this.#options.address.endsWith(':9878')"), {
-    file: 'remoting/peer-exit.js',
-    find: 'await client.isAbsent(address)',
-    replace: 'true',
-  }),
+  haste(
+    'a drop-out resets the heartbeats, and the reset causes an election',
+    closingWhen("this.#options.address.endsWith(':9878')"),
+    {
+      file: 'remoting/peer-exit.js',
+      find: 'await client.isAbsent(address)',
+      replace: 'true',
+    },
+  ),
   haste('an upload is closed because a second connection is answered', closingWhen("requests.isUnderWay('sends')")),
   haste('ordered sends overtake those on a replaced connection', {
     file: 'remoting/peer-link.js',

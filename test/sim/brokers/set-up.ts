@@ -143,7 +143,8 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
   const oneIn = (n: number): boolean => random.int(n) === 0;
   const isGroup = mode !== 'single';
   const { grows = isGroup && oneIn(6), hasBucket = oneIn(3), hasUsers = oneIn(5) } = fixed;
-  const { hasRealTimes = (mode === 'controller' || mode === 'dledger') && oneIn(3), mayLose = oneIn(isGroup ? 4 : 2) } = fixed;
+  const { hasRealTimes = (mode === 'controller' || mode === 'dledger') && oneIn(3), mayLose = oneIn(isGroup ? 4 : 2) } =
+    fixed;
   const hasTier = grows ? oneIn(2) : !isGroup && oneIn(6);
   const waitsForReplicas = !(mayLose && (mode === 'controller' || mode === 'pair') && oneIn(2));
   const syncs = mayLose ? !waitsForReplicas && oneIn(2) : !oneIn(6);

@@ -53,7 +53,11 @@ const HANGING_DISK: Episode = {
   },
 };
 
-function slowPart(name: string, fits: (setUp: SetUp) => boolean, begin: (stage: Stage, master: Machine) => Heal): Episode {
+function slowPart(
+  name: string,
+  fits: (setUp: SetUp) => boolean,
+  begin: (stage: Stage, master: Machine) => Heal,
+): Episode {
   const run = async (stage: Stage): Promise<void> => {
     stage.faults.note(name);
     const heal = begin(stage, await stage.operator.master());

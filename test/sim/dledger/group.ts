@@ -54,7 +54,14 @@ export class Node {
   constructor(id: string, group: Group, config: Partial<MessageStoreConfig>) {
     this.id = id;
     this.#group = group;
-    this.config = { ...SMALL, enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerSelfId: id, gantryDLedgerElectionTimeoutMillis: 1500, ...config };
+    this.config = {
+      ...SMALL,
+      enableDLegerCommitLog: true,
+      dLegerGroup: 'g',
+      dLegerSelfId: id,
+      gantryDLedgerElectionTimeoutMillis: 1500,
+      ...config,
+    };
     const schedule = (task: () => void) => this.#tasks.push(task);
     this.fs = new MemoryFileSystem({ schedule, clock: this.clock, random: group.random, directories: ['/store'] });
   }

@@ -53,9 +53,10 @@ export function* slowSync({ lastMinute, log, replication }: BrokerSnapshot): Ite
   const ms = log.hungMs ?? Math.max(log.slowSyncMs ?? 0, lastMinute.syncMs / Math.max(1, lastMinute.syncs));
   if (!hangs && ms < (sendersWait ? SLOW_SYNC_MS : SLOW_ASYNC_MS)) return;
   const bytes = Math.max(0, log.watermarks.wrote - log.watermarks.flushed);
-  const orAsync = sendersWait && replication.role === 'ASYNC_MASTER'
-    ? ' With flushDiskType=ASYNC_FLUSH senders do not wait, but a power failure can lose messages.'
-    : '';
+  const orAsync =
+    sendersWait && replication.role === 'ASYNC_MASTER'
+      ? ' With flushDiskType=ASYNC_FLUSH senders do not wait, but a power failure can lose messages.'
+      : '';
   yield {
     id: 'slow-sync',
     severity: hangs && sendersWait ? 'error' : 'warning',
@@ -64,7 +65,9 @@ export function* slowSync({ lastMinute, log, replication }: BrokerSnapshot): Ite
     text: hangs
       ? `"flushed" stands ${bytesText(bytes)} behind: the disk has not finished a write or sync for ${durationText(ms)}.`
       : `"flushed" moves slowly: lately the disk has taken ${durationText(ms)} for each sync.`,
-    advice: hangs ? 'Check the disk, or the server of its volume ("iostat -x 1", "dmesg"). A restart on the same disk does not help.' : `Look for other users of the disk ("iostat -x 1"), or put storePathCommitLog on a faster one.${orAsync}`,
+    advice: hangs
+      ? 'Check the disk, or the server of its volume ("iostat -x 1", "dmesg"). A restart on the same disk does not help.'
+      : `Look for other users of the disk ("iostat -x 1"), or put storePathCommitLog on a faster one.${orAsync}`,
   };
 }
 

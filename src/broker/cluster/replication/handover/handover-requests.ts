@@ -41,7 +41,13 @@ export function registerHandover(deps: Dependencies, parts: Omit<HandOverParts, 
       const plan = act === undefined || deps.role.isSlave ? undefined : await planHandover(deps, elector, spec);
       if (plan !== undefined) act?.(plan);
       const neededBecause = asksIfNeeded ? await whyNeeded(deps, elector) : undefined;
-      const own = { disk: diskOf(deps), neededBecause, electedBy: elector.kind, attempt: handOver.attempt, forwarding: relay.forwarding };
+      const own = {
+        disk: diskOf(deps),
+        neededBecause,
+        electedBy: elector.kind,
+        attempt: handOver.attempt,
+        forwarding: relay.forwarding,
+      };
       responder.respond(ResponseCode.SUCCESS, null, null, bytesOf({ ...stateOf(deps), ...own, ...(plan && { plan }) }));
     });
   };

@@ -3,8 +3,8 @@
 // (store/replica/standing.ts), and an election replaces it.
 
 import { BackOff, durationText, isFarSlower, Rounds } from '../../../../common/index.ts';
-import { PeerBroker } from '../role/peer-broker.ts';
 import type { Elector } from '../role/elector.ts';
+import { PeerBroker } from '../role/peer-broker.ts';
 import type { MasterDuty } from '../role/role.ts';
 import { DEFAULT_HOLD_MS, type HandOver, type HandOverDependencies } from './hand-over.ts';
 import { type PlanDependencies, planHandover } from './plan.ts';
@@ -60,7 +60,10 @@ export class SlowMasterWatch implements MasterDuty {
     this.#wasSlow = ms !== undefined;
     if (ms === undefined) return this.#backOff.succeeded();
     if (!isLasting || peerClock.monotonic() < this.#nextAttemptAt) return;
-    const { candidates } = await planHandover(this.#deps, this.#elector, { wanted: undefined, allowsIncomplete: false });
+    const { candidates } = await planHandover(this.#deps, this.#elector, {
+      wanted: undefined,
+      allowsIncomplete: false,
+    });
     const verdicts = await Promise.all(candidates.map((candidate) => this.#isFarFaster(candidate, ms)));
     const faster = candidates.filter((_, at) => verdicts[at]);
     const [successor] = faster;

@@ -7,7 +7,7 @@ import { type AutoSwitchHAService, PASSING_TROUBLE_MS } from '../../../../replic
 import type { MessageStore } from '../../../../store/index.ts';
 import type { Member, Registration } from './member.ts';
 
-type Dependencies = Pick<Member, 'peerClock' | 'findings'> & { readonly store: MessageStore };
+type Dependencies = Pick<Member, 'config' | 'peerClock' | 'findings'> & { readonly store: MessageStore };
 
 /** The broker's side of the elections. */
 interface Elected {
