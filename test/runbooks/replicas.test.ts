@@ -68,26 +68,29 @@ follow('Sends refused', 'a read-only broker, and one that is drained by mistake'
 });
 
 follow('Slow broker', 'a master whose disk is slow, and one whose disk hangs', async (book, t) => {
-  const cluster = await clusterFor(book, t, { replicas: 3, storeConfig: { flushDiskType: 'ASYNC_FLUSH' } });
-  const holdSyncs = async () => {
+  const storeConfig = { flushDiskType: 'ASYNC_FLUSH', gantryDiskStallMillis: 120_000 } as const;
+  const cluster = await clusterFor(book, t, { replicas: 3, storeConfig });
+  const holdSyncs = async (ms: number) => {
     const master = cluster.master();
     const hold = master.disk.hold('sync', 'commitlog');
     t.after(() => hold.end());
     await book.gantry('produce orders waits');
-    await cluster.advance('6s');
-    await book.sees('slow-sync');
+    void master.broker.internals.store.flushLog();
+    await cluster.advance(ms);
     return { hold, master };
   };
-  const slow = await holdSyncs();
+  const slow = await holdSyncs(60_000);
   assert.match(await book.run('gantry top', { exitCode: ANY }), /flushed/);
   slow.hold.end();
+  await book.sees('slow-sync');
   await book.run('gantry cluster handover -b BROKER --yes', { more: '--linger 1s' });
   assert.notEqual(cluster.master(), slow.master);
   // The finding is about the last minute, unless the former master is restarted.
   await cluster.restart(slow.master);
   await book.resolved('slow-sync');
 
-  const hung = await holdSyncs();
+  const hung = await holdSyncs(120_000);
+  await book.sees('slow-sync');
   book.says('yields by itself');
   await until(() => hung.master.broker.internals.role.isSlave);
   hung.hold.end();

@@ -24,6 +24,13 @@ const PROXY = {
     config: 'none',
     text: 'Create a topic when a client first asks for it, and let topics without a message.type take messages of every type. Works with a broker in the same process. gantry start does so when it is started without configuration files.',
   },
+  gantryBrokerTimeoutMillis: {
+    type: 'int',
+    default: 3000,
+    unit: 'ms',
+    min: 1000,
+    text: "The least time that a proxy waits for the answer of a broker in another process. A gRPC send also waits until its client's deadline. A server that is silent for half of this counts towards the proxy's isolation.",
+  },
   rocketMQClusterName: {
     type: 'text',
     public: true,

@@ -147,9 +147,10 @@ export class ClientLink implements BrokerLink {
   }
 
   async #askCluster(request: BrokerRequest): Promise<RemotingResponse> {
-    const { body, brokerName, code, timeoutMs, waitsFor } = request;
+    const { body, brokerName, code, waitsFor } = request;
     const { budget, denied, own, slowBrokers } = this.#deps;
     const cluster = this.#deps.cluster!;
+    const timeoutMs = Math.max(request.timeoutMs, cluster.timeoutMs);
     const ext = textsOf(request.ext);
     if (waitsFor !== undefined) ext['gantryClientId'] = this.#client.clientId;
     const topic = ext['topic'] ?? ext['b'] ?? '';

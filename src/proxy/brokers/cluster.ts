@@ -69,13 +69,16 @@ export class Cluster {
   readonly client: ClientInstance;
   readonly name: string;
   readonly isolation: Isolation;
+  /** The setting gantryBrokerTimeoutMillis. */
+  readonly timeoutMs: number;
   readonly #clock: Clock;
   /** Every broker name that has been in a route. */
   readonly #seen = new Set<string>();
   /** The time of the last failure at each address. */
   readonly #failedAt = new Map<string, number>();
 
-  constructor(reach: ClusterReach) {
+  constructor(reach: ClusterReach, timeoutMs: number) {
+    this.timeoutMs = timeoutMs;
     const {
       clock,
       clusterName,
@@ -117,6 +120,7 @@ export class Cluster {
         probe: (address) => this.client.invokeBroker(address, RequestCode.GANTRY_IS_RELAYING, { [PROBE_FIELD]: true }),
       },
       reach,
+      timeoutMs / 2,
     );
   }
 

@@ -20,7 +20,7 @@ function proxyAmong(servers: Record<string, Server>, answerMs = 0) {
   const nameServers = () => Object.keys(servers).filter((address) => address.startsWith('n'));
   const mastersAt = async (at: string) => (await ask(at)).map((address) => ({ address, isHeard: address !== 'gone' }));
   const reach = { nameServers, mastersAt, knownMasters: () => ['master'], probe: ask };
-  const isolation = new Isolation(reach, { clock, logger: silentLogger });
+  const isolation = new Isolation(reach, { clock, logger: silentLogger }, 1500);
   isolation.onChange((isIsolated) => {
     state.isIsolated = isIsolated;
   });

@@ -25,8 +25,6 @@ export interface IsolationReach {
 
 type Answer<T> = { readonly value: T } | 'silent' | 'failed';
 
-/** A server counts as silent after this long, or after twice the time of the slowest answer since the last look began. */
-const MIN_ANSWER_MS = 1500;
 const PAUSE_MS = 500;
 /** While most name servers are silent too, a doubt must last this long. That takes a second look. */
 const PARTITION_MS = 1000;
@@ -36,6 +34,7 @@ const ONE_LINK_MS = 15_000;
 export class Isolation {
   readonly #reach: IsolationReach;
   readonly #deps: BaseDependencies;
+  readonly #minAnswerMs: number;
   #listener: (isIsolated: boolean) => void = () => {};
   #isIsolated = false;
   /** Whether a look is under way or planned. */
@@ -47,7 +46,9 @@ export class Isolation {
   #slowestMs = 0;
   #isStopped = false;
 
-  constructor(reach: IsolationReach, deps: BaseDependencies) {
+  /** A server counts as silent after `minAnswerMs`, or twice the time of the slowest answer since the last look began. */
+  constructor(reach: IsolationReach, deps: BaseDependencies, minAnswerMs: number) {
+    this.#minAnswerMs = minAnswerMs;
     this.#reach = reach;
     this.#deps = deps;
   }
@@ -102,7 +103,7 @@ export class Isolation {
     const reach = this.#reach;
     const now = this.#deps.clock.monotonic();
     const doubtMs = Math.floor(now - (this.#doubtSince ?? now));
-    const limitMs = Math.max(MIN_ANSWER_MS, 2 * this.#slowestMs);
+    const limitMs = Math.max(this.#minAnswerMs, 2 * this.#slowestMs);
     this.#slowestMs = 0;
     const lists = await Promise.all(
       reach.nameServers().map((address) => this.#ask(reach.mastersAt(address, doubtMs), limitMs)),

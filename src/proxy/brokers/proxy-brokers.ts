@@ -91,7 +91,8 @@ export class ProxyBrokers implements Brokers {
     const reporters = reportersOf(options);
     const { logger, failStop } = reporters;
     const findings = keptFindings(reporters, clock);
-    const cluster = own !== undefined && namesrvAddr === '' && !options.nameServers ? undefined : new Cluster(options);
+    const config = { ...defaultProxyConfig(), ...options.config };
+    const cluster = own !== undefined && namesrvAddr === '' && !options.nameServers ? undefined : new Cluster(options, config.gantryBrokerTimeoutMillis);
     const others = cluster && { cluster, tables: new ClusterTables(cluster, own) };
     const accounts = new RemoteAccounts((code, ext) => others!.tables.askAnyBroker(code, ext), clock, logger);
     this.access = own?.broker.access ?? new AccessControl(options.auth ?? authConfigOf(undefined), accounts, options);
@@ -104,7 +105,6 @@ export class ProxyBrokers implements Brokers {
     this.#hasCredentials = Boolean(options.credentials);
     this.#groups = others && new Remembered(clock, refreshMs, (name) => others.tables.group(name));
     const warnings = new SeldomWarning(clock, logger);
-    const config = { ...defaultProxyConfig(), ...options.config };
     // As in RocketMQ, a proxy beside a broker neither shares its consumers nor avoids slow brokers.
     const alone =
       own === undefined && ofMembers === undefined && cluster !== undefined

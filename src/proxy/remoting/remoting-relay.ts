@@ -47,7 +47,6 @@ interface Client {
 type Answer = Promise<RemotingResponse | undefined>;
 
 /** An answer may take this long, in addition to the time for which the broker may hold the request. */
-const ANSWER_MS = 3_000;
 const WAITING_ANSWER_MS = 10_000;
 const STOP_GRACE_MS = 1_500;
 /** This property marks messages that other clusters send here. */
@@ -193,7 +192,7 @@ export class RemotingRelay {
     const [topic, properties] = SHORT_HEADERS.has(code) ? [ext['b'], ext['i']] : [ext['topic'], ext['properties']];
     if (SENDS.has(code)) await this.#checkType(topic ?? '', properties ?? '');
     const wait = FORWARDED.get(code);
-    const timeoutMs = wait === undefined ? ANSWER_MS : Number(ext[wait] ?? 0) + WAITING_ANSWER_MS;
+    const timeoutMs = wait === undefined ? this.#deps.config.gantryBrokerTimeoutMillis : Number(ext[wait] ?? 0) + WAITING_ANSWER_MS;
     const send = (fields: typeof ext): Answer =>
       this.#ask(client, { ...request, ext: fields }, brokerName, topic, timeoutMs);
     // A further field would break a signature of the client that the proxy does not replace.
@@ -221,7 +220,7 @@ export class RemotingRelay {
     if (type !== undefined) expectType(type, messageTypeOf(properties));
   }
 
-  #ask(client: Client, request: KeptRequest, brokerName: string, topic = '', timeoutMs = ANSWER_MS): Answer {
+  #ask(client: Client, request: KeptRequest, brokerName: string, topic = '', timeoutMs = this.#deps.config.gantryBrokerTimeoutMillis): Answer {
     return this.#deps.cluster!.ask({ brokerName, topic }, async (address) => {
       this.#brokerNames.add(brokerName);
       return await this.#connectionsOf(client).ask(address, brokerName, request, timeoutMs);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FakeClock, silentLogger } from '../../../../common/index.ts';
+import { FakeClock, loggedFindings, silentLogger } from '../../../../common/index.ts';
 import { withdrawWhenCutOff } from './withdrawal.ts';
 
 type Arguments = Parameters<typeof withdrawWhenCutOff>;
@@ -18,7 +18,7 @@ test('a master withdraws only while it lacks both its controllers and a slave th
   };
   const registration = { setWithdrawn: (is: boolean) => state.calls.push(is) };
   const config = { controllerHeartBeatTimeoutMills: 4000 };
-  const deps = { config, peerClock, logger: silentLogger, store };
+  const deps = { config, peerClock, findings: loggedFindings(silentLogger), store };
   withdrawWhenCutOff(...([deps, elected, registration] as unknown as Arguments));
   const after = (controllerLostMs: number, slaves: number): boolean[] => {
     elected.controllerLostMs = controllerLostMs;
