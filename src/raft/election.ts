@@ -116,7 +116,9 @@ export class Election {
 
   /** A follower has answered this leader in its term. */
   answeredBy(id: string): void {
-    if (this.role === 'leader') this.#supporters.add(id);
+    if (this.role !== 'leader') return;
+    this.#supporters.add(id);
+    this.#checkQuorum();
   }
 
   /**

@@ -92,7 +92,10 @@ export class ProxyBrokers implements Brokers {
     const { logger, failStop } = reporters;
     const findings = keptFindings(reporters, clock);
     const config = { ...defaultProxyConfig(), ...options.config };
-    const cluster = own !== undefined && namesrvAddr === '' && !options.nameServers ? undefined : new Cluster(options, config.gantryBrokerTimeoutMillis);
+    const cluster =
+      own !== undefined && namesrvAddr === '' && !options.nameServers
+        ? undefined
+        : new Cluster(options, config.gantryBrokerTimeoutMillis);
     const others = cluster && { cluster, tables: new ClusterTables(cluster, own) };
     const accounts = new RemoteAccounts((code, ext) => others!.tables.askAnyBroker(code, ext), clock, logger);
     this.access = own?.broker.access ?? new AccessControl(options.auth ?? authConfigOf(undefined), accounts, options);

@@ -192,7 +192,8 @@ export class RemotingRelay {
     const [topic, properties] = SHORT_HEADERS.has(code) ? [ext['b'], ext['i']] : [ext['topic'], ext['properties']];
     if (SENDS.has(code)) await this.#checkType(topic ?? '', properties ?? '');
     const wait = FORWARDED.get(code);
-    const timeoutMs = wait === undefined ? this.#deps.config.gantryBrokerTimeoutMillis : Number(ext[wait] ?? 0) + WAITING_ANSWER_MS;
+    const timeoutMs =
+      wait === undefined ? this.#deps.config.gantryBrokerTimeoutMillis : Number(ext[wait] ?? 0) + WAITING_ANSWER_MS;
     const send = (fields: typeof ext): Answer =>
       this.#ask(client, { ...request, ext: fields }, brokerName, topic, timeoutMs);
     // A further field would break a signature of the client that the proxy does not replace.
@@ -220,7 +221,13 @@ export class RemotingRelay {
     if (type !== undefined) expectType(type, messageTypeOf(properties));
   }
 
-  #ask(client: Client, request: KeptRequest, brokerName: string, topic = '', timeoutMs = this.#deps.config.gantryBrokerTimeoutMillis): Answer {
+  #ask(
+    client: Client,
+    request: KeptRequest,
+    brokerName: string,
+    topic = '',
+    timeoutMs = this.#deps.config.gantryBrokerTimeoutMillis,
+  ): Answer {
     return this.#deps.cluster!.ask({ brokerName, topic }, async (address) => {
       this.#brokerNames.add(brokerName);
       return await this.#connectionsOf(client).ask(address, brokerName, request, timeoutMs);
