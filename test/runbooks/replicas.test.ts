@@ -80,9 +80,9 @@ follow('Slow broker', 'a master whose disk is slow, and one whose disk hangs', a
     return { hold, master };
   };
   const slow = await holdSyncs(60_000);
-  assert.match(await book.run('gantry top', { exitCode: ANY }), /flushed/);
   slow.hold.end();
   await book.sees('slow-sync');
+  assert.match(await book.run('gantry top', { exitCode: ANY }), /flushed/);
   await book.run('gantry cluster handover -b BROKER --yes', { more: '--linger 1s' });
   assert.notEqual(cluster.master(), slow.master);
   // The finding is about the last minute, unless the former master is restarted.
