@@ -89,8 +89,8 @@ const BROKER_ASSEMBLY = [
   'broker.ts',
   'index.ts',
   'open-store.ts',
+  'request-guards.ts',
   'request-processors.ts',
-  'simple-processors.ts',
 ];
 /** What a folder must not know although it lies below it. */
 const UNKNOWN_TO: Record<string, string[]> = {

@@ -9,7 +9,6 @@ import {
   type Request,
   RequestCode,
   ResponseCode,
-  withBodyLimit,
 } from '../remoting/index.ts';
 import type { AccessControl } from './access-control.ts';
 import { Account } from './account.ts';
@@ -38,7 +37,6 @@ interface Call {
   changed(what: string): void;
 }
 
-const BODY_LIMIT = 1024 * 1024;
 const ONLY_SUPER = 'The super user can only be update by super user';
 const OFF = 'this broker keeps no users: set authenticationEnabled=true, or name an authenticationMetadataProvider';
 
@@ -77,7 +75,7 @@ export function registerAccountAdmin(
       const ext = code === RequestCode.AUTH_GET_USER ? connectionQuota(access, usernameIn(request)) : null;
       request.respond(ResponseCode.SUCCESS, null, ext, isEmpty ? null : Buffer.from(JSON.stringify(result)));
     };
-    server.register(code, withBodyLimit(answer, BODY_LIMIT));
+    server.register(code, answer);
   }
 }
 

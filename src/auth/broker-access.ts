@@ -18,7 +18,7 @@ export interface BrokerAccessOptions extends DiskDependencies {
   /** The store's folder `config`. */
   readonly folder: string;
   /** Takes the handlers that manage users and ACLs. The default is the server. */
-  readonly registry?: Pick<RemotingServer, 'register'>;
+  readonly registry: Pick<RemotingServer, 'register'>;
 }
 
 /**
@@ -38,7 +38,7 @@ export async function protectBroker(server: RemotingServer, options: BrokerAcces
   const inner = innerCredentials(settings);
   const innerAccount = inner && store?.get(inner.accessKey);
   if (inner !== undefined && innerAccount !== undefined) warnOfInnerUser(innerAccount.user, inner, logger);
-  registerAccountAdmin(options.registry ?? server, access, store, inner);
+  registerAccountAdmin(options.registry, access, store, inner);
   return access;
 }
 

@@ -9,6 +9,7 @@ import {
   type Request,
   RequestCode,
   ResponseCode,
+  requestRow,
   splitAddress,
   withBodyLimit,
 } from '../remoting/index.ts';
@@ -32,30 +33,9 @@ export interface ChangeGuardOptions extends BaseDependencies {
 }
 
 const REQUIRED = 'gantrySignatureRequired';
-const MAX_USERS_BYTES = 1024 * 1024;
 const UNSIGNED =
   `${REQUIRED} is on: sign this request as a super user of the brokers, or with the ` +
   'innerClientAuthenticationCredentials of this server';
-
-/** Any other request counts as a change, so that a new kind of request is never left unprotected by mistake. */
-const READS = new Set<number>([
-  RequestCode.GET_ROUTEINFO_BY_TOPIC,
-  RequestCode.GET_BROKER_CLUSTER_INFO,
-  RequestCode.GET_BROKER_MEMBER_GROUP,
-  RequestCode.GET_KV_CONFIG,
-  RequestCode.GET_KVLIST_BY_NAMESPACE,
-  RequestCode.GET_NAMESRV_CONFIG,
-  RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER,
-  RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS,
-  RequestCode.GET_TOPICS_BY_CLUSTER,
-  RequestCode.GET_UNIT_TOPIC_LIST,
-  RequestCode.GET_HAS_UNIT_SUB_TOPIC_LIST,
-  RequestCode.GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST,
-  RequestCode.CONTROLLER_GET_METADATA_INFO,
-  RequestCode.CONTROLLER_GET_REPLICA_INFO,
-  RequestCode.CONTROLLER_GET_SYNC_STATE_DATA,
-  RequestCode.GET_CONTROLLER_CONFIG,
-]);
 
 /**
  * Guards the server as its settings say, and warns if it stays open. It must be called before the server listens.
@@ -85,13 +65,18 @@ export function guardChanges(server: RemotingServer, options: ChangeGuardOptions
   const answer = (request: Request): void =>
     request.respond(ResponseCode.SUCCESS, null, null, isRequired ? toJsonBytes(follow(request)) : null);
   if (options.users !== undefined)
-    server.register(RequestCode.GANTRY_SUPER_USERS, withBodyLimit(answer, MAX_USERS_BYTES));
+    server.register(
+      RequestCode.GANTRY_SUPER_USERS,
+      withBodyLimit(answer, requestRow(RequestCode.GANTRY_SUPER_USERS).maxBodyBytes),
+    );
   if (!isRequired && !trust.namesCertificates) return;
 
   const refusalOf = (request: Request): string | undefined => {
     const { channel, code } = request;
     if (code === raftCode) return trust.sent(request) ? undefined : quoted(trust.refusal(channel.peerCertificate), 600);
-    return !isRequired || READS.has(code) || signers.passwordIn(request) !== undefined ? undefined : UNSIGNED;
+    return !isRequired || requestRow(code).kind === 'lookup' || signers.passwordIn(request) !== undefined
+      ? undefined
+      : UNSIGNED;
   };
   server.setGuard({
     // A forged PROXY header would put a wrong address into the audit log.

@@ -13,6 +13,7 @@ import {
   RequestCode,
   type RequestGuard,
   ResponseCode,
+  requestRow,
   splitAddress,
 } from '../remoting/index.ts';
 import { type AccessControl, isChange } from './access-control.ts';
@@ -61,16 +62,6 @@ const BODY_LIMIT = 4 * 1024 * 1024;
 
 /** A refused connection is closed after this time, when its client has read why. */
 const CLOSE_MS = 1000;
-
-/**
- * If a proxy passes on one of these, the guard checks its client too. So a revocation works before the proxy has learnt
- * of it. The handlers do the same for the requests that fetch messages.
- */
-const SENDS: ReadonlySet<number> = new Set([
-  RequestCode.SEND_MESSAGE,
-  RequestCode.SEND_MESSAGE_V2,
-  RequestCode.SEND_BATCH_MESSAGE,
-]);
 
 export class RemotingGuard implements RequestGuard {
   readonly trustsProxy: (ip: string) => boolean;
@@ -156,7 +147,9 @@ export class RemotingGuard implements RequestGuard {
     const account = accounts.get(username);
     if (account === undefined) return true;
     if (!account.isSuper && !this.#admitsConnection(request, connection)) return false;
-    const named = account.isSuper && SENDS.has(code) ? namedCaller(header) : undefined;
+    // If a proxy passes on a send, its client is checked too. So a revocation works before the proxy has learnt of it.
+    // The path of delivery does the same for the requests that fetch messages.
+    const named = account.isSuper && requestRow(code).kind === 'send' ? namedCaller(header) : undefined;
     const ofNamed = named && this.#access.refusalOf(named, needsOf(code, facts), String(code));
     if (ofNamed !== undefined) {
       request.respond(ResponseCode.NO_PERMISSION, ofNamed);

@@ -29,7 +29,7 @@ import {
 import { refuseHalfChangedStore } from '../store/index.ts';
 import type { OpenTables } from '../tables/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from './base/broker-config.ts';
-import { PullRequestHold } from './base/longpolling/pull-request-hold.ts';
+import type { PullRequestHold } from './base/longpolling/pull-request-hold.ts';
 import type { NameServers } from './base/name-servers.ts';
 import { type BrokerContext, createBrokerContext } from './broker-context.ts';
 import type { BrokerOptions, ResolvedDependencies } from './broker-options.ts';
@@ -44,11 +44,12 @@ import { LogCopies } from './cluster/replication/repair/log-copies.ts';
 import type { Elector } from './cluster/replication/role/elector.ts';
 import type { LedgerRole } from './cluster/replication/role/ledger-role.ts';
 import type { Replication } from './cluster/replication/role/replication.ts';
-import { withAdminChanges } from './cluster/replication/state/admin-changes.ts';
 import { takeBackProgress } from './cluster/replication/state/take-back.ts';
 import { loadTables, openStore } from './open-store.ts';
-import { type ProcessorServices, registerRequestProcessors } from './request-processors.ts';
-import { TopicRoutes } from './state/assignment/topic-routes.ts';
+import { SendDeduplication } from './produce/send/send-deduplication.ts';
+import { withGuards } from './request-guards.ts';
+import { registerProcessors } from './request-processors.ts';
+import type { TopicRoutes } from './state/assignment/topic-routes.ts';
 
 /** Everything that a broker consists of. */
 export interface BrokerParts {
@@ -129,7 +130,7 @@ export async function assembleBroker(
     settings,
     cluster: config.brokerClusterName,
     folder: `${options.storeConfig.storePathRootDir}/config`,
-    registry: withAdminChanges(server, () => context.state),
+    registry: withGuards(server, () => context),
   });
   const replicaAccess = new ReplicaAccess(settings, tls, { accounts: access.accounts, clock: peerClock, logger });
   const hasReplicaPort = options.haPort !== undefined || options.storeConfig.enableDLegerCommitLog === true;
@@ -238,9 +239,15 @@ export async function assembleBroker(
   }
   spread = createTopicSpread(context, nameServers);
   const elector = ledger ?? replication?.elector;
-  const elections = elector && { elector, registration };
-  const serving = await serveRequests(server, context, nameServers, deps.processId ?? process.pid, elections);
-  replication?.register(server);
+  const { endTurn, ...serving } = registerProcessors(server, context, {
+    processId: deps.processId ?? process.pid,
+    heldInput: server.heldInput,
+    deduplication: await SendDeduplication.open(context),
+    elections: elector && { elector, registration, server },
+    replication,
+  });
+  server.onTurnEnd(endTurn);
+  connectServer(server, context);
 
   return {
     host,
@@ -296,23 +303,6 @@ function createTopicSpread({ clock, config, logger, topics }: BrokerContext, pee
     },
     { clock, logger, invoke: peers.invoke },
   );
-}
-
-/** Registers the request handlers, and returns the services that they need. */
-async function serveRequests(
-  server: RemotingServer,
-  context: BrokerContext,
-  nameServers: NameServers,
-  processId: number,
-  elections: ProcessorServices['elections'],
-): Promise<Pick<BrokerParts, 'routes' | 'hold'>> {
-  const { clock, config, logger, peerClock, store } = context;
-  const routes = new TopicRoutes({ clock, logger, ...nameServers }, config.loadBalancePollNameServerInterval);
-  const hold = new PullRequestHold(peerClock, store, context.arrivals);
-  context.topics.whenDeleted((topic) => hold.answer(topic));
-  await registerRequestProcessors(server, context, { elections, hold, routes, processId });
-  connectServer(server, context);
-  return { routes, hold };
 }
 
 /** Makes the server stop reading from heavy senders while the store can't keep up, and counts connections. */

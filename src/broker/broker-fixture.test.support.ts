@@ -24,6 +24,7 @@ import { MessageStore, type MessageStoreConfig, type PutResult } from '../store/
 import { type BrokerConfig, defaultBrokerConfig } from './base/broker-config.ts';
 import { type InternalMessage, putInternal } from './base/internal-put.ts';
 import { type BrokerContext, type BrokerContextOptions, createBrokerContext } from './broker-context.ts';
+import { registerProcessors } from './request-processors.ts';
 import type { ConsumerFilterManager } from './state/filter/consumer-filter-manager.ts';
 import type { TopicConfig } from './state/topic/topic-config.ts';
 
@@ -226,6 +227,13 @@ export class BrokerFixture {
   async dispatched(): Promise<void> {
     const { store } = this.context;
     while (store.watermarks.dispatched < store.watermarks.wrote) await setImmediate();
+  }
+
+  /** Registers the broker's handlers for all codes that have none yet. */
+  registerRest(): void {
+    const register = (code: number, handler: RequestHandler): void =>
+      this.register(code, this.handlers.get(code) ?? handler);
+    registerProcessors({ register }, this.context);
   }
 
   register(code: number, handler: RequestHandler): void {

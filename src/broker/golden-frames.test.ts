@@ -10,7 +10,6 @@ import { BatchMember, decodeMessages, parseProperties, parsePropertyBytes, readB
 import { type JsonValue, parseJson, RequestCode } from '../remoting/index.ts';
 import { applyDelayLevel } from './base/internal-put.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from './broker-fixture.test.support.ts';
-import { registerProcessors } from './simple-processors.ts';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');
 const FIXTURE = `${root}/test/fixtures/broker-frames/java-5.5.0-exchanges.jsonl`;
@@ -227,7 +226,7 @@ test('recorded requests of Java clients and mqadmin are answered as a Java broke
       defaultTopicQueueNums: 4,
     },
   });
-  registerProcessors(broker, broker.context);
+  broker.registerRest();
   broker.context.schedule.start();
   const channels = new Map<string, FakeChannel>();
   const clientAnswers = new Map<string, Exchange>();
@@ -281,7 +280,7 @@ test('recorded requests of Java clients and mqadmin are answered as a Java broke
 
 test('the runtime information has the lines that tools look for', async () => {
   const broker = await BrokerFixture.open();
-  registerProcessors(broker, broker.context);
+  broker.registerRest();
   const java = exchanges.find((exchange) => exchange.code === RequestCode.GET_BROKER_RUNTIME_INFO)!.answer!.body.text!;
   const answer = await broker.ask(RequestCode.GET_BROKER_RUNTIME_INFO);
   const names = (text: string): string[] => Object.keys((parseJson(text) as { table: object }).table);

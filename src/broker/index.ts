@@ -21,7 +21,7 @@ export { replayToPops } from './operate/one-message/pop-replay.ts';
 export { replayTarget } from './operate/one-message/replay-target.ts';
 export { copyIn, isRecall, Search } from './operate/trace/copies.ts';
 export { traceOnBroker } from './operate/trace/trace-message.ts';
-export { registerProcessors } from './simple-processors.ts';
+export { registerProcessors } from './request-processors.ts';
 export { chooseEvents } from './state/history/event-query.ts';
 export { brokerQuotas } from './state/quota/quota-admin.ts';
 export type { LogicQueueMappingItem } from './state/statictopic/topic-queue-mapping.ts';

@@ -8,11 +8,10 @@ import { parseJson, RequestCode } from '../remoting/index.ts';
 import type { BrokerConfig } from './base/broker-config.ts';
 import { RuntimeConfig } from './base/runtime-config.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from './broker-fixture.test.support.ts';
-import { registerProcessors } from './simple-processors.ts';
 
 async function open(broker: Partial<BrokerConfig> = {}): Promise<BrokerFixture> {
   const fixture = await BrokerFixture.open({ broker });
-  registerProcessors(fixture, fixture.context);
+  fixture.registerRest();
   return fixture;
 }
 

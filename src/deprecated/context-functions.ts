@@ -3,6 +3,7 @@
 
 import * as broker from '../broker/index.ts';
 import { serverReporters } from '../common/index.ts';
+import { type RequestName, requestName } from '../remoting/index.ts';
 import type { BrokerContext, BrokerContextOptions, SnapshotSource } from './broker-types.ts';
 import { contextView, internalsOf } from './broker-views.ts';
 
@@ -37,10 +38,34 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   return contextView(broker.createBrokerContext({ ...options, ...serverReporters(options, options.clock) }));
 }
 
+/** No release has registered these here, so a program may have handlers of its own for them. */
+const LEFT_OUT: ReadonlyArray<RequestName | undefined> = [
+  'SEND_MESSAGE',
+  'SEND_MESSAGE_V2',
+  'SEND_BATCH_MESSAGE',
+  'SEND_REPLY_MESSAGE',
+  'SEND_REPLY_MESSAGE_V2',
+  'END_TRANSACTION',
+  'PULL_MESSAGE',
+  'LITE_PULL_MESSAGE',
+  'POP_MESSAGE',
+  'ACK_MESSAGE',
+  'BATCH_ACK_MESSAGE',
+  'CHANGE_MESSAGE_INVISIBLETIME',
+  'NOTIFICATION',
+  'POLLING_INFO',
+  'QUERY_ASSIGNMENT',
+  'SET_MESSAGE_REQUEST_MODE',
+  'GANTRY_GET_HANDOVER',
+];
+
 /**
  * Registers the handlers of the requests that neither store nor deliver messages.
  * @deprecated Use `Broker.start`, and `broker.server` for handlers of your own.
  */
 export function registerProcessors(server: broker.HandlerRegistry, context: BrokerContext): void {
-  broker.registerProcessors(server, internalsOf(context));
+  const register: typeof server.register = (code, handler) => {
+    if (!LEFT_OUT.includes(requestName(code))) server.register(code, handler);
+  };
+  broker.registerProcessors({ register }, internalsOf(context));
 }

@@ -1,7 +1,7 @@
 // Refuses an answer that its receiver cannot take. RocketMQ's peers close the connection on a frame above 16 MiB, which
 // tells nobody why, and fails all other requests on it. Whole tables of a large broker can be that long.
 
-import { RequestCode } from './codes.ts';
+import { requestRow } from './request-table.ts';
 
 /** Brokers and commands of Gantry take frames of this size from servers. */
 export const MAX_TABLE_FRAME_BYTES: number = 256 * 1024 * 1024;
@@ -9,14 +9,8 @@ export const MAX_TABLE_FRAME_BYTES: number = 256 * 1024 * 1024;
 /** This much of a frame is left for the header. */
 const HEADER_BYTES = 4096;
 
-/** Only Gantry sends these requests, or the form of them that has a long answer. */
-const OF_GANTRY: ReadonlySet<number> = new Set([
-  RequestCode.GET_BROKER_RUNTIME_INFO,
-  ...Object.entries(RequestCode).flatMap(([name, code]) => (name.startsWith('GANTRY_') ? [code] : [])),
-]);
-
 /** Returns why the answer to a request can't have this body, or undefined. `limit` is the longest frame of the peer. */
 export function answerFault(code: number, body: Uint8Array, limit: number): string | undefined {
-  if (body.length + HEADER_BYTES <= limit || OF_GANTRY.has(code)) return undefined;
+  if (body.length + HEADER_BYTES <= limit || requestRow(code).hasLongAnswer) return undefined;
   return `the answer to request ${code} has ${body.length} bytes, and a frame may have ${limit}. Ask for pages or for less, or raise gantryMaxAnswerBytes here and com.rocketmq.remoting.frameMaxLength at the receiver`;
 }

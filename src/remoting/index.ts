@@ -58,10 +58,19 @@ export { confirmExit } from './peer-exit.ts';
 export { WithdrawnError } from './pending-calls.ts';
 export { Preamble } from './preamble.ts';
 export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts';
+export {
+  type Journaling,
+  type RequestKind,
+  type RequestName,
+  type RequestRow,
+  requestCodes,
+  requestName,
+  requestRow,
+} from './request-table.ts';
 export { sequenceOf } from './request-traits.ts';
 export * from './route.ts';
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';
-export { GROUP_PAGES, type PagedTable, type RequestName, ServerRequests, TOPIC_PAGES } from './server-requests.ts';
+export { GROUP_PAGES, type PagedTable, ServerRequests, TOPIC_PAGES } from './server-requests.ts';
 export { type Credentials, signedFields } from './signing.ts';
 export { type Silence, silenceOf } from './silence.ts';
 export { SlabPool } from './slab-pool.ts';

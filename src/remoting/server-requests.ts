@@ -4,9 +4,8 @@
 import { GantryError, isJsonObject, type JsonObject, parseJson, toJson } from '../common/index.ts';
 import { BrokerError } from './broker-error.ts';
 import { RequestCode, ResponseCode } from './codes.ts';
+import type { RequestName } from './request-table.ts';
 import type { ExtFields, Invoke, RemotingResponse } from './types.ts';
-
-export type RequestName = keyof typeof RequestCode;
 
 /** A table that is sent in pages: its request, the names of its header fields, and its maps, the main one first. */
 export interface PagedTable {

@@ -1,7 +1,7 @@
 // Tells the operator which requests a server refuses as unknown. Clients often swallow that answer.
 
 import type { Logger } from '../common/index.ts';
-import { RequestCode } from './codes.ts';
+import { requestName } from './request-table.ts';
 import type { Request } from './types.ts';
 
 /** A peer can make up any number of codes, so only this many are remembered and logged. */
@@ -19,7 +19,7 @@ export class UnsupportedCodes {
   note({ channel, code }: Request): void {
     if (this.#logged.size === MAX_LOGGED_CODES || this.#logged.has(code)) return;
     this.#logged.add(code);
-    const name = Object.entries(RequestCode).find(([, known]) => known === code)?.[0];
+    const name = requestName(code);
     const request = name === undefined ? `request code ${code}` : `request code ${code} (${name})`;
     const rest = this.#logged.size < MAX_LOGGED_CODES ? 'this is logged once' : 'no further codes are logged';
     const peer = channel.remoteAddress;

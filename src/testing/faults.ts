@@ -3,7 +3,7 @@
 import type { Broker } from '../broker/index.ts';
 import { checkArgument, is, type Rules, systemClock, type Warn } from '../common/index.ts';
 import type { GrpcProxy } from '../proxy/index.ts';
-import { type Request, RequestCode, type RequestHandler, ResponseCode } from '../remoting/index.ts';
+import { type Request, type RequestHandler, ResponseCode, requestCodes } from '../remoting/index.ts';
 
 /**
  * These faults can be injected. A message request is a send, pull or pop; other requests, such as heartbeats, still
@@ -33,14 +33,9 @@ export const FAULT_RULES: Rules<Faults> = {
   dropAnswers: is.boolean,
 };
 
-const MESSAGE_REQUESTS: ReadonlySet<number> = new Set([
-  RequestCode.SEND_MESSAGE,
-  RequestCode.SEND_MESSAGE_V2,
-  RequestCode.SEND_BATCH_MESSAGE,
-  RequestCode.PULL_MESSAGE,
-  RequestCode.LITE_PULL_MESSAGE,
-  RequestCode.POP_MESSAGE,
-]);
+const MESSAGE_REQUESTS: ReadonlySet<number> = new Set(
+  requestCodes(({ kind }) => ['send', 'pull', 'pop'].includes(kind)),
+);
 const CLOSED = 'the test wants it so';
 
 /** The switches of one broker, across its restarts. */

@@ -8,7 +8,6 @@ import type { Broker } from '../broker.ts';
 import { BrokerFixture, FakeChannel } from '../broker-fixture.test.support.ts';
 import { Group, stored, TOPIC } from '../cluster/replication/role/group.test.support.ts';
 import { groupSnapshots } from '../operate/diagnosis/index.ts';
-import { registerProcessors } from '../simple-processors.ts';
 import { RuntimeConfig } from './runtime-config.ts';
 
 /** Changes settings, and returns the remark. */
@@ -128,7 +127,7 @@ test('with enableShutdownGracefully a broker leaves the name servers, and serves
 test('members still hear of each other after realTimeNotifyConsumerChange is turned off', async () => {
   const broker = await BrokerFixture.open();
   const { clock, context } = broker;
-  registerProcessors(broker, context);
+  broker.registerRest();
   context.consumers.start();
   context.settings.update(Buffer.from('realTimeNotifyConsumerChange=false'), 'the test', clock.now());
   const channel = new FakeChannel();

@@ -8,15 +8,20 @@
 import { isIP } from 'node:net';
 import type { Broker } from '../../broker/index.ts';
 import { attempt, type Clock, errorText, isRecord } from '../../common/index.ts';
-import { type Request, RequestCode, ResponseCode, splitAddress, withBodyLimit } from '../../remoting/index.ts';
+import {
+  type Request,
+  RequestCode,
+  ResponseCode,
+  requestRow,
+  splitAddress,
+  withBodyLimit,
+} from '../../remoting/index.ts';
 import { Input, Refusal } from './input.ts';
 import type { Parts } from './parts.ts';
 import { RateHistory } from './rate-history.ts';
 import { Visitor } from './visitor.ts';
 
 const CODE = RequestCode.GANTRY_DASHBOARD_PART;
-/** The dashboard accepts requests of up to 1 MiB, and such a request may grow when it is written as JSON again. */
-const MAX_BODY_BYTES = 2 * 1024 * 1024;
 
 /** Returns the function that must be called when the broker stops. */
 export function serveParts(broker: Broker, clock: Clock): () => void {
@@ -54,7 +59,7 @@ export function serveParts(broker: Broker, clock: Clock): () => void {
         }),
     );
   };
-  broker.server.register(CODE, withBodyLimit(handle, MAX_BODY_BYTES));
+  broker.server.register(CODE, withBodyLimit(handle, requestRow(CODE).maxBodyBytes));
   return () => history.stop();
 }
 

@@ -8,21 +8,18 @@ import {
   LACKED_BYTES,
   LONG_ANSWER_BYTES,
   type RemotingResponse,
-  RequestCode,
+  type RequestKind,
   ROOM_BYTES,
+  requestRow,
 } from '../../remoting/index.ts';
 
 type Fields = Record<string, string>;
 
-const POP_AT_ONCE = { pollTime: '0', bornTime: '0' };
-const PULL_AT_ONCE = { suspendTimeoutMillis: '0' };
-/** The requests that fetch messages, each with the fields that keep it from waiting for them. */
-const AT_ONCE: ReadonlyMap<number, Fields> = new Map<number, Fields>([
-  [RequestCode.POP_MESSAGE, POP_AT_ONCE],
-  [RequestCode.POP_LITE_MESSAGE, POP_AT_ONCE],
-  [RequestCode.PULL_MESSAGE, PULL_AT_ONCE],
-  [RequestCode.LITE_PULL_MESSAGE, PULL_AT_ONCE],
-]);
+/** The kinds of requests that fetch messages, each with the fields that keep it from waiting for them. */
+const AT_ONCE: Partial<Record<RequestKind, Fields>> = {
+  pop: { pollTime: '0', bornTime: '0' },
+  pull: { suspendTimeoutMillis: '0' },
+};
 /** A pop may find a longer message in another queue each time. */
 const MAX_REPEATS = 3;
 
@@ -35,7 +32,7 @@ export function askWithRoom<T extends RemotingResponse | undefined>(
   { code, ext }: { readonly code: number; readonly ext: Fields },
   send: (ext: Fields) => Promise<T>,
 ): Promise<T> {
-  const atOnce = AT_ONCE.get(code);
+  const atOnce = AT_ONCE[requestRow(code).kind];
   return atOnce === undefined ? send(ext) : fetchMessages(memory, ext, atOnce, send);
 }
 

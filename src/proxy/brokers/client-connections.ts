@@ -7,8 +7,8 @@ import {
   type RemotingClientOptions,
   type RemotingResponse,
   type Request,
-  RequestCode,
   ResponseCode,
+  requestCodes,
 } from '../../remoting/index.ts';
 
 /** A copy of a request, which stays valid after its handler has returned. */
@@ -23,15 +23,7 @@ export interface KeptRequest {
 export type AskClient = (request: KeptRequest) => Promise<RemotingResponse> | undefined;
 
 /** Brokers send these requests to clients. */
-const ASKED = [
-  RequestCode.CHECK_TRANSACTION_STATE,
-  RequestCode.NOTIFY_CONSUMER_IDS_CHANGED,
-  RequestCode.NOTIFY_UNSUBSCRIBE_LITE,
-  RequestCode.RESET_CONSUMER_CLIENT_OFFSET,
-  RequestCode.GET_CONSUMER_STATUS_FROM_CLIENT,
-  RequestCode.GET_CONSUMER_RUNNING_INFO,
-  RequestCode.CONSUME_MESSAGE_DIRECTLY,
-];
+const ASKED = requestCodes(({ proxy }) => proxy === 'to-client');
 
 export function keptRequest(request: Request): KeptRequest {
   return { code: request.code, oneway: request.oneway, ext: request.header.toObject(), body: request.bodyCopy() };

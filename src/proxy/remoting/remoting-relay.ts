@@ -19,6 +19,7 @@ import {
   RequestCode,
   type Responder,
   ResponseCode,
+  requestRow,
   textsOf,
   toJsonBytes,
 } from '../../remoting/index.ts';
@@ -51,33 +52,6 @@ const WAITING_ANSWER_MS = 10_000;
 const STOP_GRACE_MS = 1_500;
 /** This property marks messages that other clusters send here. */
 const TRANSFER_FLAG = 'TRANSFER_FLAG';
-
-/** Requests that go to the broker named in the header, each with the field that says how long the broker may wait. */
-const FORWARDED: ReadonlyMap<number, string | undefined> = new Map([
-  [RequestCode.SEND_MESSAGE, undefined],
-  [RequestCode.SEND_MESSAGE_V2, undefined],
-  [RequestCode.SEND_BATCH_MESSAGE, undefined],
-  [RequestCode.CONSUMER_SEND_MSG_BACK, undefined],
-  [RequestCode.END_TRANSACTION, undefined],
-  [RequestCode.RECALL_MESSAGE, undefined],
-  [RequestCode.PULL_MESSAGE, 'suspendTimeoutMillis'],
-  [RequestCode.LITE_PULL_MESSAGE, 'suspendTimeoutMillis'],
-  [RequestCode.POP_MESSAGE, 'pollTime'],
-  [RequestCode.ACK_MESSAGE, undefined],
-  [RequestCode.CHANGE_MESSAGE_INVISIBLETIME, undefined],
-  [RequestCode.UPDATE_CONSUMER_OFFSET, undefined],
-  [RequestCode.QUERY_CONSUMER_OFFSET, undefined],
-  [RequestCode.GET_MAX_OFFSET, undefined],
-  [RequestCode.GET_MIN_OFFSET, undefined],
-  [RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, undefined],
-]);
-const SENDS: ReadonlySet<number> = new Set([
-  RequestCode.SEND_MESSAGE,
-  RequestCode.SEND_MESSAGE_V2,
-  RequestCode.SEND_BATCH_MESSAGE,
-]);
-/** The headers of these requests have names of one letter. */
-const SHORT_HEADERS: ReadonlySet<number> = new Set([RequestCode.SEND_MESSAGE_V2, RequestCode.SEND_BATCH_MESSAGE]);
 
 export class RemotingRelay {
   readonly #deps: RelayDependencies;
@@ -127,10 +101,12 @@ export class RemotingRelay {
     const { cluster, own } = this.#deps;
     if (code === RequestCode.GET_ROUTEINFO_BY_TOPIC) return this.#route(client, header.get('topic') ?? '');
     if (cluster === undefined) return undefined;
-    if (FORWARDED.has(code)) {
-      const brokerName = header.get(SHORT_HEADERS.has(code) ? 'n' : 'bname');
+    const { hasShortHeader, proxy } = requestRow(code);
+    if (proxy === 'to-broker') {
+      const brokerName = header.get(hasShortHeader ? 'n' : 'bname');
       return this.#staysHere(brokerName) ? undefined : this.#forward(client, this.#kept(request), brokerName);
     }
+    if (proxy !== 'own') return undefined;
     switch (code) {
       case RequestCode.LOCK_BATCH_MQ:
       case RequestCode.UNLOCK_BATCH_MQ: {
@@ -189,17 +165,19 @@ export class RemotingRelay {
     if (brokerName === undefined) {
       return answerOf(ResponseCode.VERSION_NOT_SUPPORTED, "Request doesn't have field bname");
     }
-    const [topic, properties] = SHORT_HEADERS.has(code) ? [ext['b'], ext['i']] : [ext['topic'], ext['properties']];
-    if (SENDS.has(code)) await this.#checkType(topic ?? '', properties ?? '');
-    const wait = FORWARDED.get(code);
+    const { hasShortHeader, kind, waitField } = requestRow(code);
+    const [topic, properties] = hasShortHeader ? [ext['b'], ext['i']] : [ext['topic'], ext['properties']];
+    if (kind === 'send') await this.#checkType(topic ?? '', properties ?? '');
     const timeoutMs =
-      wait === undefined ? this.#deps.config.gantryBrokerTimeoutMillis : Number(ext[wait] ?? 0) + WAITING_ANSWER_MS;
+      waitField === undefined
+        ? this.#deps.config.gantryBrokerTimeoutMillis
+        : Number(ext[waitField] ?? 0) + WAITING_ANSWER_MS;
     const send = (fields: typeof ext): Answer =>
       this.#ask(client, { ...request, ext: fields }, brokerName, topic, timeoutMs);
     // A further field would break a signature of the client that the proxy does not replace.
     const isSealed = ext['Signature'] !== undefined && !this.#deps.cluster!.client.settings.credentials;
     const answer = await (isSealed ? send(ext) : askWithRoom(this.#deps.budget.unsent, request, send));
-    if (answer !== undefined && SENDS.has(code)) {
+    if (answer !== undefined && kind === 'send') {
       const { regionId, traceOn } = this.#deps.config;
       if (regionId !== '') answer.ext['MSG_REGION'] = regionId;
       if (!traceOn) answer.ext['TRACE_ON'] = 'false';

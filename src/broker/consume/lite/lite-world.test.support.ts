@@ -12,7 +12,6 @@ import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Answer, BrokerFixture, FakeChannel } from '../../broker-fixture.test.support.ts';
 import { Sender } from '../../produce/send/sender.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 import { defaultGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import { TopicConfig } from '../../state/topic/topic-config.ts';
 import { AckMessageProcessor } from '../pop/ack-message.ts';
@@ -57,7 +56,7 @@ export class LiteWorld {
     const broker = await BrokerFixture.open({ ...options, store });
     const { context } = broker;
     for (const table of [context.topics, context.groups, context.offsets]) table.load();
-    registerProcessors(broker, context);
+    broker.registerRest();
     new AckMessageProcessor(context).register(broker);
     new ChangeInvisibleTimeProcessor(context).register(broker);
     const world = new LiteWorld(broker);

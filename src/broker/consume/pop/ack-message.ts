@@ -15,7 +15,7 @@ import {
   parseReceiptHandle,
   realTopicOf,
 } from '../../../message/index.ts';
-import { type Request, RequestCode, type Responder, ResponseCode, refuseBody } from '../../../remoting/index.ts';
+import { type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { ackCode, ConnectionAnswersPool, lacksOnlyReplicas } from '../../base/requests/connection-answers.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
@@ -28,8 +28,6 @@ import { illegalQueue } from './pop-checks.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'>;
 
-/** This limit is far above what a client needs to acknowledge its pops. */
-const BATCH_BODY_BYTES = 1024 * 1024;
 /** One record names at most this many messages, because readers reject records above 64 KiB. */
 const MAX_OFFSETS = 1024;
 
@@ -50,9 +48,7 @@ export class AckMessageProcessor {
 
   register(registry: HandlerRegistry): void {
     registry.register(RequestCode.ACK_MESSAGE, (request) => this.#ack(request));
-    registry.register(RequestCode.BATCH_ACK_MESSAGE, (request) => {
-      if (!refuseBody(request, BATCH_BODY_BYTES)) this.#batchAck(request);
-    });
+    registry.register(RequestCode.BATCH_ACK_MESSAGE, (request) => this.#batchAck(request));
   }
 
   /**

@@ -15,6 +15,7 @@ import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Answer, type BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
 import { ClockWorld } from '../../clock-world.test.support.ts';
+import { withGuards } from '../../request-guards.ts';
 import { AckMessageProcessor } from './ack-message.ts';
 import { ChangeInvisibleTimeProcessor } from './change-invisible-time.ts';
 import { PopMessageProcessor } from './pop-message.ts';
@@ -68,7 +69,7 @@ export class PopWorld extends ClockWorld {
     new PopMessageProcessor(context).register(this.broker);
     const acks = new AckMessageProcessor(context);
     const changes = new ChangeInvisibleTimeProcessor(context);
-    acks.register(this.broker);
+    acks.register(withGuards(this.broker, () => context));
     changes.register(this.broker);
     this.#processors = [acks, changes];
     context.timer.start();

@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
 import { PullRequestHold } from '../../base/longpolling/pull-request-hold.ts';
 import { type Answer, BrokerFixture, messageWith } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 import { PullMessageProcessor } from './pull-message.ts';
 
 const BUSY = 2;
@@ -15,7 +14,7 @@ async function open(consumeType: 'CONSUME_ACTIVELY' | 'CONSUME_PASSIVELY', on = 
     store: { coldDataFlowControlEnable: on, accessMessageInMemoryHotRatio: 0 },
   });
   const { context } = broker;
-  registerProcessors(broker, context);
+  broker.registerRest();
   new PullMessageProcessor(context, new PullRequestHold(context.clock, context.store)).register(broker);
   context.topics.createInSend('T', 'TBW102', 'test', 4, 0);
   context.topics.persistIfChanged();

@@ -4,7 +4,6 @@ import { RequestCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { PullRequestHold } from '../../base/longpolling/pull-request-hold.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 import { BROADCAST_SCAN_MS } from '../../state/offset/broadcast-offset-manager.ts';
 import { PROTECT_MS } from '../../state/offset/slow-consumers.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
@@ -31,7 +30,7 @@ async function open(
 ): Promise<Setup> {
   const broker = await BrokerFixture.open({ broker: config });
   const { context } = broker;
-  registerProcessors(broker, context);
+  broker.registerRest();
   const hold = new PullRequestHold(context.clock, context.store);
   hold.start();
   new PullMessageProcessor(context, hold).register(broker);
@@ -285,7 +284,7 @@ test('with slaveReadEnable a pull names the broker that the group is to ask next
     broker: { slaveReadEnable: true },
     store: { accessMessageInMemoryMaxRatio: 0 },
   });
-  registerProcessors(old, old.context);
+  old.registerRest();
   new PullMessageProcessor(old.context, new PullRequestHold(old.clock, old.context.store)).register(old);
   old.context.topics.createInSend('T', 'TBW102', 'test', 4, 0);
   old.context.topics.persistIfChanged();

@@ -4,11 +4,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseJson, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { type Answer, BrokerFixture } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 
 async function open(): Promise<BrokerFixture> {
   const fixture = await BrokerFixture.open();
-  registerProcessors(fixture, fixture.context);
+  fixture.registerRest();
   return fixture;
 }
 

@@ -4,11 +4,10 @@ import { GantryError } from '../../../common/index.ts';
 import { decodeMessages } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { type Answer, BrokerFixture, messageWith } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 
 async function open(): Promise<BrokerFixture> {
   const broker = await BrokerFixture.open({ store: { maxHashSlotNum: 1000, maxIndexNum: 4000 } });
-  registerProcessors(broker, broker.context);
+  broker.registerRest();
   broker.context.topics.createInSend('T', 'TBW102', 'test', 1, 0);
   broker.context.topics.persistIfChanged();
   return broker;

@@ -6,7 +6,6 @@ import { setImmediate } from 'node:timers/promises';
 import { parseJson, RequestCode } from '../../../remoting/index.ts';
 import { BrokerFixture } from '../../broker-fixture.test.support.ts';
 import { Sender } from '../../produce/send/sender.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 
 async function refusals(broker: BrokerFixture): Promise<Record<string, string>> {
   const info = await broker.ask(RequestCode.GET_BROKER_RUNTIME_INFO);
@@ -18,7 +17,7 @@ async function refusals(broker: BrokerFixture): Promise<Record<string, string>> 
 
 test('a full disk and a failed sync are in the runtime information, with how many sends they have cost', async () => {
   const broker = await BrokerFixture.open({ store: { flushDiskType: 'SYNC_FLUSH' } });
-  registerProcessors(broker, broker.context);
+  broker.registerRest();
   broker.context.topics.load();
   const sender = new Sender(broker);
   const code = async (): Promise<number> => {

@@ -4,7 +4,6 @@ import { GantryError, SeededRandom } from '../../../common/index.ts';
 import { type ExtFields, parseJson, type RemotingResponse, RequestCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 
 /** A client that keeps the bodies of what it is told, too. */
 class Client extends FakeChannel {
@@ -36,7 +35,7 @@ class Client extends FakeChannel {
 
 async function open(config: Partial<BrokerConfig> = {}): Promise<BrokerFixture> {
   const broker = await BrokerFixture.open({ broker: config });
-  registerProcessors(broker, broker.context);
+  broker.registerRest();
   broker.context.topics.createInSend('T', 'TBW102', 'test', 2, 0);
   broker.context.topics.persistIfChanged();
   return broker;

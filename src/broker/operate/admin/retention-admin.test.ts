@@ -6,7 +6,6 @@ import { setImmediate } from 'node:timers/promises';
 import { parseJson, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import { BrokerFixture, messageWith } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 
 const HOUR = 3_600_000;
 
@@ -20,7 +19,7 @@ async function open(store: Partial<MessageStoreConfig> = {}): Promise<BrokerFixt
       ...store,
     },
   });
-  registerProcessors(broker, broker.context);
+  broker.registerRest();
   return broker;
 }
 

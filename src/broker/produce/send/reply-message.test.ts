@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { type ExtFields, type RemotingResponse, RequestCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Answer, BrokerFixture, FakeChannel } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 import { ReplyMessageProcessor } from './reply-message.ts';
 import { SendMessageProcessor } from './send-message.ts';
 import { testIds } from './sender.test.support.ts';
@@ -20,7 +19,7 @@ interface Asker {
 async function open(config: Partial<BrokerConfig> = {}, answer: Partial<RemotingResponse> = {}): Promise<Asker> {
   const broker = await BrokerFixture.open({ broker: config });
   broker.context.topics.load();
-  registerProcessors(broker, broker.context);
+  broker.registerRest();
   new ReplyMessageProcessor(broker.context, new SendMessageProcessor(broker.context, testIds())).register(broker);
   const channel = new FakeChannel();
   const pushed: Asker['pushed'] = [];

@@ -7,7 +7,6 @@ import { type AckTarget, PutMessageStatus, putStatusName } from '../../../store/
 import type { InternalMessage } from '../../base/internal-put.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 import { defaultGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import { Sender } from './sender.test.support.ts';
 
@@ -24,7 +23,7 @@ class World {
   static async open(message: Partial<InternalMessage> = {}): Promise<World> {
     const world = new World(await BrokerFixture.open());
     const { context } = world.broker;
-    registerProcessors(world.broker, context);
+    world.broker.registerRest();
     world.sender = new Sender(world.broker);
     context.groups.update([{ ...defaultGroupConfig('G'), retryMaxTimes: 2 }]);
     const stored = await world.broker.put(

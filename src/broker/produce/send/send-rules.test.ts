@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Answer, BrokerFixture } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 import { Perm } from '../../state/topic/topic-config.ts';
 import { Sender } from './sender.test.support.ts';
 
@@ -18,7 +17,7 @@ async function open(config: Partial<BrokerConfig> = {}): Promise<Setup> {
   const broker = await BrokerFixture.open({ broker: config });
   const { context } = broker;
   context.topics.load();
-  registerProcessors(broker, context);
+  broker.registerRest();
   const sender = new Sender(broker);
   return { broker, send: (topic, fields = {}) => sender.send({ b: topic, ...fields }) };
 }

@@ -7,7 +7,6 @@ import { PutMessageStatus } from '../../../store/index.ts';
 import { applyDelayLevel } from '../../base/internal-put.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../clock-world.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 import { RecordFetch } from './record-fetch.ts';
 import { TimerRecord } from './timer-record.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
@@ -204,7 +203,7 @@ test('deleting a topic forgets its figure; a message with a delay level has no t
   await w.pass(500);
   assert.equal(context.timer.metrics.count('T'), 1);
   context.topics.load();
-  registerProcessors(w.broker, context);
+  w.broker.registerRest();
   const answer = await w.settle(w.broker.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' }));
   assert.equal(answer.code, ResponseCode.SUCCESS);
   assert.equal(context.timer.metrics.count('T'), 0);

@@ -7,14 +7,13 @@ import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { Answer } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 import { Sender } from '../send/sender.test.support.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
 async function world(config: Partial<BrokerConfig> = {}, store: Partial<MessageStoreConfig> = {}): Promise<TimerWorld> {
   const w = await new TimerWorld({ autoCreateTopicEnable: true, ...config }, store).start();
   w.broker.context.topics.load();
-  registerProcessors(w.broker, w.broker.context);
+  w.broker.registerRest();
   new Sender(w.broker);
   return w;
 }

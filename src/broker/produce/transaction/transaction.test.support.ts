@@ -16,7 +16,6 @@ import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import { type Answer, BrokerFixture, FakeChannel } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 import { SendMessageProcessor } from '../send/send-message.ts';
 import { EndTransactionProcessor } from './end-transaction.ts';
 
@@ -78,7 +77,7 @@ export class World {
     const { fs, clock } = this;
     this.broker = await BrokerFixture.open({ fs, clock, store: this.store, broker: this.#config });
     const { context } = this.broker;
-    registerProcessors(this.broker, context);
+    this.broker.registerRest();
     const ids = new UniqueIds({ ip: context.storeHost.subarray(0, 4), pid: 1, salt: 1 }, 1);
     const send = new SendMessageProcessor(context, ids);
     const ends = new EndTransactionProcessor(context);

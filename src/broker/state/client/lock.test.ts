@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseJson, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { type Answer, BrokerFixture } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 
 interface Queue {
   topic: string;
@@ -15,7 +14,7 @@ const Q1 = { topic: 'T', brokerName: 'another', queueId: 1 };
 
 async function open(): Promise<BrokerFixture> {
   const broker = await BrokerFixture.open();
-  registerProcessors(broker, broker.context);
+  broker.registerRest();
   return broker;
 }
 

@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 
 class Starts {
   readonly #broker: BrokerFixture;
@@ -13,7 +12,7 @@ class Starts {
 
   static async open(config: Partial<BrokerConfig> = {}): Promise<Starts> {
     const broker = await BrokerFixture.open({ broker: config });
-    registerProcessors(broker, broker.context);
+    broker.registerRest();
     broker.context.topics.createInSend('T', 'TBW102', 'test', 4, 0);
     broker.context.topics.persistIfChanged();
     return new Starts(broker);

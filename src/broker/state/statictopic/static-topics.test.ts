@@ -11,7 +11,6 @@ import { type Answer, BrokerFixture, FakeChannel } from '../../broker-fixture.te
 import { PullMessageProcessor } from '../../consume/pull/pull-message.ts';
 import { SendDeduplication } from '../../produce/send/send-deduplication.ts';
 import { Sender, sendHeader } from '../../produce/send/sender.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 
 type Fields = Record<string, string | number | boolean>;
 
@@ -39,7 +38,7 @@ class Brokers {
       },
     });
     const { context } = broker;
-    registerProcessors(broker, context);
+    broker.registerRest();
     const sender = new Sender(broker, await SendDeduplication.open(context));
     new PullMessageProcessor(context, new PullRequestHold(context.clock, context.store)).register(broker);
     this.names.set(name, broker);

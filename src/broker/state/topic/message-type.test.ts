@@ -5,7 +5,6 @@ import { ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Answer, BrokerFixture } from '../../broker-fixture.test.support.ts';
 import { Sender } from '../../produce/send/sender.test.support.ts';
-import { registerProcessors } from '../../simple-processors.ts';
 import { parsePriority } from './message-type.ts';
 import { TopicConfig } from './topic-config.ts';
 
@@ -45,7 +44,7 @@ async function open(config: Partial<BrokerConfig> = {}): Promise<Setup> {
     context.topics.update([{ topic, attributes: new Map([['+message.type', type]]) }]);
   }
   context.topics.update([{ topic: new TopicConfig('Batches'), attributes: new Map([['+queue.type', 'BatchCQ']]) }]);
-  registerProcessors(broker, context);
+  broker.registerRest();
   const sender = new Sender(broker);
   const send: Setup['send'] = (topic, properties, fields = {}, body = Buffer.from('x')) => {
     return sender.send({ b: topic, i: properties, ...fields }, body);

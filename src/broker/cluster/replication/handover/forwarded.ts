@@ -11,10 +11,10 @@ import {
   type Request,
   RequestCode,
   ResponseCode,
+  requestRow,
   splitAddress,
 } from '../../../../remoting/index.ts';
-import { answerLater } from '../../../base/requests/handler-registry.ts';
-import { RELAYED } from './relay.ts';
+import { answerLater, type HandlerRegistry } from '../../../base/requests/handler-registry.ts';
 
 const MAX_CLIENTS = 100_000;
 
@@ -32,8 +32,8 @@ export class Forwarded {
     this.#server = server;
   }
 
-  register(): void {
-    this.#server.register(RequestCode.GANTRY_FORWARD, (request) => this.#handle(request));
+  register(registry: HandlerRegistry): void {
+    registry.register(RequestCode.GANTRY_FORWARD, (request) => this.#handle(request));
   }
 
   #handle(request: Request): void {
@@ -49,7 +49,8 @@ export class Forwarded {
       return request.respond(ResponseCode.SUCCESS);
     }
     const code = header.int('gantryCode');
-    if (!RELAYED.has(code)) return request.respond(ResponseCode.SYSTEM_ERROR, `request ${code} cannot be forwarded`);
+    if (!requestRow(code).isRelayed)
+      return request.respond(ResponseCode.SYSTEM_ERROR, `request ${code} cannot be forwarded`);
     if (!clients.has(id) && clients.size >= MAX_CLIENTS)
       return request.respond(ResponseCode.SYSTEM_BUSY, `a broker may forward for at most ${MAX_CLIENTS} clients`);
     const client = clients.get(id) ?? this.#connect(header, channel);

@@ -1,8 +1,8 @@
 // Answers the requests about handovers, which come from the command line, from the other replicas, and from clients.
 
 import { GantryError } from '../../../../common/index.ts';
-import { type Request, RequestCode, ResponseCode, withBodyLimit } from '../../../../remoting/index.ts';
-import { answerLater } from '../../../base/requests/handler-registry.ts';
+import { type Request, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
+import { answerLater, type HandlerRegistry } from '../../../base/requests/handler-registry.ts';
 import type { Member } from '../role/member.ts';
 import { Forwarded } from './forwarded.ts';
 import { DEFAULT_HOLD_MS, HandOver, type HandOverDependencies, type HandOverParts } from './hand-over.ts';
@@ -13,17 +13,18 @@ import type { HandoverPlan, HandoverState } from './types.ts';
 
 type Dependencies = HandOverDependencies & PlanDependencies & Pick<Member, 'brokerAddress'>;
 
-/** Version 0.4.0 passes all locks. This is room for about 100,000. */
-const MAX_LOCKS_BYTES = 15 * 1024 * 1024;
-
 /** Registers the handler for a broker whose role is fixed by its settings. Its answer only reports that state. */
-export function registerFixedRole(server: HandOverParts['server'], deps: Dependencies): void {
-  server.register(RequestCode.GANTRY_GET_HANDOVER, (request) =>
+export function registerFixedRole(registry: HandlerRegistry, deps: Dependencies): void {
+  registry.register(RequestCode.GANTRY_GET_HANDOVER, (request) =>
     request.respond(ResponseCode.SUCCESS, null, null, bytesOf(stateOf(deps))),
   );
 }
 
-export function registerHandover(deps: Dependencies, parts: Omit<HandOverParts, 'forwarded'>): void {
+export function registerHandover(
+  registry: HandlerRegistry,
+  deps: Dependencies,
+  parts: Omit<HandOverParts, 'forwarded'>,
+): void {
   const { elector, registration, relay, server } = parts;
   const forwarded = new Forwarded(server);
   const handOver = new HandOver(deps, { ...parts, forwarded });
@@ -52,10 +53,10 @@ export function registerHandover(deps: Dependencies, parts: Omit<HandOverParts, 
     });
   };
 
-  server.register(RequestCode.GANTRY_GET_HANDOVER, (request) =>
+  registry.register(RequestCode.GANTRY_GET_HANDOVER, (request) =>
     answer(request, request.header.bool('plan', false) ? () => {} : undefined),
   );
-  server.register(RequestCode.GANTRY_HAND_OVER, (request) => {
+  registry.register(RequestCode.GANTRY_HAND_OVER, (request) => {
     const holdMs = request.header.intOr('holdMs', DEFAULT_HOLD_MS);
     if (holdMs < 1 || holdMs > MAX_STEP_MS) throw new GantryError('HEADER', `holdMs must be 1 to ${MAX_STEP_MS}`);
     answer(request, ({ successor }) => {
@@ -65,14 +66,11 @@ export function registerHandover(deps: Dependencies, parts: Omit<HandOverParts, 
       handOver.begin(successor.id, successor.address!, holdMs);
     });
   });
-  server.register(
-    RequestCode.GANTRY_TAKE_OVER,
-    withBodyLimit((request) => takeOver.handle(request), MAX_LOCKS_BYTES),
-  );
-  server.register(RequestCode.GANTRY_IS_RELAYING, (request) =>
+  registry.register(RequestCode.GANTRY_TAKE_OVER, (request) => takeOver.handle(request));
+  registry.register(RequestCode.GANTRY_IS_RELAYING, (request) =>
     request.respond(ResponseCode.SUCCESS, null, { isRelaying: relay.isRelaying }),
   );
-  forwarded.register();
+  forwarded.register(registry);
 }
 
 function stateOf({ brokerAddress, config, pop, role }: Dependencies): HandoverState {

@@ -13,10 +13,11 @@ import {
   type HeldRequest,
   type Request,
   RequestCode,
+  type RequestHandler,
   type Responder,
   ResponseCode,
+  requestRow,
 } from '../../../../remoting/index.ts';
-import type { HandlerRegistry } from '../../../base/requests/handler-registry.ts';
 import type { Rights } from '../../../base/rights.ts';
 import { SUBSCRIPTION } from '../../../consume/pull/pull-message.ts';
 import type { ConsumerManager } from '../../../state/client/consumer-manager.ts';
@@ -27,33 +28,6 @@ type Dependencies = Pick<Member, 'peerClock' | 'reach' | 'role'> & {
   readonly consumers: ConsumerManager;
   readonly rights: Rights;
 };
-
-const SENDS: ReadonlySet<number> = new Set([
-  RequestCode.SEND_MESSAGE,
-  RequestCode.SEND_MESSAGE_V2,
-  RequestCode.SEND_BATCH_MESSAGE,
-]);
-const PULLS: ReadonlySet<number> = new Set([RequestCode.PULL_MESSAGE, RequestCode.LITE_PULL_MESSAGE]);
-
-/** These requests store a message, or read or change the progress of a group. */
-export const RELAYED: ReadonlySet<number> = new Set([
-  ...SENDS,
-  ...PULLS,
-  RequestCode.CONSUMER_SEND_MSG_BACK,
-  RequestCode.END_TRANSACTION,
-  RequestCode.RECALL_MESSAGE,
-  RequestCode.POP_MESSAGE,
-  RequestCode.NOTIFICATION,
-  RequestCode.ACK_MESSAGE,
-  RequestCode.BATCH_ACK_MESSAGE,
-  RequestCode.CHANGE_MESSAGE_INVISIBLETIME,
-  RequestCode.POP_LITE_MESSAGE,
-  RequestCode.ACK_LITE_MESSAGE,
-  RequestCode.QUERY_CONSUMER_OFFSET,
-  RequestCode.UPDATE_CONSUMER_OFFSET,
-  RequestCode.LOCK_BATCH_MQ,
-  RequestCode.UNLOCK_BATCH_MQ,
-]);
 
 /**
  * A former master forwards for this long, which is four times as long as a client keeps a route. Then it is a slave
@@ -97,18 +71,13 @@ export class Relay {
     this.#deps = deps;
   }
 
-  /** Returns a registry whose handlers get their requests through this relay. */
-  around(registry: HandlerRegistry): HandlerRegistry {
-    return {
-      register: (code, handler) => {
-        if (!RELAYED.has(code)) return registry.register(code, handler);
-        registry.register(code, (request) => {
-          if (this.#held !== undefined) return this.#hold(this.#held, request);
-          const target = this.#target && this.#liveTarget();
-          if (target === undefined) handler(request);
-          else this.#forward(target, request);
-        });
-      },
+  /** Returns a handler that gets its requests through this relay. */
+  around(handler: RequestHandler): RequestHandler {
+    return (request) => {
+      if (this.#held !== undefined) return this.#hold(this.#held, request);
+      const target = this.#target && this.#liveTarget();
+      if (target === undefined) handler(request);
+      else this.#forward(target, request);
     };
   }
 
@@ -181,10 +150,11 @@ export class Relay {
     const address = this.#addressOf(target);
     const hops = header.intOr('gantryHops', 0) + 1;
     if (hops > MAX_HOPS) return request.respond(ResponseCode.SERVICE_NOT_AVAILABLE, 'the group has no master now');
-    const pollMs = Math.max(0, header.longOr('suspendTimeoutMillis', 0), header.longOr('pollTime', 0));
+    const { kind, waitField } = requestRow(code);
+    const pollMs = waitField === undefined ? 0 : Math.max(0, header.longOr(waitField, 0));
     const fields: ExtFields = {
       ...header.toObject(),
-      ...(PULLS.has(code) && this.#subscriptionOf(request)),
+      ...(kind === 'pull' && this.#subscriptionOf(request)),
       ...callerFields(this.#deps.rights.callerOf(request)),
       gantryCode: code,
       gantryHops: hops,
@@ -195,7 +165,7 @@ export class Relay {
       gantryVersion: header.version,
     };
     target.requests++;
-    if (SENDS.has(code)) {
+    if (kind === 'send') {
       target.lastSendMs = peerClock.monotonic();
       target.lastSender = channel.remoteAddress;
     }

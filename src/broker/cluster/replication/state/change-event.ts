@@ -2,22 +2,10 @@
 // body of a request, which may hold a password.
 
 import { listText, type NewEvent } from '../../../../common/index.ts';
-import { type Request, RequestCode } from '../../../../remoting/index.ts';
+import { type Request, requestName } from '../../../../remoting/index.ts';
 import { senderOf } from '../../../base/requests/sender.ts';
 import type { Changes } from './changes.ts';
 
-const NAMES = new Map<number, string>(Object.entries(RequestCode).map(([name, code]) => [code, name]));
-/** The handlers of these requests record more telling events themselves. */
-const DESCRIBED_BY_HANDLER: readonly number[] = [
-  RequestCode.INVOKE_BROKER_TO_RESET_OFFSET,
-  RequestCode.UPDATE_BROKER_CONFIG,
-  RequestCode.GANTRY_DEAD_LETTER_MESSAGE,
-  RequestCode.GANTRY_CANCEL_MESSAGE,
-  RequestCode.GANTRY_SET_QUOTA,
-  RequestCode.GANTRY_DELETE_QUOTA,
-  RequestCode.RESUME_CHECK_HALF_MESSAGE,
-  RequestCode.END_TRANSACTION,
-];
 const MAX_NAMED = 5;
 
 /**
@@ -26,7 +14,6 @@ const MAX_NAMED = 5;
  */
 export function changeEvent(request: Request): (changes: Changes) => NewEvent | undefined {
   const { code, header } = request;
-  if (DESCRIBED_BY_HANDLER.includes(code)) return () => undefined;
   const [by, topic] = [senderOf(request), header.get('topic')];
   const group = header.get('group') ?? header.get('groupName') ?? header.get('destGroup');
   return (changes) => {
@@ -41,7 +28,7 @@ export function changeEvent(request: Request): (changes: Changes) => NewEvent | 
       const keys = changed.filter((kind) => kind.name === name).flatMap((kind) => changes.keysOf(kind));
       return keys.length === 1 ? keys[0] : undefined;
     };
-    const text = `${NAMES.get(code)} has changed ${parts.join('; ')}.`;
+    const text = `${requestName(code)} has changed ${parts.join('; ')}.`;
     return { kind: 'change', text, by, topic: topic ?? onlyKey('topics'), group: group ?? onlyKey('groups') };
   };
 }
