@@ -2,6 +2,7 @@
 
 import type { Socket } from 'node:net';
 import { errorText } from '../common/index.ts';
+import { InputTurns } from '../remoting/index.ts';
 import type { RemotingService } from './brokers/brokers.ts';
 import type { ProxyDependencies } from './calls/proxy-dependencies.ts';
 import { AutoRenewal } from './clients/auto-renewal.ts';
@@ -10,7 +11,6 @@ import { MessageWatches } from './clients/message-watches.ts';
 import { MessagingService } from './messaging-service.ts';
 import { RateLimit } from './rate-limit.ts';
 import { GrpcServer } from './transport/grpc-server.ts';
-import { InputTurns } from './transport/input-turns.ts';
 
 export { prepareCodecs } from './protocol/codec.ts';
 

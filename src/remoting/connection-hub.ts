@@ -15,11 +15,11 @@ import {
   reportBroken,
   SeldomWarning,
   type Timer,
-  TimeSlice,
 } from '../common/index.ts';
 import { CallLimit } from './call-limit.ts';
 import { HeaderLayouts } from './header-layouts.ts';
 import { HeaderView } from './header-view.ts';
+import { InputTurns } from './input-turns.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 import { SlabPool } from './slab-pool.ts';
 
@@ -81,16 +81,10 @@ export const LONG_CHUNK_BYTES: number = 4 * CHUNK_BYTES;
 const LONG_READ_FRAME_BYTES = 4096;
 const MAX_LONG_READERS = 64;
 
-/**
- * Once a server has served this many connections in one turn, and for this long, the others wait in line for the next
- * turn. Otherwise a request from each of thousands of clients would hold up timers and replicas.
- */
+/** A server serves at least this many connections in one turn, however long they take. */
 const MIN_TURN_MEMBERS = 8;
-const MAX_TURN_MS = 25;
 /** At most this many connections are ended in one turn. Most of that work comes later in the turn. */
 export const MAX_TURN_ENDINGS = 100;
-/** Beyond this many closed connections in one turn, a server cleans up after them in time slices. */
-const MAX_TURN_CLOSES = 32;
 
 /** Once a turn has given this many bytes to sockets, which the system copies at once, other output waits for the next. */
 const MAX_TURN_BYTES = 16 * 1024 * 1024;
@@ -164,15 +158,11 @@ export class ConnectionHub {
   readonly #seldom: SeldomWarning;
   readonly #turnEnds: Array<(isEarly: boolean) => void> = [];
   #unansweredReads = 0;
-  #turnMembers = 0;
   #turnEndings = 0;
-  #turnCloses = 0;
   #turnBytes = 0;
-  readonly #cleanUps = new Set<() => void>();
-  /** The monotonic time at which the first member of this turn was served. */
-  #servedSince = 0;
   #output: HubMember[] = [];
-  #input: HubMember[] = [];
+  readonly #input: InputTurns;
+  readonly #mayEndMore = (): boolean => this.#turnEndings <= MAX_TURN_ENDINGS;
   #holdTimer: Timer | undefined;
   #holdOver = false;
   /** The monotonic time at which the hold began, or 0 if there is none. */
@@ -199,6 +189,14 @@ export class ConnectionHub {
     this.clock = clock;
     this.logger = logger;
     this.failStop = failStop;
+    this.#input = new InputTurns(clock, {
+      minReaders: MIN_TURN_MEMBERS,
+      keepsOrder: false,
+      wake: () => this.wake(),
+      // A client reads only the answers that it has asked for. What back-pressure has held for its full time is not put
+      // off again.
+      isTimed: () => budget !== undefined && this.heldMs === 0,
+    });
     this.#sweeping = new InTurns(clock);
     this.#seldom = new SeldomWarning(clock, logger);
     this.limits = { ...DEFAULT_LIMITS, ...limits };
@@ -262,8 +260,7 @@ export class ConnectionHub {
 
   /** Notes that a member has input in this turn. Returns how many of its frames may be handled. */
   beginTurn(member: HubMember): number {
-    if (this.#isTurnUsedUp) return 0;
-    if (this.#turnMembers++ === 0) this.#servedSince = this.#ending ? this.clock.monotonic() : this.now;
+    if (!this.#input.admits(member)) return 0;
     if (member !== this.#lastSender) {
       if (this.#lastSender !== undefined) this.#sharedUntil = this.now + SHARED_MS;
       this.#lastSender = member;
@@ -272,14 +269,9 @@ export class ConnectionHub {
     return this.now < this.#sharedUntil ? Math.min(turnMessages, sharedTurnMessages) : turnMessages;
   }
 
-  get #isTurnUsedUp(): boolean {
-    return this.#turnMembers >= MIN_TURN_MEMBERS && this.isTurnLong;
-  }
-
-  /** Whether a server should put off input. What back-pressure has held for its full time is not put off again. */
+  /** Whether a server should put off input. */
   get isTurnLong(): boolean {
-    if (this.budget === undefined || this.heldMs > 0) return false;
-    return this.clock.monotonic() - this.#servedSince > MAX_TURN_MS;
+    return this.#input.isUsedUp;
   }
 
   /** Returns whether a member whose peer has left may end in this turn. */
@@ -289,20 +281,8 @@ export class ConnectionHub {
 
   /** Runs the work for a connection that has closed: now, or in a later turn if many have closed. */
   cleanUp(work: () => void): void {
-    if (this.budget === undefined) return work();
-    this.wake();
-    if (this.#cleanUps.size === 0 && ++this.#turnCloses <= MAX_TURN_CLOSES) work();
-    else this.#cleanUps.add(work);
-  }
-
-  #cleanUpSome(): void {
-    const slice = new TimeSlice(this.clock);
-    for (const work of this.#cleanUps) {
-      this.#cleanUps.delete(work);
-      work();
-      if (slice.step()) break;
-    }
-    if (this.#cleanUps.size > 0) this.#scheduled = true;
+    if (this.budget === undefined) work();
+    else this.#input.spread(work);
   }
 
   /** Counts bytes that a member has given to its socket's stream. */
@@ -320,13 +300,12 @@ export class ConnectionHub {
    * Queues a member that has handled as much input as one turn allows. It continues in the next turn, in queue order.
    */
   queueInput(member: HubMember): void {
-    this.#input.push(member);
-    this.wake();
+    this.#input.wait(member);
   }
 
   /** Wakes held connections, because the hub's owner may be able to keep up again. */
   ease(): void {
-    if (this.#input.length > 0) this.wake();
+    if (this.#input.waiting > 0) this.wake();
   }
 
   /**
@@ -355,7 +334,7 @@ export class ConnectionHub {
   /** Records for this turn's handlers that their input was held, and that the back-pressure still lasts. */
   #noteHold(): void {
     this.heldMs = Math.max(1, Math.round(this.clock.monotonic() - this.#holdSince));
-    this.heldConnections = this.#input.length;
+    this.heldConnections = this.#input.waiting;
   }
 
   /** Logs invalid input from a peer. Complaints beyond MAX_COMPLAINTS are only counted. */
@@ -367,22 +346,14 @@ export class ConnectionHub {
     this.#scheduled = false;
     this.#ending = true;
     try {
-      if (this.#cleanUps.size > 0) this.#cleanUpSome();
+      this.#input.doSpreadWork();
       this.#answer(false);
       this.turn++;
-      this.#turnMembers = 0;
+      this.#input.beginNext();
       this.#turnEndings = 0;
-      this.#turnCloses = 0;
       this.#turnBytes = 0;
-      if (this.#input.length > 0 && this.#holds()) return;
-      const input = this.#input;
-      this.#input = [];
-      let served = 0;
-      while (served < input.length && !this.#isTurnUsedUp && this.#turnEndings <= MAX_TURN_ENDINGS)
-        input[served++]!.continueInput();
-      if (served === input.length) return;
-      this.#input = input.slice(served).concat(this.#input);
-      this.#scheduled = true;
+      if (this.#input.waiting > 0 && this.#holds()) return;
+      this.#input.callLine(this.#mayEndMore);
     } finally {
       this.heldMs = 0;
       this.#ending = false;

@@ -49,6 +49,7 @@ export { waitForClientsToLeave } from './graceful-stop.ts';
 export { type HeaderLayout, HeaderLayouts } from './header-layouts.ts';
 export { decodeJsonHeader } from './header-scanner.ts';
 export { booleanOf, HeaderView, missingText, notANumberText } from './header-view.ts';
+export { InputTurns } from './input-turns.ts';
 export { unescapeInto, unescapeText } from './json-unescape.ts';
 export { KeptBody } from './kept-body.ts';
 export { PROBE_FIELD } from './link-watch.ts';

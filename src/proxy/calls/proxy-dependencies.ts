@@ -1,6 +1,7 @@
 // Defines what the handlers of calls are given.
 
 import type { BaseDependencies, FailStop, Random } from '../../common/index.ts';
+import type { InputTurns } from '../../remoting/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
 import type { AutoRenewal } from '../clients/auto-renewal.ts';
 import type { ClientSession } from '../clients/client-session.ts';
@@ -9,7 +10,6 @@ import type { MessageWatches } from '../clients/message-watches.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
 import type { RateLimit } from '../rate-limit.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
-import type { InputTurns } from '../transport/input-turns.ts';
 
 export interface ProxyDependencies extends BaseDependencies {
   readonly failStop: FailStop;

@@ -20,7 +20,7 @@
 
 import type { Duplex } from 'node:stream';
 import { type BaseDependencies, type FailStop, guarded, IdTable } from '../../common/index.ts';
-import type { MemoryBudget } from '../../remoting/index.ts';
+import type { InputTurns, MemoryBudget } from '../../remoting/index.ts';
 import { GrpcStatus } from '../protocol/grpc-status.ts';
 import { RateLimit } from '../rate-limit.ts';
 import { freeBuffer } from './free-buffer.ts';
@@ -41,7 +41,6 @@ import {
   MAX_WINDOW,
   SETTING,
 } from './http2-protocol.ts';
-import type { InputTurns } from './input-turns.ts';
 import { InputWindows } from './input-windows.ts';
 import { HTTP1_REFUSAL, isGrpc, refuseAsText } from './not-grpc.ts';
 

@@ -3,12 +3,11 @@
 
 import type { Socket } from 'node:net';
 import { InTurns, type Timer, TimeSlice, Waiter } from '../../common/index.ts';
-import { addressText, MemoryBudget, plainIp } from '../../remoting/index.ts';
+import { addressText, InputTurns, MemoryBudget, plainIp } from '../../remoting/index.ts';
 import { RateLimit } from '../rate-limit.ts';
 import { ConnectionWatch, SWEEP_MS, type WatchOptions } from './connection-watch.ts';
 import { type ConnectionOptions, GrpcConnection } from './grpc-connection.ts';
 import { Health } from './health.ts';
-import { InputTurns } from './input-turns.ts';
 import { Reflection } from './reflection.ts';
 
 export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions, 'budget' | 'turns'> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FakeClock } from '../../common/index.ts';
+import { FakeClock } from '../common/index.ts';
 import { InputTurns } from './input-turns.ts';
 
 /** Returns the turns, and a function that runs one turn of their event loop. */
