@@ -30,12 +30,12 @@ import {
   TRANS_HALF_TOPIC,
 } from '../../../protocol/index.ts';
 import type { Request, Responder } from '../../../remoting/index.ts';
-import { PutMessageStatus, PutRequest, PutResult } from '../../../store/index.ts';
+import { PutMessageStatus, type PutResult } from '../../../store/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { logicPlaceOf } from '../../state/statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
 import type { SendHeader } from './send-header.ts';
-import { answerPut, refuseStatus } from './send-outcome.ts';
+import { answerPut } from './send-outcome.ts';
 import type { SendTopic } from './send-topics.ts';
 import { type FirstSend, SendWindow } from './send-window.ts';
 
@@ -51,6 +51,21 @@ const TRANSACTION_ENDED = SysFlag.TRANSACTION_COMMIT & SysFlag.TRANSACTION_ROLLB
 export interface BatchKeys {
   topic: string;
   keys: ReadonlyArray<Uint8Array | undefined>;
+  /** It is set if some members were stored before. `keys` then has only the others. */
+  rest?: BatchRest;
+}
+
+/**
+ * What is new in a batch. Some of its members are known if a crash has lost the end of the first batch, or if the producer
+ * has put some of its messages into a new batch.
+ */
+interface BatchRest {
+  /** The new members, as the body of a batch. */
+  readonly body: Uint8Array;
+  /** The position of each member of the whole batch. A new one has undefined. */
+  readonly firsts: ReadonlyArray<FirstSend | undefined>;
+  /** The queue of the first known member. */
+  readonly queueId: number;
 }
 
 interface Members extends BatchKeys {
@@ -127,14 +142,14 @@ export class SendDeduplication {
 
   /**
    * Checks a send before it is stored; `table` contains its properties. Returns true if it is a duplicate, which gets
-   * its response here. Otherwise it must be stored, and then remembered with `ended` or `keep`.
+   * its response here. Otherwise it must be stored, and then remembered with `keep` or `keepBatch`.
    */
   begin(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): boolean {
     this.#isPending = false;
     this.#batch = undefined;
     if (isLeftOut(topic.name)) return false;
     if (header.batch && !(topic.config!.isBatchQueue && table.find(this.#uniqKey) >= 0)) {
-      return this.#beginBatch(request, header, topic, table);
+      return this.#beginBatch(request, topic, table);
     }
     const index = table.find(this.#key);
     if (index < 0) return false;
@@ -146,13 +161,6 @@ export class SendDeduplication {
       this.#answerTimer(request.defer(), topic.mapping, first, this.#waits(table), uniqKey);
     } else this.#answer(request, topic, table, [first], header.batch ? { batchUniqId: uniqKey } : {});
     return true;
-  }
-
-  /** Called after each send. Remembers the message or batch of the last `begin`, if it was stored. */
-  ended(result: PutResult, queueId: number): void {
-    const batch = this.takeBatch();
-    if (batch !== undefined) this.keepBatch(batch, result, queueId);
-    else this.keep(result, queueId);
   }
 
   /** Remembers the single message of the last `begin` if it was stored. */
@@ -173,25 +181,41 @@ export class SendDeduplication {
   }
 
   /** Returns the positions of a waiting batch's members, if all of them were stored meanwhile. */
-  foundBatch({ topic, keys }: BatchKeys): FirstSend[] | undefined {
+  foundBatch({ topic, keys, rest }: BatchKeys): FirstSend[] | undefined {
     const firsts: FirstSend[] = [];
     for (const key of keys) {
       const first = key === undefined ? undefined : this.#find(topic, key, 0, key.length);
       if (first === undefined) return undefined;
       firsts.push(first);
     }
-    return firsts;
+    return rest === undefined ? firsts : withKnown(rest, firsts);
   }
 
   keepBatch({ topic, keys }: BatchKeys, result: PutResult, queueId: number): void {
     if (result.status !== PutMessageStatus.PUT_OK) return;
-    const { batchOffsets, wroteOffset, wroteBytes, queueOffset } = result;
     for (const [i, key] of keys.entries()) {
       if (key === undefined || this.#find(topic, key, 0, key.length) !== undefined) continue;
-      const offset = batchOffsets[i]!;
-      const bytes = (batchOffsets[i + 1] ?? wroteOffset + wroteBytes) - offset;
-      this.#window.keep(offset, bytes, queueOffset + i, queueId, this.#clock.now());
+      this.#window.keep(
+        result.batchOffsets[i]!,
+        memberBytes(result, i),
+        result.queueOffset + i,
+        queueId,
+        this.#clock.now(),
+      );
     }
+  }
+
+  /** Returns the positions of all members of a batch whose rest has just been stored, for `answerFirsts`. */
+  placesOf({ keys, rest }: BatchKeys, result: PutResult, queueId: number): FirstSend[] {
+    // `answerFirsts` counts all members as duplicates, so the new ones are subtracted here.
+    this.#context.stats.putDuplicates -= keys.length;
+    const stored = keys.map((_, i) => ({
+      physicalOffset: result.batchOffsets[i]!,
+      bytes: memberBytes(result, i),
+      queueOffset: result.queueOffset + i,
+      queueId,
+    }));
+    return withKnown(rest!, stored);
   }
 
   /**
@@ -280,7 +304,7 @@ export class SendDeduplication {
     return this.#window.find(topic, key, start, end, this.#clock.now());
   }
 
-  #beginBatch(request: Request, header: SendHeader, topic: SendTopic, table: PropertyTable): boolean {
+  #beginBatch(request: Request, topic: SendTopic, table: PropertyTable): boolean {
     const body = request.buffer.subarray(request.bodyStart, request.bodyEnd);
     const members = this.#membersOf(topic.name, body);
     // An invalid batch is refused later, when it is stored.
@@ -293,9 +317,19 @@ export class SendDeduplication {
       this.#batch = members;
       return false;
     }
-    if (known.length === firsts.length) this.#answer(request, topic, table, known);
-    else this.#putRest(request, header, topic, table, members, firsts, body);
-    return true;
+    if (known.length === firsts.length) {
+      this.#answer(request, topic, table, known);
+      return true;
+    }
+    const { keys, starts } = members;
+    const missing = [...firsts.keys()].filter((i) => firsts[i] === undefined);
+    const rest = Buffer.concat(missing.map((i) => body.subarray(starts[i]!, starts[i + 1]!)));
+    this.#batch = {
+      topic: topic.name,
+      keys: missing.map((i) => keys[i]),
+      rest: { body: rest, firsts, queueId: known[0]!.queueId },
+    };
+    return false;
   }
 
   #membersOf(topic: string, body: Uint8Array): Members | undefined {
@@ -318,57 +352,6 @@ export class SendDeduplication {
   #valueOf(index: number): Uint8Array {
     const table = this.#table;
     return copyBytes(table.sourceOf(index), table.valueStart(index), table.valueEnd(index));
-  }
-
-  /**
-   * Stores the new messages of a batch whose other messages are known already. That happens if a crash has lost the end
-   * of the first batch, or if the producer has put some of its messages into a new batch.
-   */
-  #putRest(
-    request: Request,
-    header: SendHeader,
-    topic: SendTopic,
-    table: PropertyTable,
-    members: Members,
-    firsts: Array<FirstSend | undefined>,
-    body: Uint8Array,
-  ): void {
-    const { store, storeHost, stats } = this.#context;
-    const missing = [...firsts.keys()].filter((i) => firsts[i] === undefined);
-    const known = firsts.find((first) => first !== undefined)!;
-    const put = new PutRequest();
-    put.topic = topic.name;
-    put.topicBytes = topic.bytes;
-    put.queueId = header.queueId < 0 ? known.queueId : header.queueId;
-    put.flag = header.flag;
-    put.sysFlag = topic.isMultiTag ? header.sysFlag | SysFlag.MULTI_TAGS : header.sysFlag;
-    put.bornTimestamp = header.bornTimestamp;
-    put.bornHost = request.channel.remoteHost;
-    put.storeHost = storeHost;
-    put.reconsumeTimes = header.reconsumeTimes;
-    put.batch = true;
-    put.waitStoreMsgOK = this.#waits(table);
-    put.body = Buffer.concat(missing.map((i) => body.subarray(members.starts[i]!, members.starts[i + 1]!)));
-    put.bodyEnd = put.body.length;
-    const result = new PutResult();
-    store.put(put, result);
-    if (result.status !== PutMessageStatus.PUT_OK) {
-      refuseStatus(this.#context, request, result.status, result.reason);
-      return;
-    }
-    stats.stored(topic.puts, result);
-    stats.events?.stored(topic.name, 'normal', result);
-    // `#answer` below counts all members as duplicates, so the new ones are subtracted here.
-    stats.putDuplicates -= missing.length;
-    this.keepBatch({ topic: topic.name, keys: missing.map((i) => members.keys[i]) }, result, put.queueId);
-    const all = firsts.map((first, i) => {
-      if (first !== undefined) return first;
-      const place = missing.indexOf(i);
-      const physicalOffset = result.batchOffsets[place]!;
-      const bytes = result.wroteOffset + result.wroteBytes - physicalOffset;
-      return { physicalOffset, bytes, queueOffset: result.queueOffset + place, queueId: put.queueId };
-    });
-    this.#answer(request, topic, table, all);
   }
 
   /** Adds a record from the end of the log. */
@@ -399,4 +382,14 @@ export class SendDeduplication {
 
 function isLeftOut(topic: string): boolean {
   return isRetryTopic(topic) || topic.startsWith(DLQ_GROUP_TOPIC_PREFIX);
+}
+
+function memberBytes({ batchOffsets, wroteBytes, wroteOffset }: PutResult, index: number): number {
+  return (batchOffsets[index + 1] ?? wroteOffset + wroteBytes) - batchOffsets[index]!;
+}
+
+/** Puts the positions of a batch's new members between those of its known ones. */
+function withKnown({ firsts }: BatchRest, stored: readonly FirstSend[]): FirstSend[] {
+  let next = 0;
+  return firsts.map((first) => first ?? stored[next++]!);
 }

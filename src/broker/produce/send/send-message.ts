@@ -50,6 +50,7 @@ import { type LogicQueue, logicQueueOf, notLeaderText } from '../../state/static
 import { looseLogicOffset } from '../../state/statictopic/topic-queue-mapping.ts';
 import { isWriteable } from '../../state/topic/topic-config.ts';
 import { BatchAnswer } from './batch-answer.ts';
+import { answeredOffset, BatchOutcomes, type BatchSend } from './batch-outcomes.ts';
 import { withBatchProperties } from './batch-properties.ts';
 import { HeldSends } from './held-sends.ts';
 import { LONG_BATCH_BYTES, LongBatchSends } from './long-batch-sends.ts';
@@ -86,7 +87,7 @@ export class SendMessageProcessor {
   readonly #limiter: SendLimiter;
   readonly #unsaved: HeldSends;
   readonly #once: SendDeduplication | undefined;
-  /** The queue id that the answer to the last message or batch names. */
+  /** The queue id that the answer to the last message names. */
   #queueId = 0;
   /** Metrics need to know whether the current message has a sharding key. */
   #isFifo = false;
@@ -95,6 +96,7 @@ export class SendMessageProcessor {
 
   #answer: SendAnswer;
   #batchAnswer: BatchAnswer;
+  readonly #batches: BatchOutcomes;
   readonly #longBatches: LongBatchSends;
 
   readonly #acks: TurnAnswers;
@@ -117,7 +119,8 @@ export class SendMessageProcessor {
     this.#topics = new SendTopics(context);
     this.#unsaved = new HeldSends(context);
     this.#rules = new SendRules(context, uniqueIds, this.#unsaved);
-    this.#longBatches = new LongBatchSends(context, this.#topics, once);
+    this.#batches = new BatchOutcomes(context, once);
+    this.#longBatches = new LongBatchSends(context, this.#topics, this.#batches);
     [this.#answer, this.#batchAnswer] = answerWriters(context);
     context.settings.onChange(['regionId', 'traceOn'], () => {
       [this.#answer, this.#batchAnswer] = answerWriters(context);
@@ -136,7 +139,7 @@ export class SendMessageProcessor {
         : (request) => {
             this.#result.status = PutMessageStatus.UNKNOWN_ERROR;
             this.#handle(request, v2);
-            once.ended(this.#result, this.#queueId);
+            once.keep(this.#result, this.#queueId);
           };
     registry.register(RequestCode.SEND_MESSAGE, handle(false));
     registry.register(RequestCode.SEND_MESSAGE_V2, handle(true));
@@ -402,7 +405,7 @@ export class SendMessageProcessor {
     return !this.#limiter.isOn || this.#limiter.admits(request, topic.name, header.batch);
   }
 
-  #sendBatch(request: Request, header: SendHeader, topic: SendTopic, queueId: number, sysFlag: number): void {
+  #sendBatch(request: Request, header: SendHeader, topic: SendTopic, chosenQueueId: number, sysFlag: number): void {
     if (topic.name.length > MAX_TOPIC_LENGTH) {
       this.#refuse(request, ResponseCode.MESSAGE_ILLEGAL, `message topic length too long ${topic.name.length}`);
       return;
@@ -425,7 +428,11 @@ export class SendMessageProcessor {
       refuseStatus(this.#context, request, PutMessageStatus.MESSAGE_ILLEGAL, 'a batch cannot be delayed');
       return;
     }
-    const body = this.#bodyWithProperties(request, header);
+    const keys = this.#once?.takeBatch();
+    const rest = keys?.rest;
+    // The rest of a batch follows its known members, unless the producer names a queue.
+    const queueId = header.queueId < 0 && rest !== undefined ? rest.queueId : chosenQueueId;
+    const body = this.#bodyWithProperties(request, header, rest?.body) ?? rest?.body;
     const put = this.#put;
     this.#fill(put, request, header, topic, queueId, sysFlag);
     if (body !== undefined) {
@@ -437,32 +444,34 @@ export class SendMessageProcessor {
       this.#sendInnerBatch(request, topic, queueId);
       return;
     }
-    if (put.bodyEnd - put.bodyStart > LONG_BATCH_BYTES) {
-      this.#sendLongBatch(request, header, topic, queueId, sysFlag, body);
-      return;
-    }
+    const send: BatchSend = {
+      topic,
+      queueId,
+      logic: this.#logicOf(topic),
+      isFifo: this.#isFifo,
+      waits: this.#waits(),
+      transactionId: this.#table.get(UNIQ_KEY),
+      keys,
+    };
+    if (put.bodyEnd - put.bodyStart > LONG_BATCH_BYTES) this.#sendLongBatch(request, header, send, sysFlag, body);
+    else this.#sendShortBatch(request, send);
+  }
+
+  /** Stores the batch in `#put` at once. */
+  #sendShortBatch(request: Request, send: BatchSend): void {
+    const put = this.#put;
+    const result = this.#result;
     put.propertyTable = undefined;
     put.batch = true;
-    put.waitStoreMsgOK = this.#waits();
-    this.#queueId = queueId;
-    const result = this.#result;
+    put.waitStoreMsgOK = send.waits;
     this.#context.store.put(put, result);
-    if (result.status !== PutMessageStatus.PUT_OK) {
-      refuseStatus(this.#context, request, result.status, result.reason);
-      return;
-    }
-    this.#context.stats.stored(topic.puts, result);
-    this.#context.stats.events?.stored(topic.name, this.#isFifo ? 'fifo' : 'normal', result);
+    if (!this.#batches.isStored(request, send, result)) return;
+    if (send.keys?.rest !== undefined) return this.#batches.answer(request.defer(), send, result);
     if (request.oneway) return;
     request.takeOver();
-    const transactionId = this.#table.get(UNIQ_KEY);
     const { writer } = this.#answersOf(request.channel);
-    const logic = this.#logicOf(topic);
-    if (logic === undefined) this.#batchAnswer.write(writer, request.opaque, queueId, result, transactionId);
-    else {
-      const queueOffset = looseLogicOffset(logic.leader!, result.queueOffset);
-      this.#batchAnswer.write(writer, request.opaque, logic.globalId, result, transactionId, queueOffset);
-    }
+    const queueId = send.logic?.globalId ?? send.queueId;
+    this.#batchAnswer.write(writer, request.opaque, queueId, result, send.transactionId, answeredOffset(send, result));
   }
 
   /** Stores the batch in `#put` as one record, for a topic with batch queues. */
@@ -490,25 +499,25 @@ export class SendMessageProcessor {
 
   /**
    * Returns the body with the batch's properties added to each message, or undefined if there is nothing to add, as is
-   * usual.
+   * usual. `rest` takes the place of the request's body.
    */
-  #bodyWithProperties(request: Request, header: SendHeader): Uint8Array | undefined {
+  #bodyWithProperties(request: Request, header: SendHeader, rest: Uint8Array | undefined): Uint8Array | undefined {
     const table = this.#table;
     const usual = (table.find(UNIQ_KEY) >= 0 ? 1 : 0) + (table.find(WAIT) >= 0 ? 1 : 0);
     if (table.count === usual) return undefined;
     const own = parsePropertyBytes(header.properties, header.propertiesStart, header.propertiesEnd);
-    return withBatchProperties(own, request.buffer.subarray(request.bodyStart, request.bodyEnd));
+    return withBatchProperties(own, rest ?? request.buffer.subarray(request.bodyStart, request.bodyEnd));
   }
 
   /** Sends a batch so large that it would block other requests. `body` replaces the request's body. */
   #sendLongBatch(
     request: Request,
     header: SendHeader,
-    topic: SendTopic,
-    queueId: number,
+    send: BatchSend,
     sysFlag: number,
     body: Uint8Array | undefined,
   ): void {
+    const { queueId, topic } = send;
     const put = new PutRequest();
     this.#fill(put, request, header, topic, queueId, sysFlag);
     // The batch is stored some turns later. So it must not use the request's time, the reused buffer of the topic's
@@ -517,9 +526,8 @@ export class SendMessageProcessor {
     put.topicBytes = topic.bytes;
     put.queues = undefined;
     put.batch = true;
-    put.waitStoreMsgOK = this.#waits();
-    const transactionId = this.#table.get(UNIQ_KEY);
-    this.#longBatches.send(request, put, topic, transactionId, this.#once?.takeBatch(), this.#logicOf(topic), body);
+    put.waitStoreMsgOK = send.waits;
+    this.#longBatches.send(request, put, send, body);
   }
 
   /** Sets what single sends and batches share. */

@@ -58,7 +58,7 @@ export function isTooLate(context: Context, request: Request, held: HeldInput): 
 }
 
 /** Refuses a send with the store's put status. */
-export function refuseStatus(context: Context, request: Request, status: PutMessageStatus, reason: string): void {
+export function refuseStatus(context: Context, request: Responder, status: PutMessageStatus, reason: string): void {
   context.stats.failed(status);
   // RocketMQ checks for an exhausted transient store pool before it decodes a send (rejectRequest). So this refusal
   // takes precedence over every other status.
