@@ -23,7 +23,7 @@ function findingIds(): string[] {
   const id = /(?:\bid:[^,\n]*?|\b(?:[A-Z_]+|id) = |\b(?:problem|finding)\(\s*)'([a-z]+(?:-[a-z]+)*)'/g;
   // `gantry migrate` has remarks of the same shape, but no runbooks.
   const paths = sources().filter((path) => !/dashboard\/web|cli\/migration/.test(path));
-  const texts = paths.map(read).filter((text) => /raiseFinding|severity|Finding/.test(text));
+  const texts = paths.map(read).filter((text) => /findings\.raise|severity|Finding/.test(text));
   return [...new Set(texts.flatMap((text) => captured(text, id)))].sort();
 }
 

@@ -31,6 +31,7 @@ import { Role } from './cluster/replication/role/role.ts';
 import { createState } from './cluster/replication/state/create-state.ts';
 import type { PrimaryState } from './cluster/replication/state/primary-state.ts';
 import { ColdDataControl } from './consume/colddata/cold-data-control.ts';
+import { Delivery } from './consume/delivery/delivery.ts';
 import { isBound } from './consume/lite/lite-metadata.ts';
 import { LiteService } from './consume/lite/lite-service.ts';
 import { PopState } from './consume/pop/pop-state.ts';
@@ -84,6 +85,8 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   /** Checks the rights of users where messages leave. */
   readonly rights: Rights;
   readonly quotas: Quotas;
+  /** The rules that all ways to read share. */
+  readonly delivery: Delivery;
   /** Everything that the log doesn't say, and its way to other copies. */
   readonly state: PrimaryState;
   /** It is undefined without gantryBucket. */
@@ -253,6 +256,8 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   store.watchLog({ cut: () => broadcasts.forget(), topicDeleted: (topic) => broadcasts.forget(topic) });
   const beginnings = new Beginnings({ ...shared, mappings, consumers });
   const coldLimits = new EntryTable(deps, 'gantryColdLimits.json');
+  const limits = new OffsetLimits({ ...shared, beginnings, consumers, orders });
+  const quotas = new Quotas(deps, { peerClock, rights, access: options.access, systemTopics: topics.systemTopics });
   const context = {
     ...shared,
     fs,
@@ -273,7 +278,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       noteFilters: (...names) => noteFilters({ config, consumers, offsets }, ...names),
     }),
     beginnings,
-    limits: new OffsetLimits({ ...shared, beginnings, consumers, orders }),
+    limits,
     unordered: new UnorderedReaders({ clock: peerClock, logger, findings, consumers, locks }),
     schedule,
     transactions,
@@ -289,7 +294,8 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     broadcasts,
     coldData: new ColdDataControl(clock, config, store.config, coldLimits),
     rights,
-    quotas: new Quotas(deps, { peerClock, rights, access: options.access, systemTopics: topics.systemTopics }),
+    quotas,
+    delivery: new Delivery({ ...shared, beginnings, limits, pop, quotas, rights, traffic }),
     lite: new LiteService(shared),
     drain: new DrainMark({
       fs,

@@ -41,6 +41,8 @@ export function ackLite(context: Context, request: Request): void {
   if (next === Acknowledged.ILLEGAL) refuse(ResponseCode.MESSAGE_ILLEGAL, 'ack offset illegal.');
   if (next >= 0) {
     if (!offsets.hasReset(group, queue, 0)) offsets.commit(request.channel.remoteAddress, group, queue, 0, next);
+    // There may be millions of lite topics, so a flow is kept only while a message is out.
+    if (!offsets.find(group, queue)?.flows?.get(0)?.isWaiting) forgetFlow(context, group, queue);
     if (!lite.order.isBlocked(undefined, queue, group, handle.invisibleTimeMs)) lite.events.dispatch(group, queue);
   }
   traffic.acknowledged(topic, group, 1);
@@ -70,11 +72,19 @@ export function changeLiteInvisible(context: Context, request: Request): void {
   }
   const { popTime, reviveQueueId } = handle;
   const visibleAt = clock.now() + invisibleTime;
-  if (header.bool('suspend', false)) lite.order.suspend(queue, group, popTime, visibleAt);
-  else lite.order.changeVisible(queue, group, offset, popTime, visibleAt);
+  if (header.bool('suspend', false)) {
+    lite.order.suspend(queue, group, popTime, visibleAt);
+    // A consumer that asks for a pause is not stuck.
+    forgetFlow(context, group, queue);
+  } else lite.order.changeVisible(queue, group, offset, popTime, visibleAt);
   request.respond(ResponseCode.SUCCESS, null, {
     invisibleTime: visibleAt - popTime,
     popTime,
     reviveQid: reviveQueueId,
   });
+}
+
+function forgetFlow({ offsets }: Context, group: string, queue: string): void {
+  const entry = offsets.find(group, queue);
+  if (entry !== undefined) entry.flows = undefined;
 }

@@ -8,10 +8,10 @@ import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/h
 import type { BrokerContext } from '../../broker-context.ts';
 import { bodyObject, objects } from '../../state/client/heartbeat-data.ts';
 import { liteTopicFault } from '../../state/topic/lite-names.ts';
-import { isWildcardGroup } from './lite-metadata.ts';
+import { bindTopicOf, isWildcardGroup } from './lite-metadata.ts';
 import type { ClientGroup, OffsetOption } from './lite-subscriptions.ts';
 
-type Context = Pick<BrokerContext, 'groups' | 'lite' | 'logger'>;
+type Context = Pick<BrokerContext, 'beginnings' | 'groups' | 'lite' | 'logger'>;
 
 const OPTIONS: readonly OffsetOption['type'][] = ['POLICY', 'OFFSET', 'TAIL_N', 'TIMESTAMP'];
 const ACTIONS = ['PARTIAL_ADD', 'PARTIAL_REMOVE', 'COMPLETE_ADD', 'COMPLETE_REMOVE'] as const;
@@ -60,7 +60,7 @@ function follow(context: Context, responder: Responder, specs: readonly Spec[]):
 }
 
 function followOne(
-  { groups, lite: { subscriptions } }: Context,
+  { beginnings, groups, lite: { subscriptions } }: Context,
   { channel }: Responder,
   { action, clientId, group, topic, queues, from }: Spec,
 ): void {
@@ -71,6 +71,7 @@ function followOne(
       if (config === undefined) illegal('Consumer group is not allowed to consume.');
       if (!config.consumeEnable)
         illegal('Consumer group is not allowed to consume. (consumeEnable of the group is false)');
+      if (bindTopicOf(config) === topic) beginnings.noteLiteReading(group, topic);
       subscriptions.heardFrom(clientId, channel);
       const whole = action === 'COMPLETE_ADD';
       if (whole && isWildcardGroup(config)) {

@@ -6,44 +6,43 @@
 //
 // Only acknowledgements move the group's offset, so unacknowledged messages are never lost.
 
-import { errorText, reportBroken } from '../../../common/index.ts';
+import { type Clock, errorText, reportBroken } from '../../../common/index.ts';
 import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
-import { LACKED_BYTES, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { GetMessageStatus, type GetResult } from '../../../store/index.ts';
 import { Polling, sentAt } from '../../base/longpolling/waiting-request.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
-import { ReadRequest } from '../../base/requests/read-request.ts';
-import { isYoungQueue, recordsOf, selectLater } from '../../base/store-reads.ts';
+import { recordsOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { type Ration, type Reader, settle } from '../../state/quota/delivery-limiter.ts';
-import { byBrokerPermission, byTopicPermission, suspendedGroup, tooManyWait } from '../../state/refusal-remarks.ts';
-import { isReadable } from '../../state/topic/topic-config.ts';
+import { tooManyWait } from '../../state/refusal-remarks.ts';
+import { OVERTIME_MS, type ReadWay } from '../delivery/read-permissions.ts';
+import { ReadRequest } from '../delivery/read-request.ts';
 import type { HeldPop } from './lite-hold.ts';
 import { bindTopicOf, isLiteTopic } from './lite-metadata.ts';
 import type { ClientGroup } from './lite-subscriptions.ts';
 
 type Context = Pick<
   BrokerContext,
-  | 'clock'
-  | 'config'
-  | 'groups'
-  | 'lite'
-  | 'logger'
-  | 'offsets'
-  | 'peerClock'
-  | 'quotas'
-  | 'rights'
-  | 'stats'
-  | 'store'
-  | 'topics'
-  | 'traffic'
-  | 'failStop'
+  'clock' | 'config' | 'delivery' | 'failStop' | 'lite' | 'logger' | 'offsets' | 'peerClock' | 'stats' | 'store'
 >;
 
-/** `OrderInfo` notes acknowledgements in a mask of 53 bits, so this must not be more. */
-const MAX_MESSAGES = 32;
-/** A request that arrives more than this many ms after its deadline is refused. */
-const TOO_LATE_MS = 500;
+const LITE_POP: ReadWay = {
+  code: RequestCode.POP_LITE_MESSAGE,
+  kind: 'pop',
+  isLite: true,
+  unknownGroup: 'refuse',
+  noFields: {},
+  checkTopic(topic) {
+    const { topicName } = topic;
+    if (isLiteTopic(topic)) return undefined;
+    return { code: ResponseCode.INVALID_PARAMETER, remark: `the topic [${topicName}] message type not match` };
+  },
+  checkGroup(group, { askedTopic }) {
+    if (bindTopicOf(group) === askedTopic) return undefined;
+    return { code: ResponseCode.INVALID_PARAMETER, remark: `subscription bind topic not match, ${group.groupName}` };
+  },
+};
+
 /** A pop reads no more queues once its response has this many bytes. */
 const MAX_POP_BYTES = 4 * 1024 * 1024;
 
@@ -92,29 +91,31 @@ export class PopLiteProcessor {
       bornTime: sentAt(header.longOr('bornTime', 0), now),
       attemptId: header.get('attemptId'),
     });
-    pop.identify(request, this.#context);
-    request.takeOver();
-    pop.resume();
+    if (!this.#context.delivery.permits(request, LITE_POP, pop)) return;
+    this.#context.delivery.accept(request, pop);
+    this.#run(pop);
   }
 
-  /** Runs a pop: answers it or lets it wait. */
-  async step(pop: Pop): Promise<void> {
-    const { clock, config, lite, peerClock, quotas, rights } = this.#context;
-    const { caller, wants } = pop;
-    const refusal = this.#refusalOf(wants);
-    if (refusal !== undefined) {
-      pop.answer(refusal.code, refusal.remark, {});
-      return;
-    }
-    const denial = caller && rights.refusalOfRead(caller, wants.group, wants.topic, RequestCode.POP_LITE_MESSAGE);
-    if (denial !== undefined) return pop.answer(ResponseCode.NO_PERMISSION, denial);
-    const leftMs = wants.pollTime > 0 ? pop.deadline - peerClock.now() : undefined;
-    if (quotas.deliveries.isOn && !quotas.deliveries.admits(pop, wants.topic, wants.maxMessages, leftMs)) return;
+  resume(pop: Pop): void {
+    if (this.#context.delivery.readmits(pop)) this.#run(pop);
+  }
+
+  #run(pop: Pop): void {
+    if (!this.#context.delivery.admits(pop)) return;
+    this.#step(pop).catch((error: unknown) =>
+      pop.refuse({ code: ResponseCode.SYSTEM_ERROR, remark: errorText(error) }),
+    );
+  }
+
+  /** Answers a pop, or lets it wait. */
+  async #step(pop: Pop): Promise<void> {
+    const { clock, config, lite, peerClock } = this.#context;
+    const { wants } = pop;
     const popTime = clock.now();
     const taken = await this.#take(pop, popTime);
     const body = Buffer.concat(taken.map(({ bytes }) => bytes));
     const counts = taken.flatMap((one) => one.counts);
-    if (pop.ration !== undefined) settle(pop, counts.length, body, 0, body.length);
+    pop.settle(counts.length, body, 0, body.length);
     if (!pop.isWanted) {
       pop.forget();
       return;
@@ -125,14 +126,7 @@ export class PopLiteProcessor {
       return;
     }
     pop.releaseMemory();
-    if (pop.exceedsRoom(pop.lackedBytes)) {
-      const lacked = { ...fields, orderCountInfo: '', [LACKED_BYTES]: pop.lackedBytes };
-      return pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', lacked);
-    }
-    if (pop.lackedBytes > 0) {
-      pop.channel.memory!.wait(pop, pop.lackedBytes, pop.deadline - this.#context.peerClock.now());
-      return;
-    }
+    if (pop.lackedBytes > 0) return pop.awaitRoom(pop.deadline - peerClock.now() + OVERTIME_MS);
     const polling = lite.hold.hold(pop, wants.pollTime);
     if (polling === Polling.HELD) pop.channel.meter?.waits(pop.opaque);
     if (polling !== Polling.HELD) {
@@ -144,60 +138,16 @@ export class PopLiteProcessor {
       this.#context.logger.info(`lite pop of ${wants.clientId} waits: ${polling === Polling.HELD}`);
   }
 
-  /** Checks a pop in the same order as RocketMQ's preCheck. */
-  #refusalOf({ bornTime, group, maxMessages, pollTime, topic }: Wants): { code: number; remark: string } | undefined {
-    const { config, groups, peerClock, topics } = this.#context;
-    const broker = `the broker[${config.brokerIP1}]`;
-    if (peerClock.now() - bornTime - pollTime > TOO_LATE_MS) {
-      return { code: ResponseCode.POLLING_TIMEOUT, remark: `${broker} pop message is timeout too much` };
-    }
-    if (!isReadable(config.brokerPermission)) {
-      return {
-        code: ResponseCode.NO_PERMISSION,
-        remark: byBrokerPermission(`${broker} pop message is forbidden`, config),
-      };
-    }
-    if (maxMessages > MAX_MESSAGES) {
-      return { code: ResponseCode.INVALID_PARAMETER, remark: `${broker} pop message's num is greater than 32` };
-    }
-    const parent = topics.select(topic);
-    if (parent === undefined) {
-      const remark = `topic [${topic}] not exist, apply first please!`;
-      return { code: ResponseCode.TOPIC_NOT_EXIST, remark };
-    }
-    if (!isReadable(parent.perm)) {
-      return {
-        code: ResponseCode.NO_PERMISSION,
-        remark: byTopicPermission(`the topic [${topic}] peeking message is forbidden`, parent),
-      };
-    }
-    if (!isLiteTopic(parent)) {
-      return { code: ResponseCode.INVALID_PARAMETER, remark: `the topic [${topic}] message type not match` };
-    }
-    const known = groups.find(group);
-    if (known === undefined) {
-      const remark = `subscription group [${group}] not exist`;
-      return { code: ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, remark };
-    }
-    if (!known.consumeEnable) {
-      return { code: ResponseCode.NO_PERMISSION, remark: suspendedGroup(group) };
-    }
-    if (bindTopicOf(known) !== topic) {
-      return { code: ResponseCode.INVALID_PARAMETER, remark: `subscription bind topic not match, ${group}` };
-    }
-    return undefined;
-  }
-
   /** Reads messages from the queues that have news for the client. RocketMQ calls this popByClientId. */
   async #take(pop: Pop, popTime: number): Promise<Taken[]> {
     const { clientId, group } = pop.wants;
-    const maxMessages = pop.ration?.messages ?? pop.wants.maxMessages;
+    const maxMessages = pop.allowedMessages;
     const taken: Taken[] = [];
-    pop.lackedBytes = 0;
+    pop.claimRoom();
     if (maxMessages <= 0) return taken;
     const done = new Set<string>();
     let left = maxMessages;
-    let room = Math.min(MAX_POP_BYTES, pop.maxAnswerBytes);
+    let bytes = 0;
     this.#context.lite.events.asked(clientId);
     for (const queue of this.#newsOf(clientId)) {
       // A second read in the same attempt would return the same messages.
@@ -210,7 +160,7 @@ export class PopLiteProcessor {
       this.#busy.set(key, false);
       let got: Taken | undefined;
       try {
-        got = await this.#takeFrom(queue, pop, popTime, left, room);
+        got = await this.#takeFrom(queue, pop, popTime, left, bytes);
       } catch (error) {
         if (reportBroken(this.#context.failStop, error)) throw error;
         this.#context.logger.error(`lite pop of ${key}: ${errorText(error)}`);
@@ -224,9 +174,9 @@ export class PopLiteProcessor {
         done.add(queue);
         taken.push(got);
         left -= got.counts.length;
-        room -= got.bytes.length;
+        bytes += got.bytes.length;
       }
-      if (left <= 0 || room <= 0 || pop.lackedBytes > 0 || !pop.isWanted) break;
+      if (left <= 0 || bytes >= pop.maxBytes || pop.lackedBytes > 0 || !pop.isWanted) break;
     }
     return taken;
   }
@@ -250,10 +200,11 @@ export class PopLiteProcessor {
     pop: Pop,
     popTime: number,
     maxMessages: number,
-    room: number,
+    usedBytes: number,
   ): Promise<Taken | undefined> {
     const { attemptId, group, invisibleTime, topic } = pop.wants;
-    const { lite, offsets, stats, store, traffic } = this.#context;
+    const { delivery, lite, offsets, stats, store } = this.#context;
+    const room = pop.maxBytes - usedBytes;
     // The queue may have been deleted since the event.
     if (lite.endOf(queue) <= 0 || lite.order.isBlocked(attemptId, queue, group, invisibleTime)) return undefined;
     const offset = await this.#offsetOf(queue, group);
@@ -263,8 +214,7 @@ export class PopLiteProcessor {
       result = await selectLater(store, queue, 0, result.nextBeginOffset, maxMessages, room);
     }
     if (result.status !== GetMessageStatus.FOUND) return undefined;
-    if (pop.exceedsRoom(result.totalBytes) || !pop.takeMemory(result.totalBytes)) {
-      pop.lackedBytes = result.totalBytes;
+    if (!pop.reserveRoom(result.totalBytes, usedBytes)) {
       lite.events.dispatch(group, queue);
       return undefined;
     }
@@ -285,36 +235,29 @@ export class PopLiteProcessor {
     }
     const counts = lite.order.popped(attemptId, queue, group, popTime, invisibleTime, got);
     stats.getFound++;
-    stats.getMessages += got.length;
-    const traffics = traffic.gets.of(`${topic}@${group}`);
-    traffics.messages += got.length;
-    traffics.bytes += body.length;
-    traffics.requests++;
+    const entry = offsets.of(group, queue);
+    delivery.awaitsCommit(pop, entry, 0, result);
+    delivery.count(entry, result, topic);
     await this.#noteLag(queue, group, topic, result, got.length === maxMessages);
     return { bytes: body, counts };
   }
 
-  /**
-   * Returns the group's offset in a queue. A new group starts at the first message if that is recent, and otherwise at
-   * the last one. RocketMQ calls this getPopOffset.
-   */
+  /** Returns the group's offset in a queue. RocketMQ calls this getPopOffset. */
   async #offsetOf(queue: string, group: string): Promise<number> {
-    const { config, lite, offsets, store } = this.#context;
+    const { delivery, lite, offsets } = this.#context;
+    const place = { group, topic: queue, queueId: 0 };
     if (offsets.query(group, queue, 0) < 0) {
-      const young =
-        store.minOffsetInQueue(queue, 0) <= 0 &&
-        config.initPopOffsetByCheckMsgInMem &&
-        (await isYoungQueue(store, queue, 0));
-      const first = young ? 0 : Math.max(0, lite.endOf(queue) - 1);
+      const first = await delivery.offsets.beginning(place, false);
       // The offset may have been set during the wait.
       if (offsets.query(group, queue, 0) < 0 && lite.endOf(queue) > 0)
         offsets.commit('getPopOffset', group, queue, 0, first);
     }
-    const reset = offsets.takeReset(group, queue, 0);
-    if (reset < 0) return offsets.find(group, queue)?.committed.get(0) ?? 0;
-    lite.order.remove(queue, group);
-    offsets.commit('ResetOffset', group, queue, 0, reset);
-    return reset;
+    return delivery.offsets.ofPop(place, Math.max(0, offsets.query(group, queue, 0)), {
+      restartAt(offset) {
+        lite.order.remove(queue, group);
+        offsets.commit('ResetOffset', group, queue, 0, offset);
+      },
+    });
   }
 
   #move(queue: string, group: string, from: number, to: number): void {
@@ -347,15 +290,13 @@ function isElsewhere(status: GetMessageStatus): boolean {
 }
 
 /** One pop request. */
-class Pop extends ReadRequest implements HeldPop, Reader {
-  ration: Ration | undefined = undefined;
+class Pop extends ReadRequest implements HeldPop {
+  readonly queueId = -1;
   readonly wants: Wants;
-  /** The size of the messages that the pop has left in a queue for lack of memory. */
-  lackedBytes = 0;
   readonly #processor: PopLiteProcessor;
 
   constructor(processor: PopLiteProcessor, request: Request, wants: Wants) {
-    super(request);
+    super(request, LITE_POP);
     this.#processor = processor;
     this.wants = wants;
   }
@@ -368,7 +309,23 @@ class Pop extends ReadRequest implements HeldPop, Reader {
     return this.wants.bornTime + this.wants.pollTime;
   }
 
-  giveUp(): void {
+  get askedTopic(): string {
+    return this.wants.topic;
+  }
+
+  get maxMessages(): number {
+    return this.wants.maxMessages;
+  }
+
+  get maxBytes(): number {
+    return Math.min(MAX_POP_BYTES, this.maxAnswerBytes);
+  }
+
+  leftMs(peerClock: Clock): number | undefined {
+    return this.wants.pollTime > 0 ? this.deadline - peerClock.now() : undefined;
+  }
+
+  override giveUp(): void {
     const fields = { invisibleTime: this.wants.invisibleTime, popTime: 0, reviveQid: POP_ORDER_REVIVE_QUEUE };
     this.answer(ResponseCode.POLLING_TIMEOUT, 'the broker has no memory for the messages now', fields);
   }
@@ -379,14 +336,14 @@ class Pop extends ReadRequest implements HeldPop, Reader {
 
   putOff(): void {
     const fields = { invisibleTime: this.wants.invisibleTime, popTime: 0, reviveQid: POP_ORDER_REVIVE_QUEUE };
-    this.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', { ...fields, orderCountInfo: '' });
+    this.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', {
+      ...fields,
+      orderCountInfo: '',
+      ...this.roomFields,
+    });
   }
 
   resume(): void {
-    if (!this.isWanted) {
-      this.forget();
-      return;
-    }
-    this.#processor.step(this).catch((error: unknown) => this.answer(ResponseCode.SYSTEM_ERROR, errorText(error), {}));
+    this.#processor.resume(this);
   }
 }

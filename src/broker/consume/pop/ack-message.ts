@@ -21,10 +21,10 @@ import { ackCode, ConnectionAnswersPool, lacksOnlyReplicas } from '../../base/re
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { illegalQueue } from '../delivery/read-permissions.ts';
 import { ackLite, isAboutLite } from '../lite/ack-lite.ts';
 import { AckBatches } from './ack-batches.ts';
 import { ackOrderly, OrderlyBatch } from './orderly-acks.ts';
-import { illegalQueue } from './pop-checks.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'>;
 

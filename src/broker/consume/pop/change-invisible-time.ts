@@ -9,9 +9,9 @@ import { ConnectionAnswersPool, lacksOnlyReplicas } from '../../base/requests/co
 import { type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { illegalQueue } from '../delivery/read-permissions.ts';
 import { changeLiteInvisible, isAboutLite } from '../lite/ack-lite.ts';
 import { noReviveQueue } from './ack-message.ts';
-import { illegalQueue } from './pop-checks.ts';
 import { MAX_AHEAD_MS } from './revive-put.ts';
 
 type Context = Pick<

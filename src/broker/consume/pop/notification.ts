@@ -5,19 +5,18 @@
 //                │ bytes must come from disk first        └ nothing ─► held until an arrival or its time ─► looks again
 //                └ the same queue again when they are there
 
-import type { GantryError } from '../../../common/index.ts';
+import type { Clock, GantryError } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../filter/index.ts';
 import { type ExtFields, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { GetResult, type TagFilter } from '../../../store/index.ts';
 import { reportFailure } from '../../base/longpolling/failed-request.ts';
 import { Polling, sentAt } from '../../base/longpolling/waiting-request.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
-import { TakenRequest } from '../../base/requests/taken-request.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
-import { deletedGroup } from '../../state/subscription/subscription-group-manager.ts';
+import type { ReadWay } from '../delivery/read-permissions.ts';
+import { ReadRequest } from '../delivery/read-request.ts';
 import type { PopWants } from './pop.ts';
-import { PopChecks } from './pop-checks.ts';
 import { PopFilters } from './pop-filters.ts';
 import type { WaitingPop } from './pop-long-polling.ts';
 import { retryTopicsToRead } from './retry-topics.ts';
@@ -26,6 +25,7 @@ type Context = Pick<
   BrokerContext,
   | 'clock'
   | 'config'
+  | 'delivery'
   | 'groups'
   | 'logger'
   | 'orders'
@@ -38,18 +38,23 @@ type Context = Pick<
   | 'failStop'
 >;
 
-/** As in RocketMQ, primitive header fields are present even in a refusal. */
 const NOTHING: ExtFields = { hasMsg: false, pollingFull: false };
+const NOTIFICATION: ReadWay = {
+  code: RequestCode.NOTIFICATION,
+  kind: 'look',
+  isLite: false,
+  unknownGroup: 'create',
+  noFields: NOTHING,
+};
+const POLLING_INFO: ReadWay = { ...NOTIFICATION, code: RequestCode.POLLING_INFO, noFields: { pollingNum: 0 } };
 
 export class NotificationProcessor {
   readonly #context: Context;
-  readonly #checks: PopChecks;
   readonly #filters: PopFilters;
   readonly #result = new GetResult();
 
   constructor(context: Context) {
     this.#context = context;
-    this.#checks = new PopChecks(context);
     this.#filters = new PopFilters(context.clock);
   }
 
@@ -60,17 +65,14 @@ export class NotificationProcessor {
 
   #notification(request: Request): void {
     const { header } = request;
-    const { config, peerClock } = this.#context;
+    const { config, delivery, peerClock } = this.#context;
     const group = header.required('consumerGroup');
     const topic = header.required('topic');
     const queueId = Math.max(-1, header.int('queueId'));
     const pollTimeMs = header.long('pollTime');
     const bornTime = sentAt(header.long('bornTime'), peerClock.now());
-    const refusal = this.#checks.refusalOfLook({ topic, group, queueId, channel: request.channel }, true);
-    if (refusal !== undefined) {
-      request.respond(refusal.code, refusal.remark, NOTHING);
+    if (!delivery.permits(request, NOTIFICATION, { askedTopic: topic, group, queueId, channel: request.channel }))
       return;
-    }
     const type = header.get('expType') ?? '';
     const expression = header.get('exp') ?? '';
     const isFiltered = config.useMessageFilterForNotification && type !== '';
@@ -82,7 +84,7 @@ export class NotificationProcessor {
     const isOrder = header.bool('order', false);
     const wants = { topic, group, queueId, filter, isOrder, attemptId: header.get('attemptId'), bornTime, pollTimeMs };
     const notification = new Notification(this, request, wants);
-    request.takeOver();
+    delivery.accept(request, notification);
     this.look(notification);
   }
 
@@ -90,25 +92,24 @@ export class NotificationProcessor {
     const topic = request.header.required('topic');
     const group = request.header.required('consumerGroup');
     const queueId = request.header.int('queueId');
-    const refusal = this.#checks.refusalOfLook({ topic, group, queueId, channel: request.channel }, true);
-    if (refusal !== undefined) {
-      request.respond(refusal.code, refusal.remark, { pollingNum: 0 });
-      return;
-    }
+    const asked = { askedTopic: topic, group, queueId, channel: request.channel };
+    if (!this.#context.delivery.permits(request, POLLING_INFO, asked)) return;
     const pollingNum = this.#context.pop.waiting.sizeOf(topic, group, queueId);
     request.respond(ResponseCode.SUCCESS, NO_REMARK_SET, { pollingNum });
   }
 
   /** Resumes a waiting notification. Permissions are checked again. */
   resume(notification: Notification): void {
-    const refusal =
-      deletedGroup(this.#context.groups, notification.group) ?? this.#checks.refusalOfLook(notification, true);
-    if (refusal !== undefined) notification.answer(refusal.code, refusal.remark, NOTHING);
-    else this.look(notification);
+    if (this.#context.delivery.readmits(notification)) this.look(notification);
+  }
+
+  passOn({ group, queueId, topic }: Notification): void {
+    this.#context.pop.notifications.notify(topic, group, queueId);
   }
 
   /** Looks at the queues; answers, or holds the notification. */
   look(notification: Notification): void {
+    if (!this.#context.delivery.admits(notification)) return;
     notification.places = this.#places(notification);
     notification.at = 0;
     notification.hasWaited = false;
@@ -184,12 +185,11 @@ export class NotificationProcessor {
   /** Returns whether a queue has something to pop. Returns undefined if the check continues after a disk read. */
   #hasMessage(notification: Notification, place: Place): boolean | undefined {
     const { topic, queueId, filter } = place;
-    const { config, orders, pop, store } = this.#context;
+    const { config, delivery, orders, store } = this.#context;
     const { group, isOrder, attemptId } = notification;
     place.seenEnd = this.#endOf(place);
     if (isOrder && orders.isBlocked(attemptId, notification.topic, group, queueId, 0)) return false;
-    const next = pop.nextOffset(topic, group, queueId);
-    const offset = next < 0 ? store.minOffsetInQueue(topic, queueId) : next;
+    const offset = delivery.offsets.ofLook(group, topic, queueId);
     const rest = place.seenEnd - offset;
     if (rest <= 0) return false;
     const matchesAll = filter.all && filter.record === undefined;
@@ -214,7 +214,9 @@ interface Place {
 type Wants = Omit<PopWants, 'maxMessages' | 'invisibleTimeMs' | 'initMode'>;
 
 /** A notification under way. */
-class Notification extends TakenRequest implements WaitingPop {
+class Notification extends ReadRequest implements WaitingPop {
+  /** It reads no messages, so it needs no turn at a quota, and no memory. */
+  readonly maxMessages = 0;
   readonly topic: string;
   readonly group: string;
   readonly queueId: number;
@@ -230,7 +232,7 @@ class Notification extends TakenRequest implements WaitingPop {
   readonly #processor: NotificationProcessor;
 
   constructor(processor: NotificationProcessor, request: Request, wants: Wants) {
-    super(request);
+    super(request, NOTIFICATION);
     this.#processor = processor;
     this.topic = wants.topic;
     this.group = wants.group;
@@ -240,6 +242,22 @@ class Notification extends TakenRequest implements WaitingPop {
     this.attemptId = wants.attemptId;
     this.deadline = wants.bornTime + wants.pollTimeMs;
     this.pollTimeMs = wants.pollTimeMs;
+  }
+
+  get askedTopic(): string {
+    return this.topic;
+  }
+
+  leftMs(peerClock: Clock): number | undefined {
+    return this.pollTimeMs > 0 ? this.deadline - peerClock.now() : undefined;
+  }
+
+  putOff(): void {
+    this.answer(ResponseCode.SUCCESS, NO_REMARK_SET, NOTHING);
+  }
+
+  override passOn(): void {
+    this.#processor.passOn(this);
   }
 
   resume(): void {

@@ -1,20 +1,23 @@
 // PEEK_MESSAGE (200052) shows what a group would pop next, without popping it. Only proxies send it, and rarely.
 // RocketMQ calls this PeekMessageProcessor.
 
+import { sumBy } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../filter/index.ts';
-import { type ExtFields, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { type ExtFields, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { GetMessageStatus } from '../../../store/index.ts';
-import { answerLater, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
+import { reportFailure } from '../../base/longpolling/failed-request.ts';
+import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { recordsOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
-import type { PopWants } from './pop.ts';
-import { PopChecks } from './pop-checks.ts';
+import type { ReadWay } from '../delivery/read-permissions.ts';
+import { ReadRequest } from '../delivery/read-request.ts';
+import { POP } from './pop.ts';
 import { retryTopicsToRead } from './retry-topics.ts';
 
 type Context = Pick<
   BrokerContext,
-  'config' | 'groups' | 'logger' | 'peerClock' | 'pop' | 'random' | 'rights' | 'store' | 'topics' | 'findings'
+  'config' | 'delivery' | 'failStop' | 'findings' | 'groups' | 'logger' | 'random' | 'store' | 'topics'
 >;
 
 /** This limit holds for all queues together. The last message may exceed it. */
@@ -22,73 +25,113 @@ const MAX_BYTES = 4 * 1024 * 1024;
 /** As in RocketMQ, one in this many peeks reads the retry topic first. */
 const RETRY_FIRST = 5;
 const HUNDRED = 100;
-/** As in RocketMQ, the primitive fields of PopMessageResponseHeader are always present. */
-const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0, restNum: 0 };
 
-type Peek = Pick<PopWants, 'group' | 'topic' | 'queueId' | 'maxMessages'>;
+const PEEK: ReadWay = {
+  code: RequestCode.PEEK_MESSAGE,
+  kind: 'look',
+  isLite: false,
+  unknownGroup: 'assume',
+  noFields: POP.noFields,
+};
 
 export function registerPeekMessage(registry: HandlerRegistry, context: Context): void {
-  const checks = new PopChecks(context);
   registry.register(RequestCode.PEEK_MESSAGE, (request) => {
-    const { header } = request;
-    const peek: Peek = {
-      group: header.required('consumerGroup'),
-      topic: header.required('topic'),
-      queueId: header.intOr('queueId', 0),
-      maxMessages: header.intOr('maxMsgNums', 0),
-    };
-    const refusal = checks.refusalOfLook({ ...peek, channel: request.channel }, false);
-    if (refusal !== undefined) {
-      request.respond(refusal.code, refusal.remark, NO_FIELDS);
-      return;
-    }
-    const caller = context.rights.callerOf(request);
-    answerLater(request, async (responder) => {
-      const { body, rest } = await look(context, peek);
-      context.rights.expect(caller, RequestCode.PEEK_MESSAGE, peek.topic, ['Sub'], peek.group);
-      const fields = { ...NO_FIELDS, restNum: rest };
-      if (body.length > 0) responder.respond(ResponseCode.SUCCESS, 'FOUND', fields, body);
-      else responder.respond(ResponseCode.PULL_NOT_FOUND, 'NO_MESSAGE_IN_QUEUE', fields);
-    });
+    const peek = new Peek(context, request);
+    if (!context.delivery.permits(request, PEEK, peek)) return;
+    context.delivery.accept(request, peek);
+    peek.run();
   });
 }
 
+class Peek extends ReadRequest {
+  readonly group: string;
+  readonly askedTopic: string;
+  readonly queueId: number;
+  readonly maxMessages: number;
+  readonly #context: Context;
+
+  constructor(context: Context, request: Request) {
+    super(request, PEEK);
+    const { header } = request;
+    this.#context = context;
+    this.group = header.required('consumerGroup');
+    this.askedTopic = header.required('topic');
+    this.queueId = header.intOr('queueId', 0);
+    this.maxMessages = header.intOr('maxMsgNums', 0);
+  }
+
+  leftMs(): undefined {
+    return undefined;
+  }
+
+  resume(): void {
+    if (this.#context.delivery.readmits(this)) this.run();
+  }
+
+  run(): void {
+    const { delivery, failStop, logger } = this.#context;
+    if (!delivery.admits(this)) return;
+    look(this.#context, this).catch((error: unknown) => {
+      const remark = reportFailure(logger, failStop, `a peek of ${this.group} at ${this.askedTopic}`, error);
+      this.refuse({ code: ResponseCode.SYSTEM_ERROR, remark });
+    });
+  }
+
+  /** `restNum` shows that the queues are not empty. */
+  putOff(): void {
+    const fields = { ...fieldsOf(this.#context, this, queuesOf(this.#context, this)), ...this.roomFields };
+    this.answer(ResponseCode.PULL_NOT_FOUND, 'NO_MESSAGE_IN_QUEUE', fields);
+  }
+}
+
+type Queue = { readonly topic: string; readonly queueId: number };
+
 /** Returns the queues in the order in which they are read. */
-function queuesOf(context: Context, peek: Peek): Array<{ topic: string; queueId: number }> {
+function queuesOf(context: Context, peek: Peek): Queue[] {
   const { config, random, topics } = context;
   const chance = random.int(HUNDRED);
-  const all = (topic: string): Array<{ topic: string; queueId: number }> => {
+  const all = (topic: string): Queue[] => {
     const queues = topics.select(topic)?.readQueueNums ?? 0;
     return Array.from({ length: queues }, (_, i) => ({ topic, queueId: (chance + i) % queues }));
   };
-  const own = peek.queueId < 0 ? all(peek.topic) : [{ topic: peek.topic, queueId: peek.queueId }];
-  const retries = retryTopicsToRead(config, peek.topic, peek.group).flatMap(all);
+  const own = peek.queueId < 0 ? all(peek.askedTopic) : [{ topic: peek.askedTopic, queueId: peek.queueId }];
+  const retries = retryTopicsToRead(config, peek.askedTopic, peek.group).flatMap(all);
   return chance % RETRY_FIRST === 0 ? [...retries, ...own] : [...own, ...retries];
 }
 
-async function look(context: Context, peek: Peek): Promise<{ body: Uint8Array; rest: number }> {
-  const { pop, store } = context;
+function fieldsOf({ delivery, store }: Context, { group }: Peek, queues: readonly Queue[]): ExtFields {
+  const restOf = ({ queueId, topic }: Queue): number =>
+    store.maxOffsetInQueue(topic, queueId) - delivery.offsets.ofLook(group, topic, queueId);
+  return { ...PEEK.noFields, restNum: sumBy(queues, restOf) };
+}
+
+async function look(context: Context, peek: Peek): Promise<void> {
+  const { delivery, store } = context;
+  const queues = queuesOf(context, peek);
   const bodies: Uint8Array[] = [];
-  let count = 0;
-  let rest = 0;
-  let room = MAX_BYTES;
-  for (const { topic, queueId } of queuesOf(context, peek)) {
-    const next = pop.nextOffset(topic, peek.group, queueId);
-    let offset = next < 0 ? store.minOffsetInQueue(topic, queueId) : next;
-    rest += store.maxOffsetInQueue(topic, queueId) - offset;
-    const wanted = peek.maxMessages - count;
-    if (wanted <= 0 || room <= 0) continue;
+  let [count, batched, bytes] = [0, 0, 0];
+  peek.claimRoom();
+  for (const { topic, queueId } of queues) {
+    const wanted = peek.allowedMessages - count;
+    const room = Math.min(MAX_BYTES, peek.maxAnswerBytes) - bytes;
+    if (wanted <= 0 || room <= 0) break;
+    const offset = delivery.offsets.ofLook(peek.group, topic, queueId);
     const filter = ownRetries(context, topic, peek.group, MATCH_ALL);
     let result = await selectLater(store, topic, queueId, offset, wanted, room, filter);
     const { nextBeginOffset, status } = result;
-    if (status === GetMessageStatus.OFFSET_TOO_SMALL || status === GetMessageStatus.OFFSET_OVERFLOW_BADLY) {
-      offset = nextBeginOffset;
-      result = await selectLater(store, topic, queueId, offset, wanted, room, filter);
-    }
+    if (status === GetMessageStatus.OFFSET_TOO_SMALL || status === GetMessageStatus.OFFSET_OVERFLOW_BADLY)
+      result = await selectLater(store, topic, queueId, nextBeginOffset, wanted, room, filter);
     if (result.count === 0) continue;
+    if (!peek.reserveRoom(result.totalBytes, bytes)) break;
     bodies.push(await recordsOf(store, result));
-    room -= result.totalBytes;
+    bytes += result.totalBytes;
     count += result.count;
+    batched += result.batched;
   }
-  return { body: Buffer.concat(bodies), rest };
+  if (!delivery.hasRights(peek)) return;
+  const body = Buffer.concat(bodies);
+  peek.settle(count + batched, body, 0, body.length);
+  if (count > 0) peek.answer(ResponseCode.SUCCESS, 'FOUND', fieldsOf(context, peek, queues), body);
+  else if (peek.lackedBytes > 0) peek.awaitRoom();
+  else peek.putOff();
 }

@@ -7,13 +7,11 @@
 //
 // This path allocates one object for each pop and each queue visit, and none for a message.
 
-import type { Caller } from '../../../auth/index.ts';
 import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
 import {
   AnswerBody,
   type ExtFields,
   FrameWriter,
-  LACKED_BYTES,
   type Request,
   RequestCode,
   ResponseCode,
@@ -25,26 +23,21 @@ import { lacksOnlyReplicas } from '../../base/requests/connection-answers.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { MATCH_NONE } from '../../state/filter/member-filters.ts';
-import { settle } from '../../state/quota/delivery-limiter.ts';
 import { tooManyWait } from '../../state/refusal-remarks.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
-import { deletedGroup } from '../../state/subscription/subscription-group-manager.ts';
 import type { TopicConfig } from '../../state/topic/topic-config.ts';
-import { MAX_OWN_BODY_BYTES, Pop, type PopRunner, type PopStage } from './pop.ts';
-import { PopChecks } from './pop-checks.ts';
+import { OVERTIME_MS } from '../delivery/read-permissions.ts';
+import { MAX_OWN_BODY_BYTES, POP, Pop, type PopRunner, type PopStage } from './pop.ts';
 import { PopFilters } from './pop-filters.ts';
 import { QueueVisit, type VisitContext, type VisitDependencies } from './queue-visit.ts';
 import { RetryRecords } from './retry-records.ts';
 import { retryTopicsToRead } from './retry-topics.ts';
 
-type Context = VisitContext &
-  Pick<BrokerContext, 'clock' | 'peerClock' | 'quotas' | 'random' | 'rights' | 'topics' | 'unordered'>;
+type Context = VisitContext & Pick<BrokerContext, 'clock' | 'peerClock' | 'random' | 'stats' | 'topics' | 'unordered'>;
 
 const SPARE_RESULTS = 32;
 /** The number of body buffers kept for reuse. */
 const SPARE_BODIES = 8;
-/** A pop may wait for memory this long beyond its deadline. `PopChecks` refuses it after 500 ms. */
-const OVERTIME_MS = 250;
 const HUNDRED = 100;
 /**
  * `#turnOf` compares two queues. It prefers the second if the first has been popped further in the log by more than
@@ -60,13 +53,9 @@ const MAX_EMPTY_RUNS = 3;
 /** Enough for a response header, not counting its strings. */
 const HEADER_ROOM = 1024;
 
-/** As in RocketMQ, the primitive fields of PopMessageResponseHeader are present even in a refusal. */
-const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0, restNum: 0 };
-
 export class PopMessageProcessor implements PopRunner, VisitDependencies {
   readonly context: Context;
   readonly retries: RetryRecords = new RetryRecords();
-  readonly #checks: PopChecks;
   readonly #filters: PopFilters;
   readonly #results: GetResult[] = [];
   readonly #bodies: Buffer[] = [];
@@ -75,7 +64,6 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
 
   constructor(context: Context) {
     this.context = context;
-    this.#checks = new PopChecks(context);
     this.#filters = new PopFilters(context.clock);
     context.consumers.differences.onChange((topic, group) => context.pop.waiting.notifyEachFilter(topic, group));
   }
@@ -105,39 +93,27 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     });
     if (this.context.config.enablePopLog)
       this.#log(pop, `of ${pop.channel.remoteAddress} for ${pop.maxMessages} messages`);
-    const refusal = this.#checks.refusalOf(pop);
-    if (refusal !== undefined) {
-      request.respond(refusal.code, refusal.remark, NO_FIELDS);
-      return;
-    }
+    if (!this.context.delivery.permits(request, POP, pop)) return;
     if (filter === undefined) {
-      request.respond(ResponseCode.SUBSCRIPTION_PARSE_FAILED, "parse the consumer's subscription failed", NO_FIELDS);
+      request.respond(ResponseCode.SUBSCRIPTION_PARSE_FAILED, "parse the consumer's subscription failed", POP.noFields);
       return;
     }
-    pop.identify(request, this.context);
-    request.takeOver();
+    this.context.delivery.accept(request, pop);
     this.#begin(pop);
   }
 
   /** Resumes a waiting pop. Permissions are checked again. */
   resume(pop: Pop): void {
-    if (!pop.isWanted) {
-      pop.forget();
-      return;
-    }
     if (this.context.config.enablePopLog) this.#log(pop, 'looks again');
-    const refusal = deletedGroup(this.context.groups, pop.group) ?? this.#checks.refusalOf(pop);
-    if (refusal !== undefined) this.#refuse(pop, refusal.code, refusal.remark);
-    else this.#begin(pop);
+    if (this.context.delivery.readmits(pop)) this.#begin(pop);
   }
 
-  /** Begins a run of a pop that has passed `#checks`. */
+  /** Begins a run of a pop whose permissions have just been checked. */
   #begin(pop: Pop): void {
-    const { clock, config, offsets, quotas, random, unordered } = this.context;
-    if (pop.caller !== undefined && this.#isDenied(pop, pop.caller)) return;
-    if (quotas.deliveries.isOn && !this.#isWithinQuota(pop)) return;
+    const { clock, config, delivery, offsets, random, unordered } = this.context;
+    const { group, topic } = delivery.permissions;
+    if (!delivery.admits(pop)) return;
     const { isOrder } = pop.wants;
-    const { group, topic } = this.#checks;
     unordered.popped(pop.group, topic, isOrder);
     offsets.starts.popped(pop.group, clock.now());
     const chance = random.int(HUNDRED);
@@ -152,26 +128,19 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     this.goOn(pop);
   }
 
-  /** Refuses a pop whose user has lost its rights. The message that has woken it is for the next pop then. */
-  #isDenied(pop: Pop, caller: Caller): boolean {
-    const denial = this.context.rights.refusalOfRead(caller, pop.group, pop.topic, RequestCode.POP_MESSAGE);
-    if (denial === undefined) return false;
-    this.#refuse(pop, ResponseCode.NO_PERMISSION, denial);
-    this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
-    return true;
-  }
-
-  /** Returns false if the pop waits for its turn. */
-  #isWithinQuota(pop: Pop): boolean {
-    const { peerClock, quotas } = this.context;
-    const leftMs = pop.pollTimeMs > 0 ? pop.deadline - peerClock.now() : undefined;
-    return quotas.deliveries.admits(pop, pop.topic, pop.maxMessages, leftMs);
-  }
-
-  /** Answers a pop whose turn has not come. A message may have woken it, so another pop takes its place in the line. */
+  /** Answers a pop that lacks its turn, or room at its proxy. A message may have woken it, so another pop takes its place. */
   putOff(pop: Pop, hasWaited: boolean): void {
-    this.#refuse(pop, ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE');
-    if (hasWaited) this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
+    const { roomFields } = pop;
+    pop.answer(
+      ResponseCode.POLLING_TIMEOUT,
+      'NO_MESSAGE_IN_QUEUE',
+      roomFields ? { ...fieldsOf(pop), ...roomFields } : POP.noFields,
+    );
+    if (hasWaited) this.passOn(pop);
+  }
+
+  passOn({ group, queueId, topic }: Pop): void {
+    this.context.pop.waiting.notify(topic, group, queueId);
   }
 
   /**
@@ -231,7 +200,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   #visitRest(pop: Pop): void {
     const { stages } = pop;
     const { failStop } = this.context;
-    while (pop.stage < stages.length && failStop?.failure === undefined) {
+    while (pop.stage < stages.length && failStop.failure === undefined) {
       const stage = stages[pop.stage]!;
       const visits = stage.only >= 0 ? 1 : stage.queues;
       // As in RocketMQ, retry topics that come last are skipped once the pop has enough messages.
@@ -247,7 +216,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       }
     }
     // After a broken invariant, in this pop or elsewhere, the broker hands out nothing and lets no pop wait.
-    if (failStop?.failure === undefined) this.#end(pop);
+    if (failStop.failure === undefined) this.#end(pop);
     else this.#refuse(pop, ResponseCode.SYSTEM_ERROR, failStop.failure.message);
   }
 
@@ -303,7 +272,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
    */
   #isFree(pop: Pop): void {
     pop.hasWaited = true;
-    this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
+    this.passOn(pop);
   }
 
   /** Returns the number of messages in a queue that the group has not popped yet. */
@@ -325,10 +294,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
 
   #end(pop: Pop): void {
     const { pop: pops, stats } = this.context;
-    if (pop.ration !== undefined) settle(pop, pop.count + pop.batched, pop.body, 0, pop.bodyBytes);
+    pop.settle(pop.count + pop.batched, pop.body, 0, pop.bodyBytes);
     if (pop.count > 0) {
       stats.getFound++;
-      if (pop.rest > 0) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
+      if (pop.rest > 0) this.passOn(pop);
       this.#found(pop);
       return;
     }
@@ -343,17 +312,17 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       this.#giveBody(pop);
       pop.forget();
       // Wake the next pop for the remaining messages.
-      if (pop.rest > 0) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
+      if (pop.rest > 0) this.passOn(pop);
       return;
     }
     if (pop.lackedBytes > 0) {
       this.#giveBody(pop);
-      if (pop.exceedsRoom(pop.lackedBytes)) return this.#askForRoom(pop);
       const leftMs = Math.min(pop.deadline - this.context.peerClock.now(), pop.pollTimeMs);
-      pop.channel.memory!.wait(pop, pop.lackedBytes, leftMs + OVERTIME_MS);
+      pop.awaitRoom(leftMs + OVERTIME_MS);
       return;
     }
     if (pop.hasWaited && ++pop.emptyRuns < MAX_EMPTY_RUNS) {
+      this.#giveBody(pop);
       this.resume(pop);
       return;
     }
@@ -365,7 +334,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       this.#giveBody(pop);
       // A pop is woken immediately only if the filter has skipped messages and more follow. RocketMQ wakes one whenever
       // messages are left, which is a busy loop while a queue is locked or has too many unacknowledged messages.
-      if (pop.hasMore) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
+      if (pop.hasMore) this.passOn(pop);
       return;
     }
     this.#giveBody(pop);
@@ -374,19 +343,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     else pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', fieldsOf(pop));
   }
 
-  /** Tells a proxy how much room it needs. Its client may leave meanwhile, so another pop is woken. */
-  #askForRoom(pop: Pop): void {
-    pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', {
-      ...fieldsOf(pop),
-      [LACKED_BYTES]: pop.lackedBytes,
-    });
-    this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
-  }
-
   /** Answers a pop for which no memory has become free. */
   giveUp(pop: Pop): void {
     pop.answer(ResponseCode.POLLING_TIMEOUT, 'the broker has no memory for the messages now', fieldsOf(pop));
-    this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
+    this.passOn(pop);
   }
 
   #found(pop: Pop): void {
@@ -413,7 +373,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
 
   #refuse(pop: Pop, code: number, remark: string): void {
     this.#giveBody(pop);
-    pop.answer(code, remark, NO_FIELDS);
+    pop.refuse({ code, remark });
   }
 
   #giveBody(pop: Pop): void {

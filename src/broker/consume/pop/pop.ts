@@ -1,10 +1,11 @@
 // One pop request: what it asks for, and what it has found so far. A pop visits queues one by one, and may wait and run
 // again.
 
-import type { AnswerWaiter, Request } from '../../../remoting/index.ts';
+import type { Clock } from '../../../common/index.ts';
+import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { TagFilter } from '../../../store/index.ts';
-import { ReadRequest } from '../../base/requests/read-request.ts';
-import type { Ration, Reader } from '../../state/quota/delivery-limiter.ts';
+import type { ReadWay } from '../delivery/read-permissions.ts';
+import { ReadRequest } from '../delivery/read-request.ts';
 import type { WaitingPop } from './pop-long-polling.ts';
 
 /** The fields of the request. */
@@ -39,6 +40,7 @@ export interface PopStage {
 export interface PopRunner {
   resume(pop: Pop): void;
   giveUp(pop: Pop): void;
+  passOn(pop: Pop): void;
   putOff(pop: Pop, hasWaited: boolean): void;
 }
 
@@ -51,8 +53,20 @@ export const INIT_MIN = 0;
 /** A longer body is in a buffer of the server's memory budget. */
 export const MAX_OWN_BODY_BYTES: number = 1024 * 1024;
 
-export class Pop extends ReadRequest implements AnswerWaiter, Reader, WaitingPop {
-  ration: Ration | undefined = undefined;
+export const POP: ReadWay = {
+  code: RequestCode.POP_MESSAGE,
+  kind: 'pop',
+  isLite: false,
+  unknownGroup: 'create',
+  noFields: { popTime: 0, invisibleTime: 0, reviveQid: 0, restNum: 0 },
+  checkBroker({ brokerIP1, timerWheelEnable }) {
+    if (timerWheelEnable) return undefined;
+    const remark = `the broker[${brokerIP1}] pop message is forbidden because timerWheelEnable is false`;
+    return { code: ResponseCode.SYSTEM_ERROR, remark };
+  },
+};
+
+export class Pop extends ReadRequest implements WaitingPop {
   readonly wants: PopWants;
   readonly #runner: PopRunner;
 
@@ -82,15 +96,13 @@ export class Pop extends ReadRequest implements AnswerWaiter, Reader, WaitingPop
   /** The records found, back to back. */
   body: Buffer = EMPTY;
   bodyBytes = 0;
-  /** The size of the messages that the pop has left in a queue for lack of room, in its answer or in memory. */
-  lackedBytes = 0;
   /** The response must wait until the log is safe up to this offset. */
   logEnd = 0;
   /** Why a check point could not be stored. */
   refused: string | undefined;
 
   constructor(runner: PopRunner, request: Request, wants: PopWants) {
-    super(request);
+    super(request, POP);
     this.#runner = runner;
     this.wants = wants;
   }
@@ -101,14 +113,14 @@ export class Pop extends ReadRequest implements AnswerWaiter, Reader, WaitingPop
   get topic(): string {
     return this.wants.topic;
   }
+  get askedTopic(): string {
+    return this.wants.topic;
+  }
   get queueId(): number {
     return this.wants.queueId;
   }
   get maxMessages(): number {
     return this.wants.maxMessages;
-  }
-  get bornTime(): number {
-    return this.wants.bornTime;
   }
   get pollTimeMs(): number {
     return this.wants.pollTimeMs;
@@ -121,7 +133,7 @@ export class Pop extends ReadRequest implements AnswerWaiter, Reader, WaitingPop
   }
   /** The number of messages that this run may still take. */
   get room(): number {
-    return (this.ration?.messages ?? this.wants.maxMessages) - this.count;
+    return this.allowedMessages - this.count;
   }
   get isFull(): boolean {
     return this.room <= 0 || this.lackedBytes > 0;
@@ -153,16 +165,16 @@ export class Pop extends ReadRequest implements AnswerWaiter, Reader, WaitingPop
     this.#runner.resume(this);
   }
 
-  giveUp(): void {
+  override giveUp(): void {
     this.#runner.giveUp(this);
   }
 
-  /** Returns whether the answer takes messages of this size. If not, the pop is full. */
-  admits(bytes: number): boolean {
-    const fits = this.count === 0 ? !this.exceedsRoom(bytes) : this.bodyBytes + bytes <= this.maxAnswerBytes;
-    if (fits && this.takeMemory(bytes)) return true;
-    this.lackedBytes = bytes;
-    return false;
+  leftMs(peerClock: Clock): number | undefined {
+    return this.pollTimeMs > 0 ? this.deadline - peerClock.now() : undefined;
+  }
+
+  override passOn(): void {
+    this.#runner.passOn(this);
   }
 
   putOff(hasWaited: boolean): void {

@@ -19,13 +19,13 @@ import {
   startOffsetItem,
   Verify,
 } from '../../../message/index.ts';
-import { isRetryTopic } from '../../../protocol/index.ts';
 import { MAX_ANSWER_BYTES } from '../../../remoting/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from '../../../store/index.ts';
 import { reportFailure } from '../../base/longpolling/failed-request.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { GuardedRead } from '../../state/filter/guarded-read.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
+import type { PoppedMessages } from '../delivery/read-offsets.ts';
 import { INIT_MIN, type Pop, type PopStage } from './pop.ts';
 import type { PopQueue } from './pop-queue.ts';
 import type { RetryRecords } from './retry-records.ts';
@@ -33,19 +33,17 @@ import { MAX_UNACKNOWLEDGED } from './unstored-pops.ts';
 
 export type VisitContext = Pick<
   BrokerContext,
-  | 'beginnings'
-  | 'clock'
   | 'config'
   | 'consumers'
+  | 'delivery'
+  | 'failStop'
+  | 'findings'
   | 'groups'
   | 'logger'
   | 'offsets'
   | 'pop'
-  | 'stats'
   | 'store'
   | 'traffic'
-  | 'findings'
-  | 'failStop'
 >;
 
 /** What a visit needs from the pop processor. */
@@ -58,7 +56,7 @@ export interface VisitDependencies {
   goOn(pop: Pop): void;
 }
 
-export class QueueVisit {
+export class QueueVisit implements PoppedMessages {
   readonly #deps: VisitDependencies;
   readonly #pop: Pop;
   readonly #stage: PopStage;
@@ -74,8 +72,6 @@ export class QueueVisit {
    * acknowledged in time.
    */
   #isAgain = false;
-  /** Where a group without an offset begins, unless the queue's first message is recent. */
-  #first = 0;
   /** The `queue.generation` at which the visit started to read. */
   #generation: number | undefined;
 
@@ -137,71 +133,30 @@ export class QueueVisit {
   // --- Find the start offset
 
   #begin(): boolean {
-    const { context } = this.#deps;
+    const { offsets } = this.#deps.context.delivery;
     const queue = this.#queue;
-    const { group, topic, queueId } = queue;
-    const reset = context.offsets.takeReset(group, topic, queueId);
-    if (reset >= 0) {
-      context.pop.order.clearBlock(topic, group, queueId);
-      queue.clear();
-      queue.commit(reset);
-      queue.forgetInFlight();
-      return this.#beginAt(reset);
-    }
-    const committed = queue.committed;
-    if (committed >= 0) return this.#beginAt(Math.max(committed, queue.latest));
-    return this.#findBeginning();
+    const { committed } = queue;
+    const offset = offsets.ofPop(queue, committed < 0 ? -1 : Math.max(committed, queue.latest), this);
+    return offset < 0 ? this.#findBeginning() : this.#beginAt(offset);
   }
 
-  /**
-   * Finds the start for a group that has no offset in this queue. If the group is new to the topic, the client's
-   * `initMode` decides. But it may be the queue that is new, not the group. In that case the group must miss none of
-   * its messages (docs/design/delivery.md, "Where a group begins").
-   */
-  #findBeginning(): boolean {
-    const { beginnings, offsets, store } = this.#deps.context;
+  restartAt(offset: number): void {
     const queue = this.#queue;
-    const { group, topic, queueId } = queue;
-    const min = store.minOffsetInQueue(topic, queueId);
-    const isRetry = isRetryTopic(topic);
-    const wantsAll = isRetry ? offsets.starts.deletedMs(group) < 0 : this.#pop.wants.initMode === INIT_MIN;
-    if (wantsAll || min === store.maxOffsetInQueue(topic, queueId)) {
-      beginnings.noteReading(group, topic);
-      return this.#beginNew(min);
-    }
-    this.#generation = queue.generation;
-    const last = this.#last();
-    beginnings.firstOffset(group, topic, queueId, true).then((first = last) => {
-      this.#first = Math.max(min, isRetry ? first : Math.min(first, last));
-      this.#step = isRetry ? this.#beginAtFirst : this.#lookAtOldest;
+    this.#deps.context.pop.order.clearBlock(queue.topic, queue.group, queue.queueId);
+    queue.clear();
+    queue.commit(offset);
+    queue.forgetInFlight();
+  }
+
+  #findBeginning(): boolean {
+    const beginning = this.#deps.context.delivery.offsets.beginning(this.#queue, this.#pop.wants.initMode === INIT_MIN);
+    if (typeof beginning === 'number') return this.#beginNew(beginning);
+    this.#generation = this.#queue.generation;
+    beginning.then((offset) => {
+      this.#step = () => this.#beginNew(offset);
       this.#ready();
     }, this.#ready);
     return false;
-  }
-
-  #beginAtFirst(): boolean {
-    return this.#beginNew(this.#first);
-  }
-
-  /** As in RocketMQ, a new group starts at the last message, not after it, so that it gets an offset. */
-  #last(): number {
-    const { topic, queueId } = this.#queue;
-    return Math.max(0, this.#deps.context.store.maxOffsetInQueue(topic, queueId) - 1);
-  }
-
-  /** A new group starts at the first message if that is so recent that it is still in memory. */
-  #lookAtOldest(): boolean {
-    const { config, store } = this.#deps.context;
-    const { topic, queueId } = this.#queue;
-    if (!config.initPopOffsetByCheckMsgInMem || store.minOffsetInLog(topic, queueId) > 0) return this.#beginAtFirst();
-    const request = this.#request;
-    request.offset = 0;
-    request.maxMessages = 1;
-    request.filter = MATCH_ALL;
-    const result = this.#resultOf();
-    if (!store.select(request, result, this.#ready)) return false;
-    const isYoung = result.status === GetMessageStatus.FOUND && !result.suggestPullingFromSlave;
-    return this.#beginNew(isYoung ? 0 : this.#first);
   }
 
   #beginNew(offset: number): boolean {
@@ -278,7 +233,7 @@ export class QueueVisit {
       return this.#select();
     }
     if (result.count === 0) return this.#nothing(result);
-    if (!this.#pop.admits(result.totalBytes)) {
+    if (!this.#pop.reserveRoom(result.totalBytes, this.#pop.bodyBytes)) {
       this.#pop.rest += result.maxOffset - request.offset;
       return true;
     }
@@ -369,26 +324,11 @@ export class QueueVisit {
       const untilMs = pop.popTime + pop.wants.invisibleTimeMs;
       this.#queue.open.add(pop.popTime, result.queueOffsets[0]!, count, untilMs, pop.channel);
     }
-    const messages = count + result.batched;
     this.#queue.usedMs = pop.popTime;
     this.#queue.lastPosition = result.positions[count - 1]!;
     const entry = context.offsets.of(group, topic);
-    if (pop.wants.isOrder) {
-      const flow = entry.flowOf(this.#queue.queueId);
-      flow.pulledTo = -1;
-      flow.delivered(
-        result.queueOffsets[0]!,
-        result.queueOffsets[count - 1]! + 1,
-        pop.channel,
-        context.clock.monotonic(),
-      );
-    }
-    entry.got ??= context.traffic.gets.of(context.traffic.groupKey(entry.topic, entry.group));
-    entry.got.messages += messages;
-    entry.got.bytes += result.totalBytes;
-    entry.got.requests++;
-    context.stats.getMessages += messages;
-    if (result.suggestPullingFromSlave && !result.elsewhere?.isOlder) context.stats.readCold(group, result.totalBytes);
+    if (pop.wants.isOrder) context.delivery.awaitsCommit(pop, entry, queueId, result);
+    context.delivery.count(entry, result);
     return true;
   }
 

@@ -6,7 +6,6 @@ import {
   type AnswerBody,
   type AnswerMemory,
   FrameWriter,
-  LACKED_BYTES,
   LONG_ANSWER_BYTES,
   MASTER_ID,
   ResponseCode,
@@ -14,14 +13,13 @@ import {
 import { GetResult, getStatusName } from '../../../store/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { GroupOffsets } from '../../state/offset/consumer-offset-manager.ts';
-import { settle } from '../../state/quota/delivery-limiter.ts';
 import { LongCopies } from './long-copies.ts';
 import type { Pull } from './pull.ts';
 import { pullCode } from './pull-code.ts';
 
-type Context = Pick<
+export type AnswerContext = Pick<
   BrokerContext,
-  'coldData' | 'config' | 'logger' | 'role' | 'stats' | 'store' | 'traffic' | 'failStop'
+  'coldData' | 'config' | 'delivery' | 'failStop' | 'role' | 'stats' | 'store'
 >;
 
 const SPARE_RESULTS = 64;
@@ -46,10 +44,10 @@ export class PullAnswers {
   result: GetResult = new GetResult();
   /** Pulls that had to wait for the disk have left these result objects for reuse. */
   readonly #spareResults: GetResult[] = [];
-  readonly #context: Context;
+  readonly #context: AnswerContext;
   readonly #copies: LongCopies;
 
-  constructor(context: Context) {
+  constructor(context: AnswerContext) {
     this.#context = context;
     this.#copies = new LongCopies(context.store);
   }
@@ -59,12 +57,15 @@ export class PullAnswers {
    * Returns true if it did.
    */
   holdsBack(pull: Pull, result: GetResult): boolean {
-    const { memory, sharesBodies } = pull.channel;
-    if (memory === undefined || result.count === 0) return false;
-    const copy = result.totalBytes > LONG_ANSWER_BYTES ? this.#copies.find(result) : undefined;
+    const { count, totalBytes } = result;
+    if (count === 0) return false;
+    const mayShare =
+      totalBytes > LONG_ANSWER_BYTES && pull.channel.memory !== undefined && !pull.exceedsRoom(totalBytes);
+    const copy = mayShare ? this.#copies.find(result) : undefined;
     if (copy?.waiting !== undefined) copy.waiting.push(pull);
-    else if ((copy !== undefined && sharesBodies === true) || memory.hasRoom(result.totalBytes)) return false;
-    else memory.wait(pull, result.totalBytes);
+    else if ((copy !== undefined && pull.channel.sharesBodies === true) || pull.reserveRoom(totalBytes, 0))
+      return false;
+    else pull.awaitRoom();
     return true;
   }
 
@@ -108,8 +109,7 @@ export class PullAnswers {
           return;
         }
         this.#count(result, entry);
-        if (pull.ration !== undefined)
-          settle(pull, result.count + result.batched, writer.bytes, at, at + result.totalBytes);
+        pull.settle(result.count + result.batched, writer.bytes, at, at + result.totalBytes);
         writer.length = at + result.totalBytes;
         writer.endFrame();
         if (writer === output) {
@@ -182,7 +182,7 @@ export class PullAnswers {
       return;
     }
     this.#count(result, entry);
-    if (pull.ration !== undefined) settle(pull, result.count + result.batched, body.bytes, 0, body.bytes.length);
+    pull.settle(result.count + result.batched, body.bytes, 0, body.bytes.length);
     const writer = new FrameWriter();
     this.#header(writer, ResponseCode.SUCCESS, pull, result);
     writer.endFrame(result.totalBytes);
@@ -217,15 +217,9 @@ export class PullAnswers {
 
   /** Counts the messages of a response. This is called once, for the answer that is really sent. */
   #count(result: GetResult, entry: GroupOffsets): void {
-    const { stats, traffic, coldData } = this.#context;
-    const messages = result.count + result.batched;
-    entry.got ??= traffic.gets.of(traffic.groupKey(entry.topic, entry.group));
-    entry.got.messages += messages;
-    entry.got.bytes += result.totalBytes;
-    entry.got.requests++;
+    const { coldData, delivery, stats } = this.#context;
+    delivery.count(entry, result);
     stats.getFound++;
-    stats.getMessages += messages;
-    if (result.suggestPullingFromSlave && !result.elsewhere?.isOlder) stats.readCold(entry.group, result.totalBytes);
     if (result.coldBytes > 0) coldData.add(entry.group, result.coldBytes);
   }
 
@@ -261,7 +255,7 @@ export class PullAnswers {
     if (mapped !== undefined) writer.numberAfter(OFFSET_DELTA, mapped.offsetDelta);
     writer.numberAfter(SUGGESTED_BROKER, this.#suggestedBroker(pull, result));
     writer.numberAfter(TOPIC_SYS_FLAG, wants.topicSysFlag);
-    if (pull.lackedBytes > 0) writer.fields({ [LACKED_BYTES]: pull.lackedBytes });
+    if (pull.lackedBytes > 0) writer.fields(pull.roomFields ?? {});
     writer.endHeader(getStatusName(result.status));
   }
 }

@@ -13,28 +13,28 @@ import { MATCH_NONE, splitRetries } from '../../state/filter/member-filters.ts';
 import { noPropertyFilter } from '../../state/refusal-remarks.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import { FORBIDDEN_READ } from '../../state/subscription/subscription-group-manager.ts';
+import { Forbidden, type ReadRefusal } from '../delivery/read-permissions.ts';
 import type { PullWants } from './pull.ts';
-import { Forbidden, type PullRefusal } from './pull-checks.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'consumers' | 'filters' | 'groups' | 'logger' | 'findings'>;
+export type FilterContext = Pick<BrokerContext, 'config' | 'consumers' | 'filters' | 'groups' | 'logger' | 'findings'>;
 
 const ALWAYS_PROTECTING: ReadGuard = { isProtecting: true, skipped: () => {} };
-const NOT_LATEST: PullRefusal = {
+const NOT_LATEST: ReadRefusal = {
   code: ResponseCode.SUBSCRIPTION_NOT_LATEST,
   remark: "the consumer's subscription not latest",
 };
-const NO_FILTER_DATA: PullRefusal = {
+const NO_FILTER_DATA: ReadRefusal = {
   code: ResponseCode.FILTER_DATA_NOT_EXIST,
   remark: "The broker's consumer filter data is not exist!Your expression may be wrong!",
 };
 
 /** One instance serves all pulls. After a check has allowed a pull, `filter` holds its filter until the next call. */
 export class PullFilters {
-  readonly #context: Context;
+  readonly #context: FilterContext;
   readonly #kept = new KeptFilters();
   filter: TagFilter = MATCH_ALL;
 
-  constructor(context: Context) {
+  constructor(context: FilterContext) {
     this.#context = context;
   }
 
@@ -49,7 +49,7 @@ export class PullFilters {
     topic: string,
     expression: string | undefined,
     expressionType: string | undefined,
-  ): PullRefusal | undefined {
+  ): ReadRefusal | undefined {
     const isTag = isTagType(expressionType);
     const text = expression ?? (isTag ? SUB_ALL : '');
     this.#kept.compiledChars = 0;
@@ -72,7 +72,7 @@ export class PullFilters {
     subVersion: number,
     broadcastEnabled: boolean,
     channel: Channel,
-  ): PullRefusal | undefined {
+  ): ReadRefusal | undefined {
     const { config, consumers, groups } = this.#context;
     const info = consumers.find(group);
     if (info === undefined) {
@@ -85,14 +85,14 @@ export class PullFilters {
       return {
         code: ResponseCode.NO_PERMISSION,
         remark: `the consumer group[${group}] can not consume by broadcast way (consumeBroadcastEnable of the group is false)`,
-        forbiddenType: Forbidden.BROADCASTING,
+        fields: { forbiddenType: Forbidden.BROADCASTING },
       };
     }
     if (groups.isForbidden(group, topic, FORBIDDEN_READ)) {
       return {
         code: ResponseCode.NO_PERMISSION,
         remark: `the consumer group[${group}] is forbidden for topic[${topic}] (the topic is in the group's forbiddenTable)`,
-        forbiddenType: Forbidden.SUBSCRIPTION,
+        fields: { forbiddenType: Forbidden.SUBSCRIPTION },
       };
     }
     const subscription = info.subscriptions.get(topic);
@@ -143,7 +143,7 @@ export class PullFilters {
     topic: string,
     subVersion: number,
     expressionType: string,
-  ): PullRefusal | undefined {
+  ): ReadRefusal | undefined {
     const { config, filters } = this.#context;
     const data = filters.find(topic, group);
     if (data === undefined) return NO_FILTER_DATA;
@@ -161,6 +161,6 @@ export class PullFilters {
   }
 }
 
-function propertyFilterOff(expressionType: string): PullRefusal {
+function propertyFilterOff(expressionType: string): ReadRefusal {
   return { code: ResponseCode.SYSTEM_ERROR, remark: noPropertyFilter(expressionType) };
 }

@@ -18,49 +18,35 @@ import { restAfter } from '../../state/filter/heavy-expressions.ts';
 import { InitialOffset } from '../../state/offset/broadcast-offset-manager.ts';
 import type { GroupOffsets } from '../../state/offset/consumer-offset-manager.ts';
 import { noteSentFilter } from '../../state/offset/sent-filters.ts';
-import { settle } from '../../state/quota/delivery-limiter.ts';
 import { forwardPull } from '../../state/statictopic/forwarded-pull.ts';
 import { MappedPull } from '../../state/statictopic/mapped-pull.ts';
 import { logicQueueOf, staticTopicOf } from '../../state/statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
-import { deletedGroup } from '../../state/subscription/subscription-group-manager.ts';
+import type { ReadWay } from '../delivery/read-permissions.ts';
 import { Pull, type PullWants } from './pull.ts';
-import { PullAnswers } from './pull-answers.ts';
-import { checkPull, type PullRefusal, refusalOfNonMember } from './pull-checks.ts';
+import { type AnswerContext, PullAnswers } from './pull-answers.ts';
+import { LITE_PULL, PULL, refusalOfNonMember } from './pull-checks.ts';
 import { pullCode } from './pull-code.ts';
-import { PullFilters } from './pull-filters.ts';
+import { type FilterContext, PullFilters } from './pull-filters.ts';
 import { mayLackMembers, slaveCode } from './slave-reads.ts';
 
-type Context = Pick<
-  BrokerContext,
-  | 'beginnings'
-  | 'broadcasts'
-  | 'clock'
-  | 'coldData'
-  | 'config'
-  | 'consumers'
-  | 'filters'
-  | 'groups'
-  | 'limits'
-  | 'logger'
-  | 'mappings'
-  | 'offsets'
-  | 'peerClock'
-  | 'peers'
-  | 'quotas'
-  | 'rights'
-  | 'role'
-  | 'savedClients'
-  | 'slowConsumers'
-  | 'state'
-  | 'stats'
-  | 'store'
-  | 'topics'
-  | 'traffic'
-  | 'unordered'
-  | 'findings'
-  | 'failStop'
->;
+type Context = AnswerContext &
+  FilterContext &
+  Pick<
+    BrokerContext,
+    | 'broadcasts'
+    | 'clock'
+    | 'limits'
+    | 'mappings'
+    | 'offsets'
+    | 'peerClock'
+    | 'peers'
+    | 'rights'
+    | 'savedClients'
+    | 'slowConsumers'
+    | 'state'
+    | 'unordered'
+  >;
 
 /** The bits of a pull's sysFlag. RocketMQ calls them PullSysFlag. */
 const COMMIT_OFFSET = 1;
@@ -91,18 +77,18 @@ export class PullMessageProcessor {
   }
 
   register(registry: HandlerRegistry): void {
-    registry.register(RequestCode.PULL_MESSAGE, (request) => this.#handle(request));
-    registry.register(RequestCode.LITE_PULL_MESSAGE, (request) => this.#handle(request));
+    registry.register(RequestCode.PULL_MESSAGE, (request) => this.#handle(request, PULL));
+    registry.register(RequestCode.LITE_PULL_MESSAGE, (request) => this.#handle(request, LITE_PULL));
   }
 
-  #handle(request: Request): void {
+  #handle(request: Request, way: ReadWay): void {
     const detail = staticTopicOf(this.#context.mappings, request.header);
-    if (detail === undefined) this.#pull(request, undefined);
-    else this.#pullStatic(request, detail);
+    if (detail === undefined) this.#pull(request, way, undefined);
+    else this.#pullStatic(request, way, detail);
   }
 
   /** Pulls from a logic queue: from its part on this broker, or from another broker. */
-  #pullStatic(request: Request, detail: TopicQueueMappingDetail): void {
+  #pullStatic(request: Request, way: ReadWay, detail: TopicQueueMappingDetail): void {
     const { header } = request;
     const logic = logicQueueOf(detail, header.int('queueId'));
     if (logic.leader === undefined) {
@@ -112,13 +98,13 @@ export class PullMessageProcessor {
     }
     const mapped = new MappedPull(logic, header.long('queueOffset'));
     if (mapped.isHere) {
-      this.#pull(request, mapped);
+      this.#pull(request, way, mapped);
       return;
     }
     const group = header.required('consumerGroup');
     const { queueId } = logic.leader;
-    const target = checkPull(this.#context, request.code, group, detail.topic, queueId, request.channel.remoteAddress);
-    if (target.code !== undefined) return refuse(request, target);
+    const asked = { group, askedTopic: detail.topic, queueId, channel: request.channel };
+    if (!this.#context.delivery.permits(request, way, asked)) return;
     if ((header.int('sysFlag') & COMMIT_OFFSET) !== 0) {
       this.#commitLogic(request, mapped, group, header.longOr('commitOffset', 0));
     }
@@ -139,9 +125,9 @@ export class PullMessageProcessor {
   }
 
   /** For a static topic, `mapped` is the part of the logic queue to read. */
-  #pull(request: Request, mapped: MappedPull | undefined): void {
+  #pull(request: Request, way: ReadWay, mapped: MappedPull | undefined): void {
     const { header } = request;
-    const { config } = this.#context;
+    const { config, delivery } = this.#context;
     const group = header.required('consumerGroup');
     const topic = header.required('topic');
     const queueId = mapped === undefined ? header.int('queueId') : mapped.item.queueId;
@@ -154,29 +140,28 @@ export class PullMessageProcessor {
     const suspendMs = header.longOr('suspendTimeoutMillis', 0);
     const subVersion = header.longOr('subVersion', 0);
     const ofGroup = (sysFlag & SUBSCRIPTION) === 0;
-    const target = checkPull(this.#context, request.code, group, topic, queueId, request.channel.remoteAddress);
-    if (target.code !== undefined) return refuse(request, target);
+    if (!delivery.permits(request, way, { group, askedTopic: topic, queueId, channel: request.channel })) return;
+    const { group: groupConfig, topic: topicConfig } = delivery.permissions;
     const expression = ofGroup ? undefined : header.get('subscription');
     const expressionType = ofGroup ? undefined : header.get('expressionType');
     const refusal =
       (ofGroup
-        ? this.#filters.refusalOfGroup(group, topic, subVersion, target.group.consumeBroadcastEnable, request.channel)
+        ? this.#filters.refusalOfGroup(group, topic, subVersion, groupConfig.consumeBroadcastEnable, request.channel)
         : this.#filters.refusalOfSent(group, topic, expression, expressionType)) ??
       refusalOfNonMember(this.#context, group, request.channel);
     if (!ofGroup) restAfter(request.channel, this.#context.clock, this.#filters.compiledChars);
-    if (refusal !== undefined) return refuse(request, refusal);
+    if (refusal !== undefined) return request.respond(refusal.code, refusal.remark, refusal.fields);
 
     const lite = header.get('liteTopic');
     const readTopic = lite === undefined || lite.trim() === '' ? topic : lightQueueOf(topic, lite);
-    this.#context.limits.noteReader(request.channel, group, readTopic, queueId, offset);
-    this.#context.beginnings.noteReading(group, topic);
-    this.#context.unordered.pulled(group, target.topic);
+    delivery.offsets.notePull(request.channel, { group, askedTopic: topic, topic: readTopic, queueId, offset });
+    this.#context.unordered.pulled(group, topicConfig);
     const commits = (sysFlag & COMMIT_OFFSET) !== 0;
     if (commits && mapped !== undefined) this.#commitLogic(request, mapped, group, commitOffset);
     const maxBytes = Math.max(100, header.intOr('maxMsgBytes', MAX_ANSWER_BYTES));
     const canSuspend = (sysFlag & SUSPEND) !== 0;
     const waitMs = config.longPollingEnable ? suspendMs : config.shortPollingTimeMills;
-    const pull = new Pull(this, request, {
+    const pull = new Pull(this, request, way, {
       group,
       topic,
       queueId,
@@ -188,10 +173,10 @@ export class PullMessageProcessor {
       subVersion,
       commitOffset: commits && mapped === undefined ? commitOffset : -1,
       deadline: canSuspend && !request.oneway ? this.#context.peerClock.monotonic() + waitMs : 0,
-      topicSysFlag: target.topic.topicSysFlag,
-      groupSysFlag: target.group.groupSysFlag,
-      brokerId: target.group.brokerId,
-      slowBrokerId: target.group.whichBrokerWhenConsumeSlowly,
+      topicSysFlag: topicConfig.topicSysFlag,
+      groupSysFlag: groupConfig.groupSysFlag,
+      brokerId: groupConfig.brokerId,
+      slowBrokerId: groupConfig.whichBrokerWhenConsumeSlowly,
       askedTopic: topic,
       broadcaster: undefined,
       fromProxy: false,
@@ -201,9 +186,8 @@ export class PullMessageProcessor {
     if (config.enableBroadcastOffsetStore) this.#noteBroadcaster(request, pull.wants);
     pull.wants.topic = readTopic;
     pull.guard = this.#filters.guardOf(pull.wants, request.channel);
-    pull.identify(request, this.#context);
     pull.wants.maxBytes = Math.min(maxBytes, pull.maxAnswerBytes);
-    request.takeOver();
+    delivery.accept(request, pull);
     pull.run(true);
   }
 
@@ -229,26 +213,15 @@ export class PullMessageProcessor {
       pull.answer(ResponseCode.PULL_RETRY_IMMEDIATELY, 'the topic is mapped again', wants.mapped.samePlace());
       return;
     }
-    const { group, askedTopic, queueId, subVersion } = wants;
-    const target =
-      deletedGroup(this.#context.groups, group) ??
-      checkPull(this.#context, pull.requestCode, group, askedTopic, queueId, pull.channel.remoteAddress);
-    const refusal: PullRefusal | undefined =
-      target.code !== undefined
-        ? target
-        : ((wants.ofGroup
-            ? this.#filters.refusalOfGroup(
-                group,
-                askedTopic,
-                subVersion,
-                target.group.consumeBroadcastEnable,
-                pull.channel,
-              )
-            : undefined) ?? refusalOfNonMember(this.#context, group, pull.channel));
-    if (refusal !== undefined) {
-      pull.answer(refusal.code, refusal.remark, { forbiddenType: refusal.forbiddenType });
-      return;
-    }
+    const { delivery } = this.#context;
+    if (!delivery.readmits(pull)) return;
+    const { group, askedTopic, subVersion } = wants;
+    const { consumeBroadcastEnable } = delivery.permissions.group;
+    const refusal =
+      (wants.ofGroup
+        ? this.#filters.refusalOfGroup(group, askedTopic, subVersion, consumeBroadcastEnable, pull.channel)
+        : undefined) ?? refusalOfNonMember(this.#context, group, pull.channel);
+    if (refusal !== undefined) return pull.refuse(refusal);
     if (wants.ofGroup) wants.filter = this.#filters.filter;
     pull.guard = this.#filters.guardOf(wants, pull.channel);
     this.step(pull, false);
@@ -299,7 +272,7 @@ export class PullMessageProcessor {
 
   #step(pull: Pull, mayHold: boolean): void {
     const { wants } = pull;
-    const { config, failStop, store, offsets, stats } = this.#context;
+    const { config, delivery, failStop, store, offsets, stats } = this.#context;
     const result = this.#answers.result;
     const again = (error?: GantryError): void => {
       if (error === undefined) this.step(pull, mayHold);
@@ -309,19 +282,14 @@ export class PullMessageProcessor {
       pull.forget();
       return;
     }
-    const denial =
-      pull.caller && this.#context.rights.refusalOfRead(pull.caller, wants.group, wants.askedTopic, pull.requestCode);
-    if (denial !== undefined) return pull.answer(ResponseCode.NO_PERMISSION, denial);
+    if (!delivery.hasRights(pull)) return;
     // A reset is reported once, and the client of a pull that has waited may have given up the queue. Only the queue's
     // owner pulls again. Unlike Gantry, RocketMQ reports the reset to the pull that has waited.
     if (!mayHold && offsets.hasReset(wants.group, wants.askedTopic, wants.queueId)) {
       this.#moveTo(pull, result, wants.offset);
       return this.#answers.answerEmpty(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, result);
     }
-    // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
-    const taken = offsets.takeReset(wants.group, wants.askedTopic, wants.queueId);
-    const rewind = this.#context.limits.atPull(pull.channel, wants, wants.mapped?.item.startOffset);
-    const reset = config.useServerSideResetOffset && taken >= 0 ? taken : rewind;
+    const reset = delivery.offsets.ofPull(pull.channel, wants, wants.mapped?.item.startOffset);
     const moved = reset >= 0 ? reset : this.#initialOffset(pull);
     if (moved === undefined) return;
     // The pull's offset is committed before any wait for the disk. A later commit could overwrite a newer offset that
@@ -337,7 +305,7 @@ export class PullMessageProcessor {
       );
       wants.commitOffset = -1;
     }
-    if (this.#context.quotas.deliveries.isOn && moved < 0 && !this.#isWithinQuota(pull)) return;
+    if (delivery.hasQuotas && moved < 0 && !this.#isWithinQuota(pull)) return;
     if (moved >= 0) this.#moveTo(pull, result, moved);
     else if (this.#context.role.isSlave && mayLackMembers(this.#context, wants)) {
       // The answer is the same as at the end of the queue.
@@ -354,13 +322,11 @@ export class PullMessageProcessor {
       assert(result.nextBeginOffset > first, 'a pull that finds messages moves its consumer forward', failStop);
       const entry = this.#notePulled(pull, result);
       if (config.disableConsumeIfConsumerReadSlowly && pull.ration === undefined) this.#noteBehind(wants, result);
-      const { count, queueOffsets } = result;
-      const nowMs = this.#context.clock.monotonic();
-      entry.flowOf(wants.queueId).delivered(queueOffsets[0]!, queueOffsets[count - 1]! + 1, pull.channel, nowMs);
+      delivery.awaitsCommit(pull, entry, wants.queueId, result);
       this.#answers.answerFound(pull, result, entry);
       return;
     }
-    if (pull.ration !== undefined) settle(pull);
+    pull.settle();
     stats.getMissed++;
     let ofQueue = pullCode(result.status, wants.offset);
     if (this.#context.role.isSlave) ofQueue = slaveCode(this.#context, ofQueue, wants.offset, result);
@@ -377,11 +343,10 @@ export class PullMessageProcessor {
   /** Returns false if the pull waits for its turn. A pull at the end of its queue needs none. */
   #isWithinQuota(pull: Pull): boolean {
     const { wants } = pull;
-    const { peerClock, quotas, store } = this.#context;
+    const { delivery, store } = this.#context;
     if (wants.offset >= store.maxOffsetInQueue(wants.topic, wants.queueId)) return true;
-    const leftMs = wants.deadline === 0 ? undefined : wants.deadline - peerClock.monotonic();
-    if (!quotas.deliveries.admits(pull, wants.askedTopic, wants.maxMessages, leftMs)) return false;
-    wants.maxMessages = pull.ration?.messages ?? wants.maxMessages;
+    if (!delivery.isWithinQuota(pull)) return false;
+    wants.maxMessages = pull.allowedMessages;
     return true;
   }
 
@@ -408,14 +373,12 @@ export class PullMessageProcessor {
   }
 
   /**
-   * Tells a client to pull again, without giving it messages, if too many earlier answers still wait in its connection,
-   * or if it is a proxy without room for them. Returns true if it did. This causes no busy loop, because the server reads the next request only when the client
-   * has caught up.
+   * Tells a client to pull again, without giving it messages, if too many earlier answers still wait in its connection.
+   * Returns true if it did. This causes no busy loop, because the server reads the next request only when the client has
+   * caught up.
    */
   #isPutOff(pull: Pull, result: GetResult): boolean {
-    if (result.count === 0) return false;
-    if (pull.exceedsRoom(result.totalBytes)) pull.lackedBytes = result.totalBytes;
-    else if (pull.channel.isBackedUp !== true) return false;
+    if (result.count === 0 || pull.channel.isBackedUp !== true) return false;
     this.putOff(pull);
     return true;
   }
@@ -423,7 +386,7 @@ export class PullMessageProcessor {
   /** Tells a client to pull again from the same offset. */
   putOff(pull: Pull): void {
     const { result } = this.#answers;
-    if (pull.ration !== undefined) settle(pull);
+    pull.settle();
     this.#moveTo(pull, result, pull.wants.offset);
     this.#answers.answerEmpty(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, result);
   }
@@ -451,8 +414,4 @@ export class PullMessageProcessor {
     pull.answer(ResponseCode.SYSTEM_BUSY, COLD_DATA_REMARK);
     return true;
   }
-}
-
-function refuse(request: Request, { code, remark, forbiddenType }: PullRefusal): void {
-  request.respond(code, remark, { forbiddenType });
 }

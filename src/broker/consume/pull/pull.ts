@@ -1,14 +1,15 @@
 // A pull between its request and its answer.
 
-import type { AnswerWaiter, Request } from '../../../remoting/index.ts';
+import type { Clock } from '../../../common/index.ts';
+import type { Request } from '../../../remoting/index.ts';
 import type { GetRequest, TagFilter } from '../../../store/index.ts';
 import type { HeldPull } from '../../base/longpolling/pull-request-hold.ts';
-import { ReadRequest } from '../../base/requests/read-request.ts';
 import type { GuardedRead } from '../../state/filter/guarded-read.ts';
 import { MATCH_NONE } from '../../state/filter/member-filters.ts';
-import type { Ration, Reader } from '../../state/quota/delivery-limiter.ts';
 import type { MappedPull } from '../../state/statictopic/mapped-pull.ts';
 import type { ColdPull } from '../colddata/cold-data-control.ts';
+import type { ReadWay } from '../delivery/read-permissions.ts';
+import { ReadRequest } from '../delivery/read-request.ts';
 
 /** What a pull asks for. `topic` names the queue in the store, which may be a light queue. */
 export interface PullWants extends GetRequest {
@@ -45,29 +46,30 @@ interface PullRunner {
   putOff(pull: Pull): void;
 }
 
-export class Pull extends ReadRequest implements AnswerWaiter, HeldPull, ColdPull, Reader {
-  ration: Ration | undefined = undefined;
+export class Pull extends ReadRequest implements HeldPull, ColdPull {
   /** True if the pull was already delayed because its group read too much old data. */
   hasBeenCold = false;
-  /** The size of the messages that its proxy has no room for. */
-  lackedBytes = 0;
   /** Whether its queue's first message is recent, once that has been looked up. */
   youngQueue: boolean | undefined;
   /** It is set while the members of the pull's group differ in their subscriptions. */
   guard: GuardedRead | undefined = undefined;
-  readonly requestCode: number;
   readonly wants: PullWants;
   readonly #processor: PullRunner;
 
-  constructor(processor: PullRunner, request: Request, wants: PullWants) {
-    super(request);
+  constructor(processor: PullRunner, request: Request, way: ReadWay, wants: PullWants) {
+    super(request, way);
     this.#processor = processor;
-    this.requestCode = request.code;
     this.wants = wants;
   }
 
   get topic(): string {
     return this.wants.topic;
+  }
+  get askedTopic(): string {
+    return this.wants.askedTopic;
+  }
+  get maxMessages(): number {
+    return this.wants.maxMessages;
   }
   get group(): string {
     return this.wants.group;
@@ -94,8 +96,13 @@ export class Pull extends ReadRequest implements AnswerWaiter, HeldPull, ColdPul
     this.#processor.resume(this);
   }
 
-  giveUp(): void {
-    this.#processor.putOff(this);
+  leftMs(peerClock: Clock): number | undefined {
+    return this.deadline === 0 ? undefined : this.deadline - peerClock.monotonic();
+  }
+
+  /** A pull need not hold its room, because the connection counts the answer from the moment that it is begun. */
+  override takeMemory(bytes: number): boolean {
+    return this.channel.memory?.hasRoom(bytes) ?? true;
   }
 
   putOff(): void {

@@ -21,7 +21,7 @@ import type { BrokerContext } from '../../broker-context.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import { groupState } from './group-state.ts';
-import { silenceOf, standstillOf } from './standstill.ts';
+import { liteStandstills, silenceOf, standstillOf } from './standstill.ts';
 import { topicSnapshot } from './topic-snapshots.ts';
 import type { GroupSnapshot, QueueLag, TopicLag } from './types.ts';
 import { ageOf } from './waiting-messages.ts';
@@ -230,6 +230,7 @@ async function wakePops({ clock, pop }: GroupSource, group: string, topic: strin
 /** The lag of all of a group's lite topics is reported under their parent topic. */
 async function liteLag(context: GroupSource, group: string, topic: string): Promise<TopicLag> {
   const { total } = await context.lite.lags.byCount(group, 0);
+  const stuckLiteTopics = await liteStandstills(context, group);
   const { oldest } = context.lite.lags.byTime(group, topic, 1);
   const ageMs = oldest < 0 ? undefined : Math.max(0, context.clock.now() - oldest);
   const lagMs = total === 0 ? 0 : ageMs;
@@ -239,6 +240,7 @@ async function liteLag(context: GroupSource, group: string, topic: string): Prom
     isRetry: false,
     retryOf: undefined,
     isLite: true,
+    ...(stuckLiteTopics.length > 0 && { stuckLiteTopics }),
     queues: [],
     ...deliveries(context, group, topic),
     ...lag,

@@ -8,7 +8,8 @@ export const BEHIND_MS = 60_000;
 
 export function groupState(group: Omit<GroupSnapshot, 'state'>): GroupState {
   const { clients, consumeEnable, lag, lagMs, topics } = group;
-  if (topics.some(({ queues }) => queues.some(({ stuck }) => stuck !== undefined))) return 'stuck';
+  if (topics.some(({ queues, stuckLiteTopics }) => stuckLiteTopics || queues.some(({ stuck }) => stuck !== undefined)))
+    return 'stuck';
   if (topics.some(({ failures }) => failures?.isFailing)) return 'failing';
   if (!consumeEnable) return 'suspended';
   if (clients.length === 0) return 'offline';

@@ -1,16 +1,18 @@
 // Decides whether a group stands still in a queue, at which message, and why. A cause is named only with evidence: from
 // the deliveries that this broker has made, or from the consumer itself. Otherwise it is `unfinished`.
 
+import { forEachInTurns } from '../../base/in-turns.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { ClientChannelInfo } from '../../state/client/consumer-group-info.ts';
 import { MIN_REPEATS } from '../../state/progress/failing-groups.ts';
 import type { QueueFlow } from '../../state/progress/queue-flow.ts';
-import type { Standstill } from './types.ts';
+import { isLiteQueue, liteParts } from '../../state/topic/lite-names.ts';
+import type { Standstill, TopicLag } from './types.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'config' | 'consumers' | 'offsets' | 'peerClock' | 'pop' | 'store' | 'watch'
+  'clock' | 'config' | 'consumers' | 'lite' | 'offsets' | 'peerClock' | 'pop' | 'store' | 'watch'
 >;
 type Place = { readonly group: string; readonly topic: string; readonly queueId: number };
 type Found = Omit<Standstill, 'msgId'>;
@@ -25,6 +27,9 @@ const CRASH_LOOP_MS = 600_000;
 const SILENT_MS = 50_000;
 /** A consumer that has gone on for this long after a message has not merely fetched ahead. */
 const GONE_ON_MS = 20_000;
+/** Of a group's lite topics with messages out, this many of the oldest are examined, and this many are named. */
+const MAX_EXAMINED = 1000;
+const MAX_NAMED = 10;
 
 export async function standstillOf(context: Context, place: Place): Promise<Standstill | undefined> {
   const { group, queueId, topic } = place;
@@ -36,6 +41,28 @@ export async function standstillOf(context: Context, place: Place): Promise<Stan
   const read = async () => messagesOf(store, await selectLater(store, topic, queueId, found.offset, 1, 1));
   const [message] = (await watch.learn(read, { topic, queueId, offset: found.offset })) ?? [];
   return { ...found, msgId: message?.messageId };
+}
+
+export async function liteStandstills(
+  context: Context,
+  group: string,
+): Promise<NonNullable<TopicLag['stuckLiteTopics']>> {
+  const { clock, lite, offsets } = context;
+  const waiting: Array<{ queue: string; sinceMs: number }> = [];
+  const beforeMs = clock.monotonic() - REPEATED_MS;
+  await forEachInTurns(clock, offsets.topicsOf(group), (queue) => {
+    const flow = offsets.find(group, queue)?.flows?.get(0);
+    if (!flow?.isWaiting || flow.sinceMs > beforeMs || !isLiteQueue(queue)) return;
+    // The connection is a proxy's, and stays open when the client unsubscribes.
+    if (lite.subscriptions.subscribers(group, queue).length > 0) waiting.push({ queue, sinceMs: flow.sinceMs });
+  });
+  const found = [];
+  for (const { queue } of waiting.sort((a, b) => a.sinceMs - b.sinceMs).slice(0, MAX_EXAMINED)) {
+    const stuck = await standstillOf(context, { group, topic: queue, queueId: 0 });
+    if (stuck !== undefined) found.push({ liteTopic: liteParts(queue)?.lite ?? queue, stuck });
+    if (found.length === MAX_NAMED) break;
+  }
+  return found;
 }
 
 /** Returns for how long a client has sent no heartbeat, if that is too long. */
@@ -77,7 +104,7 @@ function heldByPop(context: Context, { group, queueId, topic }: Place): Found | 
 async function heldAtHead(context: Context, place: Place, flow: QueueFlow): Promise<Found | undefined> {
   const now = context.clock.monotonic();
   const client = memberAt(context, place.group, flow.holder?.remoteAddress);
-  const isHeld = flow.holder?.isOpen === true && hasMembers(context, place.group);
+  const isHeld = flow.holder?.isOpen === true && (isLiteQueue(place.topic) || hasMembers(context, place.group));
   const found = { offset: flow.head, ms: Math.round(now - flow.sinceMs), blocks: true, client: client?.clientId };
   if (found.ms < REPEATED_MS) return undefined;
   const heldMs = now - flow.heldSinceMs;

@@ -44,7 +44,10 @@ const NOT_THE_MESSAGE: readonly string[] = ['not-committed', 'unresponsive'];
 
 export const isReported = ({ isSilenced, isSystem }: GroupSnapshot): boolean => !isSystem && !isSilenced;
 
-export function stuckQueues({ queues }: TopicLag): QueueLag[] {
+type StuckQueue = Pick<QueueLag, 'queueId' | 'stuck'> & { readonly liteTopic?: string };
+
+function stuckQueues({ queues, stuckLiteTopics }: TopicLag): StuckQueue[] {
+  if (stuckLiteTopics !== undefined) return stuckLiteTopics.map((one) => ({ ...one, queueId: 0 }));
   return queues.filter(({ stuck }) => stuck !== undefined).sort((a, b) => b.stuck!.ms - a.stuck!.ms);
 }
 
@@ -55,19 +58,35 @@ export function consumersStuck(_: BrokerSnapshot, groups: readonly GroupSnapshot
       const [first, ...others] = stuckQueues(lag);
       // A group that acknowledges nothing has a finding that says so.
       if (first === undefined || (lag.failures?.isFailing && !first.stuck!.blocks)) return [];
-      const [{ queueId, stuck }, { topic }] = [first, lag];
+      const [{ liteTopic, queueId, stuck }, { topic }] = [first, lag];
       const { blocks, cause, client, ms, msgId, offset } = stuck!;
       const [why, remedy] = CAUSES[cause](stuck!);
       const message = `offset ${offset}${msgId === undefined ? '' : ` (message ${msgId})`}`;
-      const place = `queue ${queueId} of ${topic}${client === undefined ? '' : `, with client ${client}`}`;
-      const more = others.length === 0 ? '' : ` It is stuck in ${countOf(others.length, 'more queue')}, too.`;
-      const canMove = blocks && msgId !== undefined && !NOT_THE_MESSAGE.includes(cause);
+      const isLite = liteTopic !== undefined;
+      const queue = isLite ? `lite topic ${liteTopic}` : `queue ${queueId}`;
+      const place = `${queue} of ${topic}${client === undefined ? '' : `, with client ${client}`}`;
+      const rest = isLite
+        ? `at least ${countOf(others.length, 'more lite topic')}`
+        : countOf(others.length, 'more queue');
+      const more = others.length === 0 ? '' : ` It is stuck in ${rest}, too.`;
+      const canMove = blocks && !isLite && msgId !== undefined && !NOT_THE_MESSAGE.includes(cause);
       const move = ` To let the queue go on without it, run "gantry dead-letters move ${group} ${word(msgId)}".`;
       return [
         {
           id: 'consumer-stuck',
           severity: 'warning',
-          figures: { group, topic, queueId, offset, msgId, cause, ms, lag: lag.lag, queues: others.length + 1 },
+          figures: {
+            group,
+            topic,
+            queueId,
+            offset,
+            msgId,
+            cause,
+            ms,
+            lag: lag.lag,
+            queues: others.length + 1,
+            ...(isLite && { liteTopic }),
+          },
           text: `${group} has been stuck for ${durationText(ms)} at ${message} in ${place}: ${why}.${more}`,
           advice: `${remedy}${canMove ? move : ''}`,
         },

@@ -50,7 +50,7 @@ export interface BrokerSnapshot {
   readonly revive: ReadonlyArray<{ queueId: number; position: number; behind: number; behindMs: number }>;
   readonly replication: ReplicationState;
   readonly start: { clean: boolean; tookMs: number; scannedBytes: number; reason: string };
-  /** What the broker's parts have raised with `raiseFinding`. */
+  /** What the broker's parts have raised with `findings.raise`. */
   readonly standing: readonly StandingFinding[];
   /** The kinds of loss that have occurred since the start, or are not acknowledged. An older Gantry doesn't say. */
   readonly losses?: readonly LossState[];
@@ -261,6 +261,8 @@ export interface TopicLag extends Lag {
   readonly failures?: FailureState | undefined;
   /** True for the parent of lite topics, whose own queues the group does not read. */
   readonly isLite?: boolean;
+  /** The lite topics in which the group stands still, the longest first. It has at most ten, and is absent without any. */
+  readonly stuckLiteTopics?: ReadonlyArray<{ readonly liteTopic: string; readonly stuck: Standstill }>;
   /** True if the group reads this topic on other brokers, and has no position on this one. */
   readonly isUntouched?: boolean;
   /**

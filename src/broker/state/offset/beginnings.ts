@@ -12,6 +12,7 @@ import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type NameServers, otherBrokers, refused, topicRoute } from '../../base/name-servers.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
+import { isLiteQueue, liteParts } from '../topic/lite-names.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 import { isBroadcast } from './broadcast-names.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
@@ -79,6 +80,18 @@ export class Beginnings {
   }
 
   /**
+   * Notes that a group subscribes to lite topics. They count as queues of their parent. So a group that has an offset in one
+   * of them, and no recorded start, has always read the parent.
+   */
+  noteLiteReading(group: string, parent: string): void {
+    const { offsets } = this.#deps;
+    if (this.sinceMs(group, parent) !== undefined || !this.#hasBeginning(group, parent)) return;
+    const hasOffsets = [...offsets.topicsOf(group)].some((queue) => liteParts(queue)?.parent === parent);
+    if (hasOffsets) offsets.starts.began(group, parent, 0);
+    else this.noteReading(group, parent);
+  }
+
+  /**
    * Returns the offset of the first message in a queue that was stored after the group began to read the topic. The
    * result is undefined for a group that had not read the topic on any broker before this call.
    * @param isReading false if the request may come from a tool, whose query must not be recorded as the group's start
@@ -92,6 +105,10 @@ export class Beginnings {
       // name skips the old retries.
       const deletedMs = offsets.starts.deletedMs(group);
       sinceMs = deletedMs < 0 ? undefined : deletedMs;
+    } else if (isLiteQueue(topic)) {
+      const parent = liteParts(topic)?.parent ?? '';
+      await this.#asking.get(`${parent}@${group}`);
+      sinceMs = this.sinceMs(group, parent);
     } else if (this.#hasBeginning(group, topic)) {
       const isNewHere = this.sinceMs(group, topic) === undefined;
       if (isReading) this.noteReading(group, topic);

@@ -6,11 +6,11 @@
 //
 // Each meter charges the ration in advance, because the read may wait for the disk while other requests pass.
 
+import type { Caller } from '../../../auth/index.ts';
 import { type Clock, type Timer, viewOf } from '../../../common/index.ts';
 import { SysFlag } from '../../../message/index.ts';
 import { BUILT_IN_GROUP, isDeadLetterTopic, REPLAY_GROUP_PREFIX } from '../../../protocol/index.ts';
 import type { WaitingRequest } from '../../base/longpolling/waiting-request.ts';
-import type { ReadRequest } from '../../base/requests/read-request.ts';
 import type { Rights } from '../../base/rights.ts';
 import { FairMeter, type Turn } from './fair-meter.ts';
 import { LIMITED_MS } from './meter.ts';
@@ -24,8 +24,10 @@ const MAX_WAIT_MS = 10_000;
 const EARLY_MS = 50;
 const MIN_SWEPT = 1024;
 
-/** A pull or a pop. */
-export interface Reader extends WaitingRequest, Pick<ReadRequest, 'caller' | 'member'> {
+/** A request that reads messages. */
+export interface Reader extends WaitingRequest {
+  readonly caller: Caller | undefined;
+  readonly member: string;
   readonly group: string;
   /** It is set from the moment that the request may read until it has settled. */
   ration: Ration | undefined;

@@ -1,0 +1,121 @@
+// The path that pulls, pops, lite pops, peeks and notifications share. A rule that stands here holds for all of them, and
+// rules.test.ts checks that for each reading request of the table.
+//
+//   admit               `permits` and `accept` at the arrival, `readmits` after each wait, `admits` before each run
+//   choose the offset   `offsets`
+//   reserve memory      `ReadRequest.reserveRoom` and `awaitRoom`
+//   account             `count` and `awaitsCommit` for each queue, `ReadRequest.settle` for the answer
+//
+// A step that returns false has answered the request, or resumes it later. No step allocates for a read that it allows.
+
+import type { Clock } from '../../../common/index.ts';
+import { type Request, ResponseCode } from '../../../remoting/index.ts';
+import type { GetResult } from '../../../store/index.ts';
+import type { BrokerStats } from '../../base/broker-stats.ts';
+import type { Rights } from '../../base/rights.ts';
+import type { TrafficStats } from '../../base/traffic-stats.ts';
+import type { GroupOffsets } from '../../state/offset/consumer-offset-manager.ts';
+import type { Quotas } from '../../state/quota/quotas.ts';
+import { type OffsetDependencies, ReadOffsets } from './read-offsets.ts';
+import { type AskedRead, type PermissionDependencies, ReadPermissions, type ReadWay } from './read-permissions.ts';
+import type { ReadRequest } from './read-request.ts';
+
+export interface DeliveryDependencies extends OffsetDependencies, PermissionDependencies {
+  readonly clock: Clock;
+  readonly rights: Rights;
+  readonly quotas: Quotas;
+  readonly stats: BrokerStats;
+  readonly traffic: TrafficStats;
+}
+
+const MAX_CLIENT_ID_CHARS = 256;
+
+export class Delivery {
+  readonly permissions: ReadPermissions;
+  readonly offsets: ReadOffsets;
+  readonly #deps: DeliveryDependencies;
+
+  constructor(deps: DeliveryDependencies) {
+    this.#deps = deps;
+    this.permissions = new ReadPermissions(deps);
+    this.offsets = new ReadOffsets(deps);
+  }
+
+  // --- Admit
+
+  /** Checks the permissions of a request that has just arrived. */
+  permits(request: Request, way: ReadWay, asked: AskedRead): boolean {
+    const refusal = this.permissions.refusalOf(way, asked);
+    if (refusal === undefined) return true;
+    request.respond(refusal.code, refusal.remark, refusal.fields ?? way.noFields);
+    return false;
+  }
+
+  /** Notes who has asked, and takes over from the server the duty to answer. */
+  accept(request: Request, read: ReadRequest): void {
+    const { quotas, rights } = this.#deps;
+    read.caller = rights.callerOf(request);
+    if (quotas.deliveries.isOn)
+      read.proxiedClient = request.header.get('gantryClientId')?.slice(0, MAX_CLIENT_ID_CHARS);
+    request.takeOver();
+  }
+
+  /** Checks the permissions of a read that has waited, so that a group which was suspended meanwhile gets nothing more. */
+  readmits(read: ReadRequest): boolean {
+    if (!read.isWanted) {
+      read.settle();
+      read.forget();
+      return false;
+    }
+    const refusal = this.permissions.refusalAfterWait(read.way, read);
+    if (refusal !== undefined) read.refuse(refusal);
+    return refusal === undefined;
+  }
+
+  /** A pull takes these two steps one by one, because it commits its offset before it waits for a quota. */
+  admits(read: ReadRequest): boolean {
+    return this.hasRights(read) && this.isWithinQuota(read);
+  }
+
+  /** Refuses a read whose user has lost its rights since the guard has checked them. */
+  hasRights(read: ReadRequest): boolean {
+    if (read.caller === undefined) return true;
+    const remark = this.#deps.rights.refusalOfRead(read.caller, read.group, read.askedTopic, read.way.code);
+    if (remark === undefined) return true;
+    read.refuse({ code: ResponseCode.NO_PERMISSION, remark });
+    read.passOn();
+    return false;
+  }
+
+  /** Whether any delivery has a quota. */
+  get hasQuotas(): boolean {
+    return this.#deps.quotas.deliveries.isOn;
+  }
+
+  /** Returns false if the read waits for its turn. Otherwise it may read its `allowedMessages`. */
+  isWithinQuota(read: ReadRequest): boolean {
+    const { peerClock, quotas } = this.#deps;
+    return !this.hasQuotas || quotas.deliveries.admits(read, read.askedTopic, read.maxMessages, read.leftMs(peerClock));
+  }
+
+  // --- Account
+
+  /** Counts the messages that a group takes from one queue. A lite topic is counted under its parent, as `topic`. */
+  count(entry: GroupOffsets, result: GetResult, topic: string = entry.topic): void {
+    const { stats, traffic } = this.#deps;
+    const messages = result.count + result.batched;
+    entry.got ??= traffic.gets.of(traffic.groupKey(topic, entry.group));
+    entry.got.messages += messages;
+    entry.got.bytes += result.totalBytes;
+    entry.got.requests++;
+    stats.getMessages += messages;
+    if (result.suggestPullingFromSlave && !result.elsewhere?.isOlder) stats.readCold(entry.group, result.totalBytes);
+  }
+
+  /** Notes that the group's offset can't pass these messages until the reader is done. Diagnosis finds stuck groups by that. */
+  awaitsCommit(read: ReadRequest, entry: GroupOffsets, queueId: number, { count, queueOffsets }: GetResult): void {
+    const flow = entry.flowOf(queueId);
+    if (read.way.kind !== 'pull') flow.pulledTo = -1;
+    flow.delivered(queueOffsets[0]!, queueOffsets[count - 1]! + 1, read.channel, this.#deps.clock.monotonic());
+  }
+}

@@ -1,0 +1,105 @@
+// Chooses the offset at which a read begins in a queue. The first of these that exists counts:
+//
+//   an operator's reset ─► a limit, after the queue has lost its end ─► the reader's position ─► the group's beginning
+//
+// A pull brings its position, and has asked for its beginning before. For all other reads the broker keeps the position,
+// so they need no limit.
+
+import { isRetryTopic } from '../../../protocol/index.ts';
+import type { Channel } from '../../../remoting/index.ts';
+import type { MessageStore } from '../../../store/index.ts';
+import type { BrokerConfig } from '../../base/broker-config.ts';
+import { isYoungQueue } from '../../base/store-reads.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
+import type { Beginnings } from '../../state/offset/beginnings.ts';
+import type { OffsetLimits } from '../../state/offset/offset-limits.ts';
+
+export interface OffsetDependencies extends Pick<ConsumptionTables, 'offsets'> {
+  readonly config: BrokerConfig;
+  readonly store: MessageStore;
+  readonly beginnings: Beginnings;
+  readonly limits: OffsetLimits;
+  readonly pop: { nextOffset(topic: string, group: string, queueId: number): number };
+}
+
+export interface GroupQueue {
+  readonly group: string;
+  readonly topic: string;
+  readonly queueId: number;
+}
+
+/** `topic` is the queue in the store, which may be a light queue of `askedTopic`. */
+type Pulled = GroupQueue & { readonly askedTopic: string; readonly offset: number };
+
+/** What keeps track of the messages that pops have handed out from a queue. */
+export interface PoppedMessages {
+  /** Forgets them, and commits `offset`. */
+  restartAt(offset: number): void;
+}
+
+export class ReadOffsets {
+  readonly #deps: OffsetDependencies;
+
+  constructor(deps: OffsetDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Notes a pull at its arrival, before its offset is committed. */
+  notePull(channel: Channel, { askedTopic, group, offset, queueId, topic }: Pulled): void {
+    this.#deps.limits.noteReader(channel, group, topic, queueId, offset);
+    this.#deps.beginnings.noteReading(group, askedTopic);
+  }
+
+  /**
+   * Returns the offset to which a pull is moved, or -1 if its own counts.
+   * @param floor where the queue begins, if that is not at its first message, as in a static topic
+   */
+  ofPull(channel: Channel, pulled: Pulled, floor: number | undefined): number {
+    const { config, limits, offsets } = this.#deps;
+    // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
+    const reset = offsets.takeReset(pulled.group, pulled.askedTopic, pulled.queueId);
+    const limit = limits.atPull(channel, pulled, floor);
+    return config.useServerSideResetOffset && reset >= 0 ? reset : limit;
+  }
+
+  /** Carries out a reset, and returns where a pop begins. With -1 the group has no `position`, and needs its `beginning`. */
+  ofPop({ group, queueId, topic }: GroupQueue, position: number, popped: PoppedMessages): number {
+    const reset = this.#deps.offsets.takeReset(group, topic, queueId);
+    if (reset < 0) return position;
+    popped.restartAt(reset);
+    return reset;
+  }
+
+  /** Returns where a pop would begin that wants all messages. It changes nothing. */
+  ofLook(group: string, topic: string, queueId: number): number {
+    const { pop, store } = this.#deps;
+    return Math.max(pop.nextOffset(topic, group, queueId), store.minOffsetInQueue(topic, queueId));
+  }
+
+  /**
+   * Finds where a popping group begins in a queue in which it has no offset. If the group is new to the topic, the
+   * client's wish decides. But it may be the queue that is new, not the group. In that case the group must miss none of
+   * its messages (docs/design/delivery.md, "Where a group begins").
+   */
+  beginning(queue: GroupQueue, clientWantsAll: boolean): number | Promise<number> {
+    const { beginnings, offsets, store } = this.#deps;
+    const { group, queueId, topic } = queue;
+    const min = store.minOffsetInQueue(topic, queueId);
+    const max = store.maxOffsetInQueue(topic, queueId);
+    const wantsAll = isRetryTopic(topic) ? offsets.starts.deletedMs(group) < 0 : clientWantsAll;
+    // As in RocketMQ, a new group starts at the last message, not after it, so that it gets an offset.
+    if (!wantsAll && min !== max) return this.#searchBeginning(queue, min, Math.max(0, max - 1));
+    beginnings.noteReading(group, topic);
+    return min;
+  }
+
+  async #searchBeginning({ group, queueId, topic }: GroupQueue, min: number, last: number): Promise<number> {
+    const { beginnings, config, store } = this.#deps;
+    const first = (await beginnings.firstOffset(group, topic, queueId, true)) ?? last;
+    if (isRetryTopic(topic)) return Math.max(min, first);
+    const offset = Math.max(min, Math.min(first, last));
+    // As in RocketMQ, a new group starts at the first message if that is so recent that it is still in memory.
+    const mayBeYoung = offset > 0 && config.initPopOffsetByCheckMsgInMem && store.minOffsetInLog(topic, queueId) <= 0;
+    return mayBeYoung && (await isYoungQueue(store, topic, queueId)) ? 0 : offset;
+  }
+}
