@@ -426,9 +426,9 @@ test('a suspended retry that a master with a later clock has stored is not taken
 
 test('the pops of a group are a loss if the group is missing, but not if an operator has deleted it', async () => {
   const w = await tenMessages(new ReviveWorld());
-  const { logger, offsets } = w.broker.context;
+  const { findings, offsets } = w.broker.context;
   const events: NewEvent[] = [];
-  Object.assign(logger, { findings: { record: (event: NewEvent) => events.push(event), clear() {} } });
+  findings.sendEventsTo((event) => events.push(event));
   await w.pop([0], { group: 'Missing' });
   await w.pop([1], { group: 'Deleted' });
   await w.pass(10);
