@@ -8,7 +8,7 @@ import type { ClientChannelInfo } from '../../state/client/consumer-group-info.t
 import { MIN_REPEATS } from '../../state/progress/failing-groups.ts';
 import type { QueueFlow } from '../../state/progress/queue-flow.ts';
 import { isLiteQueue, liteParts } from '../../state/topic/lite-names.ts';
-import type { Standstill, TopicLag } from './types.ts';
+import type { LiteStandstill, Standstill } from './types.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -43,10 +43,7 @@ export async function standstillOf(context: Context, place: Place): Promise<Stan
   return { ...found, msgId: message?.messageId };
 }
 
-export async function liteStandstills(
-  context: Context,
-  group: string,
-): Promise<NonNullable<TopicLag['stuckLiteTopics']>> {
+export async function liteStandstills(context: Context, group: string): Promise<LiteStandstill[]> {
   const { clock, lite, offsets } = context;
   const waiting: Array<{ queue: string; sinceMs: number }> = [];
   const beforeMs = clock.monotonic() - REPEATED_MS;
@@ -56,7 +53,7 @@ export async function liteStandstills(
     // The connection is a proxy's, and stays open when the client unsubscribes.
     if (lite.subscriptions.subscribers(group, queue).length > 0) waiting.push({ queue, sinceMs: flow.sinceMs });
   });
-  const found = [];
+  const found: LiteStandstill[] = [];
   for (const { queue } of waiting.sort((a, b) => a.sinceMs - b.sinceMs).slice(0, MAX_EXAMINED)) {
     const stuck = await standstillOf(context, { group, topic: queue, queueId: 0 });
     if (stuck !== undefined) found.push({ liteTopic: liteParts(queue)?.lite ?? queue, stuck });

@@ -246,6 +246,11 @@ export interface Standstill {
   readonly times?: number;
 }
 
+export interface LiteStandstill {
+  readonly liteTopic: string;
+  readonly stuck: Standstill;
+}
+
 export interface TopicLag extends Lag {
   readonly topic: string;
   readonly isRetry: boolean;
@@ -261,8 +266,8 @@ export interface TopicLag extends Lag {
   readonly failures?: FailureState | undefined;
   /** True for the parent of lite topics, whose own queues the group does not read. */
   readonly isLite?: boolean;
-  /** The lite topics in which the group stands still, the longest first. It has at most ten, and is absent without any. */
-  readonly stuckLiteTopics?: ReadonlyArray<{ readonly liteTopic: string; readonly stuck: Standstill }>;
+  /** @internal At most ten lite topics in which the group stands still, the longest first. It is absent without any. */
+  readonly stuckLiteTopics?: readonly LiteStandstill[];
   /** True if the group reads this topic on other brokers, and has no position on this one. */
   readonly isUntouched?: boolean;
   /**

@@ -7,6 +7,7 @@ import {
   CollectingLogger,
   FakeClock,
   GantryError,
+  onlyLogging,
   Rounds,
   StandingFindings,
   systemClock,
@@ -362,7 +363,7 @@ test('a copy that stays behind is a finding until it is current again', () => {
 test('a master or controller that is away gets a warning only when that has lasted', async () => {
   const [clock, logger] = [new FakeClock(), new CollectingLogger()];
   const away = new GantryError('REMOTING_CONNECT', 'nobody listens');
-  const deps = { config: { gantrySlaveSyncInterval: 3000 }, logger, peerClock: clock };
+  const deps = { config: { gantrySlaveSyncInterval: 3000 }, ...onlyLogging(logger), peerClock: clock };
   const status = new CopyStatus(deps as unknown as ConstructorParameters<typeof CopyStatus>[0], 'm:1', ['topics']);
   const work = () => Promise.reject(away);
   const rounds = new Rounds({ clock, logger, failure: 'no role', quietMs: 5000, work, pauseMs: () => HOUR_MS });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FakeClock, type JsonObject, silentLogger } from '../../../../common/index.ts';
+import { FakeClock, type JsonObject, onlyLogging, silentLogger } from '../../../../common/index.ts';
 import { type SettingDependencies, SettingKind } from './setting-kind.ts';
 
 const KEY = 'timerMaxDelaySec';
@@ -25,7 +25,12 @@ function start(saved: Map<string, JsonObject>, copyId: string | undefined, inFil
     persistIfChanged() {},
     adoptEntry: saved.set.bind(saved),
   };
-  const around = { clock: new FakeClock(), logger: silentLogger, isMaster: () => true, hasReplicas: () => true };
+  const around = {
+    clock: new FakeClock(),
+    ...onlyLogging(silentLogger),
+    isMaster: () => true,
+    hasReplicas: () => true,
+  };
   new SettingKind({ ...around, settings, table, copyId: () => copyId } as unknown as SettingDependencies).restore();
   for (const change of changes) set(change);
   return value;
@@ -58,7 +63,12 @@ test('a former master saves an adopted value that a failed request has already p
   };
   const saved = new Map<string, JsonObject>();
   const table = { entry: saved.get.bind(saved), persistIfChanged() {}, adoptEntry: saved.set.bind(saved) };
-  const around = { clock: new FakeClock(), logger: silentLogger, isMaster: () => true, hasReplicas: () => true };
+  const around = {
+    clock: new FakeClock(),
+    ...onlyLogging(silentLogger),
+    isMaster: () => true,
+    hasReplicas: () => true,
+  };
   const kind = new SettingKind({ ...around, settings, table } as unknown as SettingDependencies);
   listener(KEY, '2');
   values.inForce = '2';
