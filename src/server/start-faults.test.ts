@@ -107,7 +107,7 @@ async function fails(
   assert.equal(ended.stdout, '', 'it prints nothing on stdout');
   assert.equal(ended.code, exitCode, ended.stderr);
   // A start that takes longer than a second, as on a busy machine, logs what it does before it fails.
-  const said = ended.stderr.replace(/^\[[\d:. -]+\] .*\n/gm, '');
+  const said = ended.stderr.replace(/^\[[\d:.T+-]+\] .*\n/gm, '');
   assert.match(said, /^gantry: [^\n]+\n$/, `exactly one line: ${ended.stderr}`);
   for (const culprit of culprits) assert.match(ended.stderr, culprit);
   assert.equal(treeHash(where.folder, except), before, 'the store and the configuration are as they were');

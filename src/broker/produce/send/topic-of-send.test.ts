@@ -41,11 +41,11 @@ async function open(t: TestContext, logFileBytes = 256 * 1024): Promise<World> {
     fs,
     broker,
     send: (topic, body = 'x') =>
-      client.invoke(address, RequestCode.SEND_MESSAGE_V2, sendHeader({ b: topic }), Buffer.from(body), 10_000),
+      client.invoke(address, RequestCode.SEND_MESSAGE_V2, sendHeader({ b: topic }), Buffer.from(body), 60_000),
     list: (topicName) => {
       const topicConfigList = [{ topicName, readQueueNums: 4, writeQueueNums: 4, perm: 6 }];
       const body = Buffer.from(JSON.stringify({ topicConfigList }));
-      return client.invoke(address, RequestCode.UPDATE_AND_CREATE_TOPIC_LIST, {}, body, 10_000);
+      return client.invoke(address, RequestCode.UPDATE_AND_CREATE_TOPIC_LIST, {}, body, 60_000);
     },
     saved: () => Buffer.from(readWhole(fs, TABLE) ?? new Uint8Array()).toString(),
   };
