@@ -46,9 +46,7 @@ async function run(files: string[]): Promise<number> {
     console.error(`no test file matches ${words.join(' ') || 'the change'}`);
     return 2;
   }
-  // The list has the slowest first, so that no core is idle at the end.
-  const ordered = new Set([...long.filter((path) => files.includes(path)), ...files]);
-  return await runTests([...ordered].map(builtOf), words.length > 0);
+  return await runTests(files.map(builtOf), words.length > 0);
 }
 
 function runAfterChanges(): void {
