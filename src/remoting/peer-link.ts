@@ -14,7 +14,7 @@ import { durationText, getOrCreate, type Timer } from '../common/index.ts';
 import type { SocketChannel } from './channel.ts';
 import { PROBE_MS, type SilenceListener } from './link-watch.ts';
 import { type Dialer, type Open, openConnection } from './open-connection.ts';
-import { isRepeatable, isRepeatableAfterOutage, type Sequence } from './request-traits.ts';
+import { isRepeatable, isRepeatableOnce, type Sequence } from './request-traits.ts';
 import { SuccessorSearch } from './successor-search.ts';
 
 /** On a slow link each successor falls silent in its turn. No more are opened while this many are still finishing. */
@@ -159,7 +159,7 @@ export class PeerLink {
       refused: () => channel.giveUp('it is silent, and a new connection is refused (ECONNREFUSED)'),
       unreachable: () => {
         requests.isUnreachable = true;
-        requests.pending.withdraw(isRepeatableAfterOutage);
+        requests.pending.withdraw(isRepeatableOnce);
       },
     });
     this.#search.advance(ms);
@@ -213,7 +213,7 @@ export class PeerLink {
       listener(successor, () => replaced.holds--);
     }
     this.#greeting = successor.requests.probe(probeCode);
-    requests.pending.withdraw(old.isUnreachable ? isRepeatableAfterOutage : isRepeatable);
+    requests.pending.withdraw(old.isUnreachable || this.#replaced.size === 1 ? isRepeatableOnce : isRepeatable);
   }
 
   #closed(channel: SocketChannel): void {

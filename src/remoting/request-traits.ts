@@ -40,9 +40,9 @@ export function isRepeatable(code: number): boolean {
 }
 
 /**
- * Works like `isRepeatable`, after the server was unreachable. A registration is idempotent too, but may be long. On a
- * link that is merely slow, each repetition would be replaced in its turn.
+ * Works like `isRepeatable`, for the first of several replacements in a row. A registration is idempotent too, but may be
+ * long. On a link that is merely slow, each further repetition would be replaced in its turn.
  */
-export function isRepeatableAfterOutage(code: number): boolean {
+export function isRepeatableOnce(code: number): boolean {
   return isRepeatable(code) || code === RequestCode.REGISTER_BROKER;
 }

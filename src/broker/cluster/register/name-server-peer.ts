@@ -289,8 +289,8 @@ export class NameServerPeer {
   }
 
   /**
-   * Heartbeats take the new connection at once. If a registration is under way, the next one waits for its period: the
-   * silence may be its transfer over a slow link, and each further one would then cause another replacement.
+   * Heartbeats take the new connection at once. A registration that is under way is repeated there, or ends on the old
+   * one. None is added to it: the silence may be its transfer over a slow link, and each would cause another replacement.
    */
   #replaced(old: Channel, successor: Channel, release: () => void): void {
     if (this.#channel !== old) return release();
@@ -300,7 +300,7 @@ export class NameServerPeer {
       this.#releases.delete(old);
       void this.registerWhole(true);
     });
-    if (this.#running === undefined || old.isUnreachable) void this.registerWhole(false);
+    if (this.#running === undefined) void this.registerWhole(false);
   }
 
   #releaseReplaced(): void {
