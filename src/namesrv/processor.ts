@@ -16,6 +16,8 @@ import {
   RequestCode,
   ResponseCode,
   refuseBody,
+  requestName,
+  requestRow,
   toJsonBytes,
 } from '../remoting/index.ts';
 import type { MinBrokerChange } from './broker-group.ts';
@@ -36,13 +38,6 @@ const BODY_LIMIT = 1024 * 1024;
 const REGISTER_BODY_LIMIT = 16 * BODY_LIMIT;
 
 const MAX_ELECTORS = 32;
-
-/** Maps codes to names, for the requests of RocketMQ's controller, which may run inside its name server. */
-const CONTROLLER_REQUESTS: ReadonlyMap<number, string> = new Map(
-  Object.entries(RequestCode)
-    .filter(([name]) => name.includes('CONTROLLER') || name === 'CLEAN_BROKER_DATA')
-    .map(([name, code]) => [code, name]),
-);
 
 type Responding = Pick<Request, 'respond'>;
 
@@ -401,7 +396,7 @@ export class NamesrvProcessor {
       case RequestCode.GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST:
         return enableTopicList ? succeed(request, this.#routes.unitTopics('unitSubOnly')) : disabled(request);
       default: {
-        const name = CONTROLLER_REQUESTS.get(request.code);
+        const name = requestRow(request.code).isForController && requestName(request.code);
         const remark =
           name === undefined
             ? ` request type ${request.code} not supported`

@@ -67,8 +67,8 @@ export {
   requestCodes,
   requestName,
   requestRow,
+  sequenceOf,
 } from './request-table.ts';
-export { sequenceOf } from './request-traits.ts';
 export * from './route.ts';
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';
 export { GROUP_PAGES, type PagedTable, ServerRequests, TOPIC_PAGES } from './server-requests.ts';

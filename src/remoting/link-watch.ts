@@ -6,6 +6,7 @@
 
 import type { Clock, Timer } from '../common/index.ts';
 import { RequestCode } from './codes.ts';
+import { requestRow } from './request-table.ts';
 import type { ExtFields } from './types.ts';
 
 /** A connection is probed when nothing has arrived for this long after a write. The probe has as long for its answer. */
@@ -26,9 +27,7 @@ export function isProbeCode(code: number): boolean {
  * kind of server that has got `lastCode`. So RocketMQ's servers and older releases log no error for each probe.
  */
 function probeCodeAfter(lastCode: number): number {
-  const isForController =
-    lastCode === RequestCode.BROKER_HEARTBEAT ||
-    (lastCode >= RequestCode.CONTROLLER_ALTER_SYNC_STATE_SET && lastCode <= RequestCode.CONTROLLER_APPLY_BROKER_ID);
+  const isForController = lastCode === RequestCode.BROKER_HEARTBEAT || requestRow(lastCode).isForController;
   return isForController ? RequestCode.CONTROLLER_GET_METADATA_INFO : RequestCode.GANTRY_IS_RELAYING;
 }
 

@@ -6,7 +6,7 @@ import { FLAG_ONEWAY, SerializeType } from './codes.ts';
 import type { ConnectionHub } from './connection-hub.ts';
 import { LinkWatch, PROBE_FIELDS, type SilenceListener } from './link-watch.ts';
 import { PendingCalls } from './pending-calls.ts';
-import { type Sequence, sequenceOf } from './request-traits.ts';
+import { type Sequence, sequenceOf } from './request-table.ts';
 import { type Credentials, signedFields } from './signing.ts';
 import type { Channel, ExtFields, ReplacedListener, ResponseCallback } from './types.ts';
 

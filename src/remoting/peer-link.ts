@@ -7,20 +7,22 @@
 //                                 gets no response      new requests try to connect, and the open ones keep waiting
 //                                 opens, but is silent  the peer is slow or paused, and nothing changes
 //
-// request-traits.ts says which requests move to the new connection, and which must not overtake those on the old one.
+// request-table.ts says which requests move to the new connection, and which must not overtake those on the old one.
 
 import type { Socket } from 'node:net';
 import { durationText, getOrCreate, type Timer } from '../common/index.ts';
 import type { SocketChannel } from './channel.ts';
 import { PROBE_MS, type SilenceListener } from './link-watch.ts';
 import { type Dialer, type Open, openConnection } from './open-connection.ts';
-import { isRepeatable, isRepeatableOnce, type Sequence } from './request-traits.ts';
+import { requestRow, type Sequence } from './request-table.ts';
 import { SuccessorSearch } from './successor-search.ts';
 
 /** On a slow link each successor falls silent in its turn. No more are opened while this many are still finishing. */
 const MAX_REPLACED = 3;
 /** Replaced connections, and the requests that wait for them, are checked this often. */
 const LOOK_MS = 50;
+/** DLedger has codes of its own, which are not in the table of requests. */
+const DLEDGER_HEART_BEAT = 51_002;
 
 export interface PeerLinkOptions {
   readonly dialer: Dialer;
@@ -251,4 +253,12 @@ export class PeerLink {
   #isBlocked(sequence: Sequence): boolean {
     return [...this.#replaced.keys()].some((channel) => channel.isOpen && channel.requests.isUnderWay(sequence));
   }
+}
+
+function isRepeatable(code: number): boolean {
+  return requestRow(code).repeats === 'always' || code === DLEDGER_HEART_BEAT;
+}
+
+function isRepeatableOnce(code: number): boolean {
+  return isRepeatable(code) || requestRow(code).repeats === 'once';
 }

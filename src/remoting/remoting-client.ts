@@ -19,7 +19,7 @@ import { PROBE_FIELDS, type SilenceListener } from './link-watch.ts';
 import { type Dialer, isRefused, openConnection, systemCodeOf } from './open-connection.ts';
 import { PeerLink } from './peer-link.ts';
 import { WithdrawnError } from './pending-calls.ts';
-import { type Sequence, sequenceOf } from './request-traits.ts';
+import { type Sequence, sequenceOf } from './request-table.ts';
 import type { Credentials } from './signing.ts';
 import type { SocketTuner } from './socket-buffers.ts';
 import type { SocksProxy } from './socks.ts';

@@ -46,6 +46,9 @@ export interface Journaling {
   readonly hasOwnEvent?: true;
 }
 
+/** Requests of one sequence must reach the server in the order in which they were made. */
+export type Sequence = 'sends' | 'locks' | 'offsets';
+
 export interface RequestRow {
   readonly kind: RequestKind;
   /** The rule by which a broker that is not an online master refuses it (role-guard.ts). */
@@ -66,6 +69,14 @@ export interface RequestRow {
   readonly hasShortHeader?: true;
   /** Its answer may exceed a frame of RocketMQ, because only Gantry asks for such an answer. */
   readonly hasLongAnswer?: true;
+  /** It must not overtake requests of this sequence on a connection that was replaced (peer-link.ts). */
+  readonly sequence?: Sequence;
+  /**
+   * It is idempotent, and is sent again if its connection is replaced. One that may be long is repeated only once, since
+   * on a slow link each repetition would be replaced in its turn.
+   */
+  readonly repeats?: 'always' | 'once';
+  readonly isForController?: true;
 }
 
 const MIB = 1024 * 1024;
@@ -91,13 +102,14 @@ const OWN_EVENT = { hasOwnEvent: true } as const;
 const CLIENT = plain('client');
 /** It stores a message, or reads or changes the progress of a group. */
 const AT_MASTER: RequestRow = { ...CLIENT, isRelayed: true, proxy: 'to-broker' };
-const SEND: RequestRow = { ...AT_MASTER, kind: 'send', role: 'send', maxBodyBytes: ANY_BODY };
+const SEND: RequestRow = { ...AT_MASTER, kind: 'send', role: 'send', maxBodyBytes: ANY_BODY, sequence: 'sends' };
 const PULL: RequestRow = {
   ...AT_MASTER,
   kind: 'pull',
   role: 'pull',
   maxBodyBytes: ANY_BODY,
   waitField: 'suspendTimeoutMillis',
+  repeats: 'always',
 };
 const POP: RequestRow = { ...AT_MASTER, kind: 'pop', role: 'pop', maxBodyBytes: ANY_BODY, waitField: 'pollTime' };
 const ACTION = plain('action');
@@ -125,15 +137,15 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   POP_MESSAGE: POP,
   POP_LITE_MESSAGE: { ...POP, proxy: 'no' },
   PEEK_MESSAGE: { ...CLIENT, kind: 'look' },
-  NOTIFICATION: { ...CLIENT, kind: 'look', isRelayed: true, waitField: 'pollTime' },
+  NOTIFICATION: { ...CLIENT, kind: 'look', isRelayed: true, waitField: 'pollTime', repeats: 'always' },
   ACK_MESSAGE: { ...AT_MASTER, role: 'pop', maxBodyBytes: ANY_BODY },
   CHANGE_MESSAGE_INVISIBLETIME: { ...AT_MASTER, role: 'pop', maxBodyBytes: ANY_BODY },
   BATCH_ACK_MESSAGE: { ...AT_MASTER, role: 'pop', proxy: 'no' },
   CONSUMER_SEND_MSG_BACK: { ...AT_MASTER, role: 'send' },
   QUERY_CONSUMER_OFFSET: AT_MASTER,
-  UPDATE_CONSUMER_OFFSET: AT_MASTER,
-  LOCK_BATCH_MQ: { ...AT_MASTER, proxy: 'own' },
-  UNLOCK_BATCH_MQ: { ...AT_MASTER, proxy: 'own' },
+  UPDATE_CONSUMER_OFFSET: { ...AT_MASTER, sequence: 'offsets' },
+  LOCK_BATCH_MQ: { ...AT_MASTER, proxy: 'own', sequence: 'locks' },
+  UNLOCK_BATCH_MQ: { ...AT_MASTER, proxy: 'own', sequence: 'locks' },
   GET_MAX_OFFSET: { ...CLIENT, proxy: 'to-broker' },
   GET_MIN_OFFSET: { ...CLIENT, proxy: 'to-broker' },
   SEARCH_OFFSET_BY_TIMESTAMP: { ...CLIENT, proxy: 'to-broker' },
@@ -250,7 +262,7 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   NOTIFY_MIN_BROKER_ID_CHANGE: PEER,
   EXCHANGE_BROKER_HA_INFO: PEER,
   NOTIFY_BROKER_ROLE_CHANGED: { ...PEER, maxBodyBytes: 64 * 1024 },
-  GANTRY_GET_STATE_CHANGES: { ...PEER, hasLongAnswer: true },
+  GANTRY_GET_STATE_CHANGES: { ...PEER, hasLongAnswer: true, repeats: 'always' },
   GANTRY_GET_LOG_TAIL: { ...PEER, hasLongAnswer: true },
   GANTRY_GET_LOG_RANGE: { ...PEER, hasLongAnswer: true },
   GANTRY_GET_COMPACTED: { ...PEER, hasLongAnswer: true },
@@ -266,7 +278,7 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   PUSH_REPLY_MESSAGE_TO_CLIENT: { ...CALLBACK, proxy: 'no' },
 
   // Name servers and controllers
-  GET_ROUTEINFO_BY_TOPIC: { ...LOOKUP, proxy: 'own' },
+  GET_ROUTEINFO_BY_TOPIC: { ...LOOKUP, proxy: 'own', repeats: 'always' },
   GET_BROKER_CLUSTER_INFO: LOOKUP,
   GET_BROKER_MEMBER_GROUP: LOOKUP,
   GET_KV_CONFIG: LOOKUP,
@@ -278,14 +290,14 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   GET_UNIT_TOPIC_LIST: LOOKUP,
   GET_HAS_UNIT_SUB_TOPIC_LIST: LOOKUP,
   GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST: LOOKUP,
-  CONTROLLER_GET_METADATA_INFO: LOOKUP,
-  CONTROLLER_GET_REPLICA_INFO: LOOKUP,
-  CONTROLLER_GET_SYNC_STATE_DATA: LOOKUP,
-  GET_CONTROLLER_CONFIG: LOOKUP,
-  REGISTER_BROKER: { ...REGISTRY, maxBodyBytes: ANY_BODY },
+  CONTROLLER_GET_METADATA_INFO: { ...LOOKUP, repeats: 'always', isForController: true },
+  CONTROLLER_GET_REPLICA_INFO: { ...LOOKUP, repeats: 'always', isForController: true },
+  CONTROLLER_GET_SYNC_STATE_DATA: { ...LOOKUP, isForController: true },
+  GET_CONTROLLER_CONFIG: { ...LOOKUP, isForController: true },
+  REGISTER_BROKER: { ...REGISTRY, maxBodyBytes: ANY_BODY, repeats: 'once' },
   UNREGISTER_BROKER: REGISTRY,
   BROKER_HEARTBEAT: REGISTRY,
-  QUERY_DATA_VERSION: REGISTRY,
+  QUERY_DATA_VERSION: { ...REGISTRY, repeats: 'always' },
   PUT_KV_CONFIG: REGISTRY,
   DELETE_KV_CONFIG: REGISTRY,
   WIPE_WRITE_PERM_OF_BROKER: REGISTRY,
@@ -293,13 +305,13 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   DELETE_TOPIC_IN_NAMESRV: REGISTRY,
   REGISTER_TOPIC_IN_NAMESRV: REGISTRY,
   UPDATE_NAMESRV_CONFIG: REGISTRY,
-  CONTROLLER_ALTER_SYNC_STATE_SET: REGISTRY,
-  CONTROLLER_ELECT_MASTER: REGISTRY,
-  CONTROLLER_REGISTER_BROKER: REGISTRY,
-  CONTROLLER_GET_NEXT_BROKER_ID: REGISTRY,
-  CONTROLLER_APPLY_BROKER_ID: REGISTRY,
-  UPDATE_CONTROLLER_CONFIG: REGISTRY,
-  CLEAN_BROKER_DATA: REGISTRY,
+  CONTROLLER_ALTER_SYNC_STATE_SET: { ...REGISTRY, isForController: true },
+  CONTROLLER_ELECT_MASTER: { ...REGISTRY, isForController: true },
+  CONTROLLER_REGISTER_BROKER: { ...REGISTRY, isForController: true },
+  CONTROLLER_GET_NEXT_BROKER_ID: { ...REGISTRY, isForController: true },
+  CONTROLLER_APPLY_BROKER_ID: { ...REGISTRY, isForController: true },
+  UPDATE_CONTROLLER_CONFIG: { ...REGISTRY, isForController: true },
+  CLEAN_BROKER_DATA: { ...REGISTRY, isForController: true },
   GANTRY_SUPER_USERS: REGISTRY,
 
   // Codes of RocketMQ that no server of Gantry handles
@@ -327,6 +339,10 @@ const ROWS = new Map(Array.from(NAMES, ([code, name]) => [code, REQUESTS[name]])
 /** A code that a peer has made up has the kind `unknown`. */
 export function requestRow(code: number): RequestRow {
   return ROWS.get(code) ?? UNKNOWN;
+}
+
+export function sequenceOf(code: number): Sequence | undefined {
+  return requestRow(code).sequence;
 }
 
 export function requestName(code: number): RequestName | undefined {
