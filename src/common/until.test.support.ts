@@ -8,7 +8,10 @@ export interface UntilOptions {
   what?: string | (() => string);
   /** Real time after which the wait fails. It is generous, since it only ends a test that has failed already. */
   limitMs?: number | undefined;
-  /** Real time between two checks. By default it grows from one turn of the event loop; with `step` it stays at that. */
+  /**
+   * Real time between two checks, which by default grows with the wait. 0 is one turn of the event loop, for a
+   * condition that moves a fake clock itself. That is also the default with `step`.
+   */
   everyMs?: number;
   /** Runs between two checks, for example to move a fake clock. */
   step?: () => unknown;
@@ -29,7 +32,7 @@ export async function until<T>(
   condition: () => Answer<T> | Promise<Answer<T>>,
   options: UntilOptions = {},
 ): Promise<T> {
-  const { what = String(condition), limitMs = 90_000, everyMs, step } = options;
+  const { what = String(condition), limitMs = 90_000, step, everyMs = step && 0 } = options;
   const start = performance.now();
   for (let turns = 0; ; ) {
     const answer = condition();
@@ -41,7 +44,7 @@ export async function until<T>(
     }
     step?.();
     turns += answer instanceof Promise ? REQUEST_TURNS : 1;
-    if (everyMs === undefined && (step !== undefined || turns < EAGER_TURNS)) await turn();
+    if (everyMs === 0 || (everyMs === undefined && turns < EAGER_TURNS)) await turn();
     else await delay(everyMs ?? Math.min(MAX_PAUSE_MS, Math.ceil(PAUSE_SHARE * waitedMs)));
   }
 }

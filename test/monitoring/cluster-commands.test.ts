@@ -114,7 +114,7 @@ test('replicas are listed, elected and forgotten through the controller', async 
   assert.equal((await gantry.json(`replicas elect -b b 2 ${at}`)).masterEpoch, 2);
   assert.equal(await world.master(controller), '2@2');
   assert.match(await gantry.run(`replicas delete b 3 ${at}`, 1), /still alive/);
-  await third.client.close();
+  await third.exit();
   await gantry.run(`replicas delete -b b 3 ${at}`);
   assert.match(await gantry.run(`replicas delete b 3 ${at}`, 1), /has no replica 3, only 1, 2/);
   assert.match(await gantry.run(`controllers ${at}`), /^\S+ +n0 +\S+ +leader$/m);

@@ -12,7 +12,8 @@ type Finding = Record<'advice' | 'id' | 'runbook' | 'severity' | 'text', string>
 /** Stands for the exit codes 0 and 1, where that depends on what else the machine or the cluster has to report. */
 export const ANY = -1;
 
-const LOOKING = { everyMs: 500, limitMs: 30_000 };
+/** If the machine's own disk is slow for a moment, `doctor` reports that for a minute. The limit outlasts it. */
+const LOOKING = { everyMs: 500, limitMs: 120_000 };
 const SMALL_STORE = 'mappedFileSizeCommitLog=1048576\nmaxMessageSize=65536\nmaxHashSlotNum=100\nmaxIndexNum=1000\n';
 const OWN_PORTS = '--host 127.0.0.1 --port 0 --namesrv-port 0 --proxy-port 0 --no-dashboard';
 

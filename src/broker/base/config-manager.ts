@@ -43,8 +43,11 @@ import { ChangeFile, type ChangingTable, markOf } from './change-file.ts';
 import { asIoError, type Save, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
 
 export interface ConfigDependencies extends DiskDependencies {
+  /** @internal */
   readonly findings: Findings;
+  /** @internal */
   readonly failStop: FailStop;
+  /** @internal */
   readonly recordEvent: RecordEvent;
   /** This is `<storePathRootDir>/config`. It is created if it is missing. */
   readonly folder: string;

@@ -80,6 +80,7 @@ export class ClientInstance {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** @internal */
   readonly failStop: FailStop;
   /** Logs warnings that would otherwise repeat every second. */
   readonly repeated: RepeatedLog;

@@ -142,7 +142,9 @@ export function clientOptionsIn(options: ClientOptions): ClientOptions {
 type Converted = keyof SecurityOptions | keyof Zone | 'namesrvAddr' | 'instanceName' | 'network';
 
 export interface ClientSettings extends ClientSecurity, Zone, Required<Omit<ClientOptions, Converted>> {
+  /** @internal */
   readonly findings: Findings;
+  /** @internal */
   readonly failStop: FailStop;
   /** The entries of `namesrvAddr`. Some may still have to be looked up. */
   namesrvAddrs: string[];

@@ -58,10 +58,13 @@ class Reading {
     void asking.then((arrived) => {
       answer = arrived;
     });
-    await until(async () => {
-      await this.world.pass(20);
-      return answer !== undefined;
-    });
+    await until(
+      async () => {
+        await this.world.pass(20);
+        return answer !== undefined;
+      },
+      { everyMs: 0 },
+    );
     return answer!;
   }
 

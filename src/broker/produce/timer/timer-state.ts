@@ -7,6 +7,7 @@ import {
   type Logger,
   pause,
   type RecordEvent,
+  type Reporters,
   recordDiscarded,
   SeldomWarning,
 } from '../../../common/index.ts';
@@ -14,7 +15,6 @@ import type { StoredMessage } from '../../../message/index.ts';
 import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { BrokerStats } from '../../base/broker-stats.ts';
-import type { ConfigDependencies } from '../../base/config-manager.ts';
 import type { OwnLog } from '../../base/own-log.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
 import { Timeline } from './timeline.ts';
@@ -76,7 +76,7 @@ export class TimerState {
   writeMs: number;
 
   constructor(
-    { clock, logger, findings, failStop, recordEvent }: ConfigDependencies,
+    { clock, logger, findings, failStop, recordEvent }: Reporters & { readonly clock: Clock },
     { config, stats, store, storeHost }: TimerDependencies,
     { metrics, figures, log }: { metrics: TimerMetrics; figures: TimerFigures; log: OwnLog },
     recovered: RecoveredTimer,
