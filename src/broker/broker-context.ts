@@ -249,7 +249,13 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const arrivals = new Arrivals(store);
   const failing = new FailingGroups(shared);
   const pop = new PopState({ ...shared, failing, fs, timer, arrivals, orders });
-  const revive = new PopReviveService({ ...shared, timer, checkPoints: pop.revive, queues: pop.queues });
+  const revive = new PopReviveService({
+    ...shared,
+    timer,
+    checkPoints: pop.revive,
+    queues: pop.queues,
+    leases: pop.leases,
+  });
   for (const floor of [schedule, transactions, timer, revive]) store.retention.addFloor(floor, true);
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const broadcasts = new BroadcastOffsetManager(config, clock, consumers, offsets);

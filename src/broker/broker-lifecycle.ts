@@ -124,7 +124,7 @@ export class BrokerLifecycle {
 
   startServices(): void {
     const { clock, config, filters, limits, orders, schedule, state } = this.#parts.context;
-    const savedElsewhere: ConfigManager[] = [filters, orders, schedule.offsets];
+    const savedElsewhere: ConfigManager[] = [filters, orders, orders.byKey, schedule.offsets];
     const tables = state.tables.filter((table) => !savedElsewhere.includes(table));
     for (const service of this.#services) service.start();
     this.#timers.push(
@@ -132,7 +132,8 @@ export class BrokerLifecycle {
         limits.tidy();
         // Only the consumer offsets depend on this timer. The other tables are saved when they change, and are listed
         // here so that a failed save is repeated.
-        void saveInTurn(tables);
+        // Open keys come first, because they are dropped if they are ahead of their group's offset.
+        void saveInTurn([orders.byKey, ...tables]);
       }),
       clock.every(FILTER_PERIOD_MS, () => {
         for (const table of [filters, orders]) table.clean();

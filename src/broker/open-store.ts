@@ -99,6 +99,6 @@ function checkTables(deps: ConfigDependencies, config: BrokerConfig, enableLmq: 
   const mappings = new TopicQueueMappingManager(deps, config.brokerName);
   const modes = new MessageRequestModeManager(deps);
   const orders = new QueueLevelConsumerManager(deps, NO_ORDER_TABLES);
-  for (const table of [topics, mappings, groups, offsets, modes, orders]) table.check();
+  for (const table of [topics, mappings, groups, offsets, modes, orders, orders.byKey]) table.check();
   return topics;
 }

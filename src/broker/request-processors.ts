@@ -99,11 +99,12 @@ export function registerProcessors(
   for (const processor of writers) processor.register(registry);
   new ReplyMessageProcessor(context, send).register(registry);
   new PullMessageProcessor(context, hold).register(registry);
-  new PopMessageProcessor(context).register(registry);
+  const pops = new PopMessageProcessor(context);
+  pops.register(registry);
   new PopLiteProcessor(context).register(registry);
   new NotificationProcessor(context).register(registry);
   registerQueryAssignment(registry, context, routes);
-  registerClientManage(registry, context);
+  registerClientManage(registry, context, (channel, group) => pops.dismiss(channel, group));
   registerConsumerManage(withStaticOffsets(registry, context), context);
   registerLock(registry, context);
   registerSendBack(registry, context);

@@ -27,6 +27,7 @@ export const STORE_FILES: readonly StoreFile[] = [
   ...each('primary', 'config/topics.json config/topicQueueMapping.json config/subscriptionGroup.json'),
   ...each('primary', 'config/consumerOffset.json config/lmqConsumerOffset.json', { offsetsIn: 'offsetTable' }),
   ...each('primary', 'config/consumerOrderInfo.json config/gantryResets.json', { offsetsIn: 'table' }),
+  ...each('primary', 'config/gantryKeyOrders.json', { offsetsIn: 'table' }),
   ...each('primary', 'config/delayOffset.json config/messageRequestMode.json config/timercheck kvStore'),
   ...each('primary', 'config/gantryGroupStarts.json config/gantryGroupHistory.json config/gantryColdLimits.json'),
   ...each('primary', 'config/gantryLosses.json'),

@@ -29,6 +29,8 @@ export type TestTopic = Omit<TopicSettings, 'cluster' | 'brokerAddr'>;
 export interface TestGroup {
   /** True for a group that reads FIFO topics. The default is false. */
   consumeMessageOrderly?: boolean;
+  /** Makes the group orderly, by key or by queue. */
+  order?: 'key' | 'queue';
   /** Failures after which a message becomes a dead letter. The default is 16. */
   retryMaxTimes?: number;
   readonly [field: string]: unknown;

@@ -1,4 +1,4 @@
-import { Argument, type Command } from 'commander';
+import { Argument, type Command, InvalidArgumentError } from 'commander';
 import { nearestName } from '../../common/index.ts';
 import { BUILT_IN_GROUP, isRetryTopic } from '../../protocol/index.ts';
 import { facts, print, printJson, table } from '../../terminal/index.ts';
@@ -50,7 +50,7 @@ export function addGroups(program: Command): void {
     .alias('create')
     .option('--consume <boolean>', 'false suspends the group', trueOrFalse)
     .option('--broadcast <boolean>', 'whether its clients may broadcast', trueOrFalse)
-    .option('--orderly <boolean>', 'whether gRPC clients get messages in order', trueOrFalse)
+    .option('--orderly <order>', 'the order for consumers that pop: key, queue (or true), or false', orderOf)
     .option('--retries <n>', 'retries before a message becomes a dead letter (a new group: 16)', zeroOrMore)
     .option('--retry-queues <n>', 'queues of its retry topic', zeroOrMore)
     .option('--attributes <changes>', 'as in +name=value,-name')
@@ -68,6 +68,15 @@ export function addGroups(program: Command): void {
   })
     .option('--offsets <boolean>', 'whether its offsets are deleted, too', trueOrFalse, true)
     .action(onCluster(remove));
+}
+
+function orderOf(text: string): 'key' | 'queue' | false {
+  if (text === 'key' || text === 'queue') return text;
+  try {
+    return trueOrFalse(text) && 'queue';
+  } catch {
+    throw new InvalidArgumentError('It must be key, queue, true or false.');
+  }
 }
 
 function membersAt(cluster: Cluster, address: string, consumerGroup: string): Promise<Members | undefined> {
@@ -155,6 +164,7 @@ async function set(cluster: Cluster, group: string, options: Record<string, unkn
     // The attributes in a request are read as changes, so an empty set keeps the present ones.
     const settings: Record<string, unknown> = { ...known.get(group), attributes };
     for (const [option, field] of Object.entries(FIELDS)) if (option in options) settings[field] = options[option];
+    if (options['orderly']) Object.assign(settings, { [FIELDS.orderly]: true, order: options['orderly'] });
     await cluster.admin.createSubscriptionGroup(group, settings, { brokerAddr });
   });
   if (names.has(group) || called.parent?.args[0] === 'create') return;

@@ -51,6 +51,7 @@ import {
   parseTopicStats,
   type QueueStats,
 } from './admin-types.ts';
+import { withOrder } from './group-order.ts';
 import { traceInCluster } from './message-trace.ts';
 
 /** The settings of an AdminClient. */
@@ -118,13 +119,14 @@ const QUERY_RULES: Rules<QueryOptions> = {
   lastKey: is.orUnset(is.text),
 };
 const GROUP_NUMBER = is.orUnset(is.whole(0));
-/** The fields of RocketMQ's SubscriptionGroupConfig. */
+/** The fields of RocketMQ's SubscriptionGroupConfig, and `order`. */
 const GROUP_RULES: Rules<Record<string, unknown>> = {
   groupName: is.anything,
   consumeEnable: is.boolean,
   consumeFromMinEnable: is.boolean,
   consumeBroadcastEnable: is.boolean,
   consumeMessageOrderly: is.boolean,
+  order: is.orUnset(is.oneOf('key', 'queue')),
   retryQueueNums: GROUP_NUMBER,
   retryMaxTimes: is.orUnset(is.whole(-1)),
   groupRetryPolicy: is.object,
@@ -247,6 +249,7 @@ export class AdminClient extends Closable {
 
   /**
    * Creates or changes a consumer group. `config` holds fields of RocketMQ's SubscriptionGroupConfig.
+   * The further field `order` makes it orderly by `'queue'`, or by `'key'`, which only Gantry's brokers accept.
    * @throws as `createTopic`
    */
   async createSubscriptionGroup(
@@ -261,8 +264,11 @@ export class AdminClient extends Closable {
     const unknown = Object.entries(isRecord(config) ? config : {}).filter(
       ([name]) => !Object.hasOwn(GROUP_RULES, name),
     );
-    const body = groupBody({ ...Object.fromEntries(unknown), ...fields, groupName: group });
+    const settings = { ...Object.fromEntries(unknown), ...fields, groupName: group };
+    // Settings that JSON can't hold are refused before any server is asked.
+    groupBody(settings);
     for (const address of await this.#targets(target)) {
+      const body = groupBody(await withOrder(settings, async () => (await this.#requests.groups(address)).get(group)));
       await this.#broker(`creating ${group}`, address, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, body);
     }
   }

@@ -2,6 +2,7 @@
 // calls this ClientActivity.
 
 import { isTagType, type SubscriptionData } from '../../filter/index.ts';
+import { isOrderedByKey } from '../../protocol/index.ts';
 import type { ConsumerMembership, GroupInfo, MemberSubscription } from '../brokers/brokers.ts';
 import { checkClientProperties } from '../clients/client-properties.ts';
 import type { ClientSession } from '../clients/client-session.ts';
@@ -146,6 +147,7 @@ async function accept(deps: ProxyDependencies, session: ClientSession, settings:
   session.received.clear();
   await session.register({ producers: [], consumer: membership(session, group, type, subscription) }, settings);
   session.settings = settings;
+  session.isOrderedByKey ||= isOrderedByKey(info);
   return consumerSettings(deps.config, settings, info);
 }
 

@@ -4,7 +4,7 @@
 import { errorText, GantryError } from '../../common/index.ts';
 import { buildSubscription, type SubscriptionData } from '../../filter/index.ts';
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
-import { ANY_QUEUE, isDeadLetterTopic } from '../../protocol/index.ts';
+import { ANY_QUEUE, isDeadLetterTopic, isOrderedByKey } from '../../protocol/index.ts';
 import { isPopTooLate, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerRequest, GroupInfo } from '../brokers/brokers.ts';
 import { brokersToRead } from '../brokers/queue-choice.ts';
@@ -74,6 +74,8 @@ interface ReceiveArguments {
   /** If true, the proxy keeps the messages invisible while the client works on them. */
   readonly isRenewed: boolean;
   readonly isLite: boolean;
+  /** Whether the group is orderly, but the client doesn't keep the order within a batch. */
+  readonly isParallel: boolean;
 }
 
 /** @throws ProxyError if the request is invalid */
@@ -107,8 +109,10 @@ async function argumentsOf(
   const queueId = isAssigned ? id : ANY_QUEUE;
   const isPush = request.autoRenew || caller.session.settings?.clientType === ClientType.PUSH_CONSUMER;
   const brokerNames = isPush || isLite ? [brokerName] : readable;
+  caller.session.isOrderedByKey ||= isOrderedByKey(groupInfo);
   return {
     isLite,
+    isParallel: caller.session.isOrderedByKey && groupInfo.consumeMessageOrderly && !isLite,
     group,
     groupInfo,
     topic,
@@ -147,11 +151,13 @@ function popOf(
   }
   const ext = Object.assign(common, {
     queueId: asked.queueId,
-    maxMsgNums: maxMessages,
+    maxMsgNums: asked.isParallel && !session.orderingBrokers.has(brokerName) ? 1 : maxMessages,
     initMode: INIT_MAX,
     expType: subscription.expressionType,
     exp: subscription.subString,
     order: groupInfo.consumeMessageOrderly,
+    // A group that is ordered by key stays so. Asking for `key` would undo a change that the proxy has not seen yet.
+    gantryOrder: asked.isParallel ? 'queue' : undefined,
   });
   return { brokerName, code: RequestCode.POP_MESSAGE, ext, timeoutMs, waitsFor: call };
 }
@@ -172,6 +178,8 @@ async function pop(
   const leftMs = (): number => Math.max(0, Math.trunc(endMs - deps.clock.monotonic()));
   const popAt = async (brokerName: string, pollMs: number) => {
     const response = await session.link.ask(popOf(deps, caller, request, { ...asked, brokerName, pollMs }));
+    if (response.ext['gantryOrder'] === undefined) session.orderingBrokers.delete(brokerName);
+    else session.orderingBrokers.add(brokerName);
     if (isPopTooLate(response)) reportLatePops(deps.brokers, brokerName);
     return { response, brokerName };
   };
@@ -214,8 +222,11 @@ async function receive(
     read(response, brokerName, room),
   );
   const wanted: PoppedMessage[] = [];
+  // The broker has been replaced by one that orders by queue, and has answered with a batch.
+  const takesOne = asked.isParallel && response.ext['gantryOrder'] === undefined;
   for (const one of messages) {
-    if (isRefused || one.message.isPutOff) giveBack(deps, caller, heldBy(asked, one));
+    const isSurplus = takesOne && one.message.physicalOffset !== messages[0]!.message.physicalOffset;
+    if (isRefused || isSurplus || one.message.isPutOff) giveBack(deps, caller, heldBy(asked, one));
     else if (isWanted(deps, caller, one, asked)) wanted.push(one);
   }
   if (isRefused) return NO_MEMORY;

@@ -1,6 +1,6 @@
 // QueryRoute and QueryAssignment tell a client a topic's queues and their endpoints. RocketMQ calls this RouteActivity.
 
-import { ANY_QUEUE, Perm } from '../../protocol/index.ts';
+import { ANY_QUEUE, isOrderedByKey, Perm } from '../../protocol/index.ts';
 import { splitAddress } from '../../remoting/index.ts';
 import type { TopicInfo, TopicQueues } from '../brokers/brokers.ts';
 import { readable, writable } from '../brokers/queue-choice.ts';
@@ -80,7 +80,8 @@ export async function queryAssignment(
   const group = await deps.brokers.group(groupName(request.group));
   const { queues } = await lookUpTopic(deps, name);
   const endpoints = endpointsFor(request.endpoints, caller);
-  const isByQueue = group?.consumeMessageOrderly === true && !group.attributes.has('lite.bind.topic');
+  const isByQueue =
+    group?.consumeMessageOrderly === true && !isOrderedByKey(group) && !group.attributes.has('lite.bind.topic');
   const assignments = queues
     .filter((data) => readable(data) && data.readQueueNums > 0)
     .flatMap((data) => {

@@ -31,6 +31,10 @@ export class ClientSession implements AskedClient {
   consumer: ConsumerMembership | undefined;
   /** The filters of its receives by topic, where they are newer than its settings. */
   readonly received: Map<string, MemberSubscription> = new Map();
+  /** Whether its group is or was ordered by key. It then handles a batch in parallel, whatever the group becomes. */
+  isOrderedByKey = false;
+  /** The brokers whose last answer has confirmed that a batch has no two messages that must follow each other. */
+  readonly orderingBrokers: Set<string> = new Set();
   readonly #clock: Clock;
   #heardAt: number;
 

@@ -2,6 +2,7 @@
 // fail to start or crash if a field is missing. RocketMQ calls this GrpcClientSettingsManager.
 
 import { isIP } from 'node:net';
+import { isOrderedByKey } from '../../protocol/index.ts';
 import { splitAddress } from '../../remoting/index.ts';
 import type { GroupInfo } from '../brokers/brokers.ts';
 import { timeOf } from '../messages/times.ts';
@@ -48,7 +49,8 @@ export function consumerSettings(config: ProxyConfig, own: Settings, group: Grou
     subscription: {
       group: own.subscription?.group ?? null,
       subscriptions: own.subscription?.subscriptions ?? [],
-      fifo: group.consumeMessageOrderly,
+      // A FIFO client works through a batch serially. With order by key, a batch has only one message of each key.
+      fifo: group.consumeMessageOrderly && !isOrderedByKey(group),
       receiveBatchSize: config.grpcClientConsumerLongPollingBatchSize,
       longPollingTimeout: timeOf(config.grpcClientConsumerMaxLongPollingTimeoutMillis),
       liteSubscriptionQuota: liteQuotaOf(group),

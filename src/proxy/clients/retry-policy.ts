@@ -1,6 +1,7 @@
 // Says how often a failed message of a push consumer is tried again, and after what pauses. RocketMQ calls this
 // GroupRetryPolicy.
 
+import { isOrderedByKey } from '../../protocol/index.ts';
 import type { GroupInfo } from '../brokers/brokers.ts';
 import { timeOf } from '../messages/times.ts';
 import { LanguageOfAgent } from '../protocol/codes.ts';
@@ -41,7 +42,8 @@ export function retryDelayMs(group: GroupInfo, failures: number): number {
  */
 export function retryPolicyFor({ userAgent }: Settings, group: GroupInfo): RetryPolicy {
   const { exponential = EXPONENTIAL, type } = group.groupRetryPolicy;
-  const retriesInNode = userAgent?.language === LanguageOfAgent.NODE_JS && group.consumeMessageOrderly;
+  const retriesInNode =
+    userAgent?.language === LanguageOfAgent.NODE_JS && group.consumeMessageOrderly && !isOrderedByKey(group);
   if (type !== 'EXPONENTIAL' && !retriesInNode)
     return { maxAttempts: maxAttempts(group), customizedBackoff: { next: stepsOf(group).map(timeOf) } };
   const { initial, max, multiplier } = type === 'EXPONENTIAL' ? exponential : fitted(group);

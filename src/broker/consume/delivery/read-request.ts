@@ -76,7 +76,10 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
 
   /** Tells the quotas what it has got: `messages`, as the records in `bytes[start, end)`. */
   settle(messages = 0, bytes?: Uint8Array, start = 0, end = 0): void {
-    if (this.ration !== undefined) settle(this, messages, bytes, start, end);
+    if (this.ration === undefined) return;
+    // A proxy that lacks room asks again at once, and must not lose its turn to shorter messages.
+    if (messages === 0 && this.exceedsRoom(this.lackedBytes) && this.ration.keep?.()) this.ration = undefined;
+    else settle(this, messages, bytes, start, end);
   }
 
   // --- Memory

@@ -51,6 +51,11 @@ export class LiteOrder {
     return this.#table.get(keyOf(queue, group))?.blocks(attemptId, invisibleTime, this.#clock.now()) ?? false;
   }
 
+  /** Returns how many attempts a message has had before the pop with this `attemptId`. */
+  attemptsOf(attemptId: string | undefined, queue: string, group: string, offset: number): number {
+    return this.#table.get(keyOf(queue, group))?.attemptsOf(offset, attemptId) ?? 0;
+  }
+
   /** Records a pop. Returns for each message how often it was popped before. */
   popped(
     attemptId: string | undefined,
@@ -97,7 +102,7 @@ export class LiteOrder {
   suspend(queue: string, group: string, popTime: number, visibleAt: number): void {
     const popped = this.#table.get(keyOf(queue, group));
     if (popped === undefined || popped.popTime !== popTime) return;
-    popped.consumed &&= new Map([...popped.consumed].map(([offset, count]) => [offset, Math.max(0, count - 1)]));
+    for (const offset of popped.offsets) popped.note(offset, { kind: 'unseen' });
     popped.nextVisible.clear();
     // `isBlocked` would mistake a value of 0 or less for a time that was never set.
     popped.invisibleTime = Math.max(1, visibleAt - popTime);

@@ -15,6 +15,7 @@ import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { recordsOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { tooManyWait } from '../../state/refusal-remarks.ts';
+import { keepFirst } from '../delivery/keep-first.ts';
 import { OVERTIME_MS, type ReadWay } from '../delivery/read-permissions.ts';
 import { ReadRequest } from '../delivery/read-request.ts';
 import type { HeldPop } from './lite-hold.ts';
@@ -23,7 +24,17 @@ import type { ClientGroup } from './lite-subscriptions.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'config' | 'delivery' | 'failStop' | 'lite' | 'logger' | 'offsets' | 'peerClock' | 'stats' | 'store'
+  | 'clock'
+  | 'config'
+  | 'delivery'
+  | 'failStop'
+  | 'groups'
+  | 'lite'
+  | 'logger'
+  | 'offsets'
+  | 'peerClock'
+  | 'stats'
+  | 'store'
 >;
 
 const LITE_POP: ReadWay = {
@@ -144,6 +155,7 @@ export class PopLiteProcessor {
     const maxMessages = pop.allowedMessages;
     const taken: Taken[] = [];
     pop.claimRoom();
+    pop.isComplete = false;
     if (maxMessages <= 0) return taken;
     const done = new Set<string>();
     let left = maxMessages;
@@ -176,7 +188,7 @@ export class PopLiteProcessor {
         left -= got.counts.length;
         bytes += got.bytes.length;
       }
-      if (left <= 0 || bytes >= pop.maxBytes || pop.lackedBytes > 0 || !pop.isWanted) break;
+      if (left <= 0 || bytes >= pop.maxBytes || pop.isComplete || !pop.isWanted) break;
     }
     return taken;
   }
@@ -214,7 +226,15 @@ export class PopLiteProcessor {
       result = await selectLater(store, queue, 0, result.nextBeginOffset, maxMessages, room);
     }
     if (result.status !== GetMessageStatus.FOUND) return undefined;
-    if (!pop.reserveRoom(result.totalBytes, usedBytes)) {
+    // A last attempt is handed out alone, so that a crash makes no other message a dead letter.
+    const maxRetries = this.#context.groups.find(group)?.retryMaxTimes;
+    const lastAt = result.queueOffsets
+      .subarray(0, result.count)
+      .findIndex((one) => lite.order.attemptsOf(attemptId, queue, group, one) === maxRetries);
+    const isAlone = lastAt === 0 && usedBytes === 0;
+    if (lastAt >= 0) keepFirst(result, isAlone ? 1 : lastAt);
+    if (result.count === 0 || !pop.reserveRoom(result.totalBytes, usedBytes)) {
+      pop.isComplete = true;
       lite.events.dispatch(group, queue);
       return undefined;
     }
@@ -234,6 +254,7 @@ export class PopLiteProcessor {
       return undefined;
     }
     const counts = lite.order.popped(attemptId, queue, group, popTime, invisibleTime, got);
+    pop.isComplete = isAlone;
     stats.getFound++;
     const entry = offsets.of(group, queue);
     delivery.awaitsCommit(pop, entry, 0, result);
@@ -291,6 +312,8 @@ function isElsewhere(status: GetMessageStatus): boolean {
 
 /** One pop request. */
 class Pop extends ReadRequest implements HeldPop {
+  /** Whether the answer of this run takes no further message. */
+  isComplete = false;
   readonly queueId = -1;
   readonly wants: Wants;
   readonly #processor: PopLiteProcessor;

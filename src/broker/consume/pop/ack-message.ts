@@ -26,7 +26,10 @@ import { ackLite, isAboutLite } from '../lite/ack-lite.ts';
 import { AckBatches } from './ack-batches.ts';
 import { ackOrderly, OrderlyBatch } from './orderly-acks.ts';
 
-type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'>;
+type Context = Pick<
+  BrokerContext,
+  'clock' | 'groups' | 'lite' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'
+>;
 
 /** One record names at most this many messages, because readers reject records above 64 KiB. */
 const MAX_OFFSETS = 1024;

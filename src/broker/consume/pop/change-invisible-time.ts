@@ -2,25 +2,60 @@
 // then acknowledges the old one. A crash in between can duplicate the message, but can't lose it. RocketMQ calls this
 // ChangeInvisibleTimeProcessor.
 
-import { errorText } from '../../../common/index.ts';
-import { isOrderHandle, parseReceiptHandle, type ReceiptHandle } from '../../../message/index.ts';
-import { type ExtFields, type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
+import type { Caller } from '../../../auth/index.ts';
+import { errorText, setNewest } from '../../../common/index.ts';
+import {
+  isOrderHandle,
+  lastErrorText,
+  normalTopicOf,
+  type PopCheckPoint,
+  parseReceiptHandle,
+  type ReceiptHandle,
+} from '../../../message/index.ts';
+import {
+  type Channel,
+  type ExtFields,
+  type Request,
+  RequestCode,
+  type Responder,
+  ResponseCode,
+} from '../../../remoting/index.ts';
+import { PutMessageStatus } from '../../../store/index.ts';
 import { ConnectionAnswersPool, lacksOnlyReplicas } from '../../base/requests/connection-answers.ts';
-import { type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { ChangeReason } from '../../state/offset/order-info.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
 import { changeLiteInvisible, isAboutLite } from '../lite/ack-lite.ts';
 import { noReviveQueue } from './ack-message.ts';
+import { whenKnown } from './adoption.ts';
+import { changeOrderly } from './orderly-changes.ts';
 import { MAX_AHEAD_MS } from './revive-put.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'config' | 'consumers' | 'groups' | 'lite' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'
+  | 'clock'
+  | 'config'
+  | 'consumers'
+  | 'groups'
+  | 'lite'
+  | 'logger'
+  | 'offsets'
+  | 'pop'
+  | 'quotas'
+  | 'revive'
+  | 'rights'
+  | 'store'
+  | 'topics'
+  | 'traffic'
 >;
 
 /** As in RocketMQ, the fields of ChangeInvisibleTimeResponseHeader are present even in a refusal. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0 };
+const LEASE_LOST: ExtFields = { ...NO_FIELDS, gantryLeaseLost: true };
+/** The broker remembers this many changes of leases, for consumers that repeat one because its answer was lost. */
+const MAX_REPLACED = 10_000;
 
 const notStored = (reason: string): string => `the check point cannot be stored: ${reason}`;
 
@@ -31,13 +66,26 @@ interface Change {
   readonly queueId: number;
   readonly offset: number;
   readonly invisibleTimeMs: number;
-  readonly suspend: boolean;
+  readonly reason: ChangeReason;
+  /** Whether the consumer wants to know if it still has the message (leases.ts). */
+  readonly isLease: boolean;
+  readonly channel: Channel;
+  readonly caller: Caller | undefined;
   readonly handle: ReceiptHandle;
+}
+
+/** The answer to a change, and what it must wait for. */
+interface Stored {
+  readonly fields: ExtFields;
+  readonly logEnd?: number;
+  readonly synced?: Promise<void>;
 }
 
 export class ChangeInvisibleTimeProcessor {
   readonly #context: Context;
   readonly #answers: TurnAnswers;
+  /** The handles that have replaced others, by `leaseKey`. */
+  readonly #replaced = new Map<string, ReceiptHandle>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -66,7 +114,7 @@ export class ChangeInvisibleTimeProcessor {
     const extraInfo = header.required('extraInfo');
     const offset = header.long('offset');
     const invisibleTimeMs = header.long('invisibleTime');
-    const suspend = header.bool('suspend', false);
+    const isLease = header.bool('gantryLease', false);
     const topicConfig = topics.select(topic);
     if (topicConfig === undefined) {
       request.respond(ResponseCode.TOPIC_NOT_EXIST, `topic[${topic}] not exist, apply first please!`, NO_FIELDS);
@@ -82,7 +130,13 @@ export class ChangeInvisibleTimeProcessor {
       return;
     }
     if (offset < store.minOffsetInQueue(topic, queueId) || offset >= store.maxOffsetInQueue(topic, queueId)) {
-      request.respond(ResponseCode.NO_MESSAGE, NO_REMARK_SET, NO_FIELDS);
+      if (!isLease) request.respond(ResponseCode.NO_MESSAGE, NO_REMARK_SET, NO_FIELDS);
+      else if (
+        offset >= store.minOffsetInQueue(topic, queueId) &&
+        offset < store.maxOffsetInQueue(topic, queueId, false)
+      )
+        request.respond(ResponseCode.SYSTEM_BUSY, 'this master has not confirmed the message yet', NO_FIELDS);
+      else request.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
       return;
     }
     const handle = parseReceiptHandle(extraInfo, true);
@@ -90,7 +144,10 @@ export class ChangeInvisibleTimeProcessor {
       request.respond(ResponseCode.SYSTEM_ERROR, handle);
       return;
     }
-    const change: Change = { group, topic, queueId, offset, invisibleTimeMs, suspend, handle };
+    const { channel } = request;
+    const caller = this.#context.rights.callerOf(request);
+    const reason = this.#reasonOf(request, group);
+    const change: Change = { group, topic, queueId, offset, invisibleTimeMs, reason, isLease, channel, caller, handle };
     if (isOrderHandle(handle)) {
       this.#changeInOrder(request.defer(), change);
       return;
@@ -104,10 +161,55 @@ export class ChangeInvisibleTimeProcessor {
       request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, remark, NO_FIELDS);
       return;
     }
-    this.#change(request, change);
+    if (isLease) this.#changeLease(request, change);
+    else this.#change(request, change);
   }
 
-  #change(request: Request, change: Change): void {
+  #changeLease(request: Request, asked: Change): void {
+    const { clock, pop, revive } = this.#context;
+    const key = leaseKey(asked);
+    const handle = this.#replaced.get(key) ?? asked.handle;
+    const change = { ...asked, handle };
+    if (clock.now() < handle.popTime + handle.invisibleTimeMs) {
+      this.#change(request, change, key);
+      return;
+    }
+    // In the grace period, an overdue lease holds unless the former master has already made its retry.
+    answerLater(request, async (responder) => {
+      const ck = checkPointOf(change, handle.popTime, handle.invisibleTimeMs);
+      const holds = pop.leases.protects(handle.popTime) && !(await revive.wasRevived(ck));
+      if (!holds || !pop.leases.protects(handle.popTime))
+        responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
+      else this.#answerWhenSafe(responder, this.#store({ ...asked, handle: this.#replaced.get(key) ?? handle }, key));
+    });
+  }
+
+  #change(request: Request, change: Change, leaseKey?: string): void {
+    const stored = this.#store(change, leaseKey);
+    if (stored?.logEnd === undefined) {
+      this.#answerWhenSafe(request.defer(), stored);
+      return;
+    }
+    if (request.oneway) return;
+    request.takeOver();
+    const writer = this.#answers.writerOf(request.channel, stored.logEnd);
+    writer.response(ResponseCode.SUCCESS, request.opaque, NO_REMARK_SET, stored.fields);
+  }
+
+  #answerWhenSafe(responder: Responder, stored: Stored | undefined): void {
+    const { revive } = this.#context.pop;
+    const fail = (reason: string): void => responder.respond(ResponseCode.SYSTEM_ERROR, notStored(reason), NO_FIELDS);
+    if (stored === undefined) return fail(revive.reason);
+    const succeed = (): void => responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, stored.fields);
+    const settle = (status: PutMessageStatus, reason: string): void =>
+      status === PutMessageStatus.PUT_OK || lacksOnlyReplicas(status) ? succeed() : fail(reason);
+    if (stored.synced !== undefined) stored.synced.then(succeed, (error) => fail(errorText(error)));
+    else if (stored.logEnd === undefined) succeed();
+    else revive.log.park(stored.logEnd, true, { settle });
+  }
+
+  /** Returns undefined if the store refuses the new check point. */
+  #store(change: Change, leaseKey: string | undefined): Stored | undefined {
     const { clock, config, logger, offsets, pop, store, traffic } = this.#context;
     const { group, handle, invisibleTimeMs, offset, queueId, topic } = change;
     const { revive } = pop;
@@ -120,61 +222,50 @@ export class ChangeInvisibleTimeProcessor {
     // one too, so it is moved by 1 ms. RocketMQ loses the message in this case.
     if (config.popConsumerKVServiceEnable && popTime + invisibleTimeMs === handle.popTime + handle.invisibleTimeMs)
       popTime++;
-    const fields = { popTime, invisibleTime: invisibleTimeMs, reviveQid: handle.reviveQueueId };
-    if (pop.unstored.change(topic, group, queueId, offset, popTime + invisibleTimeMs)) {
-      request.respond(ResponseCode.SUCCESS, NO_REMARK_SET, fields);
-      return;
-    }
-    const ck = {
-      startOffset: offset,
+    const fields = {
       popTime,
-      invisibleTimeMs,
-      bitMap: 0,
-      num: 1,
-      queueId,
-      topic,
-      group,
-      reviveOffset: 0,
-      offsetDiffs: [0],
-      brokerName: handle.brokerName,
-      rePutTimes: undefined,
-      suspend: change.suspend,
+      invisibleTime: invisibleTimeMs,
+      reviveQid: handle.reviveQueueId,
+      gantryLeaseLost: change.isLease ? false : undefined,
     };
+    if (pop.unstored.change(topic, group, queueId, offset, popTime + invisibleTimeMs)) return { fields };
+    const { kind, lastError } = change.reason;
+    const ck = checkPointOf(change, popTime, invisibleTimeMs);
+    ck.suspend = kind === 'unseen';
+    ck.isLease = change.isLease && kind === 'renewal';
+    ck.lastError = change.isLease && kind === 'failure' ? (lastError ?? '') : lastError;
     // The new pop time is earlier than the old one if the clock was set back, or that of the last master was ahead.
     offsets.starts.popped(group, popTime);
     if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
-    if (!revive.checkPoint(ck, handle.reviveQueueId)) {
-      request.respond(ResponseCode.SYSTEM_ERROR, notStored(revive.reason), NO_FIELDS);
-      return;
-    }
+    if (!revive.checkPoint(ck, handle.reviveQueueId)) return undefined;
     if (config.enablePopLog)
       logger.info(`${group} has ${topic} queue ${queueId} offset ${offset} back at ${popTime + invisibleTimeMs}`);
-    pop.queues.changed(handle.popTime, ck, request.channel, !change.suspend && this.#isFailure(request, group));
+    if (leaseKey !== undefined && this.#context.groups.has(group))
+      setNewest(this.#replaced, leaseKey, { ...handle, startOffset: offset, popTime, invisibleTimeMs }, MAX_REPLACED);
+    const isFirstChange = pop.queues.changed(handle.popTime, ck, change.channel, kind === 'failure');
+    if (isFirstChange && kind === 'unseen') this.#refund(change);
     const { logEnd } = revive;
     traffic.checkPointed(topic, group, 1);
     traffic.acknowledged(topic, group, 1);
-    const replaced = revive.replace(handle, () => this.#ackOrigin(change));
-    if (replaced !== undefined) {
-      const responder = request.defer();
-      replaced.then(
-        () => responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, fields),
-        (error) => responder.respond(ResponseCode.SYSTEM_ERROR, notStored(errorText(error)), NO_FIELDS),
-      );
-      return;
-    }
-    if (request.oneway) return;
-    request.takeOver();
-    const writer = this.#answers.writerOf(request.channel, Math.max(logEnd, revive.logEnd));
-    writer.response(ResponseCode.SUCCESS, request.opaque, NO_REMARK_SET, fields);
+    const synced = revive.replace(handle, () => this.#ackOrigin(change));
+    return synced === undefined ? { fields, logEnd: Math.max(logEnd, revive.logEnd) } : { fields, synced };
   }
 
   /**
    * The same request reports a failure and asks for more time. Gantry's proxy says which it is. Among other clients,
    * push consumers use it only for failures.
    */
-  #isFailure({ header }: Request, group: string): boolean {
+  #reasonOf({ header }: Request, group: string): ChangeReason {
+    if (header.bool('suspend', false)) return { kind: 'unseen' };
     const isPush = this.#context.consumers.find(group)?.behaviour.consumeType === 'CONSUME_PASSIVELY';
-    return header.bool('gantryFailed', isPush);
+    if (!header.bool('gantryFailed', isPush)) return { kind: 'renewal' };
+    const error = header.get('gantryLastError');
+    // The copy lets go of a long text, which a slice would keep in memory.
+    return { kind: 'failure', lastError: error ? Buffer.from(lastErrorText(error)).toString() : undefined };
+  }
+
+  #refund({ caller, group, topic }: Change): void {
+    this.#context.quotas.deliveries.refund({ caller, group }, normalTopicOf(topic, group));
   }
 
   /**
@@ -192,20 +283,41 @@ export class ChangeInvisibleTimeProcessor {
 
   /** As in RocketMQ, the pop time of an ordered pop does not change, and the invisible time is counted from it. */
   #changeInOrder(responder: Responder, change: Change): void {
-    const { clock, offsets, pop } = this.#context;
-    const { group, handle, invisibleTimeMs, offset, queueId, topic } = change;
-    const isPast = (): boolean => offset < offsets.query(group, topic, queueId);
-    const answerUnchanged = (): void => responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, NO_FIELDS);
-    if (isPast()) return answerUnchanged();
-    pop.queues.whenFree(topic, group, queueId, () => {
-      if (isPast()) return answerUnchanged();
+    const { clock, offsets } = this.#context;
+    const { group, handle, invisibleTimeMs, isLease, offset, queueId, reason, topic } = change;
+    const { popTime, reviveQueueId } = handle;
+    const delivery = { group, topic, queueId, offset, popTime };
+    const answer = (fields: ExtFields): void => responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, fields);
+    whenKnown(this.#context, delivery, isLease, () => {
       const visibleMs = clock.now() + invisibleTimeMs;
-      pop.order.updateNextVisibleTime(topic, group, queueId, offset, handle.popTime, visibleMs);
-      responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, {
-        popTime: handle.popTime,
-        invisibleTime: visibleMs - handle.popTime,
-        reviveQid: handle.reviveQueueId,
-      });
+      const outcome = changeOrderly(this.#context, delivery, visibleMs, reason);
+      if (outcome === 'stale' && isLease) return answer(LEASE_LOST);
+      if (offset < offsets.query(group, topic, queueId)) return answer(NO_FIELDS);
+      if (outcome === 'changed' && reason.kind === 'unseen') this.#refund(change);
+      const gantryLeaseLost = isLease ? false : undefined;
+      answer({ popTime, invisibleTime: visibleMs - popTime, reviveQid: reviveQueueId, gantryLeaseLost });
     });
   }
+}
+
+function leaseKey({ group, handle, offset, queueId, topic }: Change): string {
+  return `${topic}@${group}@${queueId}@${offset}@${handle.popTime}`;
+}
+
+function checkPointOf(change: Change, popTime: number, invisibleTimeMs: number): PopCheckPoint {
+  return {
+    startOffset: change.offset,
+    popTime,
+    invisibleTimeMs,
+    bitMap: 0,
+    num: 1,
+    queueId: change.queueId,
+    topic: change.topic,
+    group: change.group,
+    reviveOffset: 0,
+    offsetDiffs: [0],
+    brokerName: change.handle.brokerName,
+    rePutTimes: undefined,
+    suspend: false,
+  };
 }

@@ -190,6 +190,11 @@ export class NotificationProcessor {
     place.seenEnd = this.#endOf(place);
     if (isOrder && orders.isBlocked(attemptId, notification.topic, group, queueId, 0)) return false;
     const offset = delivery.offsets.ofLook(group, topic, queueId);
+    const keys = isOrder ? orders.byKey.peek(topic, group, queueId) : undefined;
+    if (keys?.lowest === offset) {
+      orders.byKey.watch(keys);
+      return keys.available(place.seenEnd) > 0;
+    }
     const rest = place.seenEnd - offset;
     if (rest <= 0) return false;
     const matchesAll = filter.all && filter.record === undefined;
@@ -211,7 +216,7 @@ interface Place {
   seenEnd: number;
 }
 
-type Wants = Omit<PopWants, 'maxMessages' | 'invisibleTimeMs' | 'initMode'>;
+type Wants = Omit<PopWants, 'maxMessages' | 'invisibleTimeMs' | 'initMode' | 'isLease' | 'order'>;
 
 /** A notification under way. */
 class Notification extends ReadRequest implements WaitingPop {

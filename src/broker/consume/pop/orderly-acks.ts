@@ -2,17 +2,11 @@
 // acknowledged. RocketMQ calls this AckMessageProcessor#ackOrderly.
 
 import { popQueueKey } from '../../../message/index.ts';
-import type { BrokerContext } from '../../broker-context.ts';
+import { isOrderedByKey } from '../../../protocol/index.ts';
 import { Acknowledged } from '../../state/offset/order-info.ts';
+import { type OrderContext as Context, type OrderedDelivery, whenKnown } from './adoption.ts';
 
-type Context = Pick<BrokerContext, 'offsets' | 'pop'>;
-
-export interface OrderlyAck {
-  readonly group: string;
-  readonly topic: string;
-  readonly queueId: number;
-  readonly offset: number;
-  readonly popTime: number;
+export interface OrderlyAck extends OrderedDelivery {
   readonly invisibleTimeMs: number;
 }
 
@@ -33,9 +27,21 @@ export function ackOrderly(
     done(undefined);
     return;
   }
-  pop.queues.whenFree(topic, group, queueId, () => {
+  whenKnown(context, ack, false, () => {
     const old = offsets.query(group, topic, queueId);
     if (offset < old) {
+      done(undefined);
+      return;
+    }
+    const keys = pop.order.byKey.find(topic, group, queueId, old);
+    const key = keys?.deliveredAt(offset);
+    if (keys !== undefined && (key !== undefined || pop.order.lastPop(topic, group, queueId) === undefined)) {
+      // If the message was delivered again, its key stays blocked for the consumer that has it now.
+      if (key?.popTime === popTime) {
+        keys.finish(key);
+        pop.keysChanged(keys);
+        pop.queues.landed(topic, group, queueId, popTime, 1);
+      }
       done(undefined);
       return;
     }
@@ -43,7 +49,8 @@ export function ackOrderly(
     // After a crash, it is not known which messages were delivered. The offset then moves only if this message is the
     // very next one. RocketMQ moves it past any acknowledged message, and so skips earlier ones that are not
     // acknowledged.
-    if (next === Acknowledged.UNKNOWN && offset === old) next = offset + 1;
+    if (next === Acknowledged.UNKNOWN && offset === old && !isOrderedByKey(context.groups.find(group)))
+      next = offset + 1;
     if (next === Acknowledged.ILLEGAL) {
       const key = popQueueKey(topic, group, queueId);
       done(`offset is illegal, key:${key}, old:${old}, commit:${offset}, next:${next}, ${peer}`);

@@ -107,6 +107,21 @@ export class PopLongPolling implements ArrivalWaiter {
     this.#room.answerAll();
   }
 
+  /** Runs the waiting pops of a group that `test` selects, immediately. */
+  release(group: string, test: (pop: WaitingPop) => boolean): void {
+    for (const { groups } of this.#topics.values()) {
+      for (const line of groups.get(group)?.queues.values() ?? [])
+        this.#room.release(line, (wait) => test(wait.request));
+    }
+  }
+
+  /** Wakes one pop of every line. */
+  notifyAll(): void {
+    for (const { groups } of this.#topics.values()) {
+      for (const { queues } of groups.values()) for (const line of queues.values()) this.#wakeNext(line);
+    }
+  }
+
   get size(): number {
     return this.#room.size;
   }

@@ -8,8 +8,10 @@
 // This path allocates one object for each pop and each queue visit, and none for a message.
 
 import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
+import { isOrderedByKey, isSystemGroup, ORDER_ATTRIBUTE } from '../../../protocol/index.ts';
 import {
   AnswerBody,
+  type Channel,
   type ExtFields,
   FrameWriter,
   type Request,
@@ -29,11 +31,12 @@ import type { TopicConfig } from '../../state/topic/topic-config.ts';
 import { OVERTIME_MS } from '../delivery/read-permissions.ts';
 import { MAX_OWN_BODY_BYTES, POP, Pop, type PopRunner, type PopStage } from './pop.ts';
 import { PopFilters } from './pop-filters.ts';
-import { QueueVisit, type VisitContext, type VisitDependencies } from './queue-visit.ts';
+import { QueueVisit } from './queue-visit.ts';
 import { RetryRecords } from './retry-records.ts';
 import { retryTopicsToRead } from './retry-topics.ts';
+import type { VisitContext, VisitDependencies } from './visit-dependencies.ts';
 
-type Context = VisitContext & Pick<BrokerContext, 'clock' | 'peerClock' | 'random' | 'stats' | 'topics' | 'unordered'>;
+type Context = VisitContext & Pick<BrokerContext, 'peerClock' | 'quotas' | 'random' | 'stats' | 'topics' | 'unordered'>;
 
 const SPARE_RESULTS = 32;
 /** The number of body buffers kept for reuse. */
@@ -61,6 +64,9 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   readonly #bodies: Buffer[] = [];
   /** Counts the pops. RocketMQ calls this ckMessageNumber. */
   #pops = 0;
+  #arrivals = 0;
+  /** For each connection and group, the pops up to this serial number are to be answered empty. */
+  readonly #dismissed = new WeakMap<Channel, Map<string, number>>();
 
   constructor(context: Context) {
     this.context = context;
@@ -72,11 +78,31 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     registry.register(RequestCode.POP_MESSAGE, (request) => this.#handle(request));
   }
 
+  /** Answers the waiting pops of a consumer that leaves its group. Those that are under way will not wait. */
+  dismiss(channel: Channel, group: string): void {
+    const { groups, pop, quotas } = this.context;
+    if (!groups.has(group)) return;
+    this.#dismissed.set(channel, (this.#dismissed.get(channel) ?? new Map()).set(group, this.#arrivals));
+    const isDismissed = (request: unknown): boolean => request instanceof Pop && this.#isDismissed(request);
+    pop.waiting.release(group, isDismissed);
+    quotas.deliveries.answerAll(isDismissed);
+  }
+
+  #isDismissed({ channel, group, serial }: Pop): boolean {
+    return serial <= (this.#dismissed.get(channel)?.get(group) ?? 0);
+  }
+
   #handle(request: Request): void {
     const { header } = request;
     const group = header.required('consumerGroup');
     const topic = header.required('topic');
     const filter = this.#filters.of(topic, header.get('exp'), header.get('expType'), request.channel);
+    const isOrder = header.bool('order', false);
+    const order = isOrder ? header.get('gantryOrder') : undefined;
+    if (order !== undefined && order !== 'key' && order !== 'queue') {
+      request.respond(ResponseCode.INVALID_PARAMETER, 'gantryOrder must be key or queue', POP.noFields);
+      return;
+    }
     const pop = new Pop(this, request, {
       group,
       topic,
@@ -87,7 +113,9 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       pollTimeMs: header.longOr('pollTime', 0),
       bornTime: sentAt(header.longOr('bornTime', 0), this.context.peerClock.now()),
       initMode: header.intOr('initMode', 0),
-      isOrder: header.bool('order', false),
+      isOrder,
+      order,
+      isLease: header.bool('gantryLease', false),
       attemptId: header.get('attemptId'),
       filter: filter ?? MATCH_NONE,
     });
@@ -98,22 +126,38 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       request.respond(ResponseCode.SUBSCRIPTION_PARSE_FAILED, "parse the consumer's subscription failed", POP.noFields);
       return;
     }
+    pop.serial = ++this.#arrivals;
+    if (order === 'key') this.#orderByKey(this.context.delivery.permissions.group);
     this.context.delivery.accept(request, pop);
     this.#begin(pop);
+  }
+
+  /** A consumer may give an order to a group that has none. Only an administrator may weaken one. */
+  #orderByKey(group: SubscriptionGroupConfig): void {
+    const { groups, store } = this.context;
+    if (group.consumeMessageOrderly || group.attributes.has('lite.bind.topic')) return;
+    if (isSystemGroup(group.groupName) || store.config.brokerRole === 'SLAVE') return;
+    groups.update([{ ...group, consumeMessageOrderly: true, attributes: new Map([[`+${ORDER_ATTRIBUTE}`, 'key']]) }]);
   }
 
   /** Resumes a waiting pop. Permissions are checked again. */
   resume(pop: Pop): void {
     if (this.context.config.enablePopLog) this.#log(pop, 'looks again');
-    if (this.context.delivery.readmits(pop)) this.#begin(pop);
+    if (this.#isDismissed(pop)) {
+      pop.lackedBytes = 0;
+      pop.settle();
+      this.putOff(pop, true);
+    } else if (this.context.delivery.readmits(pop)) this.#begin(pop);
   }
 
   /** Begins a run of a pop whose permissions have just been checked. */
   #begin(pop: Pop): void {
     const { clock, config, delivery, offsets, random, unordered } = this.context;
     const { group, topic } = delivery.permissions;
-    if (!delivery.admits(pop)) return;
     const { isOrder } = pop.wants;
+    pop.isByKey = isOrder && isOrderedByKey(this.context.groups.find(pop.group));
+    pop.maxRetries = group.retryMaxTimes;
+    if (!delivery.admits(pop)) return;
     unordered.popped(pop.group, topic, isOrder);
     offsets.starts.popped(pop.group, clock.now());
     const chance = random.int(HUNDRED);
@@ -134,7 +178,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     pop.answer(
       ResponseCode.POLLING_TIMEOUT,
       'NO_MESSAGE_IN_QUEUE',
-      roomFields ? { ...fieldsOf(pop), ...roomFields } : POP.noFields,
+      roomFields ? { ...fieldsOf(pop), ...roomFields } : { ...POP.noFields, gantryOrder: orderOf(pop) },
     );
     if (hasWaited) this.passOn(pop);
   }
@@ -171,13 +215,15 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const { config, topics } = this.context;
     const { group, isOrder, queueId } = pop.wants;
     const own: PopStage = { topic: topicName, isRetry: false, queues: readQueueNums, only: queueId };
-    if (isOrder) return [own];
+    if (isOrder && !pop.isByKey) return [own];
     const names = retryTopicsToRead(config, topicName, group);
     if (config.enableRetryTopicV2 && chance % 2 === 0) names.reverse();
     const retryStage = (topic: string | undefined, isLast: boolean): PopStage[] => {
       const queues = topic === undefined ? 0 : (topics.select(topic)?.readQueueNums ?? 0);
       return queues === 0 ? [] : [{ topic: topic!, isRetry: true, queues, only: -1, isLast }];
     };
+    // These are retries from before the group was ordered.
+    if (isOrder) return [own, ...names.flatMap((name) => retryStage(name, true))];
     const retry = retryStage(names[0], false);
     return [...(retryFirst ? [...retry, own] : [own, ...retry]), ...retryStage(names[1], true)];
   }
@@ -327,7 +373,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       return;
     }
     pop.emptyRuns = 0;
-    const polling = pop.wants.maxMessages > 0 ? pops.waiting.polling(pop, pop.pollTimeMs) : Polling.NOT_POLLING;
+    const mayWait = pop.wants.maxMessages > 0 && !this.#isDismissed(pop);
+    const polling = mayWait ? pops.waiting.polling(pop, pop.pollTimeMs) : Polling.NOT_POLLING;
     if (this.context.config.enablePopLog) this.#log(pop, WAITS[polling]);
     if (polling === Polling.HELD) {
       pop.channel.meter?.waits(pop.opaque);
@@ -425,7 +472,13 @@ function fieldsOf(pop: Pop): ExtFields {
     startOffsetInfo: pop.starts,
     msgOffsetInfo: pop.offsets,
     orderCountInfo: pop.wants.isOrder ? pop.orderCounts : undefined,
+    gantryOrder: orderOf(pop),
   };
+}
+
+/** Returns the order in force, for a client that has asked for one. */
+function orderOf({ isByKey, wants }: Pop): string | undefined {
+  return wants.order && (isByKey ? 'key' : 'queue');
 }
 
 /**

@@ -44,6 +44,8 @@ export class PopQueue {
    */
   lastStart = -1;
   lastPopTime = -1;
+  /** Whether the group has begun to read this queue under this master. */
+  isNew = false;
   /** The physical offset of the last message that was popped. */
   lastPosition = -1;
   /** The last message that a pop has left to the members with other filters. */

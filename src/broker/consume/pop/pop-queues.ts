@@ -165,13 +165,19 @@ export class PopQueues {
     this.#lower(queue, popTime, 1);
   }
 
-  /** Notes that a message of the pop at `popTime` has a new check point. `hasFailed` means that it waits for a retry. */
-  changed(popTime: number, ck: PopCheckPoint, consumer: Consumer, hasFailed: boolean): void {
+  /**
+   * Notes that a message of the pop at `popTime` has a new check point. `hasFailed` means that it waits for a retry.
+   * Returns whether this is the first change since its delivery.
+   */
+  changed(popTime: number, ck: PopCheckPoint, consumer: Consumer, hasFailed: boolean): boolean {
     const open = this.find(ck.topic, ck.group, ck.queueId)?.open;
     this.notePopTime(ck.popTime);
     const sinceMs = open?.remove(popTime, 1)?.sinceMs;
-    open?.add(ck.popTime, ck.startOffset, 1, ck.popTime + ck.invisibleTimeMs, consumer, hasFailed, sinceMs);
+    // The renewal of a lease shows that its handler is within its time limit.
+    const heldSinceMs = ck.isLease ? ck.popTime : sinceMs;
+    open?.add(ck.popTime, ck.startOffset, 1, ck.popTime + ck.invisibleTimeMs, consumer, hasFailed, heldSinceMs);
     if (hasFailed) this.#options.failing.popFailed(ck.topic, ck.group, popTime, 'reported');
+    return sinceMs === popTime;
   }
 
   #lower(queue: PopQueue | undefined, popTime: number, count: number): void {

@@ -13,7 +13,7 @@
 // A pop is remembered in one of four ways. queue-visit.ts tries them in this order:
 //
 //   when                         field       what is kept, and where               the group's offset moves when
-//   the client asks for order    `order`     the blocked queue, in a JSON file     a message is acknowledged
+//   the client asks for order    `order`     the blocked queue or keys, in JSON    a message is acknowledged
 //   no master takes check points `unstored`  the whole pop, in memory only         the whole pop is acknowledged
 //   enablePopBufferMerge is on   `buffer`    the pop, in memory for some seconds   it is acknowledged, or stored
 //   otherwise                    `revive`    a check point, in the log or RocksDB  the check point is stored
@@ -42,10 +42,14 @@
 import type { Clock, FailStop, Logger } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
 import { type AckMsg, normalTopicOf } from '../../../message/index.ts';
+import { isOrderedByKey } from '../../../protocol/index.ts';
 import type { Arrivals } from '../../base/longpolling/arrivals.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
+import type { KeyQueue } from './keys/key-queue.ts';
+import { keyQueueId } from './keys/key-queue.ts';
 import { type KvPut, openKvStore } from './kv/kv-put.ts';
+import { Leases } from './leases.ts';
 import { PopBufferMerge } from './pop-buffer-merge.ts';
 import { PopLongPolling } from './pop-long-polling.ts';
 import { PopQueues } from './pop-queues.ts';
@@ -79,6 +83,7 @@ export class PopState {
   readonly notifications: PopLongPolling;
   /** Blocks a queue that is popped in order, until its messages are acknowledged or visible again. */
   readonly order: QueueLevelConsumerManager;
+  readonly leases: Leases;
   /** The popped messages in the RocksDB database kvStore. It is undefined unless a setting asks for that database. */
   readonly rows: KvPut['rows'] | undefined;
 
@@ -94,6 +99,8 @@ export class PopState {
     this.notifications = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf, notifications: true });
     this.order = orders;
     orders.whenFree((topic, group, queueId) => this.wakeIfAny(topic, group, queueId));
+    deps.offsets.whenReset((group, topic, queueId) => orders.byKey.remove(keyQueueId(topic, group, queueId)));
+    this.leases = new Leases(deps, () => this.waiting.notifyAll());
     this.#kv = openKvStore(deps);
     this.rows = this.#kv?.rows;
     this.revive = this.#kv ?? new RevivePut(deps);
@@ -143,8 +150,19 @@ export class PopState {
    */
   wakeIfAny(topic: string, group: string, queueId: number): void {
     if (this.#deps.store.maxOffsetInQueue(topic, queueId) <= this.nextOffset(topic, group, queueId)) return;
-    this.waiting.notifyAnyOr(topic, group, queueId);
+    this.waiting.notifyAnyOr(normalTopicOf(topic, group), group, queueId);
     this.notifications.notifyGroups(topic, queueId);
+  }
+
+  /** Commits the offset after a change of a queue's keys, and wakes a pop if there is something to take. */
+  keysChanged(keys: KeyQueue): void {
+    const { groups, offsets, store } = this.#deps;
+    const { group, queueId, topic } = keys;
+    if (!offsets.hasReset(group, topic, queueId)) offsets.commit('pop', group, topic, queueId, keys.lowest);
+    this.order.byKey.changedQueue(keys);
+    if (this.waiting.size + this.notifications.size === 0) return;
+    if (keys.available(store.maxOffsetInQueue(topic, queueId)) > 0 || !isOrderedByKey(groups.find(group)))
+      this.wakeIfAny(topic, group, queueId);
   }
 
   /** Counts the unacknowledged messages in kvStore, up to `max`. */
@@ -160,6 +178,7 @@ export class PopState {
 
   /** Starts the work that only a master does. */
   start(): void {
+    this.leases.start();
     this.#kv?.start();
     this.queues.start();
     this.buffer.start();
@@ -167,6 +186,7 @@ export class PopState {
 
   /** Ends that work. The pops in `buffer` are stored. Those in `unstored` are forgotten, and will be popped again. */
   stop(): void {
+    this.leases.stop();
     this.buffer.stop();
     this.unstored.stop();
     this.queues.stop();

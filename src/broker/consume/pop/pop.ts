@@ -2,6 +2,7 @@
 // again.
 
 import type { Clock } from '../../../common/index.ts';
+import type { GroupOrderKind } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { TagFilter } from '../../../store/index.ts';
 import type { ReadWay } from '../delivery/read-permissions.ts';
@@ -21,6 +22,10 @@ export interface PopWants {
   readonly bornTime: number;
   readonly initMode: number;
   readonly isOrder: boolean;
+  /** The order that the client asks for. With one, it gets at most one message of each key or queue. */
+  readonly order: GroupOrderKind | undefined;
+  /** Whether the client renews the messages while it handles them (leases.ts). */
+  readonly isLease: boolean;
   readonly attemptId: string | undefined;
   readonly filter: TagFilter;
 }
@@ -69,6 +74,11 @@ export const POP: ReadWay = {
 export class Pop extends ReadRequest implements WaitingPop {
   readonly wants: PopWants;
   readonly #runner: PopRunner;
+  /** Pops are numbered in the order of their arrival. */
+  serial = 0;
+  /** These two come from the group's settings. */
+  isByKey = false;
+  maxRetries = 0;
 
   // A run is one pass over the queues. The following fields hold the progress and the results of the current run.
   popTime = 0;
@@ -87,6 +97,8 @@ export class Pop extends ReadRequest implements WaitingPop {
   hasMore = false;
   /** The run had to wait for something, so it may have missed messages that arrived meanwhile. */
   hasWaited = false;
+  /** The answer has a message's last attempt, and so takes no other message. */
+  hasLastAttempt = false;
   /** Consecutive runs that waited and found nothing. */
   emptyRuns = 0;
   /** These three become the answer's fields startOffsetInfo, msgOffsetInfo and orderCountInfo. */
@@ -136,7 +148,7 @@ export class Pop extends ReadRequest implements WaitingPop {
     return this.allowedMessages - this.count;
   }
   get isFull(): boolean {
-    return this.room <= 0 || this.lackedBytes > 0;
+    return this.room <= 0 || this.lackedBytes > 0 || this.hasLastAttempt;
   }
 
   /** Starts a run. */
@@ -152,6 +164,7 @@ export class Pop extends ReadRequest implements WaitingPop {
     this.batched = 0;
     this.hasMore = false;
     this.hasWaited = false;
+    this.hasLastAttempt = false;
     this.starts = '';
     this.offsets = '';
     this.orderCounts = '';

@@ -64,7 +64,7 @@ test('an answer says how often each message was handed out, the same attempt cou
   const { pop } = world();
   pop('a', [5, 6, 8]);
   assert.equal(pop('b', [5, 6, 8, 9]), '0 qo1%5 1;0 qo1%6 1;0 qo1%8 1;0 1 0');
-  assert.equal(pop('b', [5, 6]), '0 qo1%5 1;0 qo1%6 1;0 qo1%8 1;0 1 0', 'as RocketMQ counts what it hands out again');
+  assert.equal(pop('b', [5, 6]), '0 qo1%5 1;0 qo1%6 1;0 1 1', 'only the messages of this pop are counted');
   assert.equal(pop('c', [6]), '0 qo1%6 2;0 1 2');
 });
 

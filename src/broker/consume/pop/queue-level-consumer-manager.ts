@@ -11,6 +11,8 @@ import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { KeyedManager } from '../../base/entry-table.ts';
 import { readObject, toInteger } from '../../base/json-fields.ts';
 import { Acknowledged, OrderInfo } from '../../state/offset/order-info.ts';
+import { KeyOrders } from './keys/key-orders.ts';
+import { keyQueueId } from './keys/key-queue.ts';
 
 /** The state of a queue is kept this long after its last pop. RocketMQ calls this CLEAN_SPAN_FROM_LAST. */
 const KEPT_MS = 24 * 3600 * 1000;
@@ -48,6 +50,8 @@ interface GroupOrder {
 type OrderBeans = Map<number, ReturnType<OrderInfo['toBean']>>;
 
 export class QueueLevelConsumerManager extends KeyedManager {
+  /** The groups that are ordered by key have a table of their own. What is removed here is removed there too. */
+  readonly byKey: KeyOrders;
   readonly #tables: OrderTables;
   /** The keys are `topic@group`. */
   readonly #table = new Map<string, GroupOrder>();
@@ -57,6 +61,7 @@ export class QueueLevelConsumerManager extends KeyedManager {
   constructor(deps: ConfigDependencies, tables: OrderTables) {
     super(deps, 'consumerOrderInfo.json');
     this.#tables = tables;
+    this.byKey = new KeyOrders(deps, ({ topic, group, queueId }) => this.#reportFree(topic, group, queueId));
   }
 
   /** Calls `free` whenever a blocked queue becomes free. */
@@ -74,6 +79,7 @@ export class QueueLevelConsumerManager extends KeyedManager {
 
   stop(): void {
     this.#running = false;
+    this.byKey.stop();
     for (const { queues } of this.#table.values()) for (const order of queues.values()) order.timer?.cancel();
   }
 
@@ -89,9 +95,11 @@ export class QueueLevelConsumerManager extends KeyedManager {
     popTime: number,
     invisibleTime: number,
     offsets: readonly number[],
+    isLease = false,
   ): string {
     const { queues } = this.#of(topic, group);
     const info = new OrderInfo(attemptId, popTime, invisibleTime, offsets, this.deps.clock.now());
+    info.isLease = isLease;
     let order = queues.get(queueId);
     if (order === undefined) {
       order = { info, timer: undefined };
@@ -133,13 +141,23 @@ export class QueueLevelConsumerManager extends KeyedManager {
 
   /** Unblocks a queue after the group's offset in it has been reset. */
   clearBlock(topic: string, group: string, queueId: number): void {
-    const queues = this.#table.get(keyOf(topic, group))?.queues;
-    queues?.get(queueId)?.timer?.cancel();
-    if (queues?.delete(queueId)) this.entryChanged(keyOf(topic, group));
+    this.byKey.remove(keyQueueId(topic, group, queueId));
+    this.takeLastPop(topic, group, queueId);
+  }
+
+  /** Removes and returns the last pop of a queue. */
+  takeLastPop(topic: string, group: string, queueId: number): OrderInfo | undefined {
+    const order = this.#find(topic, group, queueId);
+    if (order === undefined) return undefined;
+    order.timer?.cancel();
+    this.#of(topic, group).queues.delete(queueId);
+    this.entryChanged(keyOf(topic, group));
+    return order.info;
   }
 
   /** Forgets the pops of messages that are lost. Their acknowledgements would move the offset past new messages. */
   clearBeyond(endOf: (topic: string, queueId: number) => number): void {
+    this.byKey.removeIf(({ topic, queueId, scanned }) => scanned > endOf(topic, queueId));
     for (const { topic, group, queues } of this.#table.values()) {
       for (const queueId of queues.keys())
         if (this.deliveredTo(topic, group, queueId) > endOf(topic, queueId)) this.clearBlock(topic, group, queueId);
@@ -191,10 +209,12 @@ export class QueueLevelConsumerManager extends KeyedManager {
   clean(): void {
     const { queuesOf, hasGroup } = this.#tables;
     const now = this.deps.clock.now();
+    this.byKey.removeIf(({ topic, group }) => !hasGroup(group) || queuesOf(topic) === undefined);
     for (const [key, { topic, group, queues }] of this.#table) {
       const count = hasGroup(group) ? (queuesOf(topic) ?? 0) : 0;
       for (const [queueId, order] of queues) {
-        if (queueId < count && now - order.info.lastConsumeMs <= KEPT_MS) continue;
+        const usedMs = Math.max(order.info.lastConsumeMs, ...order.info.nextVisible.values());
+        if (queueId < count && now - usedMs <= KEPT_MS) continue;
         order.timer?.cancel();
         queues.delete(queueId);
         this.entryChanged(key);
@@ -240,10 +260,11 @@ export class QueueLevelConsumerManager extends KeyedManager {
   }
 
   #find(topic: string, group: string, queueId: number): QueueOrder | undefined {
-    return this.#table.get(keyOf(topic, group))?.queues.get(queueId);
+    return this.#table.size === 0 ? undefined : this.#table.get(keyOf(topic, group))?.queues.get(queueId);
   }
 
-  #removeIf(isRemoved: (order: GroupOrder) => boolean): void {
+  #removeIf(isRemoved: (order: Pick<GroupOrder, 'group' | 'topic'>) => boolean): void {
+    this.byKey.removeIf(isRemoved);
     for (const [key, order] of this.#table) {
       if (isRemoved(order)) this.#remove(key);
     }
@@ -264,7 +285,7 @@ export class QueueLevelConsumerManager extends KeyedManager {
    * already free.
    */
   #retime(topic: string, group: string, queueId: number, order: QueueOrder, callerWakes = false): void {
-    if (!this.#running || !this.#tables.enableNotifyAfterPopOrderLockRelease()) return;
+    if (!this.#running || !(order.info.isLease || this.#tables.enableNotifyAfterPopOrderLockRelease())) return;
     const { clock } = this.deps;
     const now = clock.now();
     const freeAt = order.info.freeAt(now);
@@ -272,10 +293,16 @@ export class QueueLevelConsumerManager extends KeyedManager {
     order.timer?.cancel();
     order.timer = undefined;
     if (callerWakes && freeAt <= now) return;
-    order.timer = clock.after(freeAt - now, () => {
+    order.timer = clock.after(Math.min(freeAt - now, KEPT_MS), () => {
       order.timer = undefined;
-      for (const free of this.#freeListeners) free(topic, group, queueId);
+      // Another message of the pop may block for longer, and a timer may fire before the wall clock has got there.
+      this.#retime(topic, group, queueId, order, true);
+      this.#reportFree(topic, group, queueId);
     });
+  }
+
+  #reportFree(topic: string, group: string, queueId: number): void {
+    for (const free of this.#freeListeners) free(topic, group, queueId);
   }
 }
 

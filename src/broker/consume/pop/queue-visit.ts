@@ -6,55 +6,22 @@
 // A visit waits only for data from disk. If it has to wait, the queue stays locked until the data arrives and the pop
 // continues.
 
-import { type GantryError, viewOf } from '../../../common/index.ts';
+import type { GantryError } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../filter/index.ts';
-import {
-  addItem,
-  messageOffsetsItem,
-  type PopCheckPoint,
-  RecordOutcome,
-  RecordView,
-  readRecord,
-  retryFlagOf,
-  startOffsetItem,
-  Verify,
-} from '../../../message/index.ts';
+import { addItem, messageOffsetsItem, type PopCheckPoint, startOffsetItem } from '../../../message/index.ts';
 import { MAX_ANSWER_BYTES } from '../../../remoting/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from '../../../store/index.ts';
 import { reportFailure } from '../../base/longpolling/failed-request.ts';
-import type { BrokerContext } from '../../broker-context.ts';
 import type { GuardedRead } from '../../state/filter/guarded-read.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
+import { keepFirst } from '../delivery/keep-first.ts';
 import type { PoppedMessages } from '../delivery/read-offsets.ts';
+import { appendRecords, attemptsAt, raiseAttempts, recodeRetries } from './answer-records.ts';
+import { KeyVisit } from './key-visit.ts';
 import { INIT_MIN, type Pop, type PopStage } from './pop.ts';
 import type { PopQueue } from './pop-queue.ts';
-import type { RetryRecords } from './retry-records.ts';
 import { MAX_UNACKNOWLEDGED } from './unstored-pops.ts';
-
-export type VisitContext = Pick<
-  BrokerContext,
-  | 'config'
-  | 'consumers'
-  | 'delivery'
-  | 'failStop'
-  | 'findings'
-  | 'groups'
-  | 'logger'
-  | 'offsets'
-  | 'pop'
-  | 'store'
-  | 'traffic'
->;
-
-/** What a visit needs from the pop processor. */
-export interface VisitDependencies {
-  readonly context: VisitContext;
-  readonly retries: RetryRecords;
-  takeResult(): GetResult;
-  giveResult(result: GetResult): void;
-  /** Is called when a visit that had to wait is finished. */
-  goOn(pop: Pop): void;
-}
+import type { VisitDependencies } from './visit-dependencies.ts';
 
 export class QueueVisit implements PoppedMessages {
   readonly #deps: VisitDependencies;
@@ -65,6 +32,7 @@ export class QueueVisit implements PoppedMessages {
   #result: GetResult | undefined;
   /** It is set while the members of the group differ in their filters. */
   #guard: GuardedRead | undefined = undefined;
+  #byKey: KeyVisit | undefined = undefined;
   #step: () => boolean;
   #hasMoved = false;
   /**
@@ -125,6 +93,7 @@ export class QueueVisit implements PoppedMessages {
   }
 
   #end(): void {
+    this.#byKey?.end();
     if (this.#result !== undefined) this.#deps.giveResult(this.#result);
     this.#result = undefined;
     this.#queue.unlock();
@@ -160,6 +129,7 @@ export class QueueVisit implements PoppedMessages {
   }
 
   #beginNew(offset: number): boolean {
+    this.#queue.isNew = true;
     this.#queue.commit(offset);
     return this.#beginAt(Math.max(offset, this.#queue.latest));
   }
@@ -169,12 +139,13 @@ export class QueueVisit implements PoppedMessages {
     const pop = this.#pop;
     const queue = this.#queue;
     const { group, topic, queueId } = queue;
-    const { attemptId, invisibleTimeMs, isOrder } = pop.wants;
+    const { isOrder, order } = pop.wants;
     if (isOrder) {
       // Unlike in RocketMQ, the messages of a blocked queue are not added to `pop.rest`. That would wake other pops,
       // which would find the queue blocked too.
-      if (context.pop.order.isBlocked(attemptId, topic, group, queueId, invisibleTimeMs)) return true;
+      if (this.#isBlocked(offset)) return true;
       queue.forgetInFlight();
+      if (pop.isByKey) return this.#beginByKey();
     }
     if (pop.isFull) {
       pop.rest += context.store.maxOffsetInQueue(topic, queueId) - offset;
@@ -182,7 +153,7 @@ export class QueueVisit implements PoppedMessages {
     }
     const request = this.#request;
     const due = isOrder ? undefined : context.pop.unstored.due(queue);
-    const { room } = pop;
+    const room = order === undefined ? pop.room : 1;
     this.#isAgain = due !== undefined;
     request.offset = due?.offset ?? offset;
     request.maxMessages = Math.min(room, due?.count ?? room);
@@ -193,6 +164,49 @@ export class QueueVisit implements PoppedMessages {
     this.#generation = queue.generation;
     this.#step = this.#select;
     return this.#select();
+  }
+
+  /** After a change of the group's order, the messages that are out under the former one block the queue too. */
+  #isBlocked(offset: number): boolean {
+    const { clock, pop: pops } = this.#deps.context;
+    const { isByKey, wants } = this.#pop;
+    const { group, isNew, queueId, topic } = this.#queue;
+    const { leases, order } = pops;
+    if (wants.isLease && leases.awaitsUnknown && !isNew) return true;
+    const attemptId = isByKey ? undefined : wants.attemptId;
+    if (order.isBlocked(attemptId, topic, group, queueId, wants.invisibleTimeMs)) return true;
+    const last = order.lastPop(topic, group, queueId);
+    if (last?.isLease && leases.protects(last.popTime) && last.offsets.some((one) => last.isOut(one))) return true;
+    const keys = isByKey ? undefined : order.byKey.find(topic, group, queueId, offset);
+    if (keys === undefined) return false;
+    order.byKey.watch(keys);
+    const now = clock.now();
+    for (const key of keys.keys.values()) if (key.isOut && key.dueMs > now) return true;
+    order.byKey.remove(keys.id);
+    return false;
+  }
+
+  #beginByKey(): boolean {
+    const { clock, offsets, pop: pops, store } = this.#deps.context;
+    const pop = this.#pop;
+    const queue = this.#queue;
+    const { group, queueId, topic } = queue;
+    const keys = pops.order.byKey.of(topic, group, queueId, queue.committed);
+    const before = pops.order.takeLastPop(topic, group, queueId);
+    if (before !== undefined) {
+      keys.before = before;
+      offsets.find(group, topic)?.flows?.delete(queueId);
+    }
+    keys.release(clock.now());
+    if (pop.isFull) {
+      pop.rest += keys.available(store.maxOffsetInQueue(topic, queueId));
+      return true;
+    }
+    const visit = new KeyVisit(this.#deps, pop, queue, keys, this.#resultOf());
+    this.#byKey = visit;
+    this.#generation = queue.generation;
+    this.#step = () => visit.run(this.#ready);
+    return this.#step();
   }
 
   // --- Read
@@ -262,7 +276,26 @@ export class QueueVisit implements PoppedMessages {
     if (result.count === 0) return this.#nothing(result);
     // The client is gone; the messages would be hidden although nobody receives them.
     if (!pop.isWanted) return true;
-    return this.#take(result);
+    if (pop.wants.isOrder || this.#stage.isRetry) this.#separateLastAttempt(result);
+    if (result.count > 0) return this.#take(result);
+    pop.rest += result.maxOffset - this.#request.offset;
+    return true;
+  }
+
+  /** A last attempt is handed out alone, so that a consumer that crashes at it makes no other message a dead letter. */
+  #separateLastAttempt(result: GetResult): void {
+    const pop = this.#pop;
+    const { group, queueId, topic } = this.#queue;
+    const { attemptId, isOrder } = pop.wants;
+    const { queueOffsets, sizes } = result;
+    const last = this.#deps.context.pop.order.lastPop(topic, group, queueId);
+    for (let i = 0, at = pop.bodyBytes; i < result.count; at += sizes[i++]!) {
+      const attempts = isOrder ? last?.attemptsOf(queueOffsets[i]!, attemptId) : attemptsAt(pop.body, at, sizes[i]!);
+      if ((attempts ?? 0) !== pop.maxRetries) continue;
+      pop.hasLastAttempt = i === 0 && pop.count === 0;
+      keepFirst(result, pop.hasLastAttempt ? 1 : i);
+      return;
+    }
   }
 
   /** Moves past messages that don't match or no longer exist. RocketMQ calls this addCkMock. */
@@ -289,7 +322,7 @@ export class QueueVisit implements PoppedMessages {
   // --- Take the messages
 
   #take(result: GetResult): boolean {
-    const { context, retries } = this.#deps;
+    const { context } = this.#deps;
     const pop = this.#pop;
     const { isRetry } = this.#stage;
     const { group, topic, queueId } = this.#queue;
@@ -306,16 +339,9 @@ export class QueueVisit implements PoppedMessages {
     pop.count += count;
     pop.batched += result.batched;
     const start = pop.bodyBytes;
-    pop.bodyBytes += result.totalBytes;
-    if (isRetry && !context.config.popResponseReturnActualRetryTopic) {
-      const { invisibleTimeMs, topic: asked } = pop.wants;
-      const handle = `${offset} ${pop.popTime} ${invisibleTimeMs} ${pop.reviveQueueId} ${retryFlagOf(topic)} ${context.config.brokerName}`;
-      const records = retries.recode(pop.body, start, pop.bodyBytes, asked, handle);
-      pop.bodyBytes = start;
-      const at = pop.reserve(records.length);
-      pop.body.set(records, at);
-      pop.bodyBytes += records.length;
-    }
+    const ordered = pop.wants.isOrder ? context.pop.order.lastPop(topic, group, queueId) : undefined;
+    appendRecords(pop, result, ordered?.errors);
+    if (isRetry) recodeRetries(this.#deps, pop, start, topic, offset);
     // A batch that is stored as one record is acknowledged as one message, so it counts once here. RocketMQ counts each
     // of its members, so in RocketMQ the count keeps growing until it blocks the queue.
     if (!this.#isAgain) {
@@ -338,16 +364,13 @@ export class QueueVisit implements PoppedMessages {
    */
   #takeAgain({ count, queueOffsets, sizes }: GetResult): void {
     const { body, bodyBytes, popTime, wants } = this.#pop;
-    const view = viewOf(body);
-    const record = new RecordView();
     for (let i = 0, at = bodyBytes; i < count; at += sizes[i++]!) {
       const retries = this.#deps.context.pop.unstored.poppedAgain(
         this.#queue,
         queueOffsets[i]!,
         popTime + wants.invisibleTimeMs,
       );
-      if (readRecord(body, view, at, at + sizes[i]!, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) continue;
-      view.setInt32(record.storeHostEnd, record.reconsumeTimes + retries);
+      raiseAttempts(body, at, sizes[i]!, retries);
     }
   }
 
@@ -364,6 +387,7 @@ export class QueueVisit implements PoppedMessages {
       pop.popTime,
       invisibleTimeMs,
       offsetsOf(result, 0),
+      pop.wants.isLease && pop.wants.order !== undefined,
     );
     if (counts !== '') pop.orderCounts = addItem(pop.orderCounts, counts);
     queue.commit(this.#request.offset);
@@ -399,6 +423,7 @@ export class QueueVisit implements PoppedMessages {
       brokerName: config.brokerName,
       rePutTimes: undefined,
       suspend: false,
+      isLease: pop.wants.isLease,
     };
     offsets.starts.poppedFrom(ck, store.deletedBelow(ck.topic));
     const { popRefusal } = pops.revive.log.sink;

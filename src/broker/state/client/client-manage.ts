@@ -33,10 +33,19 @@ type Context = Pick<
   | 'findings'
 >;
 
-export function registerClientManage(registry: HandlerRegistry, context: Context): void {
+/** `leaving` is called before a consumer is unregistered. */
+export function registerClientManage(
+  registry: HandlerRegistry,
+  context: Context,
+  leaving?: (channel: Request['channel'], group: string) => void,
+): void {
   const processor = new ClientManageProcessor(context);
   registry.register(RequestCode.HEART_BEAT, (request) => processor.heartbeat(request));
-  registry.register(RequestCode.UNREGISTER_CLIENT, (request) => processor.unregister(request));
+  registry.register(RequestCode.UNREGISTER_CLIENT, (request) => {
+    const group = request.header.get('consumerGroup');
+    if (group !== undefined) leaving?.(request.channel, group);
+    processor.unregister(request);
+  });
   registry.register(RequestCode.CHECK_CLIENT_CONFIG, (request) => processor.checkClientConfig(request));
 }
 

@@ -2,13 +2,28 @@
 // all of them are acknowledged or visible again. RocketMQ calls this QueueLevelConsumerManager.OrderInfo.
 
 import type { JsonObject, PrettyBean } from '../../../common/index.ts';
-import { readInteger, readIntegerMap, readList, readObject, readText, toInteger } from '../../base/json-fields.ts';
+import {
+  readBoolean,
+  readInteger,
+  readIntegerMap,
+  readList,
+  readObject,
+  readStringMap,
+  readText,
+  toInteger,
+} from '../../base/json-fields.ts';
 
 /**
  * The possible results of an acknowledgement that doesn't move the offset. ILLEGAL: the pop did not deliver this
  * message. STALE: it belongs to an earlier pop. UNKNOWN: nothing is known about pops of this queue.
  */
 export const Acknowledged = { ILLEGAL: -1, STALE: -2, UNKNOWN: -3 } as const;
+
+/** Why a consumer changes a message's invisible time. Giving it back `unseen` undoes the attempt. */
+export interface ChangeReason {
+  readonly kind: 'renewal' | 'failure' | 'unseen';
+  readonly lastError?: string | undefined;
+}
 
 export class OrderInfo {
   readonly popTime: number;
@@ -35,6 +50,13 @@ export class OrderInfo {
   committed: number;
   readonly attemptId: string | undefined;
 
+  // RocketMQ lacks the following fields. The maps have queue offsets as keys, and are undefined while they are empty.
+  /** Whether the consumer renews the message for as long as its handler runs. */
+  isLease = false;
+  errors: Map<number, string> | undefined = undefined;
+  /** The attempts so far of messages that no consumer has: they failed, were given back, or are not in this pop. */
+  #resting: Map<number, number> | undefined = undefined;
+
   constructor(
     attemptId: string | undefined,
     popTime: number,
@@ -57,16 +79,44 @@ export class OrderInfo {
    * mergeOffsetConsumedCount.
    */
   follow(before: OrderInfo): void {
-    if (before.attemptId !== undefined && before.attemptId === this.attemptId) {
-      this.consumed = before.consumed ?? new Map();
-      return;
+    this.consumed = new Map();
+    for (const offset of [...before.offsets, ...(before.#resting?.keys() ?? [])]) {
+      if (offset < this.offsets[0]!) continue;
+      const attempts = before.attemptsOf(offset, this.attemptId);
+      if (attempts === 0) continue;
+      if (this.offsets.includes(offset)) this.consumed.set(offset, attempts);
+      else this.#rest(offset, attempts);
+      this.#setError(offset, before.errors?.get(offset));
     }
-    const earlier = new Set(before.offsets);
-    const consumed = new Map<number, number>();
-    for (const offset of this.offsets) {
-      if (earlier.has(offset)) consumed.set(offset, (before.consumed?.get(offset) ?? 0) + 1);
-    }
-    this.consumed = consumed;
+  }
+
+  /** Returns how many attempts a message has had. This pop is none for a client that repeats its `attemptId`. */
+  attemptsOf(offset: number, attemptId?: string): number {
+    const resting = this.#resting?.get(offset);
+    if (resting !== undefined || !this.offsets.includes(offset)) return resting ?? 0;
+    const isRepeated = attemptId !== undefined && attemptId === this.attemptId;
+    return (this.consumed?.get(offset) ?? 0) + (isRepeated ? 0 : 1);
+  }
+
+  /** Returns whether the consumer has a message, and has not said how it ended. */
+  isOut(offset: number): boolean {
+    return this.offsets.includes(offset) && !this.#resting?.has(offset) && this.hiddenUntil(offset) !== undefined;
+  }
+
+  /** Notes why the invisible time of a message changes. */
+  note(offset: number, { kind, lastError }: ChangeReason): void {
+    if (kind === 'renewal' || !this.isOut(offset)) return;
+    this.#rest(offset, this.attemptsOf(offset) - (kind === 'unseen' ? 1 : 0));
+    if (kind === 'failure') this.#setError(offset, lastError);
+  }
+
+  #rest(offset: number, attempts: number): void {
+    this.#resting = (this.#resting ?? new Map()).set(offset, attempts);
+  }
+
+  #setError(offset: number, error: string | undefined): void {
+    if (error === undefined) this.errors?.delete(offset);
+    else this.errors = (this.errors ?? new Map()).set(offset, error);
   }
 
   /**
@@ -123,9 +173,12 @@ export class OrderInfo {
   /** Returns the form that the file has: the first offset, then the differences from it. */
   toBean(): PrettyBean {
     const first = this.offsets[0] ?? 0;
+    const { errors, isLease, popTime } = this;
+    const resting = this.#resting;
     return {
       a: this.attemptId,
       cm: this.committed,
+      gantry: isLease || errors || resting ? { errors, isLease, popTime, resting } : undefined,
       i: this.invisibleTime,
       l: this.lastConsumeMs,
       o: this.offsets.map((offset, i) => (i === 0 ? offset : offset - first)),
@@ -149,6 +202,12 @@ export class OrderInfo {
     for (const [offset, time] of readIntegerMap(json, 'ot')) info.nextVisible.set(offset, time);
     if (readObject(json, 'oc') !== undefined) info.consumed = readIntegerMap(json, 'oc');
     info.committed = readInteger(json, 'cm') ?? 0;
+    const own = readObject(json, 'gantry');
+    // An earlier release preserves this field, even when it replaces the pop.
+    if (own === undefined || readInteger(own, 'popTime') !== info.popTime) return info;
+    info.isLease = readBoolean(own, 'isLease') ?? false;
+    for (const [offset, attempts] of readIntegerMap(own, 'resting')) info.#rest(offset, attempts);
+    for (const [offset, error] of readStringMap(own, 'errors')) info.#setError(toInteger(offset, 'errors'), error);
     return info;
   }
 }

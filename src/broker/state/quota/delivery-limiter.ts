@@ -22,6 +22,8 @@ const MIN_WAIT_MS = 250;
 const MAX_WAIT_MS = 10_000;
 /** A request is answered this long before its client gives up. */
 const EARLY_MS = 50;
+/** A turn is kept this long for a proxy that must first find room for a long message. */
+const KEPT_TURN_MS = 2000;
 const MIN_SWEPT = 1024;
 
 /** A request that reads messages. */
@@ -29,6 +31,7 @@ export interface Reader extends WaitingRequest {
   readonly caller: Caller | undefined;
   readonly member: string;
   readonly group: string;
+  readonly queueId: number;
   /** It is set from the moment that the request may read until it has settled. */
   ration: Ration | undefined;
   /** Answers without messages. `hasWaited` is false if the request had no time left to wait for its turn. */
@@ -42,6 +45,8 @@ export class Ration {
   readonly charged: Array<{ readonly meter: FairMeter; readonly turn: Turn }> = [];
   /** Called if the request reads all of it. */
   usedUp: (() => void) | undefined;
+  /** Keeps it for the same reader's next request. Returns false if it must be settled instead. */
+  keep: (() => boolean) | undefined;
 
   constructor(messages: number) {
     this.messages = messages;
@@ -79,6 +84,8 @@ export class DeliveryLimiter {
   readonly #waits = new Set<Wait>();
   /** The meter that has last held back a group in a topic, by `topic@group`. */
   readonly #slowed = new Map<string, { readonly meter: FairMeter; readonly atMs: number }>();
+  /** The turns that wait for their readers to ask again, by `turnKey`. */
+  readonly #kept = new Map<string, { readonly ration: Ration; readonly timer: Timer }>();
   #sweepAt = MIN_SWEPT;
 
   constructor(deps: MeterDependencies & { readonly rights: Rights }) {
@@ -109,12 +116,18 @@ export class DeliveryLimiter {
     if (reader.ration !== undefined || wanted <= 0) return true;
     const meters = this.#metersOf(reader, topic);
     if (meters.length === 0) return true;
+    const kept = this.#kept.size === 0 ? undefined : this.#takeKept(turnKey(reader, topic, wanted));
+    if (kept !== undefined) {
+      reader.ration = kept;
+      return true;
+    }
     const nowMs = this.#clock.monotonic();
     let messages = wanted;
     for (const meter of meters) messages = Math.min(messages, meter.sliceAt(nowMs));
     const waitMs = leftMs === undefined ? MIN_WAIT_MS : Math.min(leftMs - EARLY_MS, MAX_WAIT_MS);
     const untilMs = nowMs + waitMs;
     const ration = new Ration(messages);
+    ration.keep = () => this.#keep(turnKey(reader, topic, wanted), ration);
     const wait: Wait = { reader, topic, ration, meters, untilMs, turn: undefined, timer: undefined };
     // A distant consumer never waits for its turn. It is slowed by getting less than it asks for.
     const tightest =
@@ -131,6 +144,29 @@ export class DeliveryLimiter {
     return this.#advance(wait, nowMs);
   }
 
+  #keep(key: string, ration: Ration): boolean {
+    if (this.#kept.has(key)) return false;
+    const timer = this.#clock.after(KEPT_TURN_MS, () => settle({ ration: this.#takeKept(key) }));
+    this.#kept.set(key, { ration, timer });
+    return true;
+  }
+
+  #takeKept(key: string): Ration | undefined {
+    const kept = this.#kept.get(key);
+    kept?.timer.cancel();
+    this.#kept.delete(key);
+    return kept?.ration;
+  }
+
+  /** Takes back the charge for a message that was given back unseen. Its bytes were sent, and stay charged. */
+  refund(reader: Pick<Reader, 'caller' | 'group'>, topic: string): void {
+    if (!this.isOn) return;
+    for (const meter of this.#metersOf(reader, topic)) {
+      meter.correct(-1, 0);
+      meter.reschedule();
+    }
+  }
+
   /** Returns the text of the quota that has held a group back in a topic in the last seconds, if one has. */
   slowing(group: string, topic: string): string | undefined {
     const slowed = this.#slowed.get(`${topic}@${group}`);
@@ -138,17 +174,18 @@ export class DeliveryLimiter {
     return isRecent && slowed.meter.hasLimit ? slowed.meter.text : undefined;
   }
 
-  /** Ends all waits as if their time were up. */
-  answerAll(): void {
-    for (const wait of [...this.#waits]) this.#giveUp(wait, (reader) => reader.putOff(false));
+  /** Ends all waits, or those that `test` selects, as if their time were up. */
+  answerAll(test: (reader: Reader) => boolean = () => true): void {
+    for (const wait of [...this.#waits]) if (test(wait.reader)) this.#giveUp(wait, (reader) => reader.putOff(false));
   }
 
   /** Drops all waiting requests without an answer, as `WaitingRoom.stop` does. */
   stop(): void {
+    for (const key of this.#kept.keys()) this.#takeKept(key);
     for (const wait of [...this.#waits]) this.#giveUp(wait, (reader) => reader.forget());
   }
 
-  #metersOf(reader: Reader, topic: string): FairMeter[] {
+  #metersOf(reader: Pick<Reader, 'caller' | 'group'>, topic: string): FairMeter[] {
     const { groups, topics, users } = this.meters;
     const meters: FairMeter[] = [];
     const ofUser = reader.caller?.username ? users.of(reader.caller.username) : undefined;
@@ -162,7 +199,7 @@ export class DeliveryLimiter {
   }
 
   /** Anybody can give a group the name of a tool's, so the name alone lifts no quota where users are known. */
-  #isTool({ caller, group }: Reader, topic: string): boolean {
+  #isTool({ caller, group }: Pick<Reader, 'caller' | 'group'>, topic: string): boolean {
     if (group.startsWith(REPLAY_GROUP_PREFIX)) return isDeadLetterTopic(topic);
     return BUILT_IN_GROUP.test(group) && (caller === undefined || this.#rights.isSuper(caller.username));
   }
@@ -223,6 +260,10 @@ export class DeliveryLimiter {
     for (const [key, { atMs }] of this.#slowed) if (nowMs - atMs >= LIMITED_MS) this.#slowed.delete(key);
     this.#sweepAt = Math.max(MIN_SWEPT, 2 * this.#slowed.size);
   }
+}
+
+function turnKey({ caller, group, member, queueId }: Reader, topic: string, wanted: number): string {
+  return `${topic}@${group}@${queueId}@${wanted}@${caller?.username}@${member}`;
 }
 
 const SYS_FLAG_AT = 36;

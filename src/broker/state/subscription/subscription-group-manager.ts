@@ -19,6 +19,7 @@ import {
   groupNameFault,
   isLightQueue,
   isSystemGroup,
+  ORDER_ATTRIBUTE,
   PREDEFINED_GROUPS,
   REPLAY_GROUP_PREFIX,
   retryTopic,
@@ -179,7 +180,10 @@ export class SubscriptionGroupManager extends KeyedManager {
   altered(spec: SubscriptionGroupConfig): SubscriptionGroupConfig {
     const old = this.#table.get(spec.groupName);
     const before = old?.attributes ?? new Map();
-    return { ...spec, attributes: alterAttributes(old === undefined, GROUP_ATTRIBUTES, before, spec.attributes) };
+    const attributes = alterAttributes(old === undefined, GROUP_ATTRIBUTES, before, spec.attributes);
+    // Otherwise a tool that doesn't know the attribute would bring order by key back when it asks for order by queue.
+    if (old?.consumeMessageOrderly && !spec.consumeMessageOrderly) attributes.delete(ORDER_ATTRIBUTE);
+    return { ...spec, attributes };
   }
 
   /**

@@ -3,7 +3,13 @@
 // since mqadmin shows them.
 
 import { GantryError, javaStringHash } from '../../../common/index.ts';
-import { KEEP_ATTRIBUTE, KEEP_FORMS, parseKeep, RESERVE_TIME_ATTRIBUTE } from '../../../protocol/index.ts';
+import {
+  KEEP_ATTRIBUTE,
+  KEEP_FORMS,
+  ORDER_ATTRIBUTE,
+  parseKeep,
+  RESERVE_TIME_ATTRIBUTE,
+} from '../../../protocol/index.ts';
 
 export interface Attribute {
   /** Whether it may still be set after the topic or group was created. */
@@ -59,6 +65,7 @@ export const TOPIC_ATTRIBUTES: ReadonlyMap<string, Attribute> = new Map([
 
 export const GROUP_ATTRIBUTES: ReadonlyMap<string, Attribute> = new Map([
   ['priority.factor', inRange(0n, 100n)],
+  [ORDER_ATTRIBUTE, oneOf(['key', 'queue'], true)],
   ['lite.bind.topic', ANY_TEXT],
   ['lite.sub.client.quota', inRange(-1n, LONG_MAX)],
   ['lite.sub.model', oneOf(['Shared', 'Exclusive'], true)],

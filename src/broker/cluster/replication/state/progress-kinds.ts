@@ -56,6 +56,12 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
       },
     },
     offsetKind(deps),
+    {
+      // Open keys are dropped if they are ahead of their group's offset, so they are read before it.
+      ...progress('keyOrders', 'open keys', orders.byKey),
+      advance: (part) => adoptEntries(clock, { ...part, isWhole: false }, orders.byKey),
+      files: () => (orders.byKey.size === 0 ? [] : [tableFile(clock, orders.byKey, true)]),
+    },
     progress('resets', 'pending resets', offsets.pendingResets),
     {
       ...progress('groupHistory', 'history of groups', offsets.history),

@@ -102,7 +102,7 @@ export class KvRevive {
     rows.earliestMs = toMs;
     try {
       const found = await rows.findDue(fromMs, toMs, this.#rowsPerRead);
-      if (await this.#move(found, (row) => this.#revive(row))) {
+      if (await this.#move(found, (row) => this.#revive(row, toMs))) {
         const hasMore = found.length >= this.#rowsPerRead;
         [leftFromMs, pauseMs] = hasMore ? [timeOfKey(found.at(-1)!.key), 0] : [toMs, ROUND_MS];
       }
@@ -143,7 +143,7 @@ export class KvRevive {
     return GONE;
   }
 
-  async #revive(row: PopRow): Promise<number> {
+  async #revive(row: PopRow, knownMs: number): Promise<number> {
     const { counts, deps } = this.#state;
     const ck = checkPointOf(row, deps.config.brokerName);
     const giveUp = (count: 'dropped' | 'gone', reason: string): number => {
@@ -160,6 +160,7 @@ export class KvRevive {
       return GONE;
     }
     if (this.#awaitsDispatch(row)) return LATER;
+    if (ck.isLease && deps.leases.protectedAt(ck.popTime, knownMs)) return LATER;
     const end = await this.#reviver.revive(ck, row.offset);
     if (end === GONE) return giveUp('gone', 'they are gone');
     if (end === NEVER && row.attemptTimes >= deps.config.popReviveMaxAttemptTimes)

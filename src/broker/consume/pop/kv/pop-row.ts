@@ -17,6 +17,8 @@ export interface PopRow {
   attemptTimes: number;
   attemptId: string | undefined;
   suspend: boolean;
+  gantryLease?: true | undefined;
+  gantryLastError?: string | undefined;
 }
 
 /**
@@ -75,6 +77,8 @@ export function rowOf(ck: PopCheckPoint, retryFlag: number, attemptId: string | 
     attemptTimes: 0,
     attemptId,
     suspend: ck.suspend,
+    ...(ck.isLease && { gantryLease: true }),
+    ...(ck.lastError !== undefined && { gantryLastError: ck.lastError }),
   };
 }
 
@@ -94,5 +98,7 @@ export function checkPointOf(row: PopRow, brokerName: string): PopCheckPoint {
     rePutTimes: String(row.attemptTimes),
     // Rows of older versions lack the field.
     suspend: row.suspend === true,
+    ...(row.gantryLease === true && { isLease: true }),
+    ...(typeof row.gantryLastError === 'string' && { lastError: row.gantryLastError }),
   };
 }

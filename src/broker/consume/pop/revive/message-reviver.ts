@@ -42,6 +42,12 @@ export class MessageReviver {
     return undefined;
   }
 
+  /** Returns whether the first message of a check point got its retry before this broker began to lead. */
+  async wasRevived(ck: PopCheckPoint): Promise<boolean> {
+    const message = await this.#read(ck, ck.startOffset);
+    return message !== undefined && (await this.#put.isDone(ck, message));
+  }
+
   /** Returns where the copy ends in the log, or GONE, DONE, LATER or NEVER. */
   async revive(ck: PopCheckPoint, offset: number): Promise<number> {
     const { seldom, deps } = this.#state;

@@ -15,12 +15,13 @@
 // all later records again every second. In RocketMQ, a record that can't be parsed or read stops all that follow.
 
 import { errorText, type Timer } from '../../../../common/index.ts';
-import { reviveTopic } from '../../../../message/index.ts';
+import { type PopCheckPoint, reviveTopic } from '../../../../message/index.ts';
 import { REVIVE_GROUP } from '../../../../protocol/index.ts';
 import type { Removal, RetentionFloor } from '../../../../store/index.ts';
 import { KvPut } from '../kv/kv-put.ts';
 import { KvRevive } from '../kv/kv-revive.ts';
 import { EarlierCopies } from './earlier-copies.ts';
+import { MessageReviver } from './message-reviver.ts';
 import { RetryPut } from './retry-put.ts';
 import type { ReviveCounts, ReviveDependencies } from './revive-dependencies.ts';
 import { ReviveFrontier } from './revive-frontier.ts';
@@ -54,6 +55,11 @@ export class PopReviveService implements RetentionFloor {
 
   get counts(): Readonly<ReviveCounts> {
     return this.#state.counts;
+  }
+
+  /** See `MessageReviver.wasRevived`. @throws GantryError IO */
+  wasRevived(ck: PopCheckPoint): Promise<boolean> {
+    return new MessageReviver(this.#state, this.#put).wasRevived(ck);
   }
 
   /** Starts at the saved positions. `maxOpen` limits the unfinished pops of one queue. */

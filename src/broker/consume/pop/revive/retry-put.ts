@@ -17,6 +17,7 @@ import {
   reviveTimeOf,
   type StoredMessage,
   SysFlag,
+  setLastError,
 } from '../../../../message/index.ts';
 import { isRetryTopic } from '../../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../../store/index.ts';
@@ -97,6 +98,7 @@ export class RetryPut {
     properties.delete(PropertyName.CRC32);
     if (message.reconsumeTimes === 0 || !properties.has(FIRST_POP_TIME))
       properties.set(FIRST_POP_TIME, String(ck.popTime));
+    if (ck.lastError !== undefined) setLastError(properties, ck.lastError);
     properties.set(PropertyName.ORIGIN_GROUP, ck.group);
     const text = propertiesTextInJavaOrder(inJavaOrder(properties), MAP_CAPACITY);
     return this.#fits(text) ? text : undefined;

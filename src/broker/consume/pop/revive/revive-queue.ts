@@ -274,6 +274,7 @@ export class ReviveQueue {
         if (point.reviveMs <= farMs || !this.#putLater(point, [...point.pending], false, puts)) return false;
         continue;
       }
+      if (point.ck.isLease && this.#state.deps.leases.protectedAt(point.ck.popTime, this.#knownMs)) return false;
       const dropped = this.#reviver.whyDropped(point.ck, point.physicalOffset);
       if (dropped !== undefined) this.#drop(point, dropped);
       else if (!(await this.#revivePoint(point, puts))) return false;

@@ -1,0 +1,75 @@
+// Changes the records that a visit has copied into the answer of a pop. The log is not changed.
+
+import { viewOf } from '../../../common/index.ts';
+import {
+  PropertyName,
+  parsePropertyBytes,
+  propertiesText,
+  RecordOutcome,
+  RecordView,
+  readRecord,
+  retryFlagOf,
+  setLastError,
+  Verify,
+} from '../../../message/index.ts';
+import type { GetResult } from '../../../store/index.ts';
+import type { Pop } from './pop.ts';
+import type { VisitDependencies } from './visit-dependencies.ts';
+
+const record = new RecordView();
+
+function read(bytes: Buffer, at: number, size: number): boolean {
+  return readRecord(bytes, viewOf(bytes), at, at + size, Verify.STRUCTURE, record) === RecordOutcome.RECORD;
+}
+
+/** Returns the `reconsumeTimes` of a record. */
+export function attemptsAt(bytes: Buffer, at: number, size: number): number {
+  return read(bytes, at, size) ? record.reconsumeTimes : 0;
+}
+
+export function raiseAttempts(bytes: Buffer, at: number, size: number, by: number): void {
+  if (read(bytes, at, size)) viewOf(bytes).setInt32(record.storeHostEnd, record.reconsumeTimes + by);
+}
+
+/** Makes the records that were copied behind the answer part of it. `errors` has their last errors, by queue offset. */
+export function appendRecords(pop: Pop, result: GetResult, errors: ReadonlyMap<number, string> | undefined): void {
+  if (errors === undefined || errors.size === 0) {
+    pop.bodyBytes += result.totalBytes;
+    return;
+  }
+  const parts: Buffer[] = [];
+  for (let i = 0, at = pop.bodyBytes; i < result.count; at += result.sizes[i++]!) {
+    const bytes = pop.body.subarray(at, at + result.sizes[i]!);
+    const error = errors.get(result.queueOffsets[i]!);
+    parts.push(error === undefined ? bytes : withLastError(bytes, error));
+  }
+  append(pop, Buffer.concat(parts));
+}
+
+function withLastError(bytes: Buffer, error: string): Buffer {
+  if (!read(bytes, 0, bytes.length)) return bytes;
+  const properties = parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd);
+  properties.delete(PropertyName.CRC32);
+  setLastError(properties, error);
+  if (!properties.has(PropertyName.LAST_ERROR)) return bytes;
+  const changed = Buffer.concat([bytes.subarray(0, record.propertiesStart), Buffer.from(propertiesText(properties))]);
+  changed.writeInt32BE(changed.length, 0);
+  changed.writeInt16BE(changed.length - record.propertiesStart, record.propertiesStart - 2);
+  return changed;
+}
+
+/** Gives the records of a retry topic, from the byte `start` of the answer on, the topic that the client asked for. */
+export function recodeRetries(deps: VisitDependencies, pop: Pop, start: number, topic: string, offset: number): void {
+  const { brokerName, popResponseReturnActualRetryTopic } = deps.context.config;
+  if (popResponseReturnActualRetryTopic) return;
+  const handle = `${offset} ${pop.popTime} ${pop.wants.invisibleTimeMs} ${pop.reviveQueueId} ${retryFlagOf(topic)} ${brokerName}`;
+  const records = deps.retries.recode(pop.body, start, pop.bodyBytes, pop.topic, handle);
+  pop.bodyBytes = start;
+  append(pop, records);
+}
+
+function append(pop: Pop, records: Uint8Array): void {
+  const at = pop.reserve(records.length);
+  pop.body.set(records, at);
+  pop.bodyBytes += records.length;
+}

@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { PropertyName, parseNumberInfo } from '../../../../message/index.ts';
+import { messageWith } from '../../../broker-fixture.test.support.ts';
+import { type Fields, type PopAnswer, PopWorld } from '../pop-world.test.support.ts';
+
+const BY_KEY = { order: true, gantryOrder: 'key', gantryLease: true, invisibleTime: 30_000 };
+const RENEWAL = { gantryLease: true, gantryFailed: false };
+const bodiesOf = ({ popped }: PopAnswer): string[] => popped.map(({ body }) => body);
+
+function attemptsOf({ ext, popped }: PopAnswer): number[] {
+  const counts = parseNumberInfo(ext['orderCountInfo'])!;
+  return popped.map(({ message }) => counts.get(`0@qo0%${message.queueOffset}`) ?? counts.get('0@0')!);
+}
+
+/** The first letter of a body is its key. */
+async function worldWith(bodies: readonly string[], group: Fields = {}): Promise<PopWorld> {
+  const world = await PopWorld.open();
+  const { groups } = world.context;
+  groups.update([{ ...groups.findOrCreate('G')!, ...group }]);
+  for (const body of bodies) {
+    const properties = new Map([[PropertyName.SHARDING_KEY, body[0]!]]);
+    await world.broker.put(messageWith({ topic: 'T', queueId: 0, body: Buffer.from(body), properties }));
+  }
+  await world.broker.dispatched();
+  return world;
+}
+
+function save({ context: { groups, offsets, orders } }: PopWorld): void {
+  for (const table of [groups, orders, orders.byKey, offsets]) table.persist();
+}
+
+async function crash(world: PopWorld): Promise<void> {
+  await world.kill();
+  for (const table of [world.context.orders, world.context.orders.byKey]) table.load();
+}
+
+test('at most one message of a key is out, and a failing key stops no other', async () => {
+  const world = await worldWith(['a1', 'b1', 'a2', 'b2', 'c1']);
+  const first = await world.pop(BY_KEY);
+  assert.deepEqual([first.ext['gantryOrder'], bodiesOf(first)], ['key', ['a1', 'b1', 'c1']]);
+  const empty = await world.pop(BY_KEY);
+  assert.deepEqual([empty.ext['gantryOrder'], bodiesOf(empty)], ['key', []]);
+  await world.change(first.popped[0]!, 10_000, { gantryFailed: true });
+  const waiting = world.pop({ ...BY_KEY, pollTime: 20_000 });
+  await world.ackTogether(first.popped.slice(1));
+  const second = await world.settle(waiting);
+  assert.deepEqual(bodiesOf(second), ['b2']);
+  await world.ack(second.popped[0]!);
+  assert.equal(world.savedOffset(), 0);
+  world.clock.advance(10_000);
+  await world.ack((await world.pop(BY_KEY)).popped[0]!);
+  assert.equal(world.savedOffset(), 2);
+  await world.ack((await world.pop(BY_KEY)).popped[0]!);
+  assert.equal(world.savedOffset(), 5);
+});
+
+test('a pop does not weaken the order of a group that is ordered by queue', async () => {
+  const world = await worldWith(['a1', 'b1'], { consumeMessageOrderly: true });
+  const answer = await world.pop(BY_KEY);
+  assert.deepEqual([answer.ext['gantryOrder'], bodiesOf(answer)], ['queue', ['a1']]);
+});
+
+test('a change of the order waits for the messages that are out', async () => {
+  const world = await worldWith(['a1', 'a2', 'b1']);
+  const { popped } = await world.pop({ order: true, maxMsgNums: 1 });
+  assert.deepEqual(bodiesOf(await world.pop(BY_KEY)), []);
+  await world.ack(popped[0]!);
+  const byKey = await world.pop(BY_KEY);
+  assert.deepEqual(bodiesOf(byKey), ['a2', 'b1']);
+  const { groups } = world.context;
+  groups.update([{ ...groups.find('G')!, attributes: new Map([['-gantry.order', '']]) }]);
+  assert.deepEqual(bodiesOf(await world.pop({ order: true })), []);
+  await world.ackTogether(byKey.popped);
+  assert.equal(world.savedOffset(), 3);
+});
+
+test('a reset delivers finished keys again, also if it goes to the present offset', async () => {
+  const world = await worldWith(['a1', 'b1']);
+  const { popped } = await world.pop(BY_KEY);
+  await world.ack(popped[1]!);
+  world.context.offsets.assignReset('G', 'T', 0, 0);
+  assert.equal((await world.change(popped[0]!, 30_000, RENEWAL)).ext['gantryLeaseLost'], 'true');
+  assert.deepEqual(bodiesOf(await world.pop(BY_KEY)), ['a1', 'b1']);
+});
+
+test('saved keys that describe other messages skip nothing', async () => {
+  const world = await worldWith(['a1', 'b1']);
+  await world.ack((await world.pop(BY_KEY)).popped[1]!);
+  const { byKey } = world.context.orders;
+  byKey.adoptEntry('T@G@0', { ...JSON.parse(JSON.stringify(byKey.entry('T@G@0'))), markStoreMs: 1 });
+  assert.deepEqual(bodiesOf(await world.pop(BY_KEY)), ['a1', 'b1']);
+});
+
+for (const gantryOrder of ['key', 'queue']) {
+  const wants = { ...BY_KEY, gantryOrder };
+
+  test(`attempts, due time and last error survive a restart, in order by ${gantryOrder}`, async () => {
+    const world = await worldWith(['a1', 'a2']);
+    const [unseen] = (await world.pop(wants)).popped;
+    for (let i = 0; i < 2; i++) await world.change(unseen!, 0, { suspend: true });
+    world.clock.advance(1);
+    const first = await world.pop(wants);
+    assert.deepEqual(attemptsOf(first), [0]);
+    await world.change(first.popped[0]!, 20_000, { gantryFailed: true, gantryLastError: 'no "stock"' });
+    save(world);
+    await crash(world);
+    world.clock.advance(10_000);
+    assert.deepEqual(bodiesOf(await world.pop(wants)), []);
+    world.clock.advance(10_000);
+    const second = await world.pop(wants);
+    assert.deepEqual(attemptsOf(second), [1]);
+    assert.equal(second.popped[0]!.message.properties.get(PropertyName.LAST_ERROR), 'no "stock"');
+    assert.equal((await world.change(first.popped[0]!, 1, RENEWAL)).ext['gantryLeaseLost'], 'true');
+    await world.ack(second.popped[0]!);
+    const next = await world.pop(wants);
+    assert.deepEqual([bodiesOf(next), attemptsOf(next)], [['a2'], [0]]);
+    assert.equal(next.popped[0]!.message.properties.get(PropertyName.LAST_ERROR), undefined);
+  });
+
+  test(`a pop that was not saved is adopted at its renewal, in order by ${gantryOrder}`, async () => {
+    const world = await worldWith(['a1', 'a2', 'a3']);
+    const first = await world.pop({ ...wants, invisibleTime: 1 });
+    save(world);
+    await world.ack(first.popped[0]!);
+    world.clock.advance(10);
+    const [running] = (await world.pop(wants)).popped;
+    await crash(world);
+    assert.deepEqual(bodiesOf(await world.pop(wants)), []);
+    assert.equal((await world.change(running!, 30_000, RENEWAL)).ext['gantryLeaseLost'], 'false');
+    world.clock.advance(10_000);
+    assert.deepEqual(bodiesOf(await world.pop(wants)), []);
+    await world.ack(running!);
+    assert.deepEqual(bodiesOf(await world.pop(wants)), ['a3']);
+  });
+
+  test(`a last attempt is handed out alone, in order by ${gantryOrder}`, async () => {
+    const attributes = new Map([['+gantry.order', gantryOrder]]);
+    const world = await worldWith(['a1', 'b1', 'c1', 'd1'], { consumeMessageOrderly: true, retryMaxTimes: 1 });
+    world.context.groups.update([{ ...world.context.groups.find('G')!, attributes }]);
+    await world.pop({ order: true, maxMsgNums: 2, invisibleTime: 1000, attemptId: 'x' });
+    world.clock.advance(1000);
+    for (const expected of [[1], [1], [0, 0]]) {
+      const answer = await world.pop({ order: true, attemptId: 'y' });
+      assert.deepEqual(attemptsOf(answer), expected);
+      await world.ackTogether(answer.popped);
+    }
+  });
+}
