@@ -6,7 +6,7 @@ import { defaultMetricsConfig } from './metrics-config.ts';
 import { Monitoring } from './monitoring.ts';
 
 test('a replica that clients may use lets the next one restart only when it has caught up', async (t) => {
-  const store = { config: { enableControllerMode: true }, replication: { standing: { trust: 'waiting' } } };
+  const store = { config: { enableControllerMode: true }, replication: { disk: {}, standing: { trust: 'waiting' } } };
   const role = { isSlave: true, isInSyncSet: true, isFollowing: () => true };
   const broker = { internals: { store, role }, registration: { states: () => [{ registered: true }] } };
   const monitoring = new Monitoring({ ...defaultMetricsConfig(), gantryHealthPort: 0 }, systemClock, silentLogger);
