@@ -8,7 +8,6 @@ import {
   readIntegerMap,
   readList,
   readObject,
-  readStringMap,
   readText,
   toInteger,
 } from '../../base/json-fields.ts';
@@ -173,8 +172,8 @@ export class OrderInfo {
   /** Returns the form that the file has: the first offset, then the differences from it. */
   toBean(): PrettyBean {
     const first = this.offsets[0] ?? 0;
-    const { errors, isLease, popTime } = this;
-    const resting = this.#resting;
+    const { isLease, popTime } = this;
+    const [errors, resting] = [textsOf(this.errors), textsOf(this.#resting)];
     return {
       a: this.attemptId,
       cm: this.committed,
@@ -206,8 +205,20 @@ export class OrderInfo {
     // An earlier release preserves this field, even when it replaces the pop.
     if (own === undefined || readInteger(own, 'popTime') !== info.popTime) return info;
     info.isLease = readBoolean(own, 'isLease') ?? false;
-    for (const [offset, attempts] of readIntegerMap(own, 'resting')) info.#rest(offset, attempts);
-    for (const [offset, error] of readStringMap(own, 'errors')) info.#setError(toInteger(offset, 'errors'), error);
+    for (const [offset, attempts] of pairsIn(own, 'resting')) info.#rest(offset, toInteger(attempts, 'resting'));
+    for (const [offset, error] of pairsIn(own, 'errors')) info.#setError(offset, error);
     return info;
   }
+}
+
+/** A map would be written with unquoted numbers as names, which Java can't skip in a field that it doesn't know. */
+function textsOf(byOffset: ReadonlyMap<number, number | string> | undefined): string[] | undefined {
+  return byOffset && Array.from(byOffset, ([offset, value]) => `${offset} ${value}`);
+}
+
+function pairsIn(json: JsonObject, name: string): Array<[offset: number, value: string]> {
+  return (readList(json, name) ?? []).map((text) => {
+    const [offset = '', ...words] = String(text).split(' ');
+    return [toInteger(offset, name), words.join(' ')];
+  });
 }

@@ -92,6 +92,14 @@ test('saved keys that describe other messages skip nothing', async () => {
   assert.deepEqual(bodiesOf(await world.pop(BY_KEY)), ['a1', 'b1']);
 });
 
+test('our own field in consumerOrderInfo.json is strict JSON, or Java could not skip it', async () => {
+  const world = await worldWith(['a1']);
+  const { popped } = await world.pop({ ...BY_KEY, gantryOrder: 'queue' });
+  await world.change(popped[0]!, 1000, { gantryFailed: true, gantryLastError: 'no stock' });
+  const { errors, resting } = JSON.parse(/"gantry":(.*),\s*"i":/s.exec(world.context.orders.text())![1]!);
+  assert.deepEqual([errors, resting], [['0 no stock'], ['0 1']]);
+});
+
 for (const gantryOrder of ['key', 'queue']) {
   const wants = { ...BY_KEY, gantryOrder };
 
