@@ -69,6 +69,8 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'messages-failing': 'a group has failed more than half of its deliveries in a topic, and at least three messages',
   'message-keeps-failing':
     'one message has failed three times, last within ten minutes (a note if the group finishes other messages)',
+  'dead-letters-growing':
+    'ten or more dead letters of the last ten minutes are not replayed, and came over at least a minute',
   'dead-letters-waiting': 'a group has dead letters that were not replayed (a note)',
   'queues-not-read':
     'a connected group has not asked for a message for 30 s, or a group reads a topic on some brokers only',
@@ -127,7 +129,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
     'a consumer uses a group whose name is too long or invalid, or whose retry topic the disk cannot hold, or tell from another',
   'group-missing': "a consumer uses a group that doesn't exist, and `autoCreateSubscriptionGroup` is false",
   'topic-missing':
-    "a connected push consumer of any client, or any consumer of `gantry/client`, asks Gantry's name server for a topic that no broker has",
+    "a connected push consumer of any client, or any consumer of `gantry/client`, asks Gantry's name server for a topic that no broker has (a note)",
   'subscriptions-differ': 'the members of a group differ in their subscriptions to a topic (a note)',
   'messages-skipped':
     'the subscriptions of a group have differed for longer than `gantrySubscriptionGracePeriodMs`, and messages that one of them wants were skipped; it gives their number',

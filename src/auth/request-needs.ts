@@ -187,6 +187,8 @@ const RULES: Readonly<Record<RequestName, Rule>> = {
   UPDATE_AND_GET_GROUP_FORBIDDEN: groupAndTopic(UPDATE, 'group'),
   CLONE_GROUP_OFFSET: groupAndTopic(UPDATE, 'destGroup'),
   TRIGGER_LITE_DISPATCH: group(UPDATE, 'group'),
+  GANTRY_UNSUBSCRIBE: group(UPDATE, 'group'),
+  GANTRY_SET_HANDLER_TIME: group(UPDATE, 'group'),
   GANTRY_SILENCE_GROUP: group(UPDATE, 'group'),
   GANTRY_DEAD_LETTER_MESSAGE: groupAndTopic(UPDATE, 'group'),
   GANTRY_GET_REPLAY_TARGET: group(SUB_OR_GET, 'group'),

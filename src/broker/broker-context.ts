@@ -37,6 +37,7 @@ import { LiteService } from './consume/lite/lite-service.ts';
 import { PopState } from './consume/pop/pop-state.ts';
 import { QueueLevelConsumerManager } from './consume/pop/queue-level-consumer-manager.ts';
 import { PopReviveService } from './consume/pop/revive/pop-revive-service.ts';
+import { StrandedRetries } from './consume/retries/stranded-retries.ts';
 import { type ServerState, Watch } from './operate/diagnosis/watch.ts';
 import { DoubleWriteCheck } from './operate/doublewrite/double-write-check.ts';
 import { ScheduleMessageService } from './produce/schedule/schedule-message-service.ts';
@@ -56,7 +57,11 @@ import { ConsumerOffsetManager } from './state/offset/consumer-offset-manager.ts
 import { noteFilters } from './state/offset/group-positions.ts';
 import { OffsetLimits } from './state/offset/offset-limits.ts';
 import { SlowConsumers } from './state/offset/slow-consumers.ts';
-import { UnreadRemoved } from './state/offset/unread-removed.ts';
+import { MovedQueues } from './state/owed/moved-queues.ts';
+import { OwedMessages } from './state/owed/owed-messages.ts';
+import { ReturningMembers } from './state/owed/returning-members.ts';
+import { Subscriptions } from './state/owed/subscriptions.ts';
+import { UnreadRemoved } from './state/owed/unread-removed.ts';
 import { FailingGroups } from './state/progress/failing-groups.ts';
 import { Quotas } from './state/quota/quotas.ts';
 import { BrokerPeers } from './state/statictopic/broker-peers.ts';
@@ -110,6 +115,13 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   /** Messages popped in order and not acknowledged yet. */
   readonly orders: QueueLevelConsumerManager;
   readonly consumers: ConsumerManager;
+  /** What each group subscribes to, whether or not a member is connected. */
+  readonly subscriptions: Subscriptions;
+  /** Says which messages a group has yet to get. */
+  readonly owed: OwedMessages;
+  readonly members: ReturningMembers;
+  /** Keeps a member's old offset from undoing a move. */
+  readonly moves: MovedQueues;
   readonly producers: ProducerManager;
   readonly locks: RebalanceLockManager;
   /** Queue locks and differing subscriptions, saved for the next master. */
@@ -243,11 +255,20 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const producers = new ProducerManager(config, peerClock, logger, rights);
   const brokerAddress = isIP(config.brokerIP1) === 0 ? `${config.brokerIP1}:${config.listenPort}` : hostText(storeHost);
   const transactions = new TransactionService(deps, { ...shared, producers, brokerAddress });
-  const unread = new UnreadRemoved({ ...shared, consumers });
+  const subscriptions = new Subscriptions(deps, { consumers, groups, store });
+  const owed = new OwedMessages({ ...shared, consumers, subscriptions });
+  const members = new ReturningMembers({ ...shared, consumers, subscriptions });
+  const moves = new MovedQueues({ ...shared, consumers, members, subscriptions });
+  const history = new EventHistory(deps, brokerAddress);
+  const unread = new UnreadRemoved({ ...shared, owed });
   store.retention.onRemoval((removal) => unread.note(removal));
   const timer = new TimerMessageService(deps, shared);
   const arrivals = new Arrivals(store);
-  const failing = new FailingGroups(shared);
+  const failing = new FailingGroups({
+    ...shared,
+    isWatched: (group, topic) =>
+      store.config.brokerRole !== 'SLAVE' && subscriptions.isOwed(group, topic) && !history.isSilenced(group),
+  });
   const pop = new PopState({ ...shared, failing, fs, timer, arrivals, orders });
   const revive = new PopReviveService({
     ...shared,
@@ -256,7 +277,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     queues: pop.queues,
     leases: pop.leases,
   });
-  for (const floor of [schedule, transactions, timer, revive]) store.retention.addFloor(floor, true);
+  for (const floor of [schedule, transactions, timer, revive, unread]) store.retention.addFloor(floor, true);
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const broadcasts = new BroadcastOffsetManager(config, clock, consumers, offsets);
   store.watchLog({ cut: () => broadcasts.forget(), topicDeleted: (topic) => broadcasts.forget(topic) });
@@ -294,14 +315,29 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     revive,
     unread,
     failing,
-    history: new EventHistory(deps, brokerAddress),
+    history,
+    subscriptions,
+    owed,
+    members,
+    moves,
     slowConsumers: new SlowConsumers(config, groups, clock, logger),
     doubleWriteCheck: new DoubleWriteCheck(store, clock, logger),
     broadcasts,
     coldData: new ColdDataControl(clock, config, store.config, coldLimits),
     rights,
     quotas,
-    delivery: new Delivery({ ...shared, beginnings, limits, pop, quotas, rights, traffic }),
+    delivery: new Delivery({
+      ...shared,
+      beginnings,
+      consumers,
+      limits,
+      moves,
+      pop,
+      quotas,
+      rights,
+      subscriptions,
+      traffic,
+    }),
     lite: new LiteService(shared),
     drain: new DrainMark({
       fs,
@@ -346,10 +382,13 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       void announce();
     },
   });
+  role.addMasterDuty(members);
   role.addMasterDuty(context.savedClients);
+  role.addMasterDuty(new StrandedRetries(context));
   role.addMasterDuty({
     start() {
       offsets.forgetFlows();
+      moves.forgetPulls();
       context.beginnings.noteInherited();
       const loss = context.limits.takeNewLoss();
       if (loss !== undefined) state.journalLoss(loss);

@@ -86,6 +86,7 @@ export class BrokerLifecycle {
     context.lite.hold.stop();
     context.quotas.deliveries.stop();
     context.coldData.stop();
+    context.members.stop();
     await server.close(STOP_GRACE_MS);
     this.#stopSteps++;
     await context.backup?.uploadLast();

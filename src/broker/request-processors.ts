@@ -51,6 +51,7 @@ import { registerClientManage } from './state/client/client-manage.ts';
 import { registerLock } from './state/client/lock.ts';
 import { registerEventRequests } from './state/history/event-requests.ts';
 import { registerConsumerManage } from './state/offset/consumer-manage.ts';
+import { registerSubscriptionRequests } from './state/owed/subscription-requests.ts';
 import { registerQuotaAdmin } from './state/quota/quota-admin.ts';
 import { withStaticOffsets } from './state/statictopic/static-offsets.ts';
 
@@ -113,6 +114,7 @@ export function registerProcessors(
   registerQueryMessage(registry, context);
   registerTraceMessage(registry, context);
   registerEventRequests(registry, context);
+  registerSubscriptionRequests(registry, context);
   registerOneMessage(registry, context);
   registerPeekMessage(registry, context);
   registerTopicAdmin(registry, context);

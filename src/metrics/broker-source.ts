@@ -1,6 +1,6 @@
 // Connects a broker to the metrics, and collects the groups of metrics that are switched on.
 
-import { type Broker, brokerSnapshot, FilteredLag, groupSnapshots } from '../broker/index.ts';
+import { type Broker, brokerSnapshot, groupSnapshots } from '../broker/index.ts';
 import { TimeSlice } from '../common/index.ts';
 import { HeaderView } from '../remoting/index.ts';
 import { ConnectionMeter } from './connection-meter.ts';
@@ -22,7 +22,6 @@ export function brokerSource({ internals: context, server }: Broker, config: Met
   context.stats.events = events;
   context.store.watchLog(events);
   const times = new RequestTimes(leftOut);
-  const filteredLag = new FilteredLag(context);
   if (config.enableRemotingMetrics) {
     const header = new HeaderView();
     const meter = (): ConnectionMeter => new ConnectionMeter(times, context.peerClock, header);
@@ -40,8 +39,7 @@ export function brokerSource({ internals: context, server }: Broker, config: Met
         () => (config.enableStatsMetrics ? stateMetrics(reading) : []),
         async () => (config.enableRequestMetrics ? [...(await trafficMetrics(reading)), ...times.creations()] : []),
         () => (config.enableConnectionMetrics ? connectionMetrics(reading) : []),
-        async () =>
-          config.enableLagAndDlqMetrics ? lagMetrics({ ...reading, groups: await filteredLag.of(groups) }) : [],
+        () => (config.enableLagAndDlqMetrics ? lagMetrics(reading) : []),
         () => (config.enableTransactionMetrics ? transactionMetrics(reading) : []),
         () => (config.enableMessageStoreMetrics ? [...storeMetrics(reading), ...timerMetrics(reading)] : []),
         () => (config.enablePopMetrics ? popMetrics(reading) : []),

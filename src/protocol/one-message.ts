@@ -6,6 +6,8 @@ export interface MovedMessage {
   readonly topic: string;
   readonly queueId: number;
   readonly queueOffset: number;
+  /** The ids of the unfinished messages before it, which become dead letters too. */
+  readonly earlier?: readonly string[];
   /** The later messages of the queue that were delivered already, and are delivered again. */
   readonly repeated: number;
   /** Whether a consumer has locked queues of the group, to call its listener in order. */
@@ -24,6 +26,8 @@ export interface CancelledMessage {
   readonly dueMs: number;
   /** Whether it was cancelled or recalled before this request. */
   readonly wasCancelled: boolean;
+  /** Its stored copies. There are several if its send was repeated, or the timer has rolled it. */
+  readonly offsetMsgIds?: readonly string[];
 }
 
 /** The answer to GANTRY_REPLAY_DEAD_LETTER: where the copy is stored. */

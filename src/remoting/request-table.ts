@@ -166,6 +166,8 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   UPDATE_AND_CREATE_STATIC_TOPIC: change('adds'),
   RESUME_CHECK_HALF_MESSAGE: { ...change('adds', OWN_EVENT), role: 'master' },
   GANTRY_DRAIN: change('drain'),
+  GANTRY_UNSUBSCRIBE: { ...change('definitions', OWN_EVENT), role: 'master' },
+  GANTRY_SET_HANDLER_TIME: { ...change('definitions', OWN_EVENT), role: 'master' },
   GANTRY_SILENCE_GROUP: { ...change('events', OWN_EVENT), role: 'master' },
   GANTRY_ACKNOWLEDGE_LOSSES: { ...change('events', EVERY_MEMBER, OWN_EVENT), hasLongAnswer: true },
   UPDATE_AND_GET_GROUP_FORBIDDEN: change('definitions'),

@@ -17,7 +17,7 @@ export function missingTopics({ nameServers }: Survey): Finding[] {
       const group = groups.join(', ');
       findings.set(`${topic} ${group}`, {
         id: 'topic-missing',
-        severity: 'warning',
+        severity: 'note',
         figures: { topic, group, client },
         text: `A consumer of ${group} at ${client} asks for the topic ${topic}, which does not exist${doubt}.`,
         advice: `Correct the name in the consumer, or run "gantry topics create ${topic}". Consumers create no topics.`,

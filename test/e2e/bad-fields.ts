@@ -376,6 +376,8 @@ export const UNKNOWN_TO_JAVA: typeof SOUND = {
   GANTRY_GET_REPLAY_TARGET: broker({ group: ['t', 'BadGone'], origin: TOPIC }),
   GANTRY_REPLAY_DEAD_LETTER: broker({ group: ['t', 'BadGone'], offset: ['l', '0'] }),
   GANTRY_ACKNOWLEDGE_LOSSES: broker(),
+  GANTRY_UNSUBSCRIBE: broker({ group: ['t', 'BadGone'], topic: ['t', 'BadGone'] }),
+  GANTRY_SET_HANDLER_TIME: broker({ group: ['t', 'BadGone'], handlerMs: ['l', '60000'] }),
   GANTRY_SILENCE_GROUP: broker({ group: ['t', 'BadGone'], undo: ['t', 'true'] }),
   GANTRY_GET_STATE_CHANGES: broker(),
   GANTRY_GET_LOG_TAIL: broker(),

@@ -6,7 +6,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
 import { ColdWorld } from '../../src/broker/cluster/replication/backup/cold-world.test.support.ts';
 import { GROUP, HOUR_MS, stored } from '../../src/broker/cluster/replication/role/group.test.support.ts';
-import { brokerSnapshot, FilteredLag, groupSnapshots } from '../../src/broker/index.ts';
+import { brokerSnapshot, groupSnapshots } from '../../src/broker/index.ts';
 import { Patience } from '../../src/broker/operate/diagnosis/patience.ts';
 import { WaitingRetries } from '../../src/broker/operate/diagnosis/waiting-retries.ts';
 import { AdminRequests } from '../../src/client/index.ts';
@@ -30,7 +30,7 @@ function hang({ bucket }: ColdWorld): () => void {
 }
 
 async function agesOf({ broker: { internals } }: ColdWorld): Promise<Record<string, number | undefined>> {
-  const groups = await new FilteredLag(internals).of(await groupSnapshots(internals, GROUP));
+  const groups = await groupSnapshots(internals, GROUP);
   return Object.fromEntries(groups[0]!.topics.map(({ topic, lagMs }) => [topic, lagMs]));
 }
 

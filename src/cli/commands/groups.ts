@@ -1,7 +1,7 @@
 import { Argument, type Command, InvalidArgumentError } from 'commander';
-import { nearestName } from '../../common/index.ts';
+import { countOf, nearestName } from '../../common/index.ts';
 import { BUILT_IN_GROUP, isRetryTopic } from '../../protocol/index.ts';
-import { facts, print, printJson, table } from '../../terminal/index.ts';
+import { CommandFailure, facts, print, printJson, table } from '../../terminal/index.ts';
 import { warn } from '../client-side.ts';
 import {
   type Cluster,
@@ -53,6 +53,11 @@ export function addGroups(program: Command): void {
     .option('--orderly <order>', 'the order for consumers that pop: key, queue (or true), or false', orderOf)
     .option('--retries <n>', 'retries before a message becomes a dead letter (a new group: 16)', zeroOrMore)
     .option('--retry-queues <n>', 'queues of its retry topic', zeroOrMore)
+    .option(
+      '--handler-minutes <n>',
+      'how long a handler may take before it is reported; 0 leaves that to the clients',
+      zeroOrMore,
+    )
     .option('--attributes <changes>', 'as in +name=value,-name')
     .action(onCluster(set));
   clusterCommand(groups, 'mode <group> <topic>', 'Choose whether push consumers of a group pull or pop a topic.', {
@@ -63,6 +68,17 @@ export function addGroups(program: Command): void {
     .option('--share <n>', 'a client also pops the queues of so many others; 0 means of all', zeroOrMore, 0)
     .action(onCluster(setMode));
   addSilence(groups);
+  clusterCommand(
+    groups,
+    'unsubscribe <group> <topic>',
+    'End the subscription of a group to a topic that it no longer reads.',
+    {
+      notes:
+        'Its messages then count neither as lag nor as lost. The offsets stay, and the next read subscribes again.',
+      failsIf: 'the group has no such subscription, or a connected consumer still subscribes to the topic',
+      examples: ['gantry groups unsubscribe billing orders'],
+    },
+  ).action(onCluster(unsubscribe));
   clusterCommand(groups, 'delete <group>', 'Delete a group. Its dead letters stay.', {
     examples: ['gantry groups delete billing'],
   })
@@ -166,6 +182,11 @@ async function set(cluster: Cluster, group: string, options: Record<string, unkn
     for (const [option, field] of Object.entries(FIELDS)) if (option in options) settings[field] = options[option];
     if (options['orderly']) Object.assign(settings, { [FIELDS.orderly]: true, order: options['orderly'] });
     await cluster.admin.createSubscriptionGroup(group, settings, { brokerAddr });
+    if ('handlerMinutes' in options)
+      await cluster.ask(brokerAddr, 'GANTRY_SET_HANDLER_TIME', {
+        group,
+        handlerMs: Number(options['handlerMinutes']) * 60_000,
+      });
   });
   if (names.has(group) || called.parent?.args[0] === 'create') return;
   // Scripts create groups with `set`, so a name that may be misspelt can't be refused.
@@ -187,6 +208,20 @@ async function setMode(
   await changeEach(cluster, addresses, `group ${consumerGroup} will ${mode} ${topic}`, (address) =>
     cluster.ask(address, 'SET_MESSAGE_REQUEST_MODE', null, { body }),
   );
+}
+
+async function unsubscribe(cluster: Cluster, group: string, topic: string): Promise<void> {
+  const unread = new Map<string, number>();
+  const done = (address: string): string =>
+    unread.has(address)
+      ? `group ${group} leaves ${countOf(unread.get(address)!, 'message')} unread, and is unsubscribed from ${topic}`
+      : `group ${group} has not read ${topic}`;
+  await changeEach(cluster, await cluster.mastersOf(group), done, async (address) => {
+    const { ext } = await cluster.ask(address, 'GANTRY_UNSUBSCRIBE', { group, topic });
+    if (ext['found'] === 'true') unread.set(address, Number(ext['count']));
+  });
+  if (unread.size === 0)
+    throw new CommandFailure(`group ${group} has no subscription to ${topic}; see "gantry lag ${group}"`);
 }
 
 async function remove(cluster: Cluster, group: string, { offsets }: { offsets: boolean }): Promise<void> {

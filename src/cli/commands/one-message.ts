@@ -26,6 +26,7 @@ A listener that never returns keeps its thread, and an ordered one its queue, un
     failsIf: 'the message blocks no queue of the group, or the dead letter could not be stored',
     examples: ['gantry dead-letters move billing 7F00000100002A9F0000000000000000 --yes'],
   })
+    .option('--with-earlier', 'also move the unfinished messages before it, as for one in the middle of a batch')
     .addOption(yesOption())
     .action(onCluster(move));
 }
@@ -33,7 +34,7 @@ A listener that never returns keeps its thread, and an ordered one its queue, un
 export function addCancel(program: Command): void {
   clusterCommand(program, 'cancel <topic> <msgId>', 'Cancel a delayed message. Without --yes it is a preview.', {
     notes: 'It needs no recall handle, and also works for delay levels. "gantry trace KEY" shows the id of a message.',
-    failsIf: 'the message is unknown, not delayed, or due already',
+    failsIf: 'the message is unknown, not delayed or due already, or other messages have its id',
     examples: ['gantry cancel reminders 7F00000100002A9F0000000000000000 --yes'],
   })
     .addOption(yesOption())
@@ -63,16 +64,30 @@ async function askEach<T>(
   return answers;
 }
 
-async function move(cluster: Cluster, group: string, msgId: string, { yes }: { yes?: boolean }): Promise<void> {
-  const describe = ({ isOrdered, outcome, queueId, queueOffset, repeated, topic }: MovedMessage): string[] => [
+async function move(
+  cluster: Cluster,
+  group: string,
+  msgId: string,
+  { withEarlier, yes }: { withEarlier?: boolean; yes?: boolean },
+): Promise<void> {
+  const describe = ({
+    earlier = [],
+    isOrdered,
+    outcome,
+    queueId,
+    queueOffset,
+    repeated,
+    topic,
+  }: MovedMessage): string[] => [
     `Message ${msgId}, at offset ${queueOffset} in queue ${queueId} of ${topic}, goes to the dead letters of ${group}.`,
+    ...earlier.map((id) => `So does the earlier message ${id}.`),
     ...(repeated > 0
       ? [`The group gets ${countOf(repeated, 'later message')} again, which it has fetched already.`]
       : []),
     OUTCOMES[outcome],
     ...(isOrdered && outcome !== 'finished-meanwhile' ? [IF_HUNG] : []),
   ];
-  const fields = { group, msgId, apply: yes === true };
+  const fields = { group, msgId, withEarlier, apply: yes === true };
   const moved = await askEach(cluster, await cluster.mastersOf(group), 'GANTRY_DEAD_LETTER_MESSAGE', fields, describe);
   if (moved.length > 0) return;
   throw new CommandFailure(
@@ -81,8 +96,9 @@ async function move(cluster: Cluster, group: string, msgId: string, { yes }: { y
 }
 
 async function cancel(cluster: Cluster, topic: string, msgId: string, { yes }: { yes?: boolean }): Promise<void> {
-  const describe = ({ dueMs, wasCancelled }: CancelledMessage): string[] => [
+  const describe = ({ dueMs, offsetMsgIds = [], wasCancelled }: CancelledMessage): string[] => [
     `Message ${msgId} of ${topic} is due at ${timeText(dueMs)}.`,
+    ...(offsetMsgIds.length > 1 ? [`It is stored ${offsetMsgIds.length} times: ${offsetMsgIds.join(', ')}.`] : []),
     wasCancelled ? 'It is cancelled already.' : yes ? 'Done. It will not be delivered.' : PREVIEW,
   ];
   const addresses = [...new Set((await cluster.queues(topic)).map(({ address }) => address))];

@@ -37,6 +37,7 @@ export const CHINESE_CAUSES: Readonly<Record<string, string>> = {
   'The group is not reported until one of its consumers connects. What it loses meanwhile is counted here.':
     '在有消费者连接之前，不再报告此消费组；其间丢失的消息在此计数。',
   'Settings are changed: {0}.': '配置已修改：{0}。',
+  'Changed {0}.': '修改了{0}。',
   '{0} has changed {1}.': '{0} 修改了{1}。',
   'The broker has become the master of {0}, in epoch {1}.': '此 Broker 已成为 {0} 的主节点，epoch 为 {1}。',
   'The broker has become the master of {0}.': '此 Broker 已成为 {0} 的主节点。',
@@ -143,6 +144,7 @@ export const CHINESE_FINDINGS: Readonly<Record<string, string>> = {
   'consumer-stuck': '消费者卡在一条消息上',
   'messages-failing': '大部分消息消费失败',
   'message-keeps-failing': '一条消息反复消费失败',
+  'dead-letters-growing': '死信持续增加',
   'dead-letters-waiting': '有死信尚未重新投递',
   'subscriptions-differ': '消费组成员的订阅不一致',
   'messages-skipped': '因订阅不一致而跳过了消息',

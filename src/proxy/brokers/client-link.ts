@@ -123,7 +123,11 @@ export class ClientLink implements BrokerLink {
 
   #named<R extends Pick<BrokerRequest, 'code' | 'ext'>>(request: R): R {
     const caller = this.#callers?.get(request.code);
-    return caller === undefined ? request : { ...request, ext: { ...request.ext, ...callerFields(caller) } };
+    // A pop does not travel on the connection by which its client is a member of the group.
+    const isPop = request.code === RequestCode.POP_MESSAGE || request.code === RequestCode.POP_LITE_MESSAGE;
+    if (caller === undefined && !isPop) return request;
+    const client = isPop && { gantryClientId: this.#client.clientId };
+    return { ...request, ext: { ...request.ext, ...client, ...(caller && callerFields(caller)) } };
   }
 
   /** A Java broker asks any member of a producer group about a transaction, whatever its rights. */

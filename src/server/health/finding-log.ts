@@ -47,6 +47,6 @@ function namesOf({ figures: { group, topic } }: Finding): Record<'group' | 'topi
 
 /** Tells findings with the same id apart. Where `group` comes without a lag, it is only an example. */
 function subjectOf({ figures: { address, event, folder, group, lag, level, topic }, id, watermark }: Finding): string {
-  const isOfGroup = lag !== undefined || id === 'message-keeps-failing' || id === 'dead-letters-waiting';
+  const isOfGroup = lag !== undefined || id === 'message-keeps-failing' || id.startsWith('dead-letters-');
   return [watermark, address, event, folder, level, !isOfGroup ? '' : `${group} ${topic}`].join();
 }

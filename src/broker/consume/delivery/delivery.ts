@@ -14,7 +14,9 @@ import type { GetResult } from '../../../store/index.ts';
 import type { BrokerStats } from '../../base/broker-stats.ts';
 import type { Rights } from '../../base/rights.ts';
 import type { TrafficStats } from '../../base/traffic-stats.ts';
+import type { ConsumerManager } from '../../state/client/consumer-manager.ts';
 import type { GroupOffsets } from '../../state/offset/consumer-offset-manager.ts';
+import type { Subscriptions } from '../../state/owed/subscriptions.ts';
 import type { Quotas } from '../../state/quota/quotas.ts';
 import { type OffsetDependencies, ReadOffsets } from './read-offsets.ts';
 import { type AskedRead, type PermissionDependencies, ReadPermissions, type ReadWay } from './read-permissions.ts';
@@ -23,12 +25,16 @@ import type { ReadRequest } from './read-request.ts';
 export interface DeliveryDependencies extends OffsetDependencies, PermissionDependencies {
   readonly clock: Clock;
   readonly rights: Rights;
+  readonly consumers: ConsumerManager;
+  readonly subscriptions: Subscriptions;
   readonly quotas: Quotas;
   readonly stats: BrokerStats;
   readonly traffic: TrafficStats;
 }
 
 const MAX_CLIENT_ID_CHARS = 256;
+/** An invisible time counts as the time that a handler may take, up to this. */
+const MAX_DECLARED_MS = 12 * 3_600_000;
 
 export class Delivery {
   readonly permissions: ReadPermissions;
@@ -53,10 +59,24 @@ export class Delivery {
 
   /** Notes who has asked, and takes over from the server the duty to answer. */
   accept(request: Request, read: ReadRequest): void {
-    const { quotas, rights } = this.#deps;
+    const { consumers, rights, subscriptions } = this.#deps;
+    const { header } = request;
+    const { askedTopic, group, way } = read;
     read.caller = rights.callerOf(request);
-    if (quotas.deliveries.isOn)
-      read.proxiedClient = request.header.get('gantryClientId')?.slice(0, MAX_CLIENT_ID_CHARS);
+    if (way.kind === 'pop' || this.hasQuotas)
+      read.proxiedClient = header.get('gantryClientId')?.slice(0, MAX_CLIENT_ID_CHARS);
+    if (read.proxiedClient !== undefined)
+      read.consumer = consumers.find(group)?.findClient(read.proxiedClient)?.channel ?? read.channel;
+    if (way.kind === 'pull') subscriptions.noteRead(group, askedTopic, 'pull', undefined);
+    else if (way.kind === 'pop') {
+      const mode = way.isLite || header.bool('order', false) ? 'ordered-pop' : 'pop';
+      subscriptions.noteRead(
+        group,
+        askedTopic,
+        mode,
+        Math.min(MAX_DECLARED_MS, Math.max(0, header.longOr('invisibleTime', 0))),
+      );
+    }
     request.takeOver();
   }
 
@@ -113,9 +133,20 @@ export class Delivery {
   }
 
   /** Notes that the group's offset can't pass these messages until the reader is done. Diagnosis finds stuck groups by that. */
-  awaitsCommit(read: ReadRequest, entry: GroupOffsets, queueId: number, { count, queueOffsets }: GetResult): void {
+  awaitsCommit(
+    read: ReadRequest,
+    entry: GroupOffsets,
+    queueId: number,
+    { batched, count, queueOffsets }: GetResult,
+  ): void {
     const flow = entry.flowOf(queueId);
     if (read.way.kind !== 'pull') flow.pulledTo = -1;
-    flow.delivered(queueOffsets[0]!, queueOffsets[count - 1]! + 1, read.channel, this.#deps.clock.monotonic());
+    flow.delivered(
+      queueOffsets[0]!,
+      queueOffsets[count - 1]! + 1,
+      read.consumer,
+      this.#deps.clock.monotonic(),
+      count + batched,
+    );
   }
 }

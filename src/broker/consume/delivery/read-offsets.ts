@@ -13,19 +13,16 @@ import { isYoungQueue } from '../../base/store-reads.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { Beginnings } from '../../state/offset/beginnings.ts';
 import type { OffsetLimits } from '../../state/offset/offset-limits.ts';
+import type { MovedQueues } from '../../state/owed/moved-queues.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 
 export interface OffsetDependencies extends Pick<ConsumptionTables, 'offsets'> {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
   readonly beginnings: Beginnings;
   readonly limits: OffsetLimits;
+  readonly moves: MovedQueues;
   readonly pop: { nextOffset(topic: string, group: string, queueId: number): number };
-}
-
-export interface GroupQueue {
-  readonly group: string;
-  readonly topic: string;
-  readonly queueId: number;
 }
 
 /** `topic` is the queue in the store, which may be a light queue of `askedTopic`. */
@@ -55,11 +52,14 @@ export class ReadOffsets {
    * @param floor where the queue begins, if that is not at its first message, as in a static topic
    */
   ofPull(channel: Channel, pulled: Pulled, floor: number | undefined): number {
-    const { config, limits, offsets } = this.#deps;
+    const { config, limits, moves, offsets } = this.#deps;
     // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
     const reset = offsets.takeReset(pulled.group, pulled.askedTopic, pulled.queueId);
     const limit = limits.atPull(channel, pulled, floor);
-    return config.useServerSideResetOffset && reset >= 0 ? reset : limit;
+    const target = config.useServerSideResetOffset && reset >= 0 ? reset : limit;
+    if (target >= 0) moves.moved(pulled.group, pulled.askedTopic, pulled.queueId, target);
+    else moves.pulled(pulled.group, pulled.askedTopic, pulled.queueId, pulled.offset, pulled.offset);
+    return target;
   }
 
   /** Carries out a reset, and returns where a pop begins. With -1 the group has no `position`, and needs its `beginning`. */

@@ -12,6 +12,7 @@ import {
   ROOM_BYTES,
 } from '../../../remoting/index.ts';
 import { TakenRequest } from '../../base/requests/taken-request.ts';
+import type { Holder } from '../../state/progress/queue-flow.ts';
 import { type Ration, type Reader, settle } from '../../state/quota/delivery-limiter.ts';
 import type { AskedRead, ReadRefusal, ReadWay } from './read-permissions.ts';
 
@@ -24,6 +25,8 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
   lackedBytes = 0;
   /** A proxy names its gRPC client, since all of them share the proxy's connection. */
   proxiedClient: string | undefined = undefined;
+  /** The connection by which its client is a member of the group. Behind a proxy, that is not the one of the request. */
+  consumer: Holder;
   /** A proxy takes at most this many bytes of messages. It is -1 if the request names no limit. */
   readonly #roomBytes: number;
   /** Memory that `claimRoom` has taken, and no message uses yet. */
@@ -37,6 +40,7 @@ export abstract class ReadRequest extends TakenRequest implements AnswerWaiter, 
   constructor(request: Request, way: ReadWay) {
     super(request);
     this.way = way;
+    this.consumer = request.channel;
     this.#roomBytes = request.header.intOr(ROOM_BYTES, -1);
   }
 

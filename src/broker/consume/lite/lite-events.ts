@@ -9,7 +9,7 @@
 //
 // A full dispatch makes up for events that could not be given to anybody: it checks all subscriptions of a client for
 // unread messages. Each planned full dispatch has its own timer, whereas RocketMQ's LiteEventDispatcher looks for due
-// ones every liteEventCheckInterval.
+// ones every liteEventCheckInterval. Unlike in RocketMQ, one that lacks room goes on when a client has taken its last event.
 
 import { type BaseDependencies, type Random, type Timer, TimeSlice } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
@@ -63,6 +63,8 @@ export class LiteEvents implements SubscriptionListener {
   readonly #blacklist = new Map<string, number>();
   /** Planned full dispatches, by client or by wildcard group. */
   readonly #full = new Map<string, Timer>();
+  /** What goes on when a client has room again, under the keys of `#full`. */
+  readonly #paused = new Map<string, () => void>();
   #stopped = false;
 
   constructor(options: LiteEventsOptions) {
@@ -99,9 +101,18 @@ export class LiteEvents implements SubscriptionListener {
     events.accessedAt = this.#options.clock.now();
     for (const queue of events.queues) {
       events.queues.delete(queue);
+      if (events.queues.size === 0 && this.#paused.size > 0) this.#goOn(clientId, events.group);
       return queue;
     }
     return undefined;
+  }
+
+  #goOn(clientId: string, group: string): void {
+    for (const key of [clientId, keyOfGroup(group)]) {
+      const resume = this.#paused.get(key);
+      this.#paused.delete(key);
+      if (resume !== undefined) this.#options.clock.soon(() => this.#stopped || resume());
+    }
   }
 
   hasNext(clientId: string): boolean {
@@ -139,6 +150,7 @@ export class LiteEvents implements SubscriptionListener {
   gone(clientId: string): void {
     this.#full.get(clientId)?.cancel();
     this.#full.delete(clientId);
+    this.#paused.delete(clientId);
     this.#takeFrom(clientId);
   }
 
@@ -161,11 +173,15 @@ export class LiteEvents implements SubscriptionListener {
     this.#stopped = true;
     for (const timer of this.#full.values()) timer.cancel();
     this.#full.clear();
+    this.#paused.clear();
     this.#clients.clear();
   }
 
-  /** Checks all subscriptions of a client for unread messages. RocketMQ calls this doFullDispatchForClient. */
-  fullForClient(clientId: string, group: string): void {
+  /**
+   * Checks the subscriptions of a client for unread messages, except the first `skipped`. RocketMQ calls this
+   * doFullDispatchForClient.
+   */
+  fullForClient(clientId: string, group: string, skipped = 0): void {
     const { config, endOf, offsets, subscriptions } = this.#options;
     const subscription = subscriptions.of(clientId);
     if (!config.enableLiteEventMode || subscription === undefined || subscription.queues.size === 0) return;
@@ -175,11 +191,14 @@ export class LiteEvents implements SubscriptionListener {
     const active = this.#options.clock.now() - events.accessedAt < ACTIVE_MS;
     if (this.#isBlocked(events)) return again(15_000);
     if (events.queues.size / events.maxSize >= LOW_WATER) return again(active ? 0 : 10_000);
+    let checked = 0;
     for (const queue of subscription.queues) {
+      if (checked++ < skipped) continue;
       const end = endOf(queue);
       if (end <= 0 || offsets.query(group, queue, 0) >= end) continue;
       if (!add(events, queue)) {
         again(active ? 0 : 15_000);
+        this.#paused.set(clientId, () => this.fullForClient(clientId, group, checked - 1));
         break;
       }
     }
@@ -198,13 +217,18 @@ export class LiteEvents implements SubscriptionListener {
     const parent = bindTopicOf(groups.find(group));
     if (!config.enableLiteEventMode || parent === undefined) return;
     const queues = store.queues()[Symbol.iterator]();
+    let next = queues.next();
     const step = (): void => {
       if (this.#stopped) return;
       const slice = new TimeSlice(clock);
       do {
-        const { done, value } = queues.next();
-        if (done) return;
-        if (isLiteQueueOf(value.topic, parent) && !this.#giveToWildcard(group, parent, value.topic)) return;
+        if (next.done) return;
+        const { topic } = next.value;
+        if (isLiteQueueOf(topic, parent) && !this.#giveToWildcard(group, parent, topic)) {
+          this.#paused.set(keyOfGroup(group), step);
+          return;
+        }
+        next = queues.next();
       } while (!slice.step());
       clock.soon(step);
     };
@@ -245,7 +269,9 @@ export class LiteEvents implements SubscriptionListener {
       wake(clientId);
       return true;
     }
-    if (wildcard) this.#fullForGroupIn(group, config.liteEventFullDispatchDelayTimeForWildcardGroup);
+    if (!wildcard) return false;
+    this.#fullForGroupIn(group, config.liteEventFullDispatchDelayTimeForWildcardGroup);
+    if (!this.#paused.has(keyOfGroup(group))) this.#paused.set(keyOfGroup(group), () => this.fullForGroup(group));
     return false;
   }
 
@@ -256,6 +282,7 @@ export class LiteEvents implements SubscriptionListener {
   #offer(queue: string, clientId: string, group: string, wildcard: boolean): boolean {
     if (add(this.#eventsOf(clientId, group), queue)) return true;
     if (!wildcard) {
+      if (!this.#paused.has(clientId)) this.#paused.set(clientId, () => this.fullForClient(clientId, group));
       const spread = this.#isListed(clientId) ? this.#upTo(15_000) : 0;
       this.#fullForClientIn(clientId, group, this.#options.config.liteEventFullDispatchDelayTime + spread);
     }
@@ -290,9 +317,8 @@ export class LiteEvents implements SubscriptionListener {
     this.#fullIn(clientId, delayMs, () => this.fullForClient(clientId, group));
   }
 
-  /** Plans a full dispatch for a group, under a key that can't be equal to a client id. */
   #fullForGroupIn(group: string, delayMs: number): void {
-    this.#fullIn(`$${group}$`, delayMs, () => this.fullForGroup(group));
+    this.#fullIn(keyOfGroup(group), delayMs, () => this.fullForGroup(group));
   }
 
   #fullIn(key: string, delayMs: number, run: () => void): void {
@@ -307,6 +333,11 @@ export class LiteEvents implements SubscriptionListener {
   #upTo(ms: number): number {
     return ms === 0 ? 0 : this.#options.random.int(ms);
   }
+}
+
+/** This key can't be equal to a client id. */
+function keyOfGroup(group: string): string {
+  return `$${group}$`;
 }
 
 /** Returns false if the client has no room for more events. */

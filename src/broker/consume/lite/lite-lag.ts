@@ -1,11 +1,15 @@
 // Computes how far groups lag behind in their lite topics. The number of messages comes from offsets. The age of the
 // oldest unread message comes from pops that left messages in a queue. RocketMQ calls this LiteConsumerLagCalculator.
 
-import { innerMap, removeInner } from '../../../common/index.ts';
+import { type Clock, innerMap, removeInner } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
+import { forEachInTurns } from '../../base/in-turns.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
-import { isLiteQueue, liteParts } from '../../state/topic/lite-names.ts';
+import type { SubscriptionGroupManager } from '../../state/subscription/subscription-group-manager.ts';
+import { isLiteQueue, isLiteQueueOf, liteParts } from '../../state/topic/lite-names.ts';
+import { isWildcardGroup } from './lite-metadata.ts';
 import type { LiteSettings } from './lite-settings.ts';
+import type { LiteSubscriptions } from './lite-subscriptions.ts';
 
 /** RocketMQ calls this LiteLagInfo. */
 export interface LiteLag {
@@ -16,7 +20,12 @@ export interface LiteLag {
   readonly earliestUnconsumedTimestamp: number;
 }
 
+const MAX_SAMPLES = 16;
+
 export interface LiteLagOptions {
+  readonly clock: Clock;
+  readonly groups: SubscriptionGroupManager;
+  readonly subscriptions: LiteSubscriptions;
   readonly config: LiteSettings;
   readonly offsets: ConsumerOffsetManager;
   readonly endOf: (queue: string) => number;
@@ -67,6 +76,31 @@ export class LiteLags {
       lags.push({ liteTopic: liteParts(queue)?.lite ?? queue, lagCount, earliestUnconsumedTimestamp });
     }
     return { lags, total };
+  }
+
+  /** Counts the messages of the lite topics that a group wants and has no offset in, and names a few of their queues. */
+  async unvisited(group: string, parent: string): Promise<{ total: number; samples: string[] }> {
+    const { clock, endOf, offsets, store } = this.#options;
+    const seen = new Set<string>();
+    const found = { total: 0, samples: [] as string[] };
+    await forEachInTurns(clock, this.#wanted(group, parent), (queue) => {
+      if (!isLiteQueueOf(queue, parent) || seen.has(queue) || offsets.query(group, queue, 0) >= 0) return;
+      const count = endOf(queue) - store.minOffsetInQueue(queue, 0);
+      if (count <= 0) return;
+      seen.add(queue);
+      found.total += count;
+      if (found.samples.length < MAX_SAMPLES) found.samples.push(queue);
+    });
+    return found;
+  }
+
+  *#wanted(group: string, parent: string): Iterable<string> {
+    const { groups, offsets, store, subscriptions } = this.#options;
+    if (!isWildcardGroup(groups.find(group))) {
+      for (const clientId of subscriptions.clientsOf(group)) yield* subscriptions.of(clientId)?.queues ?? [];
+    } else if (offsets.starts.sinceMs(group, parent) !== undefined) {
+      for (const { topic } of store.queues()) yield topic;
+    }
   }
 
   /**

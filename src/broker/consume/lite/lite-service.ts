@@ -66,7 +66,7 @@ export class LiteService {
       endOf,
       wake: (clientId) => this.hold.wake(clientId),
     });
-    this.lags = new LiteLags({ ...options, endOf });
+    this.lags = new LiteLags({ ...options, endOf, subscriptions: this.subscriptions });
     const { order, subscriptions, lags } = this;
     this.lifecycle = new LiteLifecycle({ ...options, order, subscriptions, lags });
   }

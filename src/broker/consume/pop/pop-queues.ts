@@ -172,10 +172,13 @@ export class PopQueues {
   changed(popTime: number, ck: PopCheckPoint, consumer: Consumer, hasFailed: boolean): boolean {
     const open = this.find(ck.topic, ck.group, ck.queueId)?.open;
     this.notePopTime(ck.popTime);
-    const sinceMs = open?.remove(popTime, 1)?.sinceMs;
+    const held = open?.remove(popTime, 1);
+    const sinceMs = held?.sinceMs;
+    // A proxy renews over a connection of its own.
+    const holder = held?.consumer.isOpen ? held.consumer : consumer;
     // The renewal of a lease shows that its handler is within its time limit.
     const heldSinceMs = ck.isLease ? ck.popTime : sinceMs;
-    open?.add(ck.popTime, ck.startOffset, 1, ck.popTime + ck.invisibleTimeMs, consumer, hasFailed, heldSinceMs);
+    open?.add(ck.popTime, ck.startOffset, 1, ck.popTime + ck.invisibleTimeMs, holder, hasFailed, heldSinceMs);
     if (hasFailed) this.#options.failing.popFailed(ck.topic, ck.group, popTime, 'reported');
     return sinceMs === popTime;
   }

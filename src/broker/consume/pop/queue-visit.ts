@@ -348,7 +348,7 @@ export class QueueVisit implements PoppedMessages {
       context.pop.queues.notePopTime(pop.popTime);
       this.#queue.inFlight += count;
       const untilMs = pop.popTime + pop.wants.invisibleTimeMs;
-      this.#queue.open.add(pop.popTime, result.queueOffsets[0]!, count, untilMs, pop.channel);
+      this.#queue.open.add(pop.popTime, result.queueOffsets[0]!, count, untilMs, pop.consumer);
     }
     this.#queue.usedMs = pop.popTime;
     this.#queue.lastPosition = result.positions[count - 1]!;

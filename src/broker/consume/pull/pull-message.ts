@@ -8,7 +8,7 @@
 
 import { assert, type GantryError } from '../../../common/index.ts';
 import { lightQueueOf, retryTopic } from '../../../protocol/index.ts';
-import { MAX_ANSWER_BYTES, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { type Channel, MAX_ANSWER_BYTES, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { GetMessageStatus, type GetResult } from '../../../store/index.ts';
 import type { PullRequestHold } from '../../base/longpolling/pull-request-hold.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
@@ -23,6 +23,7 @@ import { MappedPull } from '../../state/statictopic/mapped-pull.ts';
 import { logicQueueOf, staticTopicOf } from '../../state/statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
 import type { ReadWay } from '../delivery/read-permissions.ts';
+import { OldBroadcasters } from './old-broadcasters.ts';
 import { Pull, type PullWants } from './pull.ts';
 import { type AnswerContext, PullAnswers } from './pull-answers.ts';
 import { LITE_PULL, PULL, refusalOfNonMember } from './pull-checks.ts';
@@ -38,6 +39,8 @@ type Context = AnswerContext &
     | 'clock'
     | 'limits'
     | 'mappings'
+    | 'moves'
+    | 'findings'
     | 'offsets'
     | 'peerClock'
     | 'peers'
@@ -64,11 +67,13 @@ export class PullMessageProcessor {
   readonly #filters: PullFilters;
   readonly #hold: PullRequestHold;
   readonly #answers: PullAnswers;
+  readonly #oldBroadcasters: OldBroadcasters;
 
   constructor(context: Context, hold: PullRequestHold) {
     this.#context = context;
     this.#filters = new PullFilters(context);
     this.#hold = hold;
+    this.#oldBroadcasters = new OldBroadcasters(context);
     this.#answers = new PullAnswers(context);
     context.consumers.differences.onChange((topic, group) => {
       for (const name of [topic, retryTopic(group)]) hold.wake(name, group);
@@ -121,7 +126,13 @@ export class PullMessageProcessor {
     const { topic } = mapped.queue.detail;
     if (place === undefined || offsets.hasReset(group, topic, place.queueId)) return;
     if (this.#context.limits.atCommit(request.channel, { ...place, group, topic }) >= 0) return;
-    offsets.commitOfClient(request.channel.remoteAddress, group, topic, place.queueId, place.offset);
+    this.#commit(request.channel, group, topic, place.queueId, place.offset);
+  }
+
+  #commit(channel: Channel, group: string, topic: string, queueId: number, offset: number): void {
+    const { moves, offsets } = this.#context;
+    if (moves.admits(channel, group, topic, queueId, offset))
+      offsets.commitOfClient(channel.remoteAddress, group, topic, queueId, offset);
   }
 
   /** For a static topic, `mapped` is the part of the logic queue to read. */
@@ -290,19 +301,19 @@ export class PullMessageProcessor {
       return this.#answers.answerEmpty(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, result);
     }
     const reset = delivery.offsets.ofPull(pull.channel, wants, wants.mapped?.item.startOffset);
+    if (reset < 0) this.#oldBroadcasters.pulled(pull.channel, wants);
+    else if (this.#oldBroadcasters.forgetsMove(pull.channel, wants, reset)) {
+      pull.settle();
+      this.#moveTo(pull, result, reset);
+      return this.#answers.answerEmpty(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, result);
+    }
     const moved = reset >= 0 ? reset : this.#initialOffset(pull);
     if (moved === undefined) return;
     // The pull's offset is committed before any wait for the disk. A later commit could overwrite a newer offset that
     // the client has committed meanwhile. After a reset, the pull's offset is outdated and is not committed at all.
     // Unlike Gantry, RocketMQ commits it even after a reset, which undoes the reset for a while.
     if (mayHold && wants.commitOffset >= 0 && reset < 0) {
-      offsets.commitOfClient(
-        pull.channel.remoteAddress,
-        wants.group,
-        wants.askedTopic,
-        wants.queueId,
-        wants.commitOffset,
-      );
+      this.#commit(pull.channel, wants.group, wants.askedTopic, wants.queueId, wants.commitOffset);
       wants.commitOffset = -1;
     }
     if (delivery.hasQuotas && moved < 0 && !this.#isWithinQuota(pull)) return;
@@ -350,9 +361,10 @@ export class PullMessageProcessor {
     return true;
   }
 
-  #notePulled({ channel, wants }: Pull, { nextBeginOffset }: GetResult): GroupOffsets {
+  #notePulled({ channel, wants }: Pull, { nextBeginOffset, status }: GetResult): GroupOffsets {
     const { group, askedTopic, queueId, offset } = wants;
-    const { offsets } = this.#context;
+    const { moves, offsets } = this.#context;
+    if (status !== GetMessageStatus.OFFSET_RESET) moves.pulled(group, askedTopic, queueId, offset, nextBeginOffset);
     return offsets.commitPull(group, askedTopic, queueId, nextBeginOffset, offset, channel.remoteAddress, channel);
   }
 

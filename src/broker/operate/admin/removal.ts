@@ -36,6 +36,7 @@ export type TopicRemovalContext = Pick<
   | 'offsets'
   | 'orders'
   | 'store'
+  | 'subscriptions'
   | 'timer'
   | 'topics'
 >;
@@ -124,6 +125,7 @@ export async function removeGroup(
   context.pop.queues.forgetGroup(group);
   context.orders.removeGroup(group);
   context.locks.removeGroup(group);
+  context.subscriptions.removeGroup(group);
   context.filters.removeGroup(group);
   context.coldData.removeThreshold(group);
   context.unordered.groupDeleted(group);
@@ -159,6 +161,7 @@ async function removeTopics(context: TopicRemovalContext, unwanted: readonly str
     context.timer.metrics.remove(name);
   });
   context.orders.removeTopics(names);
+  context.subscriptions.removeTopics(names);
   offsets.starts.forgetDeleted((topic) => topics.has(topic));
   // The deletion must be on disk. Otherwise, after a crash, a group could get its old offsets back or be treated as
   // new. Either way it would skip messages that are sent to the topic from now on.

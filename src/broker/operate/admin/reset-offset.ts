@@ -33,7 +33,17 @@ import { noteReset, recordReset } from '../../state/offset/group-positions.ts';
 
 type Context = Pick<
   BrokerContext,
-  'config' | 'consumers' | 'groups' | 'limits' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics' | 'recordEvent'
+  | 'config'
+  | 'consumers'
+  | 'groups'
+  | 'limits'
+  | 'logger'
+  | 'moves'
+  | 'offsets'
+  | 'pop'
+  | 'store'
+  | 'topics'
+  | 'recordEvent'
 >;
 
 /** A client has this long to report its offsets. */
@@ -185,7 +195,10 @@ function resetAtClients(context: Context, request: Request): void {
     const targets = new Map(Array.from(offsetTable, ([{ queueId }, offset]) => [queueId, offset]));
     recordReset(context, { by, group, topic }, targets);
     noteReset(context, group, topic, targets);
-    for (const { queueId } of offsetTable.keys()) context.limits.membersWereReset(group, topic, queueId);
+    for (const { queueId } of offsetTable.keys()) {
+      context.limits.membersWereReset(group, topic, queueId);
+      context.moves.end(group, topic, queueId);
+    }
     const body = toJsonBytes({ offsetTable: asList ? listOf(offsetTable) : offsetTable });
     const ext = { topic, group, timestamp, isForce: false, queueId: -1 };
     for (const { channel } of clients) channel.sendOneway(RequestCode.RESET_CONSUMER_CLIENT_OFFSET, ext, body);

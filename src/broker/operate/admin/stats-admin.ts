@@ -15,6 +15,7 @@ type Context = Pick<
   | 'config'
   | 'consumers'
   | 'groups'
+  | 'limits'
   | 'mappings'
   | 'offsets'
   | 'store'
@@ -108,6 +109,7 @@ function topicsAskedFor(context: Context, request: Request, group: string): stri
 }
 
 function getConsumeStats(context: Context, request: Request): void {
+  context.limits.progressAsked(request.channel);
   const group = request.header.required('consumerGroup');
   const topics = topicsAskedFor(context, request, group);
   answerLater(request, async (responder) => {

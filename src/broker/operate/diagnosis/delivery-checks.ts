@@ -1,7 +1,7 @@
 // Checks of messages that should have reached a consumer by now.
 
 import { countOf, durationText, findingsOfFirst, rateText, totalLag } from '../../../common/index.ts';
-import { BEHIND_MS } from './group-state.ts';
+import { BEHIND_MS, isLate } from './group-state.ts';
 import { isReported } from './stuck-checks.ts';
 import type { BrokerSnapshot, Finding, GroupSnapshot, TopicLag } from './types.ts';
 
@@ -104,6 +104,7 @@ export function queuesNotReadable(_: BrokerSnapshot, groups: readonly GroupSnaps
 function isLeftAlone(group: GroupSnapshot, topic: TopicLag): boolean {
   const { difference, queues } = topic;
   const { clients, consumeEnable, silentMs } = group;
+  if (topic.isUnattended || topic.isInHandlerTime) return false;
   if (!queues.some(({ isNeglected }) => isNeglected)) return false;
   if (
     difference?.protectedMs ||
@@ -127,6 +128,7 @@ function isFailingIn({ topics }: GroupSnapshot, { failures, retryOf }: TopicLag)
 
 /** Whether another finding gives the reason for all of a topic's old messages. */
 function isExplained(group: GroupSnapshot, topic: TopicLag): boolean {
+  if (topic.isUnattended) return false;
   if (isBlocked(group) || (isFailingIn(group, topic) && group.clients.length > 0)) return true;
   const late = topic.queues.filter(({ lagMs = 0 }) => lagMs >= BEHIND_MS);
   return late.length > 0 && late.every(({ stuck }) => stuck !== undefined);
@@ -145,10 +147,7 @@ function worst(
 
 export function consumersBehind(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
   const isBehind = (group: GroupSnapshot, topic: TopicLag): boolean =>
-    (topic.lagMs ?? 0) >= BEHIND_MS &&
-    topic.lag !== topic.unreadable &&
-    !isLeftAlone(group, topic) &&
-    !isExplained(group, topic);
+    isLate(topic) && topic.lag !== topic.unreadable && !isLeftAlone(group, topic) && !isExplained(group, topic);
   return findingsOfFirst(worst(groups, isBehind), MAX_GROUPS, ({ group, topic }): Finding => {
     const { lag, lagMs: ms } = topic;
     const [why, remedy] = whyBehind(group, topic);
@@ -178,6 +177,13 @@ function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy:
     return [
       'no consumer is connected',
       `Start a consumer, or run "gantry groups silence ${group.group}" if the group is abandoned.`,
+    ];
+  if (topic.isUnattended && topic.isRetry && topic.retryOf === undefined)
+    return ['its present consumers read no retries', 'Run a push consumer of the group until they are handled.'];
+  if (topic.isUnattended)
+    return [
+      'none of its connected consumers subscribes to that topic',
+      `Start one that does, or run "gantry groups unsubscribe ${group.group} ${topic.retryOf ?? topic.topic}".`,
     ];
   if (group.silentMs !== undefined) {
     const why = `its consumers are connected, but have sent no heartbeat for ${durationText(group.silentMs)}`;

@@ -23,7 +23,7 @@ import {
   slowKeyLookups,
   slowSync,
 } from './store-checks.ts';
-import { consumersStuck, deadLettersWaiting, messagesKeepFailing } from './stuck-checks.ts';
+import { consumersStuck, deadLettersGrowing, deadLettersWaiting, messagesKeepFailing } from './stuck-checks.ts';
 import type { BrokerSnapshot, Finding, GroupSnapshot } from './types.ts';
 
 type Check = (broker: BrokerSnapshot, groups: readonly GroupSnapshot[]) => Iterable<Finding>;
@@ -55,6 +55,7 @@ const GROUP_CHECKS: readonly Check[] = [
   queuesNotRead,
   queuesNotReadable,
   consumersBehind,
+  deadLettersGrowing,
   deadLettersWaiting,
 ];
 /**

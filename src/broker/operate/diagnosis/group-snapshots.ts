@@ -6,10 +6,10 @@
 //
 // A pop moves the consumer offset immediately, so for pops the messages in flight are counted separately.
 
-import { NOT_READ_MS, nextTurn, sumBy, TimeSlice, totalLag } from '../../../common/index.ts';
+import { NOT_READ_MS, nextTurn, TimeSlice, totalLag } from '../../../common/index.ts';
 import {
-  dlqTopic,
   isLightQueue,
+  isRetryTopic,
   isSystemPullGroup,
   popRetryTopicV1,
   popRetryTopicV2,
@@ -19,10 +19,12 @@ import {
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
+import { ALL_TOPICS } from '../../state/owed/subscriptions.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
-import { groupState } from './group-state.ts';
+import { deadLetterState } from './dead-letter-state.ts';
+import { BEHIND_MS, groupState } from './group-state.ts';
+import { handlerMsOf, MIN_HANDLER_MS } from './handler-time.ts';
 import { liteStandstills, silenceOf, standstillOf } from './standstill.ts';
-import { topicSnapshot } from './topic-snapshots.ts';
 import type { GroupSnapshot, QueueLag, TopicLag } from './types.ts';
 import { ageOf } from './waiting-messages.ts';
 import { type RetryCounts, retryKey } from './waiting-retries.ts';
@@ -39,11 +41,13 @@ export type GroupSource = Pick<
   | 'lite'
   | 'offsets'
   | 'orders'
+  | 'owed'
   | 'peerClock'
   | 'pop'
   | 'quotas'
   | 'schedule'
   | 'store'
+  | 'subscriptions'
   | 'timer'
   | 'topics'
   | 'traffic'
@@ -77,16 +81,19 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
 }
 
 async function topicsByGroup(
-  { clock, config: { useStaticSubscription }, consumers, groups, offsets, topics }: GroupSource,
+  { clock, config: { useStaticSubscription }, consumers, groups, offsets, store, subscriptions, topics }: GroupSource,
   configs: readonly SubscriptionGroupConfig[],
 ): Promise<Map<string, Set<string>>> {
   const byGroup = new Map(configs.map(({ groupName }) => [groupName, new Set<string>()]));
+  const withOffsets = new Set<string>();
   await forEachInTurns(clock, offsets.entries(), ({ committed, group, topic }) => {
+    if (committed.size > 0 && isRetryTopic(topic)) withOffsets.add(topic);
     const found = byGroup.get(group);
     if (found === undefined || isLightQueue(topic) || !topics.has(topic)) return;
     // Tools and broadcasting clients pull without ever committing.
     if (committed.size === 0 && consumers.find(group)?.isBroadcasting !== false) return;
-    if (consumers.hasLeft(group, topic)) return;
+    if (committed.size === 0 && consumers.hasLeft(group, topic)) return;
+    if (!subscriptions.isOwed(group, topic)) return;
     found.add(topic);
     // The retry topics of pops are added by name, since they have no offset before their first pop. The V1 name is left
     // out if it is also that of another group's retry topic.
@@ -98,6 +105,10 @@ async function topicsByGroup(
     for (const { topic } of (useStaticSubscription && config.subscriptionDataSet) || []) {
       if (topics.has(topic)) byGroup.get(config.groupName)!.add(topic);
     }
+    // A consumer may have ended before it found its retry topic. Another group's offsets show that the name is shared.
+    const retry = retryTopic(config.groupName);
+    const isUnread = topics.has(retry) && !withOffsets.has(retry) && store.maxOffsetInQueue(retry, 0) > 0;
+    if (isUnread && subscriptions.isOwed(config.groupName, retry)) byGroup.get(config.groupName)!.add(retry);
     const online = consumers.find(config.groupName);
     if (online === undefined || online.isBroadcasting || bindTopicOf(config) !== undefined) return;
     for (const topic of online.subscriptions.keys()) {
@@ -129,16 +140,14 @@ async function groupSnapshot(
     if (lag.retrying !== undefined) topics.push(lag);
   }
   const parent = bindTopicOf(config);
-  if (parent !== undefined) topics.push(await liteLag(context, group, parent));
+  if (parent !== undefined && context.subscriptions.isOwed(group, parent))
+    topics.push(await liteLag(context, group, parent));
   const online = context.consumers.find(group);
   const type = online?.behaviour.consumeType;
   const pops = topics.some(({ topic, queues }) =>
     queues.some(({ queueId }) => context.pop.queues.find(topic, group, queueId)),
   );
-  const dead = context.topics.select(dlqTopic(group));
-  const deadQueues = dead === undefined ? [] : topicSnapshot(context, dead).queues;
-  const replayedTo = (queueId: number): number =>
-    context.offsets.query(REPLAY_GROUP_PREFIX + group, dlqTopic(group), queueId);
+  const handlerMs = context.subscriptions.find(group, ALL_TOPICS)?.handlerMs;
   const silences = Array.from(online?.channels.values() ?? [], (client) => silenceOf(context, client) ?? 0);
   const silentMs = silences.length === 0 ? 0 : Math.round(Math.min(...silences));
   const snapshot = {
@@ -154,10 +163,8 @@ async function groupSnapshot(
       version,
     })),
     ...(silentMs > 0 && { silentMs }),
-    deadLetters: sumBy(deadQueues, ({ maxOffset, minOffset }) => maxOffset - minOffset),
-    deadLettersWaiting: sumBy(deadQueues, ({ maxOffset, minOffset, queueId }) =>
-      Math.max(0, maxOffset - Math.max(minOffset, replayedTo(queueId))),
-    ),
+    ...(handlerMs !== undefined && { handlerMs }),
+    ...(await deadLetterState(context, group)),
     ...(!retries.isComplete && { hasUncountedRetries: true }),
     topics,
     ...totalLag(topics),
@@ -196,10 +203,27 @@ async function topicLag(context: GroupSource, group: string, topic: string, retr
     retryOf,
     queues,
     unreadable,
+    ...(context.consumers.hasLeft(group, topic) && { isUnattended: true }),
     ...deliveries(context, group, topic),
     ...totalLag(queues),
   };
-  return difference === undefined ? lag : { ...lag, difference };
+  return Object.assign(
+    lag,
+    difference && { difference },
+    isInHandlerTime(context, group, lag) && { isInHandlerTime: true },
+  );
+}
+
+/** Messages may also wait behind a long job. But handlers that take one after the other have an ordinary backlog. */
+function isInHandlerTime(context: GroupSource, group: string, lag: TopicLag): boolean {
+  const { inFlight, isUnattended, lagMs = 0, queues, rateOut, readyMs = 0, topic } = lag;
+  if (lagMs < Math.min(BEHIND_MS, NOT_READ_MS) || isUnattended || !context.consumers.find(group)) return false;
+  if (readyMs >= BEHIND_MS && rateOut * 60 > 2 * inFlight) return false;
+  const busy = lag.isLite ? [0] : queues.filter((queue) => queue.inFlight > 0).map(({ queueId }) => queueId);
+  return busy.some((queueId) => {
+    const handlerMs = handlerMsOf(context, { group, topic, queueId });
+    return handlerMs > MIN_HANDLER_MS && lagMs < handlerMs + BEHIND_MS;
+  });
 }
 
 /**
@@ -229,13 +253,18 @@ async function wakePops({ clock, pop }: GroupSource, group: string, topic: strin
 
 /** The lag of all of a group's lite topics is reported under their parent topic. */
 async function liteLag(context: GroupSource, group: string, topic: string): Promise<TopicLag> {
-  const { total } = await context.lite.lags.byCount(group, 0);
+  const unvisited = await context.lite.lags.unvisited(group, topic);
+  const total = (await context.lite.lags.byCount(group, 0)).total + unvisited.total;
   const stuckLiteTopics = await liteStandstills(context, group);
   const { oldest } = context.lite.lags.byTime(group, topic, 1);
-  const ageMs = oldest < 0 ? undefined : Math.max(0, context.clock.now() - oldest);
+  let ageMs = oldest < 0 ? undefined : Math.max(0, context.clock.now() - oldest);
+  for (const queue of unvisited.samples) {
+    const ms = await ageOf(context, queue, 0, context.store.minOffsetInQueue(queue, 0));
+    if (ms !== undefined) ageMs = Math.max(ms, ageMs ?? 0);
+  }
   const lagMs = total === 0 ? 0 : ageMs;
   const lag = { lag: total, ready: total, inFlight: 0, lagMs, readyMs: lagMs };
-  return {
+  const whole = {
     topic,
     isRetry: false,
     retryOf: undefined,
@@ -245,6 +274,7 @@ async function liteLag(context: GroupSource, group: string, topic: string): Prom
     ...deliveries(context, group, topic),
     ...lag,
   };
+  return isInHandlerTime(context, group, whole) ? { ...whole, isInHandlerTime: true } : whole;
 }
 
 function deliveries(
@@ -262,11 +292,14 @@ function deliveries(
 }
 
 async function queueLag(context: GroupSource, group: string, topic: string, queueId: number): Promise<QueueLag> {
-  const { offsets, store } = context;
+  const { config, offsets, owed, store, watch } = context;
+  const place = { group, topic, queueId };
   const maxOffset = store.maxOffsetInQueue(topic, queueId);
   const committed = offsets.query(group, topic, queueId);
   const position = committed < 0 ? await beginningOf(context, group, topic, queueId) : committed;
   const first = Math.min(maxOffset, Math.max(position, store.minOffsetInQueue(topic, queueId)));
+  const isFiltered = first < maxOffset && owed.isFiltered(place);
+  if (isFiltered) await watch.learn(() => owed.examine(place, first), { topic, queueId, offset: first });
   const isReset = offsets.hasReset(group, topic, queueId);
   const popped = isReset ? undefined : context.pop.queues.find(topic, group, queueId);
   const delivered =
@@ -274,21 +307,23 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
       ? offsets.queryPull(group, topic, queueId)
       : Math.max(popped.latest, context.orders.deliveredTo(topic, group, queueId));
   const next = isReset ? first : Math.min(maxOffset, Math.max(first, delivered));
-  const inFlight = popped?.inFlight ?? next - first;
-  const ready = maxOffset - next;
-  const readyMs = ready > 0 ? await ageOf(context, topic, queueId, next) : 0;
-  const firstHeld = popped === undefined ? first : popped.open.firstHeld;
-  const isHeld = inFlight > 0 && firstHeld !== undefined;
-  const lagMs = isHeld ? await ageOf(context, topic, queueId, Math.min(first, firstHeld)) : readyMs;
+  const [held, waiting] = [owed.between(place, first, next), owed.between(place, next, maxOffset)];
+  const flow = offsets.find(group, topic)?.flows?.get(queueId);
+  if (isFiltered && popped === undefined && flow?.isWaiting) flow.skipTo(held.first);
+  const inFlight = popped?.inFlight ?? (config.estimateAccumulation ? held.count : next - first);
+  const ready = config.estimateAccumulation ? waiting.count : maxOffset - next;
+  const readyMs = waiting.count > 0 ? await ageOf(context, topic, queueId, waiting.first) : 0;
+  const firstHeld = popped === undefined ? held.first : popped.open.firstHeld;
+  const isHeld = (popped?.inFlight ?? held.count) > 0 && firstHeld !== undefined;
+  const lagMs = isHeld ? await ageOf(context, topic, queueId, Math.min(held.first, firstHeld)) : readyMs;
   const retrying = Math.min(inFlight, popped?.open.retrying ?? 0);
   const consumerOffset = committed < 0 ? undefined : committed;
   // A slow consumer that pulls always has messages in flight. One that pops may have none, but has asked lately.
   const isAsked = inFlight > 0 || (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
   const neglect = !isAsked && (readyMs ?? 0) >= NOT_READ_MS ? { isNeglected: true } : undefined;
   const counts = { lag: ready + inFlight, ready, inFlight, ...(retrying > 0 && { retrying }) };
-  const flow = offsets.find(group, topic)?.flows?.get(queueId);
   const stands = flow?.isWaiting && { standsMs: Math.round(context.clock.monotonic() - flow.sinceMs) };
-  const stuck = stands || inFlight > 0 ? await standstillOf(context, { group, topic, queueId }) : undefined;
+  const stuck = stands || inFlight > 0 ? await standstillOf(context, place) : undefined;
   return {
     queueId,
     maxOffset,

@@ -1,10 +1,14 @@
 // Sums up in one word how a group is doing, for `gantry lag` and the dashboard.
 
 import type { GroupState } from '../../../common/index.ts';
-import type { GroupSnapshot } from './types.ts';
+import type { GroupSnapshot, TopicLag } from './types.ts';
 
 /** A group is behind once its oldest message is this old. */
 export const BEHIND_MS = 60_000;
+
+export function isLate({ isInHandlerTime, lagMs = 0 }: TopicLag): boolean {
+  return lagMs >= BEHIND_MS && !isInHandlerTime;
+}
 
 export function groupState(group: Omit<GroupSnapshot, 'state'>): GroupState {
   const { clients, consumeEnable, lag, lagMs, topics } = group;
@@ -14,5 +18,5 @@ export function groupState(group: Omit<GroupSnapshot, 'state'>): GroupState {
   if (!consumeEnable) return 'suspended';
   if (clients.length === 0) return 'offline';
   if (lagMs === undefined) return lag === 0 ? 'keeping-up' : 'unknown';
-  return lagMs >= BEHIND_MS ? 'falling-behind' : 'keeping-up';
+  return topics.some(isLate) ? 'falling-behind' : 'keeping-up';
 }

@@ -8,17 +8,16 @@ import type { ClientChannelInfo } from '../../state/client/consumer-group-info.t
 import { MIN_REPEATS } from '../../state/progress/failing-groups.ts';
 import type { QueueFlow } from '../../state/progress/queue-flow.ts';
 import { isLiteQueue, liteParts } from '../../state/topic/lite-names.ts';
+import { handlerMsOf, MIN_HANDLER_MS } from './handler-time.ts';
 import type { LiteStandstill, Standstill } from './types.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'config' | 'consumers' | 'lite' | 'offsets' | 'peerClock' | 'pop' | 'store' | 'watch'
+  'clock' | 'config' | 'consumers' | 'lite' | 'offsets' | 'peerClock' | 'pop' | 'store' | 'subscriptions' | 'watch'
 >;
 type Place = { readonly group: string; readonly topic: string; readonly queueId: number };
 type Found = Omit<Standstill, 'msgId'>;
 
-/** A consumer may take this long for one message. */
-const STUCK_MS = 60_000;
 /** A message that is delivered again and again is reported sooner. */
 const REPEATED_MS = 10_000;
 /** A crash loop has ended if no consumer has taken the message for this long. */
@@ -79,15 +78,17 @@ function memberAt({ consumers }: Context, group: string, address: string | undef
 }
 
 /** An unordered pop blocks nothing. Its message counts if the consumer has finished later ones, or none for long. */
-function heldByPop(context: Context, { group, queueId, topic }: Place): Found | undefined {
+function heldByPop(context: Context, place: Place): Found | undefined {
+  const { group, queueId, topic } = place;
   const { clock, pop } = context;
   const open = pop.queues.find(topic, group, queueId)?.open;
   const now = clock.now();
   const oldest = pop.order.lastPop(topic, group, queueId) === undefined ? open?.oldestHeld(now) : undefined;
-  if (open === undefined || oldest === undefined || now - oldest.sinceMs < STUCK_MS) return undefined;
+  if (open === undefined || oldest === undefined || now - oldest.sinceMs < handlerMsOf(context, place))
+    return undefined;
   if (!hasMembers(context, group)) return undefined;
   const isOvertaken = open.newestDoneSinceMs - oldest.sinceMs >= GONE_ON_MS;
-  if (!isOvertaken && pop.queues.hasAcknowledged(topic, group, now - STUCK_MS)) return undefined;
+  if (!isOvertaken && pop.queues.hasAcknowledged(topic, group, now - MIN_HANDLER_MS)) return undefined;
   const client = memberAt(context, group, oldest.consumer.remoteAddress);
   return {
     offset: oldest.offset,
@@ -102,16 +103,23 @@ async function heldAtHead(context: Context, place: Place, flow: QueueFlow): Prom
   const now = context.clock.monotonic();
   const client = memberAt(context, place.group, flow.holder?.remoteAddress);
   const isHeld = flow.holder?.isOpen === true && (isLiteQueue(place.topic) || hasMembers(context, place.group));
-  const found = { offset: flow.head, ms: Math.round(now - flow.sinceMs), blocks: true, client: client?.clientId };
+  const later = flow.held > 1 && { later: flow.held - 1 };
+  const found = {
+    ...later,
+    offset: flow.head,
+    ms: Math.round(now - flow.sinceMs),
+    blocks: true,
+    client: client?.clientId,
+  };
   if (found.ms < REPEATED_MS) return undefined;
   const heldMs = now - flow.heldSinceMs;
-  if (flow.holders >= MIN_REPEATS && heldMs < (isHeld ? STUCK_MS : CRASH_LOOP_MS))
+  if (flow.holders >= MIN_REPEATS && heldMs < (isHeld ? MIN_HANDLER_MS : CRASH_LOOP_MS))
     return { ...found, cause: 'crash-loop', times: flow.holders };
   // Without its consumer, the queue is a matter of lag.
   if (!isHeld) return undefined;
   if (flow.deliveries - flow.holders + 1 >= MIN_REPEATS)
     return { ...found, cause: 'redelivered', times: flow.deliveries };
-  if (heldMs < STUCK_MS) return undefined;
+  if (heldMs < handlerMsOf(context, place)) return undefined;
   return { ...found, cause: client === undefined ? 'unfinished' : await causeAt(context, place, flow, client) };
 }
 

@@ -2,6 +2,7 @@
 // letters.
 
 import { countOf, durationText, firstFindings, timeText } from '../../../common/index.ts';
+import { FLOW_MS } from './dead-letter-state.ts';
 import type { BrokerSnapshot, Finding, GroupSnapshot, QueueLag, Standstill, TopicLag } from './types.ts';
 
 const MAX_GROUPS = 10;
@@ -59,7 +60,7 @@ export function consumersStuck(_: BrokerSnapshot, groups: readonly GroupSnapshot
       // A group that acknowledges nothing has a finding that says so.
       if (first === undefined || (lag.failures?.isFailing && !first.stuck!.blocks)) return [];
       const [{ liteTopic, queueId, stuck }, { topic }] = [first, lag];
-      const { blocks, cause, client, ms, msgId, offset } = stuck!;
+      const { blocks, cause, client, later = 0, ms, msgId, offset } = stuck!;
       const [why, remedy] = CAUSES[cause](stuck!);
       const message = `offset ${offset}${msgId === undefined ? '' : ` (message ${msgId})`}`;
       const isLite = liteTopic !== undefined;
@@ -70,6 +71,10 @@ export function consumersStuck(_: BrokerSnapshot, groups: readonly GroupSnapshot
         : countOf(others.length, 'more queue');
       const more = others.length === 0 ? '' : ` It is stuck in ${rest}, too.`;
       const canMove = blocks && !isLite && msgId !== undefined && !NOT_THE_MESSAGE.includes(cause);
+      const batch =
+        canMove && later > 0 && cause !== 'crash-loop'
+          ? ` If the listener takes batches, the cause may be among the ${countOf(later, 'later message')} that it holds.`
+          : '';
       const move = ` To let the queue go on without it, run "gantry dead-letters move ${group} ${word(msgId)}".`;
       return [
         {
@@ -88,7 +93,7 @@ export function consumersStuck(_: BrokerSnapshot, groups: readonly GroupSnapshot
             ...(isLite && { liteTopic }),
           },
           text: `${group} has been stuck for ${durationText(ms)} at ${message} in ${place}: ${why}.${more}`,
-          advice: `${remedy}${canMove ? move : ''}`,
+          advice: `${remedy}${batch}${canMove ? move : ''}`,
         },
       ];
     }),
@@ -122,6 +127,27 @@ export function messagesKeepFailing(_: BrokerSnapshot, groups: readonly GroupSna
       ];
     }),
   );
+  return firstFindings(findings, MAX_GROUPS);
+}
+
+/** A group that fails most of its messages has a finding that says so. */
+function hasFlow({ deadLetterFlow, topics }: GroupSnapshot): boolean {
+  return deadLetterFlow !== undefined && !topics.some(({ failures }) => failures?.isFailing);
+}
+
+export function deadLettersGrowing(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  const findings = groups
+    .filter((group) => isReported(group) && hasFlow(group))
+    .sort((a, b) => b.deadLetterFlow! - a.deadLetterFlow!)
+    .map(
+      ({ deadLetterFlow: count = 0, group }): Finding => ({
+        id: 'dead-letters-growing',
+        severity: 'warning',
+        figures: { group, count, ms: FLOW_MS },
+        text: `${group} keeps giving up on messages: it has got ${countOf(count, 'dead letter')} in the last ${durationText(FLOW_MS)}.`,
+        advice: `"gantry dead-letters read ${group}" shows them. Fix the handler or the sender, and run "gantry dead-letters replay ${group}".`,
+      }),
+    );
   return firstFindings(findings, MAX_GROUPS);
 }
 

@@ -244,6 +244,8 @@ export interface Standstill {
   readonly client: string | undefined;
   /** The number of deliveries, or in a crash loop of consumers. */
   readonly times?: number;
+  /** @internal The number of later messages that the consumer holds too. */
+  readonly later?: number;
 }
 
 export interface LiteStandstill {
@@ -264,6 +266,10 @@ export interface TopicLag extends Lag {
   readonly quota?: string | undefined;
   /** It is absent unless the group has failed a message of the topic in the last ten minutes. */
   readonly failures?: FailureState | undefined;
+  /** @internal True if its messages are old only because handlers take a long time, which the group has declared. */
+  readonly isInHandlerTime?: boolean;
+  /** @internal True if the group has connected members, but none of them subscribes to the topic. */
+  readonly isUnattended?: boolean;
   /** True for the parent of lite topics, whose own queues the group does not read. */
   readonly isLite?: boolean;
   /** @internal At most ten lite topics in which the group stands still, the longest first. It is absent without any. */
@@ -299,9 +305,13 @@ export interface GroupSnapshot extends Lag {
   /** The dead letters in the store, and those of them that were not replayed. */
   readonly deadLetters: number;
   readonly deadLettersWaiting?: number;
+  /** @internal The dead letters of the last ten minutes. It is absent unless they keep coming. */
+  readonly deadLetterFlow?: number;
+  /** The time that a handler may take, if an operator has set one. */
+  readonly handlerMs?: number;
   /** True if the broker has not counted all waiting retries yet, so that `retrying` may be too low. */
   readonly hasUncountedRetries?: boolean;
-  /** The topics in which it has a position, or to which its connected consumers subscribe. */
+  /** The topics whose messages it is owed, whether or not a consumer is connected. */
   readonly topics: readonly TopicLag[];
 }
 

@@ -61,7 +61,14 @@ test('the finding needs several failures over some time, and ends when the group
   const { clock, broker } = await PopWorld.open();
   const logger = broker.logger;
   const findings = new StandingFindings(logger, clock);
-  const failing = new FailingGroups({ clock, logger, findings, offsets: broker.context.offsets });
+  const failing = new FailingGroups({
+    clock,
+    logger,
+    findings,
+    offsets: broker.context.offsets,
+    isWatched: () => true,
+  });
+  broker.context.offsets.of('G', 'T');
   const subjects = () => findings.list().map(({ subject }) => subject);
   for (let i = 0; i < 50; i++) failing.popFailed('T', 'G', clock.now(), 'reported');
   assert.deepEqual(subjects(), []);

@@ -2,7 +2,7 @@
 // message gets the same delete order as from a recall. A delay level has no such thing, so its message is noted in a table
 // (schedule/cancelled-messages.ts).
 
-import { timeText } from '../../../common/index.ts';
+import { crc32, groupBy, listText, timeText } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import { type CancelledMessage, isWaitingTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
@@ -20,6 +20,15 @@ export type CancelContext = SearchContext &
 
 /** A message that is due within this time may already be on its way. */
 const MIN_LEFT_MS = 1000;
+const MAX_NAMED = 32;
+const TELLING_PROPERTIES = [
+  PropertyName.KEYS,
+  PropertyName.TAGS,
+  PropertyName.DELAY,
+  PropertyName.TIMER_DELAY_SEC,
+  PropertyName.TIMER_DELAY_MS,
+  PropertyName.TIMER_DELIVER_MS,
+];
 
 const fail = (text: string): never => refuse(ResponseCode.SYSTEM_ERROR, text);
 
@@ -33,8 +42,8 @@ export function cancelDelayed(context: CancelContext, request: Request): void {
     if (!search.isComplete) fail([...search.notes].join(' '));
     // A key finds messages too, but may name several.
     const named = found.find((copy) => copy.messageId === id || copy.offsetMessageId === id.toUpperCase());
-    const copies = found.filter(({ messageId }) => messageId === named?.messageId);
     if (named === undefined) refuse(ResponseCode.QUERY_NOT_FOUND, 'there is no such message');
+    const copies = copiesOf(context, named, id, found);
     if (copies.some((copy) => !isWaitingTopic(copy.topic))) fail('the message is in its topic already');
     // A producer that has repeated its send may have stored the message twice, and the timer rolls one with a long delay.
     const waiting = copies.filter((copy) => [SCHEDULE_TOPIC, TIMER_TOPIC].includes(copy.topic) && !isRecall(copy));
@@ -50,9 +59,53 @@ export function cancelDelayed(context: CancelContext, request: Request): void {
       context.logger.warn(`${text} ${by} has asked for it`);
       context.recordEvent({ kind: 'cancelled', text, topic, by, count: 1, msgIds: [msgId] });
     }
-    const answer: CancelledMessage = { msgId, topic, dueMs, wasCancelled: open.length === 0 };
+    const offsetMsgIds = waiting.map((copy) => copy.offsetMessageId);
+    const answer: CancelledMessage = { msgId, topic, dueMs, wasCancelled: open.length === 0, offsetMsgIds };
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(answer)));
   });
+}
+
+/**
+ * Returns the copies of one message, and the recalls of its id. A producer that fills one object several times gives
+ * different messages the same id. Only an offset id tells those apart.
+ */
+function copiesOf(context: CancelContext, named: Copy, id: string, found: readonly Copy[]): Copy[] {
+  const withId = found.filter(({ messageId }) => messageId === named.messageId);
+  const messages = groupBy(
+    withId.filter((copy) => isWaitingTopic(copy.topic) && !isRecall(copy)),
+    contentOf,
+  );
+  if (messages.size < 2 || (named.messageId !== id && !isWaitingTopic(named.topic))) return withId;
+  const namesOf = (lists: readonly Copy[][]): string =>
+    listText(
+      lists.map(([copy]) => describe(context, copy!)),
+      MAX_NAMED,
+    );
+  if (named.messageId === id || isRecall(named))
+    fail(
+      `${messages.size} different messages have this id, so name one by its offset id: ${namesOf([...messages.values()])}`,
+    );
+  const own = messages.get(contentOf(named))!;
+  const alike = [...messages.values()].filter((other) => other !== own && mayShareSlot(context, own[0]!, other[0]!));
+  if (alike.length > 0) fail(`the timer could also cancel these messages, which have the same id: ${namesOf(alike)}`);
+  return withId.filter((copy) => isRecall(copy) || own.includes(copy));
+}
+
+/** It is the same for a repeated send, and for a copy that the timer has rolled. */
+function contentOf({ body, properties }: Copy): string {
+  return JSON.stringify([body.length, crc32(body), ...TELLING_PROPERTIES.map((name) => properties.get(name))]);
+}
+
+function describe(context: CancelContext, copy: Copy): string {
+  const isDelayed = [SCHEDULE_TOPIC, TIMER_TOPIC].includes(copy.topic);
+  return `${copy.offsetMessageId} (${isDelayed ? `due at ${timeText(dueOf(context, copy))}` : 'not waiting'})`;
+}
+
+/** A delete order takes every message with its id in its slot. One for a long delay also passes through earlier slots. */
+function mayShareSlot({ clock, config, timer }: CancelContext, own: Copy, other: Copy): boolean {
+  if (own.topic !== TIMER_TOPIC || other.topic !== TIMER_TOPIC) return false;
+  const isRolled = slotOf(own) - clock.now() >= config.timerRollWindowSlot * timer.precisionMs;
+  return slotOf(own) === slotOf(other) || (isRolled && slotOf(other) > clock.now());
 }
 
 const slotOf = ({ properties }: Copy): number => Number(properties.get(PropertyName.TIMER_OUT_MS));

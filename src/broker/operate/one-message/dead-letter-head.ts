@@ -2,10 +2,10 @@
 //
 //   find the queue ─► store the dead letter, durably ─► reset the queue to the next message ─► tell the consumer
 //
-// A failure in between leaves a dead letter whose message is still to be delivered, and never the reverse. Only the first
-// unfinished message of a queue can be moved, because an offset can't skip any other.
+// A failure in between leaves a dead letter whose message is still to be delivered, and never the reverse. An offset
+// can't skip a single message, so one in the middle of a batch takes the unfinished ones before it along.
 
-import { pause } from '../../../common/index.ts';
+import { countOf, listText, pause } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage, SysFlag } from '../../../message/index.ts';
 import { dlqTopic, type MovedMessage } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
@@ -26,6 +26,7 @@ export type MoveContext = Pick<
   | 'locks'
   | 'logger'
   | 'offsets'
+  | 'owed'
   | 'peerClock'
   | 'pop'
   | 'store'
@@ -37,21 +38,39 @@ export type MoveContext = Pick<
 /** A consumer that pulls or pops learns of a reset within this time. */
 const TAKEN_MS = 2000;
 const LOOK_MS = 50;
+/** A message is searched among this many that a consumer holds. Java's batches have at most 1,024. */
+const MAX_BATCH = 1024;
+const MAX_BATCH_BYTES = 64 * 1024 * 1024;
 
 export function deadLetterHead(context: MoveContext, request: Request): void {
   const { header } = request;
   const [group, id, isPreview] = [header.required('group'), header.required('msgId'), !header.bool('apply', false)];
   const by = senderOf(request);
+  const withEarlier = header.bool('withEarlier', false);
   answerLater(request, async (responder) => {
     if (context.consumers.find(group)?.isBroadcasting)
       refuse(ResponseCode.SYSTEM_ERROR, `group ${group} broadcasts, so it has no dead letters`);
-    const message = (await findHead(context, group, id)) ?? refuse(ResponseCode.QUERY_NOT_FOUND, 'it blocks no queue');
-    const { messageId: msgId, queueId, queueOffset, sysFlag, topic } = message;
-    if (sysFlag & SysFlag.INNER_BATCH) refuse(ResponseCode.SYSTEM_ERROR, 'the message is stored as part of a batch');
+    const messages =
+      (await findFromHead(context, group, id, 1)) ??
+      (await findFromHead(context, group, id, MAX_BATCH)) ??
+      refuse(ResponseCode.QUERY_NOT_FOUND, 'it blocks no queue');
+    const { messageId: msgId, queueId, queueOffset, topic } = messages.at(-1)!;
+    const earlier = messages.slice(0, -1).map(({ messageId }) => messageId);
+    if (messages.some(({ sysFlag }) => sysFlag & SysFlag.INNER_BATCH))
+      refuse(ResponseCode.SYSTEM_ERROR, 'the message is stored as part of a batch');
+    if (earlier.length > 0 && !withEarlier)
+      refuse(
+        ResponseCode.SYSTEM_ERROR,
+        `message ${msgId} is not the first unfinished one in its queue; --with-earlier also moves the ${countOf(earlier.length, 'message')} before it: ${listText(earlier)}`,
+      );
     const deliveredTo = context.offsets.find(group, topic)?.flows?.get(queueId)?.deliveredTo ?? 0;
     const repeated = Math.max(0, deliveredTo - queueOffset - 1);
     const plan = { msgId, topic, queueId, queueOffset, repeated, isOrdered: context.locks.hasLiveLock(group) };
-    const moved: MovedMessage = { ...plan, outcome: isPreview ? 'preview' : await move(context, group, message, by) };
+    const moved: MovedMessage = {
+      ...plan,
+      ...(earlier.length > 0 && { earlier }),
+      outcome: isPreview ? 'preview' : await move(context, group, messages, by),
+    };
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(moved)));
   });
 }
@@ -65,15 +84,32 @@ function headOf({ offsets, pop, store }: MoveContext, group: string, topic: stri
   return committed < 0 ? -1 : Math.max(committed, store.minOffsetInQueue(topic, queueId));
 }
 
-async function findHead(context: MoveContext, group: string, id: string): Promise<StoredMessage | undefined> {
-  const { consumers, offsets, store } = context;
+/** Returns the unfinished messages of a queue up to the one with this id, if that is among the first `depth` of them. */
+async function findFromHead(
+  context: MoveContext,
+  group: string,
+  id: string,
+  depth: number,
+): Promise<StoredMessage[] | undefined> {
+  const { consumers, offsets, owed, store } = context;
   for (const topic of new Set([...offsets.topicsOf(group), ...(consumers.find(group)?.subscriptions.keys() ?? [])])) {
     const { committed, flows } = offsets.find(group, topic) ?? {};
     for (const queueId of new Set([...(committed?.keys() ?? []), ...(flows?.keys() ?? [])])) {
       const head = headOf(context, group, topic, queueId);
       if (head < 0 || head >= store.maxOffsetInQueue(topic, queueId)) continue;
-      const [message] = await messagesOf(store, await selectLater(store, topic, queueId, head, 1, 1));
-      if (message?.messageId === id || message?.offsetMessageId === id.toUpperCase()) return message;
+      const filter = owed.filterOf({ group, topic, queueId });
+      const end = Math.max(head + 1, flows?.get(queueId)?.deliveredTo ?? 0);
+      const held: StoredMessage[] = [];
+      for (let offset = head, bytes = 0; offset < end && held.length < depth && bytes < MAX_BATCH_BYTES; ) {
+        const selected = await selectLater(store, topic, queueId, offset, depth - held.length, MAX_BATCH_BYTES, filter);
+        for (const message of await messagesOf(store, selected)) {
+          if (held.length > 0 && message.queueOffset >= end) break;
+          held.push(message);
+          if (message.messageId === id || message.offsetMessageId === id.toUpperCase()) return held;
+        }
+        offset = Math.max(offset + 1, selected.nextBeginOffset);
+        bytes += selected.totalBytes;
+      }
     }
   }
   return undefined;
@@ -82,16 +118,19 @@ async function findHead(context: MoveContext, group: string, id: string): Promis
 async function move(
   context: MoveContext,
   group: string,
-  message: StoredMessage,
+  messages: readonly StoredMessage[],
   by: string,
 ): Promise<MovedMessage['outcome']> {
   const { logger, recordEvent, offsets, pop } = context;
+  const message = messages.at(-1)!;
   const { messageId, queueId, queueOffset, topic } = message;
-  await storeDeadLetter(context, group, message);
-  const text = `Message ${messageId} of ${topic} is moved to the dead letters of ${group}.`;
-  const ranges = [{ queueId, from: queueOffset, to: queueOffset + 1 }];
+  for (const one of messages) await storeDeadLetter(context, group, one);
+  const msgIds = messages.map((one) => one.messageId);
+  const more = messages.length > 1 ? ` So is each unfinished message before it (${messages.length - 1}).` : '';
+  const text = `Message ${messageId} of ${topic} is moved to the dead letters of ${group}.${more}`;
+  const ranges = [{ queueId, from: messages[0]!.queueOffset, to: queueOffset + 1 }];
   logger.warn(`${text} ${by} has asked for it`);
-  recordEvent({ kind: 'dead-lettered', text, topic, group, by, count: 1, ranges, msgIds: [messageId] });
+  recordEvent({ kind: 'dead-lettered', text, topic, group, by, count: msgIds.length, ranges, msgIds });
   if (headOf(context, group, topic, queueId) > queueOffset) return 'finished-meanwhile';
   const holder = offsets.find(group, topic)?.pullers?.get(queueId);
   noteReset(context, group, topic, new Map([[queueId, queueOffset + 1]]));

@@ -25,7 +25,7 @@ import type { Copy } from './copies.ts';
 import { findOpenPop, type PopContext } from './open-pop.ts';
 
 export type GroupContext = PopContext &
-  Pick<BrokerContext, 'consumers' | 'groups' | 'locks' | 'offsets' | 'quotas' | 'schedule'>;
+  Pick<BrokerContext, 'consumers' | 'groups' | 'locks' | 'offsets' | 'quotas' | 'schedule' | 'subscriptions'>;
 
 type Verdict = Partial<GroupFinding> & Pick<GroupFinding, 'state'>;
 
@@ -59,10 +59,9 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
   if (topic === TIMER_TOPIC)
     return { state: 'retrying', atMs: Number(copy.properties.get(PropertyName.TIMER_DELIVER_MS)) };
   const members = consumers.find(group);
-  if (
-    members?.isBroadcasting ??
-    (offsets.find(broadcastGroup(group), topic) && !offsets.find(group, topic)?.committed.size)
-  )
+  const mode = context.subscriptions.find(group, sentTo)?.mode;
+  const hasOnlyBroadcast = offsets.find(broadcastGroup(group), topic) && !offsets.find(group, topic)?.committed.size;
+  if (members?.isBroadcasting ?? (mode === undefined ? hasOnlyBroadcast : mode === 'broadcast'))
     return unknown('The members of a broadcasting group keep their offsets themselves.');
   if (config !== undefined && bindTopicOf(config) !== undefined) return unknown('The group reads lite topics.');
 
@@ -88,7 +87,11 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
   if (skip !== undefined && skip.state !== 'unknown') return skip;
   if (isUnread) {
     const ahead = Math.max(0, queueOffset - Math.max(committed, store.minOffsetInQueue(topic, queueId)));
-    const absent = reads ? undefined : 'No member that subscribes to the topic is connected.';
+    const why =
+      mode === 'ended'
+        ? 'The group is unsubscribed from the topic.'
+        : 'No member that subscribes to the topic is connected.';
+    const absent = reads ? undefined : why;
     const quota = context.quotas.slowing(group, sentTo);
     const reason = quota === undefined ? absent : `The quota ${quota} holds the group back.`;
     return { state: 'waiting', ahead, reason: config?.consumeEnable === false ? 'The group is suspended.' : reason };

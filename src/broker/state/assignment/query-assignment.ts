@@ -23,7 +23,10 @@ import { bodyObject } from '../client/heartbeat-data.ts';
 import { type RequestModeSetting, readRequestMode } from './message-request-mode-manager.ts';
 import type { TopicRoutes } from './topic-routes.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'requestModes' | 'revive' | 'topics'>;
+type Context = Pick<
+  BrokerContext,
+  'config' | 'consumers' | 'groups' | 'members' | 'requestModes' | 'revive' | 'topics'
+>;
 
 /** RocketMQ calls this QueryAssignmentRequestBody. */
 interface AssignmentRequest {
@@ -110,7 +113,8 @@ function assigned(
   const info = context.consumers.find(group);
   // Pulled queues are shared among all members, because those that assign queues by themselves do it that way.
   const readers = mode === 'POP' ? info?.clientIds(topic) : undefined;
-  const clientIds = (readers?.includes(clientId) ? readers : (info?.clientIds() ?? [])).toSorted();
+  const all = mode === 'POP' ? (info?.clientIds() ?? []) : context.members.sharers(group);
+  const clientIds = (readers?.includes(clientId) ? readers : all).toSorted();
   const strategy = STRATEGIES.get(strategyName ?? '');
   if (strategy === undefined || clientId === '' || clientIds.length === 0 || known.length === 0) return undefined;
   const queues = known.toSorted(compareQueues);

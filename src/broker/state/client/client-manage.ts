@@ -25,6 +25,7 @@ type Context = Pick<
   | 'groups'
   | 'history'
   | 'logger'
+  | 'members'
   | 'peerClock'
   | 'producers'
   | 'rights'
@@ -164,6 +165,7 @@ class ClientManageProcessor {
     const consumerGroup = request.header.get('consumerGroup');
     if (consumerGroup !== undefined) {
       const notify = groups.find(consumerGroup)?.notifyConsumerIdsChangedEnable ?? true;
+      this.#context.members.unregistered(consumerGroup, request.header.get('clientID') ?? '');
       consumers.unregister(consumerGroup, request.channel, notify);
     }
     request.respond(ResponseCode.SUCCESS);

@@ -82,6 +82,8 @@ export class ConsumerGroupInfo {
   /** How many members have each set of topics and filters, and each client id. */
   readonly #signatures = new Map<string, number>();
   readonly #ids = new Map<string, number>();
+  /** The newest connection of each client id that was looked for. */
+  readonly #found = new Map<string, ClientChannelInfo>();
   /** These disagreements between members have been logged. They are forgotten when the group drops a topic. */
   readonly #told = new Set<string>();
   readonly #logger: Logger;
@@ -109,7 +111,9 @@ export class ConsumerGroupInfo {
   }
 
   findClient(clientId: string): ClientChannelInfo | undefined {
-    return [...this.channels.values()].findLast((client) => client.clientId === clientId);
+    if (this.#ids.has(clientId) && !this.#found.has(clientId))
+      this.#found.set(clientId, [...this.channels.values()].findLast((client) => client.clientId === clientId)!);
+    return this.#found.get(clientId);
   }
 
   /** Returns the newest connection with the client id of `channel`, unless that is `channel` itself. */
@@ -136,6 +140,7 @@ export class ConsumerGroupInfo {
     this.behaviour = behaviour;
     const known = this.channels.get(client.channel);
     if (known?.clientId !== client.clientId) {
+      for (const { clientId } of [known ?? client, client]) this.#found.delete(clientId);
       if (known !== undefined) count(this.#ids, known.clientId, -1);
       count(this.#ids, client.clientId, 1);
     }
@@ -227,6 +232,7 @@ export class ConsumerGroupInfo {
   forget(channel: Channel): void {
     const clientId = this.channels.get(channel)?.clientId;
     this.channels.delete(channel);
+    if (clientId !== undefined) this.#found.delete(clientId);
     // The last heartbeat on a client's broken connection can arrive after the first one on its new connection.
     if (clientId !== undefined && count(this.#ids, clientId, -1) < 2)
       this.#findings.clear('client-id-shared', `${clientId}@${this.groupName}`);

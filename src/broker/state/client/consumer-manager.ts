@@ -40,6 +40,8 @@ export interface SubscriptionListener {
   unregister(group: string): void;
 }
 
+type MemberListener = (group: string, clientId: string, how: 'joined' | 'unregistered' | 'gone') => void;
+
 export class ConsumerManager {
   readonly differences: SubscriptionDifferences;
   readonly #config: BrokerConfig;
@@ -52,6 +54,7 @@ export class ConsumerManager {
   readonly #notices: MemberNotices;
   readonly #toNotify = new Set<string>();
   readonly #listener: SubscriptionListener | undefined;
+  #memberListener: MemberListener | undefined;
   #timers: Timer[] = [];
 
   constructor(
@@ -89,6 +92,16 @@ export class ConsumerManager {
     this.#notices.stop();
     for (const timer of this.#timers) timer.cancel();
     this.#timers = [];
+  }
+
+  /** `listener` is called when a connection joins or leaves a group, before the subscriptions are compared. */
+  onMemberChange(listener: MemberListener): void {
+    this.#memberListener = listener;
+  }
+
+  askToRebalance(group: string): void {
+    const info = this.find(group);
+    if (info?.isBroadcasting === false) this.#notify(info);
   }
 
   /** Returns a topic that some connected members of a group subscribe to and others don't, if there is one. */
@@ -146,6 +159,7 @@ export class ConsumerManager {
     );
     this.#channelGroups.add(client.channel, group);
     const newChannel = info.updateChannel(client, behaviour);
+    if (newChannel) this.#memberListener?.(group, client.clientId, 'joined');
     const change = subscriptions === undefined ? 'nothing' : info.updateSubscriptions(client.channel, subscriptions);
     const newTopics = change === 'topics';
     if (change !== 'nothing') this.differences.compare(info, 0);
@@ -197,6 +211,7 @@ export class ConsumerManager {
     const client = info.channels.get(channel);
     if (client !== undefined) {
       info.forget(channel);
+      this.#memberListener?.(info.groupName, client.clientId, how);
       this.#logger.info(`consumer ${client.clientId} of group ${info.groupName} is ${how}`, {
         address: channel.remoteAddress,
       });

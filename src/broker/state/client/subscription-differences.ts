@@ -12,6 +12,7 @@ import {
   type Timer,
 } from '../../../common/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
+import { filterKey } from '../filter/member-filters.ts';
 import type { ConsumerGroupInfo } from './consumer-group-info.ts';
 import { type DifferenceSettings, SubscriptionDifference, type Variant } from './subscription-difference.ts';
 
@@ -22,6 +23,12 @@ export const RECONNECT_MS = 5000;
 const SKIPPED_MS = 600_000;
 const MAX_NAMED_VARIANTS = 4;
 const MAX_NAMED_CHARS = 200;
+
+/** The subscription of members that have `keptMs` more to return. */
+export interface AwaitedVariant {
+  readonly variant: Variant;
+  readonly keptMs: number;
+}
 
 /** What was last reported of a difference. */
 interface Reported {
@@ -39,6 +46,7 @@ export class SubscriptionDifferences {
   readonly #reported = new WeakMap<SubscriptionDifference, Reported>();
   readonly #listeners: Array<(topic: string, group: string, left?: Variant) => void> = [];
   #compared: ((topic: string, group: string) => void) | undefined;
+  #awaited: ((group: string, topic: string) => AwaitedVariant | undefined) | undefined;
   #timer: Timer | undefined;
 
   constructor(config: DifferenceSettings, clock: Clock, findings: Findings, recordEvent: RecordEvent) {
@@ -80,6 +88,11 @@ export class SubscriptionDifferences {
     this.#compared = listener;
   }
 
+  /** Names the source of the subscriptions that count although their members are not connected yet. */
+  alsoCompare(awaited: (group: string, topic: string) => AwaitedVariant | undefined): void {
+    this.#awaited = awaited;
+  }
+
   /** Compares the members of a group after a change. A subscription that none of them has now is kept for `keptMs`. */
   compare(info: ConsumerGroupInfo, keptMs: number): void {
     const group = info.groupName;
@@ -87,10 +100,14 @@ export class SubscriptionDifferences {
       // Clients subscribe to their retry topic by themselves, or not at all.
       if (isRetryTopic(topic)) continue;
       const living = info.variantsOf(topic);
-      const difference = this.of(group, topic) ?? (living.size > 1 ? this.#add(group, topic) : undefined);
+      const awaited = this.#awaited?.(group, topic);
+      const differs =
+        living.size > 1 || (awaited?.variant.data !== undefined && !living.has(filterKey(awaited.variant.data)));
+      const difference = this.of(group, topic) ?? (differs ? this.#add(group, topic) : undefined);
       if (difference !== undefined) {
         difference.isBroadcasting = info.isBroadcasting;
         difference.update(living, keptMs);
+        if (awaited !== undefined) difference.expect(awaited.variant, awaited.keptMs);
         this.#check(difference);
       }
       this.#compared?.(topic, group);

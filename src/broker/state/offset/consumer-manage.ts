@@ -9,10 +9,22 @@ import { isYoungQueue } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { ConsumerGroupInfo } from '../client/consumer-group-info.ts';
 import { BEGAN_MS_AGO } from './beginnings.ts';
+import type { Position } from './limit-checks.ts';
 
 type Context = Pick<
   BrokerContext,
-  'beginnings' | 'clock' | 'config' | 'consumers' | 'groups' | 'limits' | 'logger' | 'offsets' | 'store' | 'topics'
+  | 'beginnings'
+  | 'clock'
+  | 'config'
+  | 'consumers'
+  | 'groups'
+  | 'limits'
+  | 'logger'
+  | 'members'
+  | 'moves'
+  | 'offsets'
+  | 'store'
+  | 'topics'
 >;
 
 export function registerConsumerManage(registry: HeaderHandlerRegistry, context: Context): void {
@@ -51,7 +63,7 @@ function minOffset({ store, topics }: Context, topic: string, queueId: number): 
 
 function getConsumerList(context: Context, request: HeaderRequest): void {
   const group = request.header.required('consumerGroup');
-  const consumerIdList = context.consumers.find(group)?.clientIds() ?? [];
+  const consumerIdList = context.members.sharers(group);
   // As in RocketMQ, an unknown group gets an error. A client would take an empty list to mean that nobody consumes.
   if (consumerIdList.length === 0) {
     request.respond(ResponseCode.SYSTEM_ERROR, `no consumer for this group, ${group}`, {});
@@ -85,23 +97,32 @@ function updateConsumerOffset(context: Context, seldom: SeldomWarning, request: 
     request.respond(ResponseCode.INVALID_PARAMETER, `Offset is null, topic is ${topic}`, {});
     return;
   }
-  if (context.config.useServerSideResetOffset && context.offsets.hasReset(group, topic, queueId)) {
-    request.respond(ResponseCode.SUCCESS, 'Offset has been previously reset', {});
-    return;
-  }
-  // An operator means the offset as it is now, whatever the queue has lost.
-  const target = header.bool('gantryOperator', false)
-    ? -1
-    : context.limits.atCommit(request.channel, { group, topic, queueId, offset: commitOffset });
-  if (target >= 0) {
-    const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} may stem from messages that a restore or a failure has lost, or from a deleted topic; such commits are ignored until the group pulls from ${target}`;
+  const reason = whyNotStored(context, request, { group, topic, queueId, offset: commitOffset });
+  if (reason !== undefined) {
+    const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} is not stored: ${reason}`;
     seldom.warn(group, remark);
-    // This is no error, because a client that repeats a failed commit would never make the pull that moves it back.
-    return request.respond(ResponseCode.SUCCESS, remark, {});
+    // Unlike Gantry, RocketMQ answers with success when a reset overrides the commit.
+    return request.respond(ResponseCode.SYSTEM_ERROR, remark, {});
   }
   context.beginnings.noteReading(group, topic);
   context.offsets.commitOfClient(request.channel.remoteAddress, group, topic, queueId, commitOffset);
   request.respond(ResponseCode.SUCCESS, null, {});
+}
+
+function whyNotStored(context: Context, { channel, header }: HeaderRequest, position: Position): string | undefined {
+  const { config, limits, moves, offsets } = context;
+  const { group, offset, queueId, topic } = position;
+  if (config.useServerSideResetOffset && offsets.hasReset(group, topic, queueId)) {
+    const reset = offsets.query(group, topic, queueId);
+    return reset === offset ? undefined : `the queue is reset to ${reset}, and no consumer has fetched that yet`;
+  }
+  // An operator means the offset as it is now, whatever the queue has lost.
+  if (header.bool('gantryOperator', false) || limits.isTool(channel, position)) return undefined;
+  const target = limits.atCommit(channel, position);
+  if (target >= 0)
+    return `it may stem from messages that a restore or a failure has lost, or from a deleted topic; such commits are ignored until the group pulls from ${target}`;
+  if (moves.admits(channel, group, topic, queueId, offset)) return undefined;
+  return 'the group was moved, and has not pulled that offset since';
 }
 
 function queryConsumerOffset(context: Context, request: HeaderRequest): void {

@@ -28,10 +28,10 @@ import { DataVersion } from '../../base/data-version.ts';
 import { EntryTable } from '../../base/entry-table.ts';
 import { mapPieces } from '../../base/in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject } from '../../base/json-fields.ts';
-import type { TrafficCount } from '../../base/traffic-stats.ts';
-import { type Holder, QueueFlow } from '../progress/queue-flow.ts';
+import type { Holder } from '../progress/queue-flow.ts';
 import { isBroadcast } from './broadcast-names.ts';
 import { GroupHistory } from './group-history.ts';
+import { GroupOffsets } from './group-offsets.ts';
 import { GroupStarts } from './group-starts.ts';
 import { Jumps } from './jumps.ts';
 import { Losses } from './losses.ts';
@@ -40,50 +40,7 @@ interface QueueEnds {
   maxOffsetInQueue(topic: string, queueId: number, committed?: boolean): number;
 }
 
-/**
- * The offsets of one group in one topic, by queue id. Callers may keep the object; once `removed` is true, it is no
- * longer part of the table.
- */
-export class GroupOffsets {
-  readonly topic: string;
-  readonly group: string;
-  readonly key: string;
-  /** The next offset to consume in each queue. */
-  readonly committed: Map<number, number> = new Map();
-  /** The next offset to pull in each queue. */
-  readonly pulled: Map<number, number> = new Map();
-  /** The address from which each queue was last pulled. The map is undefined before the first pull. */
-  pullers: Map<number, string> | undefined;
-  /**
-   * If a committed offset is ahead of what is durable, the lower offset from this map is saved in its place (I5). The
-   * map is undefined until it is first needed.
-   */
-  unsaved: Map<number, number> | undefined;
-  /** The pending resets, or undefined if there are none. They mirror the manager's `pendingResets`. */
-  resets: Map<number, number> | undefined;
-  /** Whether the file said at the start that the group has pulled. It is read only for light queues. */
-  wasPulled = false;
-  removed = false;
-  /** The traffic of the group's pulls, or undefined before the first one. */
-  got: TrafficCount | undefined;
-  /** What this broker has delivered of each queue. It is dropped when the offsets come from elsewhere. */
-  flows: Map<number, QueueFlow> | undefined;
-
-  constructor(topic: string, group: string) {
-    this.topic = topic;
-    this.group = group;
-    this.key = `${topic}@${group}`;
-  }
-
-  flowOf(queueId: number): QueueFlow {
-    let flow = this.flows?.get(queueId);
-    if (flow === undefined) {
-      flow = new QueueFlow();
-      this.flows = (this.flows ?? new Map()).set(queueId, flow);
-    }
-    return flow;
-  }
-}
+export type { GroupOffsets };
 
 export class ConsumerOffsetManager extends ConfigManager {
   readonly dataVersion: DataVersion;
@@ -203,7 +160,13 @@ export class ConsumerOffsetManager extends ConfigManager {
     const before = offsets.committed.get(queueId);
     if (before === offset) return;
     if (before === undefined) this.#noteBeginning(offsets, queueId, offset);
-    offsets.flows?.get(queueId)?.committed(offset, this.deps.clock.monotonic());
+    const flow = offsets.flows?.get(queueId);
+    if (flow !== undefined) {
+      const now = this.deps.clock.monotonic();
+      const finished = flow.committed(offset, now);
+      // The successes of pops are counted with their acknowledgements.
+      if (flow.pulledTo >= 0) offsets.successes.finished(finished, now);
+    }
     offsets.committed.set(queueId, offset);
     if (before !== undefined && offset < before) {
       this.deps.logger.warn(

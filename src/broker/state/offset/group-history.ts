@@ -78,6 +78,11 @@ export class GroupHistory extends EntryTable {
     return Array.isArray(entry?.steps) ? entry : { steps: [] };
   }
 
+  /** Returns the filters that the members had last. The list is empty if they are not known. */
+  filtersOf(key: string): readonly Subscription[] {
+    return this.of(key).steps.at(-1)?.filters ?? [];
+  }
+
   /** Notes the subscriptions of a group's members, unless they are known already. Without offsets, they hold since the last step. */
   subscribed(
     key: string,
@@ -99,6 +104,7 @@ export class GroupHistory extends EntryTable {
       ...(isUnprotected && { isUnprotected }),
       ...(stays && !isSeen && { isApproximate: true }),
     });
+    this.saveSoon();
     if (last?.filters.length && textOf(last.filters) !== textOf(filters)) {
       const [now, before] = [filters, last.filters].map((list) => listText(list.map((one) => `"${one.subString}"`)));
       this.#record(key, 'subscribed', `The members subscribe to ${now}. Before, that was ${before}.`);

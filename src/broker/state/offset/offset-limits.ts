@@ -58,6 +58,7 @@ export class OffsetLimits {
   readonly #questions: RecentQuestions;
   readonly #skipping: SkippingGroups;
   readonly #checks: LimitChecks;
+  readonly #tools = new WeakSet<Channel>();
   /** Whether the limits of the store's noted loss are set, but could not be saved yet. */
   #isUnsaved = false;
   /** Where the log ended when this broker last began to lead. */
@@ -266,6 +267,18 @@ export class OffsetLimits {
   /** Notes that a client has asked for an offset in a queue. `group` is empty if the request names none. */
   asked(channel: Channel, group: string, topic: string, queueId: number): void {
     this.#questions.note(channel, group, topic, queueId);
+  }
+
+  /** Notes that a connection has asked for the progress of a group, which no consumer does. */
+  progressAsked(channel: Channel): void {
+    this.#tools.add(channel);
+  }
+
+  /** Returns whether a commit comes from a tool that has read the present offsets, as `mqadmin cloneGroupOffset` does. */
+  isTool(channel: Channel, { group, queueId, topic }: Position): boolean {
+    const { consumers, offsets } = this.#deps;
+    if (!this.#tools.has(channel) || consumers.find(group)?.channels.has(channel)) return false;
+    return offsets.find(group, topic)?.pullers?.get(queueId) !== channel.remoteAddress;
   }
 
   /** A gateway asks for a session's offset when it begins that anew. It never pulls, so this also delivers a reset. */

@@ -2,7 +2,7 @@
 // next to no lag, because a send-back or a pop moves its offset, and each retry is a new message.
 //
 // A pop's success is its acknowledgement. A pull's success is not reported to the broker, so it is what the group has
-// finished and not sent back. Nothing is counted for a group without failures.
+// finished and not sent back. Successes are counted all the time (successes.ts).
 
 import {
   type BaseDependencies,
@@ -15,8 +15,9 @@ import {
   sumBy,
 } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
-import { retryTopic } from '../../../protocol/index.ts';
+import { isRetryTopic, retryTopic } from '../../../protocol/index.ts';
 import type { QueueFlow } from './queue-flow.ts';
+import type { Successes } from './successes.ts';
 
 /** A group is reported after this many different messages have failed, if the first was at least MIN_FAILING_MS ago. */
 const MIN_MESSAGES = 3;
@@ -30,7 +31,7 @@ const BUCKET_MS = 10_000;
 const WINDOW_MS = 60_000;
 /** A group has recovered if it has finished a message, and failed none for this long. */
 const RECOVERED_MS = 20_000;
-/** Failures are forgotten, and the finding ends, this long after the last one. */
+/** Failures are forgotten this long after the last one, unless the group is reported. Only a success ends that. */
 const KEPT_MS = 600_000;
 const JUDGE_MS = 1000;
 
@@ -57,31 +58,38 @@ interface Repeated {
 }
 
 interface Progress {
-  readonly committed: ReadonlyMap<number, number>;
-  readonly got: { readonly messages: number } | undefined;
+  readonly successes: Successes;
   readonly flows: ReadonlyMap<number, QueueFlow> | undefined;
 }
 
 interface Dependencies extends BaseDependencies {
   readonly findings: Findings;
   readonly offsets: { find(group: string, topic: string): Progress | undefined };
+  /** Returns false if nobody wants to hear of the group's failures in the topic, or if another broker serves it. */
+  isWatched(group: string, topic: string): boolean;
 }
 
-/** Totals at one moment. `held` is what was delivered and not committed. */
-type Totals = Record<'acknowledged' | 'committed' | 'delivered' | 'held', number>;
+interface Bucket {
+  readonly atMs: number;
+  /** The group's successes at that time: all of them, and those of the minute or two before. */
+  readonly total: number;
+  readonly recent: number;
+  count: number;
+}
 
 interface Failures {
   /** Wall-clock times. */
-  readonly sinceMs: number;
+  sinceMs: number;
   lastMs: number;
   judgedMs: number;
   how: Failure;
-  acknowledged: number;
+  /** The group's successes at its last failure. */
+  totalAtLast: number;
   /** The failures of first deliveries, each of which is another message. */
   messages: number;
   /** The consumers that have left with messages, since the last acknowledgement. */
   readonly leavers: Set<string>;
-  buckets: Array<{ readonly atMs: number; readonly before: Totals; count: number }>;
+  buckets: Bucket[];
   repeated?: Repeated | undefined;
   findingId?: string | undefined;
 }
@@ -108,7 +116,13 @@ export class FailingGroups {
   }
 
   /** Counts a message that a consumer has returned, after it had failed `earlier` times before. */
-  sentBack(topic: string, group: string, earlier: number): void {
+  sentBack(
+    topic: string,
+    group: string,
+    earlier: number,
+    storedIn: string = earlier === 0 ? topic : retryTopic(group),
+  ): void {
+    this.#returned(storedIn, group);
     const failures = this.#of(topic, group, this.#deps.clock.now(), 'sent-back');
     this.#count(topic, group, failures, 'sent-back', earlier === 0);
   }
@@ -117,7 +131,12 @@ export class FailingGroups {
   gaveUp(topic: string, group: string, earlier: number): void {
     const failures = this.#of(topic, group, this.#deps.clock.now(), 'reported');
     this.#count(topic, group, failures, 'reported', earlier === 0);
-    failures.acknowledged--;
+    this.#returned(topic, group);
+  }
+
+  #returned(topic: string, group: string): void {
+    const entry = this.#deps.offsets.find(group, topic);
+    if (entry !== undefined) entry.successes.returned++;
   }
 
   /** Notes that a message has failed `times` in all. With 0 it is a dead letter, and is not named any more. */
@@ -131,12 +150,11 @@ export class FailingGroups {
   }
 
   acknowledged(storedIn: string, group: string, count: number): void {
-    const topics = this.#groups.size === 0 ? undefined : this.#groups.get(group);
-    if (topics === undefined) return;
-    const topic = normalTopicOf(storedIn, group);
-    const failures = topics.get(topic);
+    const { clock, offsets } = this.#deps;
+    const topic = isRetryTopic(storedIn) ? normalTopicOf(storedIn, group) : storedIn;
+    offsets.find(group, topic)?.successes.finished(count, clock.monotonic());
+    const failures = this.#groups.get(group)?.get(topic);
     if (failures === undefined) return;
-    failures.acknowledged += count;
     if (failures.leavers.size > 0) failures.leavers.clear();
     if (failures.findingId === NONE_ACKNOWLEDGED) this.#judge(topic, group, failures);
   }
@@ -151,7 +169,7 @@ export class FailingGroups {
     const seconds = Math.max(BUCKET_MS, Math.min(WINDOW_MS, now - buckets[0]!.atMs)) / 1000;
     return {
       failures: sumBy(buckets, ({ count }) => count),
-      successes: this.#successes(topic, group, failures, buckets),
+      successes: this.#successesSince(topic, group, buckets[0]!.total),
       rate: sumBy(recent, ({ count }) => count) / seconds,
       how,
       isFailing: findingId !== undefined,
@@ -161,13 +179,16 @@ export class FailingGroups {
 
   /** Brings the findings up to date, and forgets the groups that have not failed for a while. */
   sweep(): void {
-    const before = this.#deps.clock.now() - KEPT_MS;
+    const { clock, findings, offsets } = this.#deps;
+    const before = clock.now() - KEPT_MS;
     for (const [group, topics] of this.#groups) {
       for (const [topic, failures] of topics) {
-        if (failures.lastMs >= before) this.#judge(topic, group, failures);
+        const isWatched = offsets.find(group, topic) !== undefined && this.#deps.isWatched(group, topic);
+        if (isWatched && (failures.lastMs >= before || failures.findingId !== undefined))
+          this.#judge(topic, group, failures);
         else {
           removeInner(this.#groups, group, topic);
-          this.#report(topic, group, failures, undefined);
+          if (failures.findingId !== undefined) findings.withdraw(failures.findingId, `${topic}@${group}`);
         }
       }
     }
@@ -175,7 +196,7 @@ export class FailingGroups {
 
   #of(topic: string, group: string, sinceMs: number, how: Failure): Failures {
     const topics = innerMap(this.#groups, group);
-    const counts = { lastMs: 0, judgedMs: 0, acknowledged: 0, messages: 0 };
+    const counts = { lastMs: 0, judgedMs: 0, totalAtLast: 0, messages: 0 };
     const failures = topics.get(topic) ?? { ...counts, sinceMs, how, leavers: new Set(), buckets: [] };
     topics.set(topic, failures);
     failures.lastMs = this.#deps.clock.now();
@@ -184,10 +205,20 @@ export class FailingGroups {
 
   #count(topic: string, group: string, failures: Failures, how: Failure, isFirst: boolean): void {
     const now = failures.lastMs;
+    const total = this.#successesSince(topic, group, 0);
     if (now - (failures.buckets.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY) >= BUCKET_MS) {
       failures.buckets = failures.buckets.filter(({ atMs }) => atMs >= now - WINDOW_MS);
-      failures.buckets.push({ atMs: now, before: this.#totals(topic, group, failures), count: 0 });
+      if (failures.buckets.length === 0 && failures.messages > 0 && total > failures.totalAtLast) {
+        // The earlier failures were followed by successes, so this one begins a new series.
+        failures.messages = 0;
+        failures.sinceMs = now;
+      }
+      const recent = sumBy(this.#entries(topic, group), ({ successes }) =>
+        successes.recent(this.#deps.clock.monotonic()),
+      );
+      failures.buckets.push({ atMs: now, total, recent, count: 0 });
     }
+    failures.totalAtLast = total;
     failures.buckets.at(-1)!.count++;
     failures.how = how;
     if (isFirst) failures.messages++;
@@ -195,23 +226,23 @@ export class FailingGroups {
     if (isNews || now - failures.judgedMs >= JUDGE_MS) this.#judge(topic, group, failures);
   }
 
-  #totals(topic: string, group: string, { acknowledged }: Failures): Totals {
-    const entries = [topic, retryTopic(group)].flatMap((name) => this.#deps.offsets.find(group, name) ?? []);
-    const flows = entries.flatMap((entry) => [...(entry.flows?.values() ?? [])]);
-    return {
-      acknowledged,
-      committed: sumBy(entries, ({ committed }) => sumBy(committed.values(), (offset) => offset)),
-      delivered: sumBy(entries, ({ got }) => got?.messages ?? 0),
-      held: sumBy(flows, ({ deliveredTo, head }) => Math.max(0, deliveredTo - head)),
-    };
+  #entries(topic: string, group: string): Progress[] {
+    return [topic, retryTopic(group)].flatMap((name) => this.#deps.offsets.find(group, name) ?? []);
   }
 
-  /** Offsets also pass filtered messages, and deliveries include prefetched ones, so each is a limit for the other. */
-  #successes(topic: string, group: string, failures: Failures, buckets: Failures['buckets']): number {
-    const [{ before }, now] = [buckets[0]!, this.#totals(topic, group, failures)];
-    if (failures.how !== 'sent-back') return Math.max(0, now.acknowledged - before.acknowledged);
-    const finished = Math.min(now.committed - before.committed, now.delivered - before.delivered + before.held);
-    return Math.max(0, finished - sumBy(buckets, ({ count }) => count));
+  #successesSince(topic: string, group: string, total: number): number {
+    const { offsets } = this.#deps;
+    const retried = offsets.find(group, retryTopic(group))?.successes.total ?? 0;
+    return Math.max(0, (offsets.find(group, topic)?.successes.total ?? 0) + retried - total);
+  }
+
+  /** A consumer may send a message back, end before its commit, and send the same message back again. */
+  #dropRepeatedReturns(topic: string, group: string): void {
+    for (const { flows, successes } of this.#entries(topic, group))
+      successes.returned = Math.min(
+        successes.returned,
+        sumBy(flows?.values() ?? [], ({ held }) => held),
+      );
   }
 
   #judge(topic: string, group: string, failures: Failures): void {
@@ -220,9 +251,13 @@ export class FailingGroups {
     failures.judgedMs = now;
     if (buckets.length === 0) return;
     const failed = sumBy(buckets, ({ count }) => count);
-    const successes = this.#successes(topic, group, failures, buckets);
-    const hasRecovered = now - lastMs >= RECOVERED_MS && this.#successes(topic, group, failures, buckets.slice(-1)) > 0;
-    const areSeveral = messages >= MIN_MESSAGES || failed >= MANY_FAILURES || how === 'left';
+    if (how === 'sent-back') this.#dropRepeatedReturns(topic, group);
+    const isReported = failures.findingId !== undefined;
+    // A few failures are weighed against the successes before them too. Many speak for themselves.
+    const earlier = failed >= MANY_FAILURES || isReported || how === 'left' ? 0 : buckets[0]!.recent;
+    const successes = earlier + this.#successesSince(topic, group, buckets[0]!.total);
+    const hasRecovered = now - lastMs >= RECOVERED_MS && this.#successesSince(topic, group, failures.totalAtLast) > 0;
+    const areSeveral = isReported || messages >= MIN_MESSAGES || failed >= MANY_FAILURES || how === 'left';
     const areMost = successes === 0 || (failed >= MIN_MESSAGES && failed > successes);
     const isBad = areSeveral && areMost && !hasRecovered && now - sinceMs >= MIN_FAILING_MS;
     this.#report(topic, group, failures, isBad ? findingOf(topic, group, how, failed, successes) : undefined);
@@ -230,10 +265,12 @@ export class FailingGroups {
 
   #report(topic: string, group: string, failures: Failures, finding: StandingFinding | undefined): void {
     const [{ findings }, subject] = [this.#deps, `${topic}@${group}`];
-    if (failures.findingId !== undefined && failures.findingId !== finding?.id)
-      findings.clear(failures.findingId, subject);
+    if (failures.findingId !== undefined && failures.findingId !== finding?.id) {
+      if (finding === undefined) findings.clear(failures.findingId, subject);
+      else findings.withdraw(failures.findingId, subject);
+    }
     failures.findingId = finding?.id;
-    if (finding !== undefined) findings.raise({ ...finding, subject, forMs: KEPT_MS });
+    if (finding !== undefined) findings.raise({ ...finding, subject });
   }
 }
 

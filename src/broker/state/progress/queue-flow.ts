@@ -12,6 +12,8 @@ export class QueueFlow {
   /** The first message that was delivered and is not committed. There is none if it equals `deliveredTo`. */
   head = 0;
   deliveredTo = 0;
+  /** The number of delivered messages between the two. A filter makes it less than their distance. */
+  held = 0;
   /** Since when the head has stood still. All times are monotonic. */
   sinceMs = 0;
   /** The connection that has got the head, and since when. A proxy may use one for several consumers. */
@@ -31,13 +33,16 @@ export class QueueFlow {
   /** The filter that came with the last pull, if it brought its own. */
   sentExpression: string | undefined;
   sentType: string | undefined;
+  /** Where the last delivery began. */
+  #lastFirst = 0;
 
   get isWaiting(): boolean {
     return this.head < this.deliveredTo;
   }
 
   /** Notes the delivery of the messages from `first` up to `end`. */
-  delivered(first: number, end: number, holder: Holder, nowMs: number): void {
+  delivered(first: number, end: number, holder: Holder, nowMs: number, count = 0): void {
+    this.held = (this.isWaiting && first > this.head ? Math.min(this.held, first - this.head) : 0) + count;
     if (!this.isWaiting || first < this.head) {
       this.holder = holder;
       this.#standAt(first, nowMs);
@@ -50,11 +55,24 @@ export class QueueFlow {
       }
     }
     this.deliveredTo = end;
+    this.#lastFirst = first;
     this.lastDeliveryMs = nowMs;
   }
 
-  committed(offset: number, nowMs: number): void {
-    if (offset > this.head) this.#standAt(offset, nowMs);
+  /** Returns how many delivered messages the commit has certainly finished. */
+  committed(offset: number, nowMs: number): number {
+    if (offset <= this.head) return 0;
+    this.#standAt(offset, nowMs);
+    const finished = Math.max(0, this.held - Math.max(0, this.deliveredTo - offset));
+    this.held -= finished;
+    return finished;
+  }
+
+  /** Notes that the filter rejects all before `offset`. A client that has pulled those from an earlier master holds none. */
+  skipTo(offset: number): void {
+    if (offset <= this.head) return;
+    this.head = offset;
+    if (this.held > 0 && offset >= this.#lastFirst) this.#standAt(offset, Math.max(this.sinceMs, this.lastDeliveryMs));
   }
 
   #standAt(offset: number, nowMs: number): void {

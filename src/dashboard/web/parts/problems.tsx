@@ -12,6 +12,7 @@ const ABOUT_GROUPS = [
   'consumer-stuck',
   'message-keeps-failing',
   'dead-letters-waiting',
+  'dead-letters-growing',
 ];
 const TONES = { error: 'bad', warning: 'warn', note: '' };
 const percent = (fraction: number) => `${count(100 * fraction)}%`;

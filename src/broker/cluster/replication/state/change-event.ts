@@ -2,7 +2,7 @@
 // body of a request, which may hold a password.
 
 import { listText, type NewEvent } from '../../../../common/index.ts';
-import { type Request, requestName } from '../../../../remoting/index.ts';
+import type { Request } from '../../../../remoting/index.ts';
 import { senderOf } from '../../../base/requests/sender.ts';
 import type { Changes } from './changes.ts';
 
@@ -13,7 +13,7 @@ const MAX_NAMED = 5;
  * request has changed. It returns undefined if that is nothing.
  */
 export function changeEvent(request: Request): (changes: Changes) => NewEvent | undefined {
-  const { code, header } = request;
+  const { header } = request;
   const [by, topic] = [senderOf(request), header.get('topic')];
   const group = header.get('group') ?? header.get('groupName') ?? header.get('destGroup');
   return (changes) => {
@@ -28,7 +28,7 @@ export function changeEvent(request: Request): (changes: Changes) => NewEvent | 
       const keys = changed.filter((kind) => kind.name === name).flatMap((kind) => changes.keysOf(kind));
       return keys.length === 1 ? keys[0] : undefined;
     };
-    const text = `${requestName(code)} has changed ${parts.join('; ')}.`;
+    const text = `Changed ${parts.join('; ')}.`;
     return { kind: 'change', text, by, topic: topic ?? onlyKey('topics'), group: group ?? onlyKey('groups') };
   };
 }

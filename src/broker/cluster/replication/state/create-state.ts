@@ -7,6 +7,7 @@ import type { ConfigDependencies } from '../../../base/config-manager.ts';
 import { EntryTable } from '../../../base/entry-table.ts';
 import type { RuntimeConfig } from '../../../base/runtime-config.ts';
 import type { EventHistory } from '../../../state/history/event-history.ts';
+import type { Subscriptions } from '../../../state/owed/subscriptions.ts';
 import { AccountKind, accountFiles } from './account-kind.ts';
 import { CopyNote } from './copy-note.ts';
 import { type DefinitionDependencies, definitionKinds } from './definition-kinds.ts';
@@ -26,6 +27,7 @@ type Dependencies = Omit<DefinitionDependencies, 'copyAgain'> &
     readonly config: { readonly brokerName: string; readonly gantryBucket: string };
     readonly backup: () => { readonly note: unknown; adoptNote(json: unknown): void } | undefined;
     readonly settings: RuntimeConfig;
+    readonly subscriptions: Subscriptions;
     readonly history: EventHistory;
     readonly schedule: { readonly cancelled: EntryTable };
     readonly savedClients: { readonly locks: EntryTable; readonly differences: EntryTable };
@@ -68,6 +70,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     ...definitionKinds({ ...deps, copyAgain: () => state.copyAgain() }),
     tableKind(peerClock, 'queueLocks', 'queue locks', deps.savedClients.locks),
     tableKind(peerClock, 'subscriptions', 'differing subscriptions', deps.savedClients.differences),
+    subscriptionKind(deps),
     tableKind(peerClock, 'rollbacks', 'rollbacks by operators', deps.transactions.outcomes.rollbacks),
     tableKind(peerClock, 'cancelled', 'cancelled messages', deps.schedule.cancelled),
     ...queueKinds({ ...deps, fs, note, beginSnapshot: () => state.beginSnapshot() }),
@@ -85,6 +88,17 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
       access?.enabled !== true || accounts?.get(header.get('AccessKey') ?? '')?.isSuper === true,
   });
   return state;
+}
+
+function subscriptionKind({ peerClock, subscriptions }: Dependencies): StateKind {
+  return {
+    ...tableKind(peerClock, 'groupTopics', 'subscriptions', subscriptions),
+    entries: {
+      keys: () => subscriptions.keys(),
+      entry: (key) => subscriptions.entry(key),
+      whenChanged: (listener) => subscriptions.whenChanged((key) => listener(key, subscriptions.isRoutine)),
+    },
+  };
 }
 
 /** Which backup in the bucket is the group's. A restore writes that itself. */

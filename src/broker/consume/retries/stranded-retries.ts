@@ -1,0 +1,162 @@
+// Pulls and pops have different retry topics. When a group changes from one to the other, as with a move to a gRPC client,
+// its waiting retries fall due in a topic that nobody reads. A master copies them to the one that the group reads now.
+// In RocketMQ they stay until they expire.
+//
+//   %RETRY%group ◄──► %RETRY%group_topic        read ─► store the copies ─► sync ─► commit
+//
+// A failure in between repeats a retry. What has nowhere to go, as for ordered pops, stays and counts as lag.
+
+import { Rounds, TimeSlice } from '../../../common/index.ts';
+import { MATCH_ALL } from '../../../filter/index.ts';
+import {
+  DELIVERY_PROPERTIES,
+  normalTopicOf,
+  PropertyName,
+  popRetryTopic,
+  type StoredMessage,
+} from '../../../message/index.ts';
+import { popRetryTopicV1, popRetryTopicV2, retryTopic } from '../../../protocol/index.ts';
+import { PutMessageStatus } from '../../../store/index.ts';
+import { copyOf, putInternal } from '../../base/internal-put.ts';
+import { messagesOf, selectLater } from '../../base/store-reads.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import type { ConsumerGroupInfo } from '../../state/client/consumer-group-info.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
+import { makeRetryTopic } from '../pop/retry-topics.ts';
+
+type Context = Pick<
+  BrokerContext,
+  | 'beginnings'
+  | 'clock'
+  | 'config'
+  | 'consumers'
+  | 'findings'
+  | 'groups'
+  | 'logger'
+  | 'members'
+  | 'offsets'
+  | 'pop'
+  | 'store'
+  | 'storeHost'
+  | 'subscriptions'
+  | 'topics'
+>;
+
+const LOOK_MS = 5000;
+const READ_MESSAGES = 32;
+const READ_BYTES = 1024 * 1024;
+
+export class StrandedRetries {
+  readonly #context: Context;
+  #rounds: Rounds | undefined;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  start(): void {
+    const { clock, logger } = this.#context;
+    const failure = 'retries are not copied to the retry topic that their group reads';
+    const rounds: Rounds = new Rounds({
+      clock,
+      logger,
+      failure,
+      work: () => this.#look(rounds),
+      pauseMs: () => LOOK_MS,
+    });
+    this.#rounds = rounds;
+    rounds.start();
+  }
+
+  stop(): void {
+    this.#rounds?.stop();
+  }
+
+  /** One queue that fails does not hold up the others. */
+  async #look(rounds: Rounds): Promise<void> {
+    const { clock, consumers, topics } = this.#context;
+    const slice = new TimeSlice(clock);
+    let failure: unknown;
+    for (const online of consumers.groups()) {
+      for (const topic of this.#unreadTopics(online)) {
+        for (let queueId = 0; queueId < (topics.select(topic)?.readQueueNums ?? 0); queueId++) {
+          try {
+            while (!rounds.stopped && (await this.#moveSome({ group: online.groupName, topic, queueId }, rounds)));
+          } catch (error) {
+            failure ??= error;
+          }
+        }
+      }
+      if (slice.step()) await slice.next();
+    }
+    if (failure !== undefined) throw failure;
+  }
+
+  #unreadTopics({ groupName: group, isBroadcasting, subscriptions: live }: ConsumerGroupInfo): string[] {
+    const { members, offsets, subscriptions } = this.#context;
+    if (isBroadcasting || members.isAwaiting(group)) return [];
+    const readBy = (mode: string): string[] =>
+      [...live.keys()].filter((topic) => subscriptions.find(group, topic)?.mode === mode);
+    if (!live.has(retryTopic(group))) return readBy('pop').length > 0 ? [retryTopic(group)] : [];
+    return readBy('pull')
+      .flatMap((topic) => [popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)])
+      .filter((topic) => offsets.find(group, topic)?.committed.size);
+  }
+
+  /** Returns whether the queue has advanced. */
+  async #moveSome({ group, queueId, topic }: GroupQueue, rounds: Rounds): Promise<boolean> {
+    const { beginnings, offsets, pop, store, subscriptions } = this.#context;
+    const committed = offsets.query(group, topic, queueId);
+    const min = store.minOffsetInQueue(topic, queueId);
+    if (Math.max(committed, min) >= store.maxOffsetInQueue(topic, queueId)) return false;
+    const isOurs = (): boolean =>
+      !rounds.stopped &&
+      offsets.query(group, topic, queueId) === committed &&
+      pop.nextOffset(topic, group, queueId) <= Math.max(0, committed);
+    const position = committed < 0 ? await beginnings.firstOffset(group, topic, queueId, false) : committed;
+    const from = Math.max(position ?? 0, min);
+    const filter = ownRetries(this.#context, topic, group, MATCH_ALL);
+    const selected = await selectLater(store, topic, queueId, from, READ_MESSAGES, READ_BYTES, filter);
+    let to: number = selected.nextBeginOffset;
+    const isPulled = topic === retryTopic(group);
+    let failure: unknown;
+    for (const message of await messagesOf(store, selected)) {
+      if (!isOurs()) return false;
+      const origin = normalTopicOf(isPulled ? (message.properties.get(PropertyName.RETRY_TOPIC) ?? '') : topic, group);
+      const mode = subscriptions.find(group, origin)?.mode;
+      if (mode === 'ended') continue;
+      if (mode === (isPulled ? 'pop' : 'pull')) {
+        failure = await this.#copy(message, group, origin, mode).catch((error: unknown) => error);
+        if (failure === undefined) continue;
+      }
+      to = message.queueOffset;
+      break;
+    }
+    if (to > from) {
+      await store.flushLog();
+      if (!isOurs()) return false;
+      offsets.takeReset(group, topic, queueId);
+      offsets.commit('stranded retries', group, topic, queueId, to);
+    }
+    if (failure !== undefined) throw failure;
+    return to > from;
+  }
+
+  /** The copy keeps the number of its deliveries. */
+  async #copy(message: StoredMessage, group: string, origin: string, mode: 'pop' | 'pull'): Promise<void> {
+    const { config, store, storeHost, topics } = this.#context;
+    const topic = mode === 'pop' ? popRetryTopic(origin, group, config.enableRetryTopicV2) : retryTopic(group);
+    if (mode === 'pop') await makeRetryTopic(this.#context, topic, group);
+    else await topics.durable(topic);
+    if (!topics.select(topic)?.readQueueNums) throw new Error(`${topic} has no queue`);
+    const copy = { ...copyOf(message), topic, queueId: 0, preparedTransactionOffset: 0 };
+    for (const name of DELIVERY_PROPERTIES) if (name !== PropertyName.LAST_ERROR) copy.properties.delete(name);
+    copy.properties.set(PropertyName.ORIGIN_GROUP, group).set(PropertyName.RETRY_TOPIC, origin);
+    await new Promise<void>((resolve, reject) => {
+      putInternal(store, copy, storeHost, (status, _, reason) =>
+        status === PutMessageStatus.PUT_OK ? resolve() : reject(new Error(`${topic}: ${reason}`)),
+      );
+    });
+  }
+}

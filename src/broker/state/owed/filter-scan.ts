@@ -1,0 +1,91 @@
+// Remembers which messages of a queue pass a group's filter, so that each is examined only once. Beyond the examined
+// stretch, the same share of matches is assumed. RocketMQ's estimateMessageCount samples anew each time.
+
+import { type Clock, SharedRun, TimeSlice } from '../../../common/index.ts';
+import { GetResult, type MessageStore, type TagFilter } from '../../../store/index.ts';
+import { repeated } from '../../base/store-reads.ts';
+
+/** An SQL92 filter has to read records, perhaps from disk, so its sample is small. */
+const MAX_SQL_SCAN = 1000;
+const MAX_SQL_MATCHES = 250;
+/** The search for the first match on the local disk goes on for this many samples. The next run continues it. */
+const MAX_EMPTY_SAMPLES = 50;
+
+export class FilterScan {
+  readonly filter: TagFilter;
+  readonly #running = new SharedRun<void>();
+  /** The examined stretch, and the ascending offsets of its matches. */
+  #from = 0;
+  #to = 0;
+  #matches: number[] = [];
+
+  constructor(filter: TagFilter) {
+    this.filter = filter;
+  }
+
+  /** Returns the first offset from `offset` on that is not known to be filtered out. */
+  firstWanted(offset: number): number {
+    if (offset < this.#from || offset >= this.#to) return offset;
+    return this.#matches.find((match) => match >= offset) ?? this.#to;
+  }
+
+  /** Counts the matches from `from` up to, but not including, `to`. It is 0 only if there is certainly none. */
+  count(from: number, to: number): number {
+    const examined = Math.max(0, Math.min(to, this.#to) - Math.max(from, this.#from));
+    const found = this.#matches.filter((match) => from <= match && match < to).length;
+    if (examined >= to - from) return found;
+    const share = this.#to > this.#from ? this.#matches.length / (this.#to - this.#from) : 1;
+    return Math.max(1, found + Math.round(share * (to - from - examined)));
+  }
+
+  /** Examines the queue from `offset` on. @throws GantryError IO */
+  extend(clock: Clock, store: MessageStore, topic: string, queueId: number, offset: number): Promise<void> {
+    return this.#running.run(async () => {
+      this.#dropBefore(offset);
+      const { filter } = this;
+      const isSql = filter.record !== undefined;
+      const sample = Math.min(store.config.maxConsumeQueueScan, isSql ? MAX_SQL_SCAN : Infinity);
+      const maxMatches = Math.min(store.config.sampleCountThreshold, isSql ? MAX_SQL_MATCHES : Infinity);
+      const searchEnd = this.#to + sample * (this.#to < store.older.localMin(topic, queueId) ? 1 : MAX_EMPTY_SAMPLES);
+      const end = store.maxOffsetInQueue(topic, queueId);
+      const isEnough = (): boolean =>
+        this.#matches.length === 0
+          ? this.#to >= searchEnd
+          : this.#matches.length >= maxMatches || this.#to - this.#matches[0]! >= sample;
+      const slice = new TimeSlice(clock);
+      let result: GetResult | undefined;
+      while (this.#to < end && !isEnough()) {
+        result ??= new GetResult();
+        const request = {
+          topic,
+          queueId,
+          offset: this.#to,
+          maxMessages: result.sizes.length,
+          maxBytes: 2 ** 30,
+          filter,
+        };
+        await repeated((ready) => store.select(request, result!, ready));
+        if (result.nextBeginOffset <= this.#to) return;
+        this.#take(result);
+        if (slice.step()) await slice.next();
+      }
+    });
+  }
+
+  #take({ batched, count, nextBeginOffset, queueOffsets }: GetResult): void {
+    // A result does not say how long each batch record is, so its whole stretch counts.
+    if (batched > 0) for (let offset = this.#to; offset < nextBeginOffset; offset++) this.#matches.push(offset);
+    else for (let i = 0; i < count; i++) this.#matches.push(queueOffsets[i]!);
+    this.#to = nextBeginOffset;
+  }
+
+  /** What is known to be filtered out just before `offset` is kept, since retention may still ask about it. */
+  #dropBefore(offset: number): void {
+    if (offset < this.#from || offset > this.#to) {
+      [this.#from, this.#to, this.#matches] = [offset, offset, []];
+      return;
+    }
+    const last = this.#matches.findLastIndex((match) => match < offset);
+    if (last >= 0) this.#from = this.#matches.splice(0, last + 1)[last]! + 1;
+  }
+}
