@@ -18,12 +18,19 @@ groups:
           summary: "{{ $labels.node_id }} reports {{ $labels.id }}, which stops messages. Run gantry doctor."
           runbook_url: docs/operate/runbooks.md#find-the-runbook
       - alert: GantryWarning
-        expr: gantry_findings{severity="warning", id!~"messages-lost|transactions-parked"} > 0
+        expr: gantry_findings{severity="warning", id!~"messages-lost|transactions-parked|dead-letters-growing"} > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node_id }} reports {{ $labels.id }}, which delays or endangers messages. Run gantry doctor."
           runbook_url: docs/operate/runbooks.md#find-the-runbook
+      - alert: GantryDeadLetters
+        expr: gantry_findings{id="dead-letters-growing"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A group on {{ $labels.node_id }} keeps giving up on messages. Run gantry doctor."
+          runbook_url: docs/operate/runbooks.md#consumer-lag
       - alert: GantryMessagesLost
         expr: gantry_unacknowledged_losses > 0
         labels: { severity: critical }

@@ -178,7 +178,9 @@ test('offsets are committed for groups and topics that exist, and a pending rese
       [3, 0],
     ],
   );
-  assert.deepEqual([(await commit({})).code, (await commit({})).remark], [0, 'Offset has been previously reset']);
+  const overridden = await commit({});
+  assert.equal(overridden.code, 1);
+  assert.match(overridden.remark!, /is not stored: the queue is reset to 10/);
   const query = { consumerGroup: 'G', topic: 'T', queueId: 0 };
   assert.equal((await broker.ask(RequestCode.QUERY_CONSUMER_OFFSET, query)).ext['offset'], '10');
 });

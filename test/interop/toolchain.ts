@@ -184,7 +184,7 @@ export function prepareBun(version: string): string {
 /** The jars and the compiled program of a folder, downloaded and compiled unless the cache has them. */
 export function prepareJava(
   log: (line: string) => void,
-  folder: 'java' | 'grpc/java' | 'rocketmq-tests' = 'java',
+  folder: 'java' | 'java-4' | 'grpc/java' | 'rocketmq-tests' = 'java',
 ): JavaTools {
   const source = join(ROOT, 'test/interop', folder);
   const name = folder.replace('/', '-');

@@ -12,7 +12,7 @@ test('doctor names the consumer of a topic that does not exist', async (t) => {
   await consumer.subscribe('ordres');
   await started(consumer);
   const gantry = new Gantry(broker.namesrvAddress);
-  assert.match(await gantry.run('doctor', 1), /A consumer of G at \S+ asks for the topic ordres, which does not exist/);
+  assert.match(await gantry.run('doctor'), /A consumer of G at \S+ asks for the topic ordres, which does not exist/);
 });
 
 test('the last error of a dead letter is printed as text', async (t) => {

@@ -215,3 +215,59 @@ test('a cancelled message is not delivered, also after a restart', async (t) => 
   assert.equal((await trace('timed')).state, 'recalled');
   assert.equal((await gantry.json('events --kind cancelled')).length, 2);
 });
+
+test('of several messages with one id, cancel takes only the one that is named, or refuses', async (t) => {
+  const { gantry, server } = await setUp(t);
+  const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+  t.after(() => client.close());
+  const nowMs = Date.now();
+  const header = {
+    producerGroup: 'P',
+    topic: 'T',
+    defaultTopic: 'TBW102',
+    defaultTopicQueueNums: 1,
+    queueId: 0,
+    sysFlag: 0,
+    bornTimestamp: nowMs,
+    flag: 0,
+  };
+  const ids: unknown[] = [];
+  for (const [body, minutes] of Object.entries({ a: 10, b: 20, c: 20 })) {
+    const properties = `UNIQ_KEY\u0001SAME\u0002TIMER_DELIVER_MS\u0001${nowMs + minutes * 60_000}`;
+    ids.push(
+      (
+        await client.invoke(
+          server.address,
+          RequestCode.SEND_MESSAGE,
+          { ...header, properties },
+          Buffer.from(body),
+          30_000,
+        )
+      ).ext['msgId'],
+    );
+  }
+  assert.match(await gantry.run('cancel T SAME --yes', 1), new RegExp(`3 different messages .*${ids.join('.*')}`));
+  assert.match(await gantry.run(`cancel T ${ids[1]} --yes`, 1), new RegExp(`could also cancel .*${ids[2]}`));
+  assert.match(await gantry.run(`cancel T ${ids[0]} --yes`), /Done/);
+  await server.advance(1_800_000);
+  await until(async () => (await server.messages('T')).length > 1);
+  assert.deepEqual((await server.messages('T')).map((message) => message.text()).sort(), ['b', 'c']);
+});
+
+test('a message in the middle of a batch is moved only together with the earlier ones, which are named', async (t) => {
+  const { client, fates, gantry, server } = await withFourMessages(t);
+  await client.pull(1, 3);
+  const [, earlier, bad] = (await server.messages('T')).map(({ msgId }) => msgId);
+  assert.match(await gantry.run(`dead-letters move G ${bad} --yes`, 1), new RegExp(`--with-earlier .*${earlier}`));
+  assert.match(await gantry.run(`dead-letters move G ${bad} --with-earlier --yes`), new RegExp(`message ${earlier}`));
+  assert.deepEqual(await fates(), ['passed', 'dead-letter', 'dead-letter', 'waiting']);
+});
+
+test("an operator sets the time of a group's handlers, and ends its subscription", async (t) => {
+  const { gantry } = await withFourMessages(t);
+  await gantry.run('groups set G --handler-minutes 10');
+  assert.match(await gantry.run('lag G --json'), /"handlerMs": ?600000/);
+  await gantry.run('groups unsubscribe G misspelt', 1);
+  assert.match(await gantry.run('groups unsubscribe G T'), /leaves 3 messages unread/);
+  assert.match(await gantry.run('events --group G'), /is unsubscribed from T/);
+});

@@ -6,6 +6,7 @@ import { mock, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { MessagePort } from 'node:worker_threads';
 import { brokerSnapshot, diagnose, groupSnapshots } from '../../src/broker/index.ts';
+import { ALL_TOPICS } from '../../src/broker/state/owed/subscriptions.ts';
 import {
   ClientInstance,
   Producer,
@@ -36,6 +37,7 @@ const NO_ACKS = 'messages-not-acknowledged';
  */
 const EXPECTED = {
   healthy: { push: '', orderly: '', pop: '', pull: '', simple: '', fifo: '' },
+  longJob: { push: '', orderly: '', pop: '', pull: '', simple: '', fifo: '' },
   hang: {
     push: `${STUCK} hangs`,
     orderly: `${STUCK} hangs`,
@@ -77,7 +79,12 @@ const EXPECTED = {
 } satisfies Record<string, Partial<Record<Kind, string | [busy: string, idle: string]>>>;
 
 /** A message stays invisible for as long as a handler may have it, as it does where a proxy renews it. */
-const INVISIBLE_MS: Partial<Record<Trouble, number>> = { hang: 300_000, slow: 200_000, crashLoop: 21_000 };
+const INVISIBLE_MS: Partial<Record<Trouble, number>> = {
+  hang: 300_000,
+  longJob: 300_000,
+  slow: 200_000,
+  crashLoop: 21_000,
+};
 
 const WORDS: ReadonlyArray<[RegExp, string]> = [
   [/crash loop/, 'crash-loop'],
@@ -109,6 +116,7 @@ class Application {
       const isOdd = message.text() === 'odd';
       if (trouble === 'crashLoop' || (trouble === 'hang' && isOdd)) await new Promise(() => {});
       if (trouble === 'failAll' || (trouble === 'poison' && isOdd)) throw new Error('planted');
+      if (trouble === 'longJob' && isOdd) await pause(clock, 200_000);
       if (trouble === 'slow') await pause(clock, 4000);
     };
     const own = { client, group: name, ...FIRST };
@@ -148,6 +156,13 @@ async function diagnoses(trouble: Trouble, isBusy: boolean): Promise<Record<stri
   });
   const context = server.broker.internals;
   context.requestModes.set({ topic: 'pop', consumerGroup: 'pop', mode: 'POP', popShareQueueNum: 0 });
+  for (const kind of kinds) {
+    // Only pops declare a time. An operator's comes first, so a hang is reported within a long invisible time too.
+    const pops = kind === 'pop' || kind === 'simple' || kind === 'fifo';
+    if (trouble === 'longJob' && !pops) context.subscriptions.change(kind, ALL_TOPICS, { handlerMs: 300_000 });
+    if ((trouble === 'hang' || trouble === 'slow') && pops)
+      context.subscriptions.change(kind, ALL_TOPICS, { handlerMs: 60_000 });
+  }
   const all: Application[] = [];
   const launch = (): Application => {
     all.push(new Application(server.namesrvAddress, `process${all.length}`, clock.now()));

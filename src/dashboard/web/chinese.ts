@@ -358,6 +358,10 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
     '{group} 在 {topic} 上堆积 {lag} 条消息，落后 {ms}，在线客户端 {clients} 个。',
     '请启动或增加消费者，检查消费逻辑是否卡住，或重置位点。',
   ],
+  'dead-letters-growing': [
+    '{group} 在最近 {ms} 内新增 {count} 条死信。',
+    '请修复消费逻辑或发送方，再用 gantry dead-letters replay {group} 重新投递。',
+  ],
   'dead-letters-waiting': [
     '{group} 有 {waiting} 条死信尚未重新投递。',
     '可用 gantry dead-letters replay {group} 重新投递。',

@@ -287,6 +287,9 @@ func consume(o options) error {
 				"offsetMsgId": m.OffsetMsgId, "bodySha256": hex.EncodeToString(sum[:]), "bodyLength": len(m.Body), "tags": m.GetTags(),
 				"keys": m.GetKeys(), "index": m.GetProperty("index"), "reconsumeTimes": m.ReconsumeTimes, "delivery": delivery,
 			})
+			if m.GetTags() == "hang" {
+				select {}
+			}
 		}
 		if again && o.orderly {
 			return consumer.SuspendCurrentQueueAMoment, nil

@@ -181,6 +181,7 @@ async function push(): Promise<void> {
   const messageListener = {
     async consume(m: MessageView) {
       received(m);
+      if (m.tag === 'hang') await new Promise(() => {});
       const isPoison = m.properties.get('index') === o.poison;
       return isPoison || (m.deliveryAttempt ?? 1) <= failures ? ConsumeResult.FAILURE : ConsumeResult.SUCCESS;
     },

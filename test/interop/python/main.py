@@ -111,6 +111,8 @@ def consume(o):
             deliveries[m.id] += 1
             delivery = deliveries[m.id]
         received(m, delivery=delivery)
+        if text(m.tags) == "hang":
+            threading.Event().wait()
         return (ConsumeStatus.RECONSUME_LATER if delivery <= o.fail_first else ConsumeStatus.CONSUME_SUCCESS).value
 
     c.subscribe(o.topic, None, o.expression)

@@ -60,6 +60,7 @@ import { tableRows } from './table-rows.ts';
 import { timers } from './timers.ts';
 import { topicKinds } from './topic-kinds.ts';
 import { transactions } from './transactions.ts';
+import { troubles } from './troubles.ts';
 import { wire } from './wire.ts';
 
 /**
@@ -86,6 +87,7 @@ export const SMOKE: readonly string[] = [
 
 export const suites: readonly Suite[] = [
   rocketMqTests,
+  ...troubles,
   roundTrip,
   migration,
   severalFolders,

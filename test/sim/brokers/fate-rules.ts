@@ -33,8 +33,6 @@ export interface Parcel {
   mayRepeat?: boolean;
   /** Whether there was a time at which no member wanted it. */
   mayBeFiltered?: boolean;
-  /** Whether only some members wanted it while a new master did not know them all. The guarantees name this loss. */
-  hadUnknownMembers?: boolean;
   /** Whether only some members wanted it after the grace period. */
   mayBeUnprotected?: boolean;
   /** Whether the couriers were reset after its send, and whether that has skipped it for certain. */
@@ -83,8 +81,7 @@ export function checkFate(
   if (fate.state !== 'visible') return assert.deepEqual(fate.groups, [], `groups have ${name}, which is not visible`);
   const [couriers, sorters] = fate.groups;
   assert.deepEqual([couriers?.group, sorters?.group], ['couriers', 'sorters'], `the trace of ${name} lacks a group`);
-  // A broker that does not know all filters can't tell a skipped parcel from a delivered one.
-  const further = parcel.hadUnknownMembers ? ['filtered', 'passed', 'unknown'] : [];
+  const further: string[] = [];
   // A group may have begun after the parcel had expired on an earlier master. And a file may expire during the trace,
   // after the parcel was found in it and before its dead letter is looked up.
   if (mayHaveExpired) further.push('before-start', 'passed');

@@ -153,7 +153,7 @@ export class Fates implements Feature {
     this.#excuse(state.filters);
   }
 
-  /** A new master learns of an idle member only with its next heartbeat, and does not wait for it until then. */
+  /** A new master learns of an idle member only with its next heartbeat, and counts its saved filter until then. */
   async #areAllKnown(): Promise<boolean> {
     const { operator } = this.#world;
     const lists = await operator.insist('listing the members', (master) =>
@@ -186,7 +186,6 @@ export class Fates implements Feature {
     for (const parcel of parcels.values()) {
       const wanting = filters.filter((filter) => filter.includes(parcel.tag)).length;
       parcel.mayBeFiltered ||= wanting === 0;
-      parcel.hadUnknownMembers ||= this.state.hasUnknown === true && wanting < filters.length;
       const isUnwanted = wanting < filters.length || expected.some((filter) => !filter.includes(parcel.tag));
       parcel.mayBeUnprotected ||= isUnwanted && this.#world.time.now - differSince > GRACE_MS;
     }

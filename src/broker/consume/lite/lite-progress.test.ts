@@ -45,3 +45,21 @@ for (const conduct of ['fails', 'acknowledges', 'suspends', 'unsubscribes']) {
     else assert.equal(stuck, undefined);
   });
 }
+
+for (const isWildcard of [true, false]) {
+  test(`a group with ${isWildcard ? 'a wildcard' : 'a list'} catches up on more lite topics than it has events, and all count as lag`, async () => {
+    const w = await LiteWorld.open({ broker: { maxClientEventCount: 4 } });
+    w.makeGroup('W', isWildcard ? { '+lite.sub.wildcard': 'true' } : {});
+    const names = Array.from({ length: 15 }, (_, i) => `s${i}`);
+    for (const name of names) await w.sends(name, name);
+    await w.ctl('COMPLETE_ADD', 'c', isWildcard ? [] : names, { group: 'W' });
+    await w.pass(5000);
+    assert.equal((await groupSnapshots(w.broker.context, 'W'))[0]!.lag, names.length);
+    const got: string[] = [];
+    for (let i = 0; i < 8; i++) {
+      await w.pass(1);
+      got.push(...(await w.pop('c', { consumerGroup: 'W' })).bodies);
+    }
+    assert.deepEqual(got.sort(), names.sort());
+  });
+}

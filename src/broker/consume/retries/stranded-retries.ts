@@ -6,7 +6,13 @@
 //
 // A failure in between repeats a retry. What has nowhere to go, as for ordered pops, stays and counts as lag.
 
-import { Rounds, TimeSlice } from '../../../common/index.ts';
+import type { BrokerConfig } from '../../base/broker-config.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
+import type { Beginnings } from '../../state/offset/beginnings.ts';
+import type { ConsumerManager } from '../../state/client/consumer-manager.ts';
+import type { ReturningMembers } from '../../state/owed/returning-members.ts';
+import type { Subscriptions } from '../../state/owed/subscriptions.ts';
+import { type BaseDependencies, type Findings, Rounds, TimeSlice } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../filter/index.ts';
 import {
   DELIVERY_PROPERTIES,
@@ -16,47 +22,40 @@ import {
   type StoredMessage,
 } from '../../../message/index.ts';
 import { popRetryTopicV1, popRetryTopicV2, retryTopic } from '../../../protocol/index.ts';
-import { PutMessageStatus } from '../../../store/index.ts';
+import { type MessageStore, PutMessageStatus } from '../../../store/index.ts';
 import { copyOf, putInternal } from '../../base/internal-put.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
-import type { BrokerContext } from '../../broker-context.ts';
 import type { ConsumerGroupInfo } from '../../state/client/consumer-group-info.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import { makeRetryTopic } from '../pop/retry-topics.ts';
 
-type Context = Pick<
-  BrokerContext,
-  | 'beginnings'
-  | 'clock'
-  | 'config'
-  | 'consumers'
-  | 'findings'
-  | 'groups'
-  | 'logger'
-  | 'members'
-  | 'offsets'
-  | 'pop'
-  | 'store'
-  | 'storeHost'
-  | 'subscriptions'
-  | 'topics'
->;
+interface Dependencies extends BaseDependencies, ConsumptionTables {
+  readonly config: BrokerConfig;
+  readonly findings: Findings;
+  readonly store: MessageStore;
+  readonly storeHost: Uint8Array;
+  readonly beginnings: Beginnings;
+  readonly consumers: ConsumerManager;
+  readonly members: ReturningMembers;
+  readonly subscriptions: Subscriptions;
+  readonly pop: { nextOffset(topic: string, group: string, queueId: number): number };
+}
 
 const LOOK_MS = 5000;
 const READ_MESSAGES = 32;
 const READ_BYTES = 1024 * 1024;
 
 export class StrandedRetries {
-  readonly #context: Context;
+  readonly #deps: Dependencies;
   #rounds: Rounds | undefined;
 
-  constructor(context: Context) {
-    this.#context = context;
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
   }
 
   start(): void {
-    const { clock, logger } = this.#context;
+    const { clock, logger } = this.#deps;
     const failure = 'retries are not copied to the retry topic that their group reads';
     const rounds: Rounds = new Rounds({
       clock,
@@ -75,7 +74,7 @@ export class StrandedRetries {
 
   /** One queue that fails does not hold up the others. */
   async #look(rounds: Rounds): Promise<void> {
-    const { clock, consumers, topics } = this.#context;
+    const { clock, consumers, topics } = this.#deps;
     const slice = new TimeSlice(clock);
     let failure: unknown;
     for (const online of consumers.groups()) {
@@ -94,7 +93,7 @@ export class StrandedRetries {
   }
 
   #unreadTopics({ groupName: group, isBroadcasting, subscriptions: live }: ConsumerGroupInfo): string[] {
-    const { members, offsets, subscriptions } = this.#context;
+    const { members, offsets, subscriptions } = this.#deps;
     if (isBroadcasting || members.isAwaiting(group)) return [];
     const readBy = (mode: string): string[] =>
       [...live.keys()].filter((topic) => subscriptions.find(group, topic)?.mode === mode);
@@ -106,7 +105,7 @@ export class StrandedRetries {
 
   /** Returns whether the queue has advanced. */
   async #moveSome({ group, queueId, topic }: GroupQueue, rounds: Rounds): Promise<boolean> {
-    const { beginnings, offsets, pop, store, subscriptions } = this.#context;
+    const { beginnings, offsets, pop, store, subscriptions } = this.#deps;
     const committed = offsets.query(group, topic, queueId);
     const min = store.minOffsetInQueue(topic, queueId);
     if (Math.max(committed, min) >= store.maxOffsetInQueue(topic, queueId)) return false;
@@ -116,7 +115,7 @@ export class StrandedRetries {
       pop.nextOffset(topic, group, queueId) <= Math.max(0, committed);
     const position = committed < 0 ? await beginnings.firstOffset(group, topic, queueId, false) : committed;
     const from = Math.max(position ?? 0, min);
-    const filter = ownRetries(this.#context, topic, group, MATCH_ALL);
+    const filter = ownRetries(this.#deps, topic, group, MATCH_ALL);
     const selected = await selectLater(store, topic, queueId, from, READ_MESSAGES, READ_BYTES, filter);
     let to: number = selected.nextBeginOffset;
     const isPulled = topic === retryTopic(group);
@@ -145,9 +144,9 @@ export class StrandedRetries {
 
   /** The copy keeps the number of its deliveries. */
   async #copy(message: StoredMessage, group: string, origin: string, mode: 'pop' | 'pull'): Promise<void> {
-    const { config, store, storeHost, topics } = this.#context;
+    const { config, store, storeHost, topics } = this.#deps;
     const topic = mode === 'pop' ? popRetryTopic(origin, group, config.enableRetryTopicV2) : retryTopic(group);
-    if (mode === 'pop') await makeRetryTopic(this.#context, topic, group);
+    if (mode === 'pop') await makeRetryTopic(this.#deps, topic, group);
     else await topics.durable(topic);
     if (!topics.select(topic)?.readQueueNums) throw new Error(`${topic} has no queue`);
     const copy = { ...copyOf(message), topic, queueId: 0, preparedTransactionOffset: 0 };

@@ -41,6 +41,8 @@ test('DELETE_EXPIRED_COMMITLOG removes expired files; what groups have not read 
   const broker = await open();
   const { context } = broker;
   await fill(broker, 'T', 10);
+  for (const group of ['slow', 'slower', 'done', 'elsewhere']) context.groups.findOrCreate(group);
+  context.offsets.commit('c', 'deleted', 'T', 0, 0);
   context.offsets.commit('c', 'slow', 'T', 0, 2);
   context.offsets.commit('c', 'slower', 'T', 0, 0);
   context.offsets.commit('c', 'done', 'T', 0, 10);
@@ -80,6 +82,7 @@ test('unread messages that are due to go are told of hours before', async () => 
   const broker = await open({ fileReservedTime: 72 });
   const { context, clock } = broker;
   await fill(broker, 'T', 4);
+  context.groups.findOrCreate('G');
   context.offsets.commit('c', 'G', 'T', 0, 1);
   const warned = (): string[] => broker.logger.texts('warn');
   for (let hour = 0; hour < 65; hour++) {

@@ -190,7 +190,7 @@ test('after the grace period, messages are skipped, counted once, and logged', a
   assert.deepEqual(await difference(), { protectedMs: 1000, skipped: 0 });
   const findings = diagnose(await brokerSnapshot(w.context), await groupSnapshots(w.context, 'G'));
   const texts = findings.filter(({ figures }) => figures['group'] === 'G').map(({ text }) => text);
-  assert.match(texts.join(), /^G is 4 messages and .* behind in T: its members differ in their subscriptions\.$/);
+  assert.match(texts.join(), /^G is 3 messages and .* behind in T: its members differ in their subscriptions\.$/);
   await w.pass(1000, 1000);
   for (let i = 0; i < 2; i++) assert.deepEqual(await one.read(0), ['a1', 4]);
   await w.pass(1000, 1000);

@@ -37,7 +37,8 @@ export interface Owed {
 }
 
 interface Scans {
-  readonly expressions: string;
+  /** The expressions and the size of a sample. When one of them changes, the queues are examined anew. */
+  readonly key: string;
   readonly filter: TagFilter;
   readonly byQueue: Map<number, FilterScan>;
 }
@@ -109,13 +110,15 @@ export class OwedMessages {
     const wanted = this.#expressionsOf(group, topic);
     if (wanted.every(({ subString }) => subString === '*')) return undefined;
     const entry = this.#deps.offsets.of(group, topic);
-    const expressions = wanted.map(({ expressionType, subString }) => `${expressionType} ${subString}`).join('\n');
+    const expressions = wanted.map(({ expressionType, subString }) => `${expressionType} ${subString}`);
+    const { maxConsumeQueueScan, sampleCountThreshold } = this.#deps.store.config;
+    const key = [maxConsumeQueueScan, sampleCountThreshold, ...expressions].join('\n');
     let scans = this.#scans.get(entry);
-    if (scans?.expressions !== expressions) {
+    if (scans?.key !== key) {
       // With an invalid expression, all messages count.
       const filterOf = ({ expressionType, subString }: Subscription): TagFilter =>
         attempt(() => this.#filters.of(topic, subString, expressionType)) ?? MATCH_ALL;
-      scans = { expressions, filter: unionOf(wanted.map(filterOf)), byQueue: new Map() };
+      scans = { key, filter: unionOf(wanted.map(filterOf)), byQueue: new Map() };
       this.#scans.set(entry, scans);
     }
     const { byQueue, filter } = scans;

@@ -1,0 +1,208 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { buildSubscription } from '../../../filter/index.ts';
+import { decodeMessages } from '../../../message/index.ts';
+import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { type Answer, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
+import { numbered } from '../../clock-world.test.support.ts';
+import { type Fields, PopWorld } from '../../consume/pop/pop-world.test.support.ts';
+import { StrandedRetries } from '../../consume/retries/stranded-retries.ts';
+import { brokerSnapshot, diagnose, groupSnapshots } from '../../operate/diagnosis/index.ts';
+import { RETURN_MS } from './returning-members.ts';
+
+
+const QUEUE = { consumerGroup: 'G', topic: 'T', queueId: 0 };
+const RETRY = '%RETRY%G';
+
+async function open(): Promise<PopWorld> {
+  return serve(await PopWorld.open({ broker: { channelExpiredTimeout: 36_000_000 } }));
+}
+
+function serve(w: PopWorld): PopWorld {
+  const { consumers, members, offsets, savedClients, subscriptions } = w.context;
+  w.broker.registerRest();
+  for (const table of [subscriptions, offsets.history]) table.load();
+  for (const service of [consumers, members, savedClients]) service.start();
+  return w;
+}
+
+async function restart(w: PopWorld): Promise<void> {
+  for (const table of w.context.state.tables) table.persistIfChanged();
+  await w.pass(1000);
+  await w.kill();
+  serve(w);
+}
+
+async function join(w: PopWorld, clientID: string, { tags = '*', topics = ['T'], messageModel = 'CLUSTERING' } = {}) {
+  const channel = new FakeChannel();
+  const ask = (code: number, fields: Fields = {}, body = ''): Promise<Answer> => w.broker.ask(code, { ...QUEUE, ...fields }, body, channel);
+  const subscriptionDataSet = topics.map((topic) => buildSubscription(topic, tags));
+  const consumerDataSet = [{ groupName: 'G', consumeType: 'CONSUME_PASSIVELY', messageModel, subscriptionDataSet }];
+  await ask(RequestCode.HEART_BEAT, {}, JSON.stringify({ clientID, consumerDataSet }));
+  const pull = (queueOffset: number, topic = 'T') => ask(RequestCode.PULL_MESSAGE, { topic, queueOffset, maxMsgNums: 32, sysFlag: 0 });
+  return {
+    pull,
+    nextAfter: async (offset: number) => Number((await pull(offset)).ext['nextBeginOffset']),
+    commit: async (commitOffset: number) => (await ask(RequestCode.UPDATE_CONSUMER_OFFSET, { commitOffset })).code === ResponseCode.SUCCESS,
+    leave: () => ask(RequestCode.UNREGISTER_CLIENT),
+  };
+}
+
+async function lagOf(w: PopWorld): Promise<number> {
+  return (await groupSnapshots(w.context, 'G'))[0]!.lag;
+}
+
+async function alarms({ context }: PopWorld): Promise<string[]> {
+  const all = diagnose(await brokerSnapshot(context), await groupSnapshots(context));
+  return all.filter(({ severity, text }) => severity !== 'note' && /\bG\b/.test(text)).map(({ id }) => id);
+}
+
+/** Returns how many messages the group would lose if all of a topic expired. */
+async function lossOf({ context: { store, unread } }: PopWorld, topic = 'T'): Promise<number> {
+  const before = unread.total;
+  await unread.prepare();
+  unread.note({ start: 0, end: 0, forced: false, moves: [{ topic, queueId: 0, from: 0, to: store.maxOffsetInQueue(topic, 0) }] });
+  return unread.total - before;
+}
+
+test('lag and losses count what the saved filter wants, with or without a member, and after a restart', async () => {
+  const w = await open();
+  const member = await join(w, 'one', { tags: 'rare' });
+  await member.commit(0);
+  await w.send(numbered(20), { tag: 'common' });
+  await member.pull(0);
+  await restart(w);
+  const back = await join(w, 'one', { tags: 'rare' });
+  await back.pull(20);
+  await w.pass(70_000, 10_000);
+  assert.deepEqual([await lagOf(w), await lossOf(w), await alarms(w)], [0, 0, []]);
+  await back.leave();
+  await w.send(numbered(2), { tag: 'rare' });
+  await w.pass(70_000, 10_000);
+  assert.deepEqual([await lossOf(w), await lagOf(w), await alarms(w)], [2, 2, ['consumers-behind']]);
+});
+
+test('a subscription outlasts its members, ends with a command or with broadcasting, and begins again with a read', async () => {
+  const w = await open();
+  const unsubscribe = () => w.broker.ask(RequestCode.GANTRY_UNSUBSCRIBE, { group: 'G', topic: 'T' });
+  const visit = async (messageModel: string): Promise<void> => {
+    const member = await join(w, 'one', { messageModel });
+    await member.pull(0);
+    await member.commit(0);
+    assert.match((await unsubscribe()).remark!, /still subscribes/);
+    await member.leave();
+  };
+  await visit('CLUSTERING');
+  await join(w, 'other', { topics: ['U'] });
+  await w.send(numbered(3));
+  assert.deepEqual([await lagOf(w), await lossOf(w)], [3, 3]);
+  assert.equal((await unsubscribe()).ext['count'], '3');
+  await restart(w);
+  assert.deepEqual([await lagOf(w), await lossOf(w)], [0, 0]);
+  await visit('CLUSTERING');
+  assert.equal(await lagOf(w), 3);
+  await visit('BROADCASTING');
+  assert.deepEqual([await lagOf(w), await lossOf(w)], [0, 0]);
+});
+
+test('after a restart, saved members keep their shares once one of them is back, but not for ever', async () => {
+  const w = await open();
+  for (const id of ['a', 'b']) await join(w, id);
+  await (await join(w, 'left')).leave();
+  await restart(w);
+  const sharers = (): string[] => w.context.members.sharers('G').sort();
+  await join(w, 'new');
+  assert.deepEqual(sharers(), ['new']);
+  await join(w, 'a');
+  assert.deepEqual(sharers(), ['a', 'b', 'new']);
+  await w.pass(RETURN_MS, 5000);
+  assert.deepEqual(sharers(), ['a', 'new']);
+});
+
+test('after a restart, a new member with another filter skips nothing that a saved one wants', async () => {
+  const w = await open();
+  await join(w, 'old', { tags: 'a' });
+  await w.send(['wanted'], { tag: 'a' });
+  await restart(w);
+  const member = await join(w, 'new', { tags: 'b' });
+  assert.equal(await member.nextAfter(0), 0);
+  await w.pass(RETURN_MS + 5000, 5000);
+  assert.equal(await member.nextAfter(0), 1);
+});
+
+for (const [old, target] of [[50, 2], [2, 10]] as const) {
+  test(`after a move from ${old} to ${target}, a commit counts only within what was pulled since, also after a restart`, async () => {
+    const w = await open();
+    await w.send(numbered(50));
+    let member = await join(w, 'one');
+    await member.commit(old);
+    w.context.offsets.assignReset('G', 'T', 0, target);
+    assert.equal(await member.nextAfter(old), target);
+    assert.deepEqual([await member.commit(old), await member.commit(target)], [false, true]);
+    await restart(w);
+    member = await join(w, 'one');
+    await member.pull(target);
+    assert.deepEqual([await member.commit(old), w.context.offsets.query('G', 'T', 0)], [false, target]);
+    assert.deepEqual([await member.commit(target + 1), await member.commit(old)], [true, true]);
+  });
+}
+
+test('a retry follows its group from pulls to pops and back, and is copied only once', async () => {
+  const w = await open();
+  new StrandedRetries(w.context).start();
+  const puller = await join(w, 'remoting', { topics: ['T', RETRY] });
+  await puller.pull(0);
+  await w.broker.put(messageWith({ topic: RETRY, body: Buffer.from('first'), reconsumeTimes: 2, properties: new Map([['RETRY_TOPIC', 'T']]) }));
+  const popper = await join(w, 'grpc');
+  await w.pop();
+  await w.pass(12_000, 200);
+  assert.deepEqual([(await w.pop()).popped, await lagOf(w)], [[], 1], 'a member still pulls');
+  await puller.leave();
+  await w.pass(20_000, 200);
+  const { popped } = await w.pop();
+  assert.deepEqual(popped.map(({ body, message }) => [body, message.reconsumeTimes]), [['first', 2]]);
+  await w.ack(popped[0]!);
+  await popper.leave();
+  await w.send(['second'], { topic: `${RETRY}_T` });
+  await w.pass(6000, 200);
+  const next = await join(w, 'remoting', { topics: ['T', RETRY] });
+  await next.pull(0);
+  await w.pass(20_000, 200);
+  const pulled = decodeMessages((await next.pull(1, RETRY)).body);
+  assert.deepEqual(pulled.map(({ body, properties }) => [Buffer.from(body).toString(), properties.get('RETRY_TOPIC')]), [['second', 'T']]);
+});
+
+test('a few failures among successes raise no alarm, and a failing group is resolved only by a success', async () => {
+  const w = await open();
+  const member = await join(w, 'one');
+  let offset = 0;
+  const handle = async (count: number, failed: number): Promise<void> => {
+    await w.send(numbered(count));
+    offset = await member.nextAfter(offset);
+    for (let i = 0; i < failed; i++) w.context.failing.sentBack('T', 'G', 0);
+    await member.commit(offset);
+    await w.pass(15_000, 5000);
+  };
+  await handle(30, 0);
+  await handle(3, 3);
+  assert.deepEqual(await alarms(w), []);
+  await handle(30, 30);
+  await w.pass(700_000, 50_000);
+  assert.deepEqual(await alarms(w), ['messages-failing']);
+  await handle(1, 0);
+  assert.deepEqual(await alarms(w), []);
+});
+
+test('dead letters that keep coming are a warning, one burst is none, and their expiry is a loss', async () => {
+  const w = await open();
+  const topic = '%DLQ%G';
+  await join(w, 'one');
+  w.context.topics.createInSendBack(topic, 1, 6, false, 0);
+  await w.send(numbered(10), { topic });
+  await w.pass(70_000, 10_000);
+  assert.deepEqual(await alarms(w), []);
+  await w.send(numbered(5), { topic });
+  assert.deepEqual(await alarms(w), ['dead-letters-growing']);
+  w.context.offsets.commit('replay', 'gantry-replay-G', topic, 0, 12);
+  assert.deepEqual([await alarms(w), await lossOf(w, topic)], [[], 3]);
+});
