@@ -266,7 +266,7 @@ test('a message in the middle of a batch is moved only together with the earlier
 test("an operator sets the time of a group's handlers, and ends its subscription", async (t) => {
   const { gantry } = await withFourMessages(t);
   await gantry.run('groups set G --handler-minutes 10');
-  assert.match(await gantry.run('lag G --json'), /"handlerMs": ?600000/);
+  assert.equal((await gantry.json('groups show G')).handlerMs, 600_000);
   await gantry.run('groups unsubscribe G misspelt', 1);
   assert.match(await gantry.run('groups unsubscribe G T'), /leaves 3 messages unread/);
   assert.match(await gantry.run('events --group G'), /is unsubscribed from T/);

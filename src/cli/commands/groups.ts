@@ -1,5 +1,5 @@
 import { Argument, type Command, InvalidArgumentError } from 'commander';
-import { countOf, nearestName } from '../../common/index.ts';
+import { countOf, durationText, nearestName } from '../../common/index.ts';
 import { BUILT_IN_GROUP, isRetryTopic } from '../../protocol/index.ts';
 import { CommandFailure, facts, print, printJson, table } from '../../terminal/index.ts';
 import { warn } from '../client-side.ts';
@@ -138,10 +138,12 @@ async function show(cluster: Cluster, group: string): Promise<void> {
   }
   const byTopic = new Map(lists.flatMap((members) => Object.entries(members?.subscriptionTable ?? {})));
   const subscriptions = Array.from(byTopic, ([topic, { subString }]) => ({ topic, expression: subString }));
-  if (cluster.options.json) return printJson({ settings, subscriptions, clients });
+  const handlerMs = await handlerMsAt(cluster, masters[0]!, group);
+  if (cluster.options.json) return printJson({ settings, handlerMs, subscriptions, clients });
   print(
     facts([
       ...Object.entries(settings).map(([name, value]) => [name, JSON.stringify(value)] as const),
+      ...(handlerMs === undefined ? [] : [['a handler may take', durationText(handlerMs)] as const]),
       ...subscriptions.map(({ topic, expression }) => ['subscribes to', `${topic}: ${expression}`] as const),
     ]),
   );
@@ -155,6 +157,13 @@ async function show(cluster: Cluster, group: string): Promise<void> {
       { title: 'SUBSCRIBES TO', text: subscriptionsText },
     ]),
   );
+}
+
+/** A user may have the right to see a group, and not the broker's report. */
+async function handlerMsAt(cluster: Cluster, address: string, group: string): Promise<number | undefined> {
+  const { reportOf } = await import('../../survey/index.ts');
+  const answer = await reportOf(cluster, address, group).catch(() => undefined);
+  return answer?.report?.groups[0]?.handlerMs;
 }
 
 function subscriptionsText({ gantrySubscriptions }: Member): string {

@@ -6,12 +6,6 @@
 //
 // A failure in between repeats a retry. What has nowhere to go, as for ordered pops, stays and counts as lag.
 
-import type { BrokerConfig } from '../../base/broker-config.ts';
-import type { ConsumptionTables } from '../../state/dependencies.ts';
-import type { Beginnings } from '../../state/offset/beginnings.ts';
-import type { ConsumerManager } from '../../state/client/consumer-manager.ts';
-import type { ReturningMembers } from '../../state/owed/returning-members.ts';
-import type { Subscriptions } from '../../state/owed/subscriptions.ts';
 import { type BaseDependencies, type Findings, Rounds, TimeSlice } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../filter/index.ts';
 import {
@@ -23,10 +17,16 @@ import {
 } from '../../../message/index.ts';
 import { popRetryTopicV1, popRetryTopicV2, retryTopic } from '../../../protocol/index.ts';
 import { type MessageStore, PutMessageStatus } from '../../../store/index.ts';
+import type { BrokerConfig } from '../../base/broker-config.ts';
 import { copyOf, putInternal } from '../../base/internal-put.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { ConsumerGroupInfo } from '../../state/client/consumer-group-info.ts';
+import type { ConsumerManager } from '../../state/client/consumer-manager.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
+import type { Beginnings } from '../../state/offset/beginnings.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { ReturningMembers } from '../../state/owed/returning-members.ts';
+import type { Subscriptions } from '../../state/owed/subscriptions.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import { makeRetryTopic } from '../pop/retry-topics.ts';
 

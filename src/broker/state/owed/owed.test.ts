@@ -10,7 +10,6 @@ import { StrandedRetries } from '../../consume/retries/stranded-retries.ts';
 import { brokerSnapshot, diagnose, groupSnapshots } from '../../operate/diagnosis/index.ts';
 import { RETURN_MS } from './returning-members.ts';
 
-
 const QUEUE = { consumerGroup: 'G', topic: 'T', queueId: 0 };
 const RETRY = '%RETRY%G';
 
@@ -35,15 +34,18 @@ async function restart(w: PopWorld): Promise<void> {
 
 async function join(w: PopWorld, clientID: string, { tags = '*', topics = ['T'], messageModel = 'CLUSTERING' } = {}) {
   const channel = new FakeChannel();
-  const ask = (code: number, fields: Fields = {}, body = ''): Promise<Answer> => w.broker.ask(code, { ...QUEUE, ...fields }, body, channel);
+  const ask = (code: number, fields: Fields = {}, body = ''): Promise<Answer> =>
+    w.broker.ask(code, { ...QUEUE, ...fields }, body, channel);
   const subscriptionDataSet = topics.map((topic) => buildSubscription(topic, tags));
   const consumerDataSet = [{ groupName: 'G', consumeType: 'CONSUME_PASSIVELY', messageModel, subscriptionDataSet }];
   await ask(RequestCode.HEART_BEAT, {}, JSON.stringify({ clientID, consumerDataSet }));
-  const pull = (queueOffset: number, topic = 'T') => ask(RequestCode.PULL_MESSAGE, { topic, queueOffset, maxMsgNums: 32, sysFlag: 0 });
+  const pull = (queueOffset: number, topic = 'T') =>
+    ask(RequestCode.PULL_MESSAGE, { topic, queueOffset, maxMsgNums: 32, sysFlag: 0 });
   return {
     pull,
     nextAfter: async (offset: number) => Number((await pull(offset)).ext['nextBeginOffset']),
-    commit: async (commitOffset: number) => (await ask(RequestCode.UPDATE_CONSUMER_OFFSET, { commitOffset })).code === ResponseCode.SUCCESS,
+    commit: async (commitOffset: number) =>
+      (await ask(RequestCode.UPDATE_CONSUMER_OFFSET, { commitOffset })).code === ResponseCode.SUCCESS,
     leave: () => ask(RequestCode.UNREGISTER_CLIENT),
   };
 }
@@ -61,7 +63,12 @@ async function alarms({ context }: PopWorld): Promise<string[]> {
 async function lossOf({ context: { store, unread } }: PopWorld, topic = 'T'): Promise<number> {
   const before = unread.total;
   await unread.prepare();
-  unread.note({ start: 0, end: 0, forced: false, moves: [{ topic, queueId: 0, from: 0, to: store.maxOffsetInQueue(topic, 0) }] });
+  unread.note({
+    start: 0,
+    end: 0,
+    forced: false,
+    moves: [{ topic, queueId: 0, from: 0, to: store.maxOffsetInQueue(topic, 0) }],
+  });
   return unread.total - before;
 }
 
@@ -130,7 +137,10 @@ test('after a restart, a new member with another filter skips nothing that a sav
   assert.equal(await member.nextAfter(0), 1);
 });
 
-for (const [old, target] of [[50, 2], [2, 10]] as const) {
+for (const [old, target] of [
+  [50, 2],
+  [2, 10],
+] as const) {
   test(`after a move from ${old} to ${target}, a commit counts only within what was pulled since, also after a restart`, async () => {
     const w = await open();
     await w.send(numbered(50));
@@ -152,7 +162,14 @@ test('a retry follows its group from pulls to pops and back, and is copied only 
   new StrandedRetries(w.context).start();
   const puller = await join(w, 'remoting', { topics: ['T', RETRY] });
   await puller.pull(0);
-  await w.broker.put(messageWith({ topic: RETRY, body: Buffer.from('first'), reconsumeTimes: 2, properties: new Map([['RETRY_TOPIC', 'T']]) }));
+  await w.broker.put(
+    messageWith({
+      topic: RETRY,
+      body: Buffer.from('first'),
+      reconsumeTimes: 2,
+      properties: new Map([['RETRY_TOPIC', 'T']]),
+    }),
+  );
   const popper = await join(w, 'grpc');
   await w.pop();
   await w.pass(12_000, 200);
@@ -160,7 +177,10 @@ test('a retry follows its group from pulls to pops and back, and is copied only 
   await puller.leave();
   await w.pass(20_000, 200);
   const { popped } = await w.pop();
-  assert.deepEqual(popped.map(({ body, message }) => [body, message.reconsumeTimes]), [['first', 2]]);
+  assert.deepEqual(
+    popped.map(({ body, message }) => [body, message.reconsumeTimes]),
+    [['first', 2]],
+  );
   await w.ack(popped[0]!);
   await popper.leave();
   await w.send(['second'], { topic: `${RETRY}_T` });
@@ -169,7 +189,10 @@ test('a retry follows its group from pulls to pops and back, and is copied only 
   await next.pull(0);
   await w.pass(20_000, 200);
   const pulled = decodeMessages((await next.pull(1, RETRY)).body);
-  assert.deepEqual(pulled.map(({ body, properties }) => [Buffer.from(body).toString(), properties.get('RETRY_TOPIC')]), [['second', 'T']]);
+  assert.deepEqual(
+    pulled.map(({ body, properties }) => [Buffer.from(body).toString(), properties.get('RETRY_TOPIC')]),
+    [['second', 'T']],
+  );
 });
 
 test('a few failures among successes raise no alarm, and a failing group is resolved only by a success', async () => {
