@@ -39,14 +39,14 @@ async function working(groups: StockGroups, kind: Kind): Promise<Child> {
   return consumer;
 }
 
-/** Waits for a finding, which must be the only one about the group. */
+/** Waits for a finding, which must be the only kind about the group. */
 async function reported(groups: StockGroups, kind: Kind, id: string, text: RegExp): Promise<void> {
   const alarms = await eventually(id, async () => {
     const found = await groups.alarms(kind);
     return found.some((one) => one.id === id) && found;
   });
   assert.deepEqual(
-    alarms.map((one) => one.id),
+    [...new Set(alarms.map((one) => one.id))],
     [id],
   );
   assert.match(alarms[0]!.text, text);
@@ -74,7 +74,9 @@ const exits = row('a consumer has ended', CLUSTERING, async (groups, kind) => {
   await (await working(groups, kind)).close();
   await groups.send(kind, [5, 6], 'other');
   await groups.send(kind, [7, 8, 9]);
-  await reported(groups, kind, 'consumers-behind', /is 3 messages .* no consumer is connected/);
+  await reported(groups, kind, 'consumers-behind', /no consumer is connected/);
+  // A pop that has outlived its client gives its message back through the retry topic, so both topics are summed.
+  assert.equal((await groups.report(kind)).groups[0]!.lag, 3);
 });
 
 const fails = row('a listener fails every message', [...PUSH, ...GRPC], async (groups, kind) => {

@@ -341,6 +341,9 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
  * Returns where a group without an offset will begin. If the group has never read the topic, all messages count as lag.
  */
 async function beginningOf(context: GroupSource, group: string, topic: string, queueId: number): Promise<number> {
+  // A client may have begun with earlier messages, and not have committed yet.
+  const flow = context.offsets.find(group, topic)?.flows?.get(queueId);
+  if (flow?.isWaiting) return flow.head;
   const sinceMs = context.beginnings.sinceMs(group, topic);
   if (!sinceMs) return 0;
   const search = () => context.store.offsetInQueueByTime(topic, queueId, sinceMs, 'LOWER');

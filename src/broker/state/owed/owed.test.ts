@@ -89,6 +89,14 @@ test('lag and losses count what the saved filter wants, with or without a member
   assert.deepEqual([await lossOf(w), await lagOf(w), await alarms(w)], [2, 2, ['consumers-behind']]);
 });
 
+test('old messages that a new group has fetched count as lag before its first commit', async () => {
+  const w = await open();
+  await w.send(numbered(5));
+  await w.pass(1000);
+  await (await join(w, 'one')).pull(0);
+  assert.equal(await lagOf(w), 5);
+});
+
 test('a subscription outlasts its members, ends with a command or with broadcasting, and begins again with a read', async () => {
   const w = await open();
   const unsubscribe = () => w.broker.ask(RequestCode.GANTRY_UNSUBSCRIBE, { group: 'G', topic: 'T' });
