@@ -45,10 +45,7 @@ async function reported(groups: StockGroups, kind: Kind, id: string, text: RegEx
     const found = await groups.alarms(kind);
     return found.some((one) => one.id === id) && found;
   });
-  assert.deepEqual(
-    [...new Set(alarms.map((one) => one.id))],
-    [id],
-  );
+  assert.deepEqual([...new Set(alarms.map((one) => one.id))], [id]);
   assert.match(alarms[0]!.text, text);
 }
 

@@ -255,7 +255,10 @@ test('a reset outlasts a restart, and a broker without replicas writes no journa
   const crashed = { internals: { fs: (first.internals.fs as MemoryFileSystem).clone() } };
   await first.stop();
   const again = await pair.group.start({}, {}, crashed);
-  await assert.rejects(pair.must(again, 'UPDATE_CONSUMER_OFFSET', { consumerGroup: GROUP, topic: TOPIC, queueId: 0, commitOffset: 5 }), /is not stored/);
+  await assert.rejects(
+    pair.must(again, 'UPDATE_CONSUMER_OFFSET', { consumerGroup: GROUP, topic: TOPIC, queueId: 0, commitOffset: 5 }),
+    /is not stored/,
+  );
   assert.deepEqual([offsetOf(again), stored(again, JOURNAL_TOPIC)], [0, 0]);
 });
 
