@@ -11,6 +11,7 @@ const SECTIONS: ReadonlyArray<readonly [title: string, text: string, name: strin
   ],
   ['Producer', '', 'ProducerOptions'],
   ['TransactionProducer', 'It also takes the options of a `Producer`.', 'TransactionProducerOptions'],
+  ['Worker', '', 'WorkerOptions'],
   [
     'PushConsumer',
     'It needs exactly one of `handler`, `orderlyHandler`, `listener` and `orderlyListener`.',

@@ -22,6 +22,7 @@ export { PullConsumer } from './consumer/pull-consumer.ts';
 export { PushConsumer, type PushConsumerOptions } from './consumer/push-consumer.ts';
 export { deadLetterTopic } from './consumer/send-back.ts';
 export { SimpleConsumer, type SimpleConsumerOptions } from './consumer/simple-consumer.ts';
+export { Worker, type WorkerOptions } from './consumer/worker.ts';
 export type { Accepted, ContentWithBody } from './message/accepted.ts';
 export { decompressBody } from './message/compression.ts';
 export { type EncodedMessage, encodeMessage, sendHeader } from './message/message-encoder.ts';

@@ -33,6 +33,7 @@ export { type MessageHandler, PushConsumer, type PushConsumerOptions } from '../
 export type { RetryDelay } from '../client/consumer/retry-plan.ts';
 export { deadLetterTopic } from '../client/consumer/send-back.ts';
 export { type ReceiveOptions, SimpleConsumer, type SimpleConsumerOptions } from '../client/consumer/simple-consumer.ts';
+export { Worker, type WorkerContext, type WorkerOptions } from '../client/consumer/worker.ts';
 export type { PullLimits } from '../client/fetch/pull-loop.ts';
 export { decompressBody } from '../client/message/compression.ts';
 export {

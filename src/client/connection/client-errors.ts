@@ -54,6 +54,26 @@ export function isMasterAway(error: unknown): boolean {
   return isNetworkError(error) || isFromSlave(error) || (error instanceof GantryError && error.code === 'NO_ROUTE');
 }
 
+/** Returns whether a broker is known to be down or without a master, rather than silent. The request was not read. */
+export function isNobodyServing(error: unknown): boolean {
+  if (!(error instanceof GantryError)) return false;
+  const isRefused = error.code === 'REMOTING_CONNECT' && /\bE(CONNREFUSED|CONNRESET|NOTFOUND)\b/.test(error.message);
+  return isRefused || error.code === 'NO_ROUTE' || isFromSlave(error);
+}
+
+const PASSING_CODES = [
+  ResponseCode.SYSTEM_ERROR,
+  ResponseCode.SYSTEM_BUSY,
+  ResponseCode.SERVICE_NOT_AVAILABLE,
+  ResponseCode.FLOW_CONTROL,
+  ResponseCode.TOPIC_NOT_EXIST,
+];
+
+/** Returns whether the same request of a consumer may succeed later. */
+export function isTemporary(error: unknown): boolean {
+  return isMasterAway(error) || isSuspended(error) || PASSING_CODES.some((code) => isResponse(error, code));
+}
+
 /** Returns whether a former master has refused a request unread. RocketMQ's code for that also means overload. */
 export function isFromSlave(error: unknown): boolean {
   return error instanceof BrokerError && isSlaveRefusal(error.responseCode, error.remark);

@@ -44,6 +44,8 @@ export interface ReadinessNeeds {
   readonly topics?: readonly string[];
   /** Returns the addresses of the brokers that could serve the topic. */
   brokersOf?(topic: string): Promise<Array<string | undefined>>;
+  /** Returns the addresses of the brokers that would create a missing topic at its first send. */
+  creators?(): Promise<Array<string | undefined>>;
   own?(): OwnProblem[];
 }
 
@@ -99,8 +101,13 @@ export class ReadinessCheck {
   async #isServed(topic: string, needs: ReadinessNeeds): Promise<boolean> {
     const addresses = await this.#attempt('no-route', `${topic} has no route`, async () => {
       const found = (await needs.brokersOf!(topic)).filter((address) => address !== undefined);
-      if (found.length === 0) throw new Error('the topic does not exist, or none of its brokers is running');
-      return found;
+      if (found.length > 0) return found;
+      // A service that sends to its own topic gets no request, and so sends nothing, before it is ready.
+      const isMissing = this.#client.routes.get(topic) === undefined;
+      const creators = ((isMissing && (await needs.creators?.())) || []).filter((address) => address !== undefined);
+      if (creators.length === 0) throw new Error('the topic does not exist, or none of its brokers is running');
+      this.#problems.push({ code: 'no-route', text: `${topic} has no route yet; the first send creates the topic` });
+      return creators;
     });
     return addresses !== undefined && this.#anyAnswers(addresses);
   }

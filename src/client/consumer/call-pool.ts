@@ -10,6 +10,7 @@ export class CallPool<T> {
   readonly #waiting = new Fifo<T>();
   #running = 0;
   #stopped = false;
+  #paused = false;
   #idle: Array<() => void> = [];
 
   /** `call` rejects only for a bug of ours. After a broken invariant, no further call begins. */
@@ -22,6 +23,29 @@ export class CallPool<T> {
 
   get isStopped(): boolean {
     return this.#stopped;
+  }
+
+  /** Whether calls begin. */
+  get isOpen(): boolean {
+    return !this.#stopped && !this.#paused && this.#failStop.failure === undefined;
+  }
+
+  /** The number of running and waiting tasks. */
+  get size(): number {
+    return this.#running + this.#waiting.length;
+  }
+
+  setPaused(paused: boolean): void {
+    this.#paused = paused;
+    // No handler begins inside the program's call of `resume`.
+    void Promise.resolve().then(() => this.#pump());
+  }
+
+  /** Takes waiting tasks out, the oldest first, until one does not match. */
+  withdraw(matches: (task: T) => boolean): T[] {
+    const tasks: T[] = [];
+    while (this.#waiting.length > 0 && matches(this.#waiting.peek()!)) tasks.push(this.#waiting.shift()!);
+    return tasks;
   }
 
   /** Does nothing after `stop`. */
@@ -40,18 +64,22 @@ export class CallPool<T> {
   }
 
   #pump(): void {
-    while (this.#running < this.#limit && this.#failStop.failure === undefined) {
+    while (this.#running < this.#limit && this.isOpen) {
       const task = this.#waiting.shift();
       if (task === undefined) return;
       this.#running++;
-      const call = this.#call(task).catch((error: unknown) => {
-        if (!reportBroken(this.#failStop, error)) this.#logger.error(`a listener call failed: ${errorText(error)}`);
-      });
-      void call.finally(() => {
-        this.#running--;
-        this.#pump();
-        if (this.#running === 0) for (const resolve of this.#idle.splice(0)) resolve();
-      });
+      this.#call(task).then(this.#ended, this.#failed);
     }
   }
+
+  readonly #ended = (): void => {
+    this.#running--;
+    this.#pump();
+    if (this.#running === 0) for (const resolve of this.#idle.splice(0)) resolve();
+  };
+
+  readonly #failed = (error: unknown): void => {
+    if (!reportBroken(this.#failStop, error)) this.#logger.error(`a listener call failed: ${errorText(error)}`);
+    this.#ended();
+  };
 }

@@ -1,13 +1,14 @@
 // Calls the listener, with many calls running concurrently, and sends back the messages that it could not consume.
 // RocketMQ calls this ConsumeMessageConcurrentlyService.
 
-import { errorText, type FailStop, SLOW_RETRY_MS, type Timer } from '../../common/index.ts';
+import { errorText, type FailStop, SLOW_RETRY_MS } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import type { OffsetStore } from '../offsets/offset-store.ts';
 import { CallPool } from './call-pool.ts';
+import { CallContext, HandlerCall, type HandlerSignal } from './handler-call.ts';
 import { ListenerCalls, type ListenerOptions, RETURNED_FAILURE } from './listener-calls.ts';
 import type { Failure, RetryPlan } from './retry-plan.ts';
 
@@ -28,12 +29,16 @@ export interface ConsumeContext {
    * are tried again. By default, all are done.
    */
   ackIndex: number;
+  /**
+   * It is aborted at the time limit, when the messages have gone to another member, and when `close` stops waiting. A
+   * consumer always sets it.
+   */
+  readonly signal?: HandlerSignal;
 }
 
 /** Consumes messages. A rejection is treated as RECONSUME_LATER. */
 export type MessageListener = (messages: readonly ReceivedMessage[], context: ConsumeContext) => Promise<ConsumeStatus>;
 
-const MAX_EXPIRED_AT_ONCE = 16;
 /**
  * As in RocketMQ, a message whose listener takes too long is sent back with this delay level. By default, that is ten
  * seconds.
@@ -47,8 +52,6 @@ export interface ConsumeServiceOptions extends ListenerOptions {
   consumeTimeoutMs: number;
   messageModel: MessageModel;
   offsets: OffsetStore;
-  /** The queues of this member. */
-  queues: () => Iterable<ProcessQueue>;
   sendBack: (message: ReceivedMessage, delayLevel: number, plan: RetryPlan) => Promise<void>;
 }
 
@@ -61,7 +64,6 @@ export class ConsumeService {
   readonly #options: ConsumeServiceOptions;
   readonly calls: ListenerCalls<ConsumeContext, ConsumeStatus>;
   readonly #pool: CallPool<Task>;
-  #expiryTimer: Timer | undefined;
 
   constructor(options: ConsumeServiceOptions) {
     this.#options = options;
@@ -74,9 +76,8 @@ export class ConsumeService {
     });
   }
 
-  /** Starts to look for listeners that take too long. */
-  start(): void {
-    this.#expiryTimer = this.#options.clock.every(this.#options.consumeTimeoutMs, () => void this.#sendBackExpired());
+  setPaused(paused: boolean): void {
+    this.#pool.setPaused(paused);
   }
 
   /** Schedules listener calls for messages, which must be in `taken` already. */
@@ -89,62 +90,33 @@ export class ConsumeService {
 
   /** Starts no more listener calls, and resolves when the running ones have ended. */
   stop(): Promise<void> {
-    this.#expiryTimer?.cancel();
     return this.#pool.stop();
   }
 
-  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects if the listener throws. */
-  async consumeDirectly(messages: ReceivedMessage[], queue: MessageQueue): Promise<ConsumeStatus | undefined> {
-    return await this.#options.listener(messages, newContext(queue));
-  }
-
-  /**
-   * Gives up on messages whose listener has run longer than the time-out, so that their queue can move on. In cluster
-   * mode they are sent back for another try.
-   */
-  async #sendBackExpired(): Promise<void> {
-    const { clock, consumeTimeoutMs, offsets } = this.#options;
-    const deadline = clock.now() - consumeTimeoutMs;
-    for (const taken of this.#options.queues()) {
-      const expired = taken.expired(deadline, MAX_EXPIRED_AT_ONCE);
-      for (const message of expired) await this.#giveUp(taken, message);
-      if (expired.length > 0 && !taken.dropped) await offsets.persist([taken.queue], false);
-    }
-  }
-
-  async #giveUp(taken: ProcessQueue, message: ReceivedMessage): Promise<void> {
-    const { group, logger, consumeTimeoutMs, messageModel } = this.#options;
-    const what = `${group}: message ${message.msgId} was not consumed within ${consumeTimeoutMs} ms`;
-    try {
-      const plan = {
-        givesUp: false,
-        delayMs: undefined,
-        lastError: `the handler did not return within ${consumeTimeoutMs} ms`,
-      };
-      if (messageModel === 'CLUSTERING') await this.#options.sendBack(message, EXPIRED_DELAY_LEVEL, plan);
-      logger.warn(`${what} and ${messageModel === 'CLUSTERING' ? 'goes back to the broker' : 'is passed by'}`);
-      if (taken.has(message)) this.#commit(taken, taken.remove([message]));
-    } catch (error) {
-      logger.error(`${what} and could not be sent back: ${errorText(error)}`);
-    }
+  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects if the listener throws. @internal */
+  async consumeDirectly(messages: ReceivedMessage[], call: HandlerCall): Promise<ConsumeStatus | undefined> {
+    return await this.#options.listener(messages, new ConcurrentContext(call));
   }
 
   async #run({ taken, messages }: Task): Promise<void> {
     if (taken.dropped) return;
-    const context = newContext(taken.queue);
-    const now = this.#options.clock.now();
-    for (const message of messages) {
-      taken.started(message, now);
-      message.consumeStarts(now);
+    const call = new HandlerCall(taken.queue);
+    const context = new ConcurrentContext(call);
+    taken.lastConsumeAt = this.#options.clock.now();
+    for (const message of messages) message.consumeStarts(taken.lastConsumeAt);
+    taken.calls.add(call);
+    const failure = await this.calls.call(messages, context, call);
+    // Another member starts from the saved offset, so the result is ignored, and an interruption is no failure.
+    if (taken.dropped || (failure !== undefined && call.reason?.name === 'AbortError')) {
+      taken.calls.delete(call);
+      return;
     }
-    const failure = await this.calls.call(messages, context);
-    // Another member has the queue now and starts from the saved offset, so the result is ignored.
-    if (taken.dropped) return;
-    const ackIndex = failure === undefined ? context.ackIndex : -1;
-    const done = messages.slice(0, Math.min(Math.max(ackIndex, -1), messages.length - 1) + 1);
-    const failed = messages.slice(done.length);
-    this.calls.count(taken.queue.topic, done.length, failed.length);
+    if (call.isAbandoned && context.delayLevelWhenNextConsume === 0)
+      context.delayLevelWhenNextConsume = EXPIRED_DELAY_LEVEL;
+    const failed = messages.slice(failure === undefined ? doneCount(context, messages.length) : 0);
+    this.calls.count(taken.queue.topic, messages.length - failed.length, failed.length);
     const again = failed.length === 0 ? [] : await this.#handleFailed(taken, failed, context, failure);
+    taken.calls.delete(call);
     const finished = again.length === 0 ? messages : messages.filter((message) => !again.includes(message));
     this.#commit(taken, taken.remove(finished));
     if (again.length === 0) return;
@@ -163,7 +135,7 @@ export class ConsumeService {
     const { messageModel, group, logger, retries } = this.#options;
     const again: ReceivedMessage[] = [];
     for (const message of failed) {
-      // The message's listener has timed out, so `#sendBackExpired` has sent it back already.
+      // The group's offset was reset meanwhile.
       if (!taken.has(message)) continue;
       const plan = retries.plan(message, failure, delayLevel);
       if (messageModel === 'BROADCASTING') {
@@ -188,6 +160,13 @@ export class ConsumeService {
   }
 }
 
-export function newContext(queue: MessageQueue): ConsumeContext {
-  return { queue, delayLevelWhenNextConsume: 0, ackIndex: Number.MAX_SAFE_INTEGER };
+/** @internal */
+export class ConcurrentContext extends CallContext implements ConsumeContext {
+  delayLevelWhenNextConsume = 0;
+  ackIndex: number = Number.MAX_SAFE_INTEGER;
+}
+
+/** Returns how many of its `count` messages a listener that has succeeded has consumed. @internal */
+export function doneCount({ ackIndex }: ConsumeContext, count: number): number {
+  return Math.trunc(Math.min(Math.max(ackIndex, -1), count - 1) + 1) || 0;
 }

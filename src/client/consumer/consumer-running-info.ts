@@ -3,12 +3,12 @@
 import { wallTimeOf } from '../../common/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
+import type { PopSource } from '../fetch/pop-sources.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import { queueMap } from '../message/queue-json.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
 import type { OffsetStore } from '../offsets/offset-store.ts';
 import type { ConsumeCounts } from './listener-calls.ts';
-import type { PopQueue } from './pop-service.ts';
 
 /** What differs between the kinds of consumers. */
 export interface RunningState {
@@ -16,7 +16,7 @@ export interface RunningState {
   concurrency?: number;
   orderly: boolean;
   queues?: readonly ProcessQueue[];
-  popQueues?: readonly PopQueue[];
+  popQueues?: readonly PopSource[];
   /** Holds the offsets of `queues`. */
   offsets?: OffsetStore;
   /** The numbers of consumed and failed messages for each topic. */
@@ -54,7 +54,7 @@ function processQueueInfo(taken: ProcessQueue, input: RunningInfoInput): object 
   };
 }
 
-function popQueueInfo(from: PopQueue, input: RunningInfoInput): object {
+function popQueueInfo(from: PopSource, input: RunningInfoInput): object {
   const lastPopTimestamp = wallTimeOf(input.client.clock, from.lastPopAt);
   return { droped: from.dropped, lastPopTimestamp, waitAckCount: from.waiting };
 }

@@ -1,11 +1,12 @@
-// Calls a listener, logs its failures, traces the calls and counts the messages.
+// Calls a listener within its time limit, logs its failures, traces the calls and counts the messages.
 
-import { type BaseDependencies, shown } from '../../common/index.ts';
+import { type BaseDependencies, shown, type Timer } from '../../common/index.ts';
 import { errorWithStack } from '../error-stack.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
 import type { Telemetry } from '../message/telemetry.ts';
 import { type MessageTrace, TraceResult } from '../producer/message-trace.ts';
+import type { HandlerCall } from './handler-call.ts';
 import type { Failure, RetryPlanner } from './retry-plan.ts';
 import type { StallWatch } from './stall-watch.ts';
 
@@ -25,6 +26,8 @@ export interface ListenerOptions extends BaseDependencies {
   telemetry: Telemetry;
   retries: RetryPlanner;
   stalls: StallWatch;
+  /** The calls that the consumer waits for, the oldest first. @internal */
+  running: Set<HandlerCall>;
 }
 
 export interface ListenerCallsOptions<C, S extends string> extends ListenerOptions {
@@ -32,7 +35,7 @@ export interface ListenerCallsOptions<C, S extends string> extends ListenerOptio
   /** The two statuses that the listener can return. Anything but `success` is treated as `failure`. */
   success: S;
   failure: S;
-  /** A call that takes at least this long is traced as TIME_OUT. It is not cancelled. */
+  /** A call that takes this long is abandoned, and counts as failed. */
   timeoutMs: number;
 }
 
@@ -43,6 +46,8 @@ export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends
   readonly #options: ListenerCallsOptions<C, S>;
   /** The numbers of consumed and failed messages for each topic. */
   readonly counts: Map<string, ConsumeCounts> = new Map();
+  /** One timer serves all calls, since the oldest is the first to reach the limit. */
+  #limitTimer: Timer | undefined;
 
   readonly #failureOf = (status: S): string | undefined =>
     status === this.#options.success ? undefined : this.#options.failure;
@@ -51,10 +56,41 @@ export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends
     this.#options = options;
   }
 
-  /** Returns undefined if the listener has succeeded. Failures are logged. */
-  async call(messages: readonly ReceivedMessage[], context: C): Promise<Failure | undefined> {
-    const { listener, success, failure, group, trace, clock, logger, timeoutMs, telemetry, stalls } = this.#options;
-    const since = clock.now();
+  /** Returns undefined if the listener has succeeded. Failures are logged. @internal */
+  call(messages: readonly ReceivedMessage[], context: C, call: HandlerCall): Promise<Failure | undefined> {
+    const { clock, running, timeoutMs } = this.#options;
+    call.beganAt = clock.monotonic();
+    call.msgId = messages[0]!.msgId;
+    running.add(call);
+    if (timeoutMs !== Number.POSITIVE_INFINITY) this.#limitTimer ??= clock.after(timeoutMs, this.#abandonOverdue);
+    return new Promise((resolve, reject) => {
+      call.release = resolve;
+      call.ended = this.#run(messages, context, call).then(resolve, reject);
+    });
+  }
+
+  /** Ends the watch over the time limit. */
+  stop(): void {
+    this.#limitTimer?.cancel();
+  }
+
+  readonly #abandonOverdue = (): void => {
+    const { clock, logger, group, running, timeoutMs } = this.#options;
+    this.#limitTimer = undefined;
+    for (const call of running) {
+      const leftMs = call.beganAt + timeoutMs - clock.monotonic();
+      if (leftMs > 0) {
+        this.#limitTimer = clock.after(Math.ceil(leftMs), this.#abandonOverdue);
+        return;
+      }
+      running.delete(call);
+      logger.warn(`${group}: message ${call.msgId} was not consumed within ${timeoutMs} ms, so its attempt has failed`);
+      call.abandon(`the handler did not return within ${timeoutMs} ms`, 'TimeoutError');
+    }
+  };
+
+  async #run(messages: readonly ReceivedMessage[], context: C, call: HandlerCall): Promise<Failure | undefined> {
+    const { listener, success, failure, group, trace, logger, telemetry, stalls, running } = this.#options;
     const traced = trace?.before(messages);
     let status: S | undefined;
     let thrown: Failure | undefined;
@@ -69,10 +105,11 @@ export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends
       }
     } catch (error) {
       thrown = { error };
-      logger.warn(
+      logger[call.reason === undefined ? 'warn' : 'info'](
         `${group}: the listener failed on ${messages[0]!.msgId} of ${queueText(context.queue)}: ${errorWithStack(error)}`,
       );
     }
+    running.delete(call);
     const ok = status === success;
     stalls.ended(messages[0]!, !ok);
     if (traced !== undefined) {
@@ -80,7 +117,7 @@ export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends
       let result: number = ok ? TraceResult.SUCCESS : TraceResult.FAILED;
       if (thrown !== undefined) result = TraceResult.EXCEPTION;
       else if (status === undefined) result = TraceResult.RETURNNULL;
-      else if (clock.now() - since >= timeoutMs) result = TraceResult.TIME_OUT;
+      else if (call.isAbandoned) result = TraceResult.TIME_OUT;
       trace!.after(traced, result);
     }
     return ok ? undefined : (thrown ?? RETURNED_FAILURE);

@@ -1,8 +1,9 @@
 // Does what all kinds of consumers have in common: they start, close and keep subscriptions.
 
-import { GantryError, shown, Waiter } from '../../common/index.ts';
+import { errorText, GantryError, shown, Waiter } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
-import { isRetryTopic } from '../../protocol/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryTopic } from '../../protocol/index.ts';
+import { MASTER_ID } from '../../remoting/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { GroupConsumer } from '../connection/group-consumer.ts';
 import type { ConsumeFromWhere, ConsumerData, MessageModel } from '../connection/heartbeat.ts';
@@ -25,6 +26,7 @@ export abstract class Member implements GroupConsumer {
   protected startedAt = 0;
   readonly #missingTopics: MissingTopicReports;
   #state: 'created' | 'running' | 'closed' = 'created';
+  #left: Promise<void> | undefined;
 
   constructor(client: ClientInstance, group: string) {
     this.client = client;
@@ -116,7 +118,7 @@ export abstract class Member implements GroupConsumer {
     this.#missingTopics.stop();
     if (!wasRunning) return;
     await this.onClose();
-    await this.client.removeConsumer(this.group);
+    await this.leave();
     await this.client.release();
   }
 
@@ -128,6 +130,24 @@ export abstract class Member implements GroupConsumer {
       await checkSubscription(this.client, this.group, parseSubscription(topic, expression, 0));
     }
     this.subscriptions.set(topic, expression);
+    await this.settle();
+  }
+
+  /** If a broker refuses the expression while the consumer runs, that is logged. */
+  subscribeSoon(topic: string, expression: string | MessageSelector): void {
+    this.checkOpen();
+    this.subscriptions.set(topic, expression);
+    if (this.isRunning()) void this.#subscribed(topic);
+  }
+
+  async #subscribed(topic: string): Promise<void> {
+    const data = this.subscriptions.get(topic);
+    try {
+      if (data !== undefined) await checkSubscription(this.client, this.group, data);
+    } catch (error) {
+      this.client.logger.error(`${topic} is not consumed: ${errorText(error)}`);
+      this.subscriptions.delete(topic);
+    }
     await this.settle();
   }
 
@@ -165,6 +185,10 @@ export abstract class Member implements GroupConsumer {
         if (routes.subscribeQueues(topic).length === 0) await routes.require(topic);
         return routes.subscribeQueues(topic).map((queue) => routes.readAddress(queue, 0));
       },
+      creators: async () => {
+        const route = await this.client.nameServers.topicRoute(AUTO_CREATE_TOPIC_KEY_TOPIC);
+        return route?.brokerDatas.map(({ brokerAddrs }) => brokerAddrs[MASTER_ID]) ?? [];
+      },
       own: () => this.problems(),
     };
   }
@@ -179,6 +203,12 @@ export abstract class Member implements GroupConsumer {
 
   /** Called when a running consumer is closed, before the brokers are told. */
   protected async onClose(): Promise<void> {}
+
+  /** Tells the brokers, once, that this member has left its group. */
+  protected leave(): Promise<void> {
+    this.#left ??= this.client.removeConsumer(this.group);
+    return this.#left;
+  }
 
   /** Brings routes, heartbeats and queues up to date after a change of the subscriptions. */
   protected async settle(): Promise<void> {

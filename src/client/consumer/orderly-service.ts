@@ -2,11 +2,12 @@
 // queue for us. A failed message blocks its queue until it succeeds or has no tries left. RocketMQ calls this
 // ConsumeMessageOrderlyService.
 //
-// The lock is renewed every 20 s. If it was not renewed for 30 s, no new listener call starts. After 60 s the broker
+// The lock is renewed every 20 s, also for a queue that is to go to another member once its listener has returned.
+// If it was not renewed for 30 s, no new listener call starts. After 60 s the broker
 // forgets the lock, and another member may consume from the queue. So this member then drops the messages that it
 // holds, and takes the queue again from the saved offset.
 
-import { type Clock, errorText, type FailStop, groupBy, type Timer, type Warn } from '../../common/index.ts';
+import { type Clock, errorText, type FailStop, type Timer, type Warn } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
@@ -14,6 +15,7 @@ import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import type { OffsetStore } from '../offsets/offset-store.ts';
 import type { QueueLocks } from '../rebalance/queue-locks.ts';
 import { CallPool } from './call-pool.ts';
+import { CallContext, HandlerCall, type HandlerSignal } from './handler-call.ts';
 import { ListenerCalls, type ListenerOptions } from './listener-calls.ts';
 import type { RetryPlan } from './retry-plan.ts';
 
@@ -32,6 +34,8 @@ export interface OrderlyContext {
    * consumer's option of this name applies.
    */
   suspendCurrentQueueTimeMillis: number;
+  /** It is aborted when the queue's lock is lost, and when `close` stops waiting. A consumer always sets it. */
+  readonly signal?: HandlerSignal;
 }
 
 /** Consumes messages of one queue, in order. A rejection is treated as SUSPEND_CURRENT_QUEUE_A_MOMENT. */
@@ -59,7 +63,7 @@ export interface OrderlyServiceOptions extends ListenerOptions {
   messageModel: MessageModel;
   offsets: OffsetStore;
   locks: QueueLocks;
-  /** The queues of this member. */
+  /** The queues of this member, with the dropped ones that are not given up yet. */
   queues: () => Iterable<ProcessQueue>;
   /**
    * Called when another member may have consumed from the queue. The queue must be taken again, and its offset must not
@@ -101,6 +105,10 @@ export class OrderlyService {
     this.#timers.push(first);
   }
 
+  setPaused(paused: boolean): void {
+    this.#pool.setPaused(paused);
+  }
+
   /** Starts no more listener calls, and resolves when the running ones have ended. */
   stop(): Promise<void> {
     for (const timer of this.#timers.splice(0)) timer.cancel();
@@ -114,9 +122,9 @@ export class OrderlyService {
     this.#pool.add(taken);
   }
 
-  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects if the listener throws. */
-  async consumeDirectly(messages: ReceivedMessage[], queue: MessageQueue): Promise<OrderlyStatus | undefined> {
-    return await this.#options.listener(messages, newContext(queue));
+  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects if the listener throws. @internal */
+  async consumeDirectly(messages: ReceivedMessage[], call: HandlerCall): Promise<OrderlyStatus | undefined> {
+    return await this.#options.listener(messages, new OrderedContext(call));
   }
 
   /** Locks a queue before it is taken. Returns false if another member has it. */
@@ -131,7 +139,9 @@ export class OrderlyService {
 
   /** Renews all locks with one request to each broker. */
   async renewLocks(): Promise<void> {
-    await Promise.all(this.#byBroker(this.#options.queues()).map((list) => this.#renew(list)));
+    await Promise.all(
+      this.#options.locks.byBroker([...this.#options.queues()].filter(needsRenewal)).map((list) => this.#renew(list)),
+    );
   }
 
   /** Resolves when the queue has no running listener call. */
@@ -142,30 +152,6 @@ export class OrderlyService {
     });
   }
 
-  /**
-   * Gives up the locks of queues without a running listener call. Failures are logged; those locks expire at the
-   * broker.
-   */
-  async unlock(queues: Iterable<ProcessQueue>): Promise<void> {
-    if (!this.#needsLock) return;
-    const held = [...queues].filter((taken) => taken.locked && !taken.busy);
-    for (const taken of held) taken.locked = false;
-    await Promise.all(
-      this.#byBroker(held).map(async (list) => {
-        try {
-          await this.#options.locks.unlock(list.map((taken) => taken.queue));
-        } catch (error) {
-          this.#options.logger.warn(`${this.#options.group}: ${errorText(error)}`);
-        }
-      }),
-    );
-  }
-
-  /** Groups queues by broker, since each request goes to one. */
-  #byBroker(queues: Iterable<ProcessQueue>): ProcessQueue[][] {
-    return [...groupBy(queues, ({ queue }) => this.#options.locks.brokerOf(queue) ?? queue.brokerName).values()];
-  }
-
   /** Returns false if no lock could be renewed. */
   async #renew(list: readonly ProcessQueue[]): Promise<boolean> {
     let ours: Set<string>;
@@ -173,18 +159,23 @@ export class OrderlyService {
       ours = await this.#options.locks.lock(list.map((taken) => taken.queue));
     } catch (error) {
       if (!this.#pool.isStopped) this.#options.warn(`${this.#options.group}: ${errorText(error)}`);
+      const lostBefore = this.#clock.monotonic() + LOCK_INTERVAL_MS / 2 - BROKER_LOCK_MS;
+      for (const taken of list) {
+        if (taken.lastLockAt < lostBefore) taken.abortCalls(`the lock of ${queueText(taken.queue)} has expired`);
+      }
       return false;
     }
     const now = this.#clock.monotonic();
     let held = false;
     for (const taken of list) {
-      if (taken.dropped) continue;
+      if (!needsRenewal(taken)) continue;
       const mine = ours.has(queueKey(taken.queue));
       // Unlike RocketMQ, we don't go on with the queue's messages, because another member may have consumed them
       // meanwhile.
       if (!mine || now - taken.lastLockAt > BROKER_LOCK_MS) {
         taken.locked = false;
         this.#options.logger.warn(`${this.#options.group}: the lock of ${queueText(taken.queue)} was lost`);
+        taken.abortCalls(`the lock of ${queueText(taken.queue)} was lost`);
         this.#options.lost(taken);
         continue;
       }
@@ -210,9 +201,10 @@ export class OrderlyService {
       this.#later(RELOCK_MS, () => void this.#relock(taken));
       return;
     }
-    taken.busy = true;
-    const waitMs = await this.#run(taken);
-    taken.busy = false;
+    const call = new HandlerCall(taken.queue);
+    taken.calls.add(call);
+    const waitMs = await this.#run(taken, call);
+    taken.calls.delete(call);
     taken.whenIdle?.();
     taken.whenIdle = undefined;
     if (waitMs > 0) this.#later(waitMs, () => this.#pool.add(taken));
@@ -234,12 +226,14 @@ export class OrderlyService {
   }
 
   /** Makes one listener call. Returns the ms until the queue's next turn. */
-  async #run(taken: ProcessQueue): Promise<number> {
-    const context = newContext(taken.queue);
+  async #run(taken: ProcessQueue, call: HandlerCall): Promise<number> {
+    const context = new OrderedContext(call);
     const messages = taken.first(this.#options.batchSize);
     taken.lastConsumeAt = this.#clock.now();
-    const failure = await this.calls.call(messages, context);
+    const failure = await this.calls.call(messages, context, call);
     const ok = failure === undefined;
+    // An interruption is no failure.
+    if (!ok && call.reason !== undefined) return MIN_SUSPEND_MS;
     this.calls.count(taken.queue.topic, ok ? messages.length : 0, ok ? 0 : messages.length);
     // A pause in the context stands where a concurrent listener has its delay level.
     const level = context.suspendCurrentQueueTimeMillis === -1 ? 0 : 1;
@@ -290,6 +284,10 @@ export class OrderlyService {
   }
 }
 
-function newContext(queue: MessageQueue): OrderlyContext {
-  return { queue, suspendCurrentQueueTimeMillis: -1 };
+function needsRenewal(taken: ProcessQueue): boolean {
+  return !taken.dropped || (taken.busy && taken.locked);
+}
+
+class OrderedContext extends CallContext implements OrderlyContext {
+  suspendCurrentQueueTimeMillis = -1;
 }

@@ -66,8 +66,8 @@ test('what the broker assigns for pops is popped, and acknowledged once the list
   assert.equal(broker.of(RequestCode.UPDATE_CONSUMER_OFFSET).length, 0);
   const { ext } = broker.of(RequestCode.POP_MESSAGE)[0]!;
   assert.equal(ext['pollTime'], '15000');
-  assert.equal(ext['invisibleTime'], '60000');
-  assert.equal(ext['maxMsgNums'], '32');
+  assert.equal(ext['invisibleTime'], '30000');
+  assert.equal(ext['maxMsgNums'], '20');
   assert.equal(ext['initMode'], '0');
   assert.equal(ext['exp'], 'A || B');
   assert.deepEqual(consumer.assignment, [{ topic: 'T', brokerName: 'a', queueId: -1 }]);
@@ -140,25 +140,51 @@ test('ackIndex divides a batch', async (t) => {
   assert.deepEqual(broker.pops.acked.sort(), ['G T 0 0', 'G T 0 1']);
 });
 
-test('a listener that ends after the invisible time acknowledges nothing', async (t) => {
-  let end: (() => void) | undefined;
+/** Starts a listener that runs until `end` is called, with a lease of 6 s. */
+async function longJob(t: TestContext) {
+  let job: { end(): void; signal: AbortSignal } | undefined;
+  t.after(() => job?.end());
   const { cluster } = await rig(t, {
-    popInvisibleTime: 5000,
-    listener: async () => {
-      await new Promise<void>((resolve) => (end = resolve));
+    popInvisibleTime: 6000,
+    listener: async (_messages, { signal }) => {
+      await new Promise<void>((end) => (job = { end, signal: signal! }));
       return 'CONSUME_SUCCESS';
     },
   });
-  const { broker } = cluster;
-  broker.append('T', 0, 'slow', { tags: 'A' });
-  await cluster.until('the listener runs', () => end !== undefined);
-  cluster.clock.advance(5000);
-  end!();
-  await cluster.until('it is said', () =>
-    cluster.logger.texts().some((text) => text.includes('was not done within 5000 ms')),
-  );
-  assert.deepEqual(broker.pops.acked, []);
+  cluster.broker.append('T', 0, 'slow', { tags: 'A' });
+  await cluster.until('the listener runs', () => job !== undefined);
+  return { cluster, broker: cluster.broker, ...job! };
+}
+
+test('a lease is renewed while its listener runs, also past a few refusals', async (t) => {
+  const { cluster, broker, end, signal } = await longJob(t);
+  const usual = broker.answer;
+  let refusals = 3;
+  broker.answer = (request) =>
+    request.code === RequestCode.CHANGE_MESSAGE_INVISIBLETIME && refusals-- > 0
+      ? { code: ResponseCode.SYSTEM_BUSY }
+      : usual(request);
+  await cluster.until('five renewals', () => broker.pops.changed.length === 5, 20);
+  end();
+  await cluster.until('it is acknowledged', () => broker.pops.acked.length === 1);
+  assert.equal(signal.aborted, false);
 });
+
+for (const [what, answer] of Object.entries({
+  'says so': { code: 0, ext: { gantryLeaseLost: true } },
+  'renews nothing': { code: ResponseCode.SYSTEM_BUSY },
+})) {
+  test(`a lease is lost if the broker ${what}, which aborts the signal and acknowledges nothing`, async (t) => {
+    const { cluster, broker, end, signal } = await longJob(t);
+    const usual = broker.answer;
+    broker.answer = (request) => (request.code === RequestCode.CHANGE_MESSAGE_INVISIBLETIME ? answer : usual(request));
+    await cluster.until('the signal', () => signal.aborted, 20);
+    assert.match(signal.reason.message, /^the lease of message \w+ was lost/);
+    end();
+    await broker.ask(RequestCode.GET_CONSUMER_RUNNING_INFO, { consumerGroup: 'G', clientId: 'x' });
+    assert.deepEqual(broker.pops.acked, []);
+  });
+}
 
 test('no more is popped from a queue than popThresholdForQueue, and more when some are done', async (t) => {
   const ends: Array<() => void> = [];

@@ -1,251 +1,268 @@
-// Pops messages for a push consumer, calls its listener and acknowledges the messages that the listener has consumed. A
-// failed message comes again later. In RocketMQ, see DefaultMQPushConsumerImpl#popMessage and
-// ConsumeMessagePopConcurrentlyService.
+// Runs the handler of a Worker, or of a PushConsumer that pops, with one rule: a message is leased while its handler
+// runs. Attempts, due times and the last error are kept by the broker.
+//
+//   PopSources -> Leases.hold -> CallPool -> handler -> Leases.ack, retry or deadLetter
+//                                        \-> Leases.giveBack, at a pause, at the close, or if no slot frees up soon
 
-import { errorText, RETRY_MS, type Waiter } from '../../common/index.ts';
-import { ResponseCode } from '../../remoting/index.ts';
-import { isResponse } from '../connection/client-errors.ts';
+import { endsWithin, nextTurn, type Timer, type Waiter } from '../../common/index.ts';
+import { MAX_POP_MESSAGES, PropertyName } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
-import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopResult } from '../fetch/pop-kernel.ts';
+import { type Lease, Leases, START_WITHIN_MS } from '../fetch/leases.ts';
+import type { PopOrder, PopResult } from '../fetch/pop-kernel.ts';
+import { type PopSource, PopSources } from '../fetch/pop-sources.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
-import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
+import { queueKey } from '../message/queues.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
 import { CallPool } from './call-pool.ts';
-import { type ConsumeContext, type ConsumeStatus, type MessageListener, newContext } from './consume-service.ts';
+import {
+  ConcurrentContext,
+  type ConsumeContext,
+  type ConsumeStatus,
+  doneCount,
+  type MessageListener,
+} from './consume-service.ts';
+import { HandlerCall } from './handler-call.ts';
 import { ListenerCalls, type ListenerOptions, RETURNED_FAILURE } from './listener-calls.ts';
 import type { Failure } from './retry-plan.ts';
 
 /** These limits apply while a PushConsumer pops, which it does only with `clientRebalance: false`. */
 export interface PopLimits {
-  /** A popped message stays invisible to the group for this many ms, from 5000 to 300000. The default is 60000. */
+  /**
+   * A popped message is leased for this many ms, from 5000 to 300000, and the lease is renewed while its handler runs.
+   * The messages of a killed process return within this time. The default is 30000.
+   */
   popInvisibleTime?: number;
   /** One pop takes at most this many messages, from 1 to 32. The default is 32. */
   popBatchNums?: number;
-  /** Popping from a queue pauses while more than this many of its popped messages are unconsumed. The default is 96. */
+  /**
+   * Popping from a queue pauses while more than this many of its popped messages are unconsumed. By default, only
+   * `concurrency` limits them.
+   */
   popThresholdForQueue?: number;
 }
 
+/** @internal */
 export interface PopServiceOptions extends PopLimits, ListenerOptions {
   listener: MessageListener;
   initMode: 0 | 1;
+  order: PopOrder | undefined;
   maxReconsumeTimes: number;
+  consumeTimeoutMs: number;
   waiter: Waiter;
-  isRunning: () => boolean;
-  isPaused: () => boolean;
   subscription: (topic: string) => SubscriptionData | undefined;
   /** Puts a message into the dead letter topic. */
   giveUp: (message: ReceivedMessage, lastError: string | undefined) => Promise<void>;
 }
 
-/** A broker may hold a pop for this long. RocketMQ calls this BROKER_SUSPEND_MAX_TIME_MILLIS. */
-const POLL_MS = 15_000;
-const FLOW_CONTROL_MS = 50;
-const BROKER_FLOW_CONTROL_MS = 20;
+const DEFAULT_LEASE_MS = 30_000;
 /**
  * Seconds until a failed message comes again, indexed by the number of its earlier tries. RocketMQ calls this
  * DefaultMQPushConsumerImpl.popDelayLevel.
  */
 const RETRY_SECONDS = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
-
-/** The state of a queue that is popped from. RocketMQ calls this PopProcessQueue. */
-export interface PopQueue {
-  readonly queue: MessageQueue;
-  dropped: boolean;
-  /** The number of messages that are not consumed yet. */
-  waiting: number;
-  /** The time of the last pop, on the monotonic clock. */
-  lastPopAt: number;
-}
+const ORDERED_RETRY_MS = 1000;
+/** Handlers that end within this time would mostly wait for pops, so each such call lets one more message be prefetched. */
+const QUICK_CALL_MS = 10;
+const MAX_PREFETCH = 128;
+/** A kill costs each prefetched message an attempt, so nothing is prefetched with fewer retries than this. */
+const MIN_RETRIES_TO_PREFETCH = 3;
+/** The close waits this long for ordered handlers that have passed their time limit, and may never return. */
+const OVERDUE_WAIT_MS = 10_000;
 
 interface Task {
-  from: PopQueue;
-  messages: ReceivedMessage[];
-  /** The monotonic time from which another member may get the messages. */
-  expiresAt: number;
+  readonly from: PopSource;
+  readonly leases: readonly Lease[];
+  readonly call: HandlerCall;
+  /** On the monotonic clock. */
+  readonly poppedAt: number;
 }
 
+/** @internal */
 export class PopService {
+  readonly calls: ListenerCalls<ConsumeContext, ConsumeStatus>;
+  readonly sources: PopSources;
   readonly #client: ClientInstance;
   readonly #options: PopServiceOptions;
-  readonly #invisibleMs: number;
-  readonly #kernel: PopKernel;
-  readonly calls: ListenerCalls<ConsumeContext, ConsumeStatus>;
-  readonly #queues = new Map<string, PopQueue>();
+  readonly #leases: Leases;
   readonly #pool: CallPool<Task>;
-  /** Consumed messages, which are acknowledged together at the end of the loop turn. */
-  #done: ReceivedMessage[] = [];
-  readonly #requests = new Underway();
+  readonly #running = new Set<Task>();
+  /** Has an entry for each key or queue whose ordered handler runs, with the tasks that wait for it. */
+  readonly #successors = new Map<string, Task[]>();
+  /** Ordered handlers that have lost their slot, but still run. */
+  readonly #overdue = new Underway();
+  readonly #maxPrefetch: number;
+  #prefetch = 0;
+  #surplusTimer: Timer | undefined;
 
   constructor(client: ClientInstance, options: PopServiceOptions) {
+    const { group, concurrency, batchSize, popInvisibleTime: invisibleMs = DEFAULT_LEASE_MS } = options;
     this.#client = client;
     this.#options = options;
-    this.#pool = new CallPool(options.concurrency, client.logger, client.failStop, async (task) => {
-      await this.#run(task);
-      task.from.waiting -= task.messages.length;
+    this.#maxPrefetch = options.maxReconsumeTimes < MIN_RETRIES_TO_PREFETCH ? 0 : MAX_PREFETCH;
+    this.#pool = new CallPool(concurrency, client.logger, client.failStop, (task) => this.#run(task));
+    this.#leases = new Leases(client, group, invisibleMs, (lease, reason) => {
+      for (const { leases, call } of this.#running) if (leases.includes(lease)) call.abandon(reason);
     });
-    this.#invisibleMs = options.popInvisibleTime ?? 60_000;
-    this.#kernel = new PopKernel(client, options.group);
     this.calls = new ListenerCalls({
       ...options,
       success: 'CONSUME_SUCCESS',
       failure: 'RECONSUME_LATER',
-      timeoutMs: this.#invisibleMs,
+      timeoutMs: options.consumeTimeoutMs,
+    });
+    this.sources = new PopSources(client, {
+      ...options,
+      invisibleMs,
+      maxPerPop: options.popBatchNums ?? MAX_POP_MESSAGES,
+      maxWaiting: options.popThresholdForQueue ?? Number.POSITIVE_INFINITY,
+      room: () => (this.#pool.isOpen ? (concurrency - this.#pool.size) * batchSize + this.#prefetch : 0),
+      popped: (from, result) => this.#submit(from, result),
     });
   }
 
-  queues(): PopQueue[] {
-    return [...this.#queues.values()];
+  setPaused(isPaused: boolean): void {
+    this.#pool.setPaused(isPaused);
+    if (isPaused) this.#giveBackUnstarted();
+    else this.sources.fillSoon();
   }
 
-  /** Sets the queues of a topic that are popped from, replacing the earlier set. */
-  assign(topic: string, queues: readonly MessageQueue[]): void {
-    const wanted = new Map(queues.map((queue) => [queueKey(queue), queue]));
-    for (const [key, from] of this.#queues) if (from.queue.topic === topic && !wanted.has(key)) this.#drop(key, from);
-    for (const [key, queue] of wanted) {
-      if (this.#queues.has(key)) continue;
-      const from = { queue, dropped: false, waiting: 0, lastPopAt: this.#client.clock.monotonic() };
-      this.#queues.set(key, from);
-      this.#client.logger.info(`${this.#options.group} pops from ${queueText(queue)}`);
-      void this.#loop(from);
-    }
-  }
-
-  /** Stops popping from all other topics. */
-  retain(topics: ReadonlySet<string>): void {
-    for (const [key, from] of this.#queues) if (!topics.has(from.queue.topic)) this.#drop(key, from);
-  }
-
-  /**
-   * Starts no more listener calls, and resolves when the running ones have ended and their messages are acknowledged.
-   */
+  /** Starts no more calls, and resolves when the running ones have ended and all messages are settled. */
   async stop(): Promise<void> {
-    for (const [key, from] of this.#queues) this.#drop(key, from);
+    this.sources.retain(new Set());
+    this.#surplusTimer?.cancel();
+    this.#giveBackUnstarted();
     await this.#pool.stop();
-    for (;;) {
-      this.#flush();
-      if (this.#requests.size === 0) return;
-      await this.#requests.ended();
+    if (!(await endsWithin(this.#client.clock, OVERDUE_WAIT_MS, this.#overdue.ended()))) {
+      this.#client.logger.warn(`${this.#options.group}: an ordered handler ignores its signal; its lease will expire`);
     }
+    await this.#leases.settled();
   }
 
-  #drop(key: string, from: PopQueue): void {
-    from.dropped = true;
-    this.#queues.delete(key);
+  /** Is called after the member has left its group, which ends its long polls. What they have brought is given back. */
+  async close(): Promise<void> {
+    const { clock, settings } = this.#client;
+    this.calls.stop();
+    this.#leases.stop();
+    await nextTurn(clock);
+    await endsWithin(clock, settings.requestTimeoutMs, this.#leases.settled());
   }
 
-  async #loop(from: PopQueue): Promise<void> {
-    const { isRunning, isPaused, waiter, popThresholdForQueue = 96 } = this.#options;
-    while (isRunning() && !from.dropped) {
-      from.lastPopAt = this.#client.clock.monotonic();
-      if (isPaused()) await waiter.sleep(RETRY_MS);
-      else if (from.waiting > popThresholdForQueue) await waiter.sleep(FLOW_CONTROL_MS);
-      else await this.#turn(from);
+  #submit(from: PopSource, { messages, unwanted }: PopResult): void {
+    const { batchSize, maxReconsumeTimes, clock } = this.#options;
+    for (const lease of this.#leases.hold(unwanted)) this.#leases.ack(lease);
+    const fresh: Lease[] = [];
+    for (const lease of this.#leases.hold(messages)) {
+      // Messages without tries left become dead letters. RocketMQ's client acknowledges them instead, which loses them.
+      if (lease.message.reconsumeTimes <= maxReconsumeTimes) fresh.push(lease);
+      else this.#giveUp(lease, lease.message.lastError ?? 'the lease expired, as it does when a consumer is killed');
     }
-  }
-
-  async #turn(from: PopQueue): Promise<void> {
-    const { group, initMode, waiter, isRunning, subscription, popBatchNums = 32 } = this.#options;
-    const wanted = subscription(from.queue.topic);
-    if (wanted === undefined) return waiter.sleep(RETRY_MS);
-    const { clock } = this.#client;
-    const began = clock.monotonic();
-    const changes = this.#client.masterChanges;
-    let result: PopResult;
-    try {
-      result = await this.#kernel.pop({
-        queue: from.queue,
-        subscription: wanted,
-        maxMessages: popBatchNums,
-        invisibleMs: this.#invisibleMs,
-        pollMs: POLL_MS,
-        initMode,
-        inOrder: false,
-      });
-    } catch (error) {
-      if (!isRunning() || from.dropped) return;
-      if (isResponse(error, ResponseCode.FLOW_CONTROL)) return waiter.sleep(BROKER_FLOW_CONTROL_MS);
-      this.#client.warn(`${group}: ${errorText(error)}`);
-      return this.#client.pauseAfterFailure(changes, RETRY_MS);
-    }
-    if (result.unwanted.length > 0) this.#ack(result.unwanted);
-    if (result.messages.length > 0) this.#submit(from, result.messages);
-    else if (result.status === 'POLLING_FULL') await waiter.sleep(RETRY_MS);
-    else if (result.status === 'NOTHING' && clock.monotonic() - began < AT_ONCE_MS)
-      await waiter.sleep(AT_ONCE_PAUSE_MS);
-  }
-
-  /**
-   * Schedules listener calls for popped messages. This is done even if the queue has gone to another member meanwhile,
-   * because these messages are invisible to that member until their invisible time ends.
-   */
-  #submit(from: PopQueue, messages: readonly ReceivedMessage[]): void {
-    if (this.#pool.isStopped) return;
-    const { batchSize, maxReconsumeTimes } = this.#options;
-    // Messages without tries left become dead letters. RocketMQ's client acknowledges them instead, which loses them.
-    const fresh = messages.filter((message) => message.reconsumeTimes <= maxReconsumeTimes);
-    if (fresh.length < messages.length) {
-      for (const message of messages) if (message.reconsumeTimes > maxReconsumeTimes) this.#giveUp(message);
-    }
-    const expiresAt = this.#client.clock.monotonic() + this.#invisibleMs;
+    const poppedAt = clock.monotonic();
     from.waiting += fresh.length;
     for (let at = 0; at < fresh.length; at += batchSize) {
-      this.#pool.add({ from, messages: fresh.slice(at, at + batchSize), expiresAt });
+      this.#schedule({ from, leases: fresh.slice(at, at + batchSize), call: new HandlerCall(from.queue), poppedAt });
     }
+    this.#watchSurplus();
   }
 
-  async #run({ from, messages, expiresAt }: Task): Promise<void> {
-    if (this.#expired(messages, expiresAt, 'before its listener was called')) return;
-    const context = newContext(from.queue);
-    for (const message of messages) message.consumeStarts(this.#client.clock.now());
-    const failure = await this.calls.call(messages, context);
-    if (this.#expired(messages, expiresAt, 'before its listener had ended')) return;
-    const ackIndex = failure === undefined ? context.ackIndex : -1;
-    const done = messages.slice(0, Math.min(Math.max(ackIndex, -1), messages.length - 1) + 1);
-    const failed = messages.slice(done.length);
-    this.calls.count(from.queue.topic, done.length, failed.length);
-    if (done.length > 0) this.#ack(done);
-    for (const message of failed) this.#later(message, context.delayLevelWhenNextConsume, failure);
+  #schedule(task: Task): void {
+    if (this.#pool.isOpen && !task.from.dropped) this.#pool.add(task);
+    else this.#giveBack(task);
   }
 
-  #expired(messages: readonly ReceivedMessage[], expiresAt: number, when: string): boolean {
-    if (this.#client.clock.monotonic() < expiresAt) return false;
-    const { group } = this.#options;
-    this.#client.logger.warn(
-      `${group}: message ${messages[0]!.msgId} was not done within ${this.#invisibleMs} ms, ${when}; it comes again`,
-    );
-    return true;
+  #watchSurplus(): void {
+    const { clock, concurrency } = this.#options;
+    if (this.#pool.size <= concurrency) return;
+    this.#surplusTimer ??= clock.after(START_WITHIN_MS / 4, () => {
+      this.#surplusTimer = undefined;
+      const poppedBy = clock.monotonic() - START_WITHIN_MS;
+      for (const task of this.#pool.withdraw(({ poppedAt }) => poppedAt <= poppedBy)) this.#giveBack(task);
+      this.#watchSurplus();
+    });
   }
 
-  #later(message: ReceivedMessage, delayLevel: number, failure: Failure = RETURNED_FAILURE): void {
-    const { maxReconsumeTimes, retries } = this.#options;
-    const { givesUp, delayMs, lastError } = retries.plan(message, failure, delayLevel);
-    if (givesUp || message.reconsumeTimes >= maxReconsumeTimes) return this.#giveUp(message, lastError);
-    const level = Math.min(delayLevel === 0 ? message.reconsumeTimes : delayLevel, RETRY_SECONDS.length - 1);
-    const change = this.#kernel.changeInvisibleTime(message, Math.max(1, delayMs ?? RETRY_SECONDS[level]! * 1000));
-    this.#track(change, `message ${message.msgId}, which failed, keeps its time to come again`);
+  #giveBackUnstarted(): void {
+    for (const task of this.#pool.withdraw(() => true)) this.#giveBack(task);
+    for (const tasks of this.#successors.values()) for (const task of tasks.splice(0)) this.#giveBack(task);
   }
 
-  #giveUp(message: ReceivedMessage, lastError?: string): void {
-    const given = this.#options.giveUp(message, lastError).then(() => this.#ack([message]));
-    this.#track(given, `message ${message.msgId} could not be put into the dead letter topic and comes again`);
+  #giveBack({ from, leases }: Task): void {
+    this.#prefetch = 0;
+    from.waiting -= leases.length;
+    for (const lease of leases) this.#leases.giveBack(lease);
   }
 
-  #ack(messages: readonly ReceivedMessage[]): void {
-    if (this.#done.length === 0) this.#client.clock.soon(() => this.#flush());
-    this.#done.push(...messages);
+  async #run(task: Task): Promise<void> {
+    const { leases, call } = task;
+    const { clock } = this.#options;
+    const key = this.#orderKey(leases[0]!.message);
+    if (leases.some(isLost) || leases[0]!.expiresAt <= clock.monotonic()) this.#giveBack(task);
+    else if (key === undefined || this.#takesTurn(key, task)) {
+      const context = new ConcurrentContext(call);
+      const messages = leases.map(messageOf);
+      for (const message of messages) message.consumeStarts(clock.now());
+      this.#running.add(task);
+      const failure = await this.calls.call(messages, context, call);
+      this.#running.delete(task);
+      const isQuick = clock.monotonic() - call.beganAt < QUICK_CALL_MS;
+      this.#prefetch = isQuick ? Math.min(this.#prefetch + 1, this.#maxPrefetch) : this.#prefetch >> 1;
+      // An ordered message keeps its lease for as long as its handler runs, which holds back its successors.
+      if (key === undefined || !call.isAbandoned) this.#finish(task, key, context, failure);
+      else this.#overdue.add(call.ended!.then(() => this.#finish(task, key, context, failure)));
+    }
+    this.sources.fillSoon();
   }
 
-  #flush(): void {
-    if (this.#done.length === 0) return;
-    const done = this.#done;
-    this.#done = [];
-    this.#track(this.#kernel.ackAll(done), `${done.length} messages could not be acknowledged and come again`);
+  #orderKey({ queue, topic, properties, msgId }: ReceivedMessage): string | undefined {
+    const { order } = this.#options;
+    if (order === undefined) return undefined;
+    return order === 'queue' ? queueKey(queue) : `${topic} ${properties.get(PropertyName.SHARDING_KEY) ?? msgId}`;
   }
 
-  #track(request: Promise<void>, failure: string): void {
-    this.#requests.add(
-      request.catch((error) => this.#client.logger.warn(`${this.#options.group}: ${failure}: ${errorText(error)}`)),
-    );
+  /** The broker keeps the order, except that it delivers a message again after a lost lease. That one has to wait here. */
+  #takesTurn(key: string, task: Task): boolean {
+    const waiting = this.#successors.get(key);
+    if (waiting === undefined) this.#successors.set(key, []);
+    else waiting.push(task);
+    return waiting === undefined;
   }
+
+  #finish({ from, leases, call }: Task, key: string | undefined, context: ConsumeContext, failure?: Failure): void {
+    const done = failure === undefined ? doneCount(context, leases.length) : 0;
+    // A handler that the close or a lost lease has interrupted has not failed.
+    const isInterrupted = call.reason?.name === 'AbortError';
+    from.waiting -= leases.length;
+    this.calls.count(from.queue.topic, done, leases.length - done);
+    for (let at = 0; at < leases.length; at++) {
+      const lease = leases[at]!;
+      if (at < done) this.#leases.ack(lease);
+      else if (isInterrupted || lease.isLost) this.#leases.giveBack(lease);
+      else this.#fail(lease, context.delayLevelWhenNextConsume, failure);
+    }
+    if (key === undefined) return;
+    const waiting = this.#successors.get(key)!;
+    this.#successors.delete(key);
+    for (const task of waiting) this.#schedule(task);
+  }
+
+  #fail(lease: Lease, delayLevel: number, failure: Failure = RETURNED_FAILURE): void {
+    const { maxReconsumeTimes, retries, order } = this.#options;
+    const { reconsumeTimes } = lease.message;
+    const { givesUp, delayMs, lastError } = retries.plan(lease.message, failure, delayLevel);
+    if (givesUp || reconsumeTimes >= maxReconsumeTimes) return this.#giveUp(lease, lastError);
+    const level = Math.min(delayLevel === 0 ? reconsumeTimes : delayLevel, RETRY_SECONDS.length - 1);
+    const usualMs = order !== undefined && delayLevel === 0 ? ORDERED_RETRY_MS : RETRY_SECONDS[level]! * 1000;
+    this.#leases.retry(lease, Math.max(1, delayMs ?? usualMs), lastError);
+  }
+
+  #giveUp(lease: Lease, lastError: string | undefined): void {
+    this.#leases.deadLetter(lease, () => this.#options.giveUp(lease.message, lastError));
+  }
+}
+
+function isLost(lease: Lease): boolean {
+  return lease.isLost;
+}
+
+function messageOf(lease: Lease): ReceivedMessage {
+  return lease.message;
 }

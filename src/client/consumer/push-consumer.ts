@@ -90,35 +90,48 @@ export interface PushConsumerOptions extends ClosableOptions, PullLimits, PopLim
   /** An ordered consumer tries a failed message again after this many ms, from 10 to 30000. The default is 1000. */
   suspendCurrentQueueTimeMillis?: number;
   /**
-   * A message is tried again after this many minutes, even if its listener still runs. Ordered consumers ignore this.
-   * The default is 15.
+   * After this many minutes, a call's signal is aborted, its slot is freed, and its attempt has failed. Ordered
+   * consumers ignore this. The default is 15.
    */
   consumeTimeoutMinutes?: number;
-  /** `close` waits at most this many ms for running listeners. The default is 10000. */
+  /** `close` waits at most this many ms for running listeners, and then aborts their signals. The default is 10000. */
   closeTimeoutMs?: number;
 }
 
-const rulesFor = (options: unknown): Rules<PushConsumerOptions> => ({
+/** The rules for the options that a Worker has too. @internal */
+export const HANDLER_RULES: Rules<
+  ClosableOptions &
+    PopLimits &
+    TraceOptions &
+    Pick<
+      PushConsumerOptions,
+      'concurrency' | 'maxReconsumeTimes' | 'retryDelayMs' | 'stalledAfterMs' | 'closeTimeoutMs'
+    >
+> = {
   ...CLOSABLE_RULES,
-  ...PULL_RULES,
   ...TRACE_RULES,
+  concurrency: is.whole(1),
+  maxReconsumeTimes: is.orUnset(is.number()),
+  retryDelayMs: is.harmless({ ...is.number(0), ...is.either(is.number(0), is.function) }),
+  stalledAfterMs: is.harmless(is.number(1)),
+  closeTimeoutMs: is.harmless(is.number()),
+  popInvisibleTime: is.whole(5000, 300_000),
+  popBatchNums: is.whole(1, MAX_POP_MESSAGES),
+  popThresholdForQueue: is.whole(1),
+};
+
+const rulesFor = (options: unknown): Rules<PushConsumerOptions> => ({
+  ...HANDLER_RULES,
+  ...PULL_RULES,
   ...queueMemberRules(options),
   handler: is.harmless(is.function),
   orderlyHandler: is.harmless(is.function),
   listener: is.function,
   orderlyListener: is.function,
   clientRebalance: is.boolean,
-  concurrency: is.whole(1),
   consumeMessageBatchMaxSize: is.whole(1),
-  maxReconsumeTimes: is.orUnset(is.number()),
-  retryDelayMs: is.harmless({ ...is.number(0), ...is.either(is.number(0), is.function) }),
-  stalledAfterMs: is.harmless(is.number(1)),
   suspendCurrentQueueTimeMillis: is.harmless(is.number()),
   consumeTimeoutMinutes: is.whole(1),
-  closeTimeoutMs: is.harmless(is.number()),
-  popInvisibleTime: is.whole(5000, 300_000),
-  popBatchNums: is.whole(1, MAX_POP_MESSAGES),
-  popThresholdForQueue: is.whole(1),
 });
 
 /**
@@ -200,21 +213,21 @@ export class PushConsumer extends Closable<'rebalanced' | 'handlerFailed' | 'sta
   }
 
   /**
-   * Stops pulling. Messages that were pulled before are still consumed. The consumer stays a member of its group, so
-   * its share of the queues waits for `resume`.
+   * Starts no more listener calls. Running ones finish. The consumer stays a member of its group, so the queues that it
+   * pulls from wait for `resume`.
    */
   pause(): void {
     this.#member.setPaused(true);
   }
 
-  /** Pulls again after `pause`. */
+  /** Consumes again after `pause`. */
   resume(): void {
     this.#member.setPaused(false);
   }
 
   /**
    * Starts no more listener calls, waits for the running ones (at most closeTimeoutMs) and saves the offsets.
-   * Other members take over immediately. This method may be called twice.
+   * Other members take over each queue in which nothing runs. This method may be called twice.
    *
    * A handler or listener may await `close` of its own consumer. That call resolves once the offsets so far are saved.
    * The handler's result still takes effect, and the consumer finishes closing when all handlers have returned.
@@ -260,8 +273,9 @@ function withListener({ handler, orderlyHandler, ...options }: PushConsumerOptio
 /**
  * If a handler returns a listener's failure status, such as RECONSUME_LATER, that counts as a failure, and the message
  * is not acknowledged.
+ * @internal
  */
-function listenerOf<C, const S>(handler: MessageHandler<C>, success: S, failure: S) {
+export function listenerOf<C, const S>(handler: MessageHandler<C>, success: S, failure: S) {
   return async ([message]: readonly ReceivedMessage[], context: C): Promise<S> =>
     (await handler(message!, context)) === failure ? failure : success;
 }

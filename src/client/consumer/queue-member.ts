@@ -158,7 +158,8 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
   }
 
   protected override problems(): OwnProblem[] {
-    const unknown = this.topics().filter((topic) => !isRetryTopic(topic) && !this.rebalancer.knowsShareOf(topic));
+    const routed = this.isRunning() ? this.topics().filter((topic) => this.client.routes.get(topic)) : [];
+    const unknown = routed.filter((topic) => !isRetryTopic(topic) && !this.rebalancer.knowsShareOf(topic));
     const text = `${this.group} does not know yet which queues of ${unknown.join(', ')} it reads; its log says why`;
     return [
       ...super.problems(),

@@ -20,7 +20,7 @@ export interface SimpleConsumerOptions extends ClosableOptions {
   awaitDurationMs?: number;
   /**
    * A received message stays invisible to the group for this many ms, unless `receive` says otherwise. The default is
-   * 60000.
+   * 60000. A `for await` loop renews this time while its body runs, and its default is 30000.
    */
   invisibleDurationMs?: number;
   /**
@@ -33,11 +33,16 @@ export interface SimpleConsumerOptions extends ClosableOptions {
    * acknowledged or visible again. All members of a group should have the same value. The default is false.
    */
   fifo?: boolean;
+  /** `close` waits at most this many ms for the body of a `for await` loop. The default is 10000. */
+  closeTimeoutMs?: number;
 }
 
 /** The options of `receive` and `messages`. */
 export interface ReceiveOptions extends Abortable {
-  /** At most this many messages are taken from the broker in one request, from 1 to 32. The default is 16. */
+  /**
+   * At most this many messages are taken from the broker in one request, from 1 to 32. The default is 16, or in a loop as
+   * many of those as its body can start soon.
+   */
   maxMessages?: number | undefined;
   /** The messages stay invisible to the group for this many ms. The default is the consumer's option of this name. */
   invisibleDurationMs?: number | undefined;
@@ -52,6 +57,7 @@ const RULES: Rules<SimpleConsumerOptions> = {
   group: is.required(is.text),
   consumeFromWhere: is.harmless(is.oneOf('CONSUME_FROM_LAST_OFFSET', 'CONSUME_FROM_FIRST_OFFSET')),
   fifo: TRUTHY,
+  closeTimeoutMs: is.harmless(is.number()),
 };
 const RECEIVE_RULES: Rules<ReceiveOptions> = {
   ...DURATIONS,
@@ -157,8 +163,9 @@ export class SimpleConsumer extends Closable {
   }
 
   /**
-   * Yields messages one by one until the consumer is closed or the signal is aborted. Acknowledge each with `ack`. The
-   * loop keeps going while brokers are unreachable or the group is suspended. When the program leaves the loop, messages that were taken from the
+   * Yields messages one by one until the consumer is closed or the signal is aborted. Acknowledge each with `ack`. A
+   * message stays invisible until the body ends or changes that time. The loop keeps going while brokers are unreachable or
+   * the group is suspended. When the program leaves the loop, messages that were taken from the
    * broker and not handed out are given back.
    * @throws GantryError CLIENT_STATE (not started, or no topic), CONFIG_VALUE; BrokerError when a broker refuses
    * permanently
@@ -242,7 +249,8 @@ export class SimpleConsumer extends Closable {
 
   /**
    * Ends the client. Waiting calls of `receive` return an empty list. Messages that are not acknowledged come again.
-   * This method may be called twice.
+   * The body of a loop is awaited for `closeTimeoutMs`, and may acknowledge its message even later. This method may be
+   * called twice.
    *
    * @example
    * await consumer.close();

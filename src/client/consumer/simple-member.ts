@@ -1,19 +1,19 @@
 // Pops messages for a SimpleConsumer. A call of `receive` asks each broker of each subscribed topic in turn, until one
 // of them has messages or the time is over.
 
-import { type Clock, errorText, GantryError, RETRY_MS } from '../../common/index.ts';
-import { ANY_QUEUE } from '../../protocol/index.ts';
-import { isLogicBroker, ResponseCode } from '../../remoting/index.ts';
+import { type Clock, errorText, GantryError, nextTurn, RETRY_MS } from '../../common/index.ts';
 import { abortable, throwIfAborted } from '../connection/abort.ts';
-import { BrokerError, isMasterAway, isResponse, isSuspended } from '../connection/client-errors.ts';
+import { BrokerError, isMasterAway, isTemporary } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
-import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopResult } from '../fetch/pop-kernel.ts';
+import { Underway } from '../connection/underway.ts';
+import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopRequest, type PopResult } from '../fetch/pop-kernel.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { Telemetry } from '../message/telemetry.ts';
 import type { RunningState } from './consumer-running-info.ts';
-import { Member } from './member.ts';
+import { MessageLoop } from './message-loop.ts';
+import { PopMember } from './pop-member.ts';
 import { describeError } from './retry-plan.ts';
 import { SendBack } from './send-back.ts';
 import type { ReceiveOptions, SimpleConsumerOptions } from './simple-consumer.ts';
@@ -23,25 +23,22 @@ const DEFAULT_INVISIBLE_MS = 60_000;
 /** With several topics or brokers, `receive` waits this long at one of them before it turns to the next. */
 const TURN_MS = 1000;
 const DEFAULT_MESSAGES = 16;
-/** These refusals may be temporary, so a loop over the messages tries again after them. */
-const PASSING_CODES = [
-  ResponseCode.SYSTEM_ERROR,
-  ResponseCode.SYSTEM_BUSY,
-  ResponseCode.SERVICE_NOT_AVAILABLE,
-  ResponseCode.FLOW_CONTROL,
-  ResponseCode.TOPIC_NOT_EXIST,
-];
+/** A loop renews the invisible time, so it can be shorter than that of `receive`. */
+const DEFAULT_LEASE_MS = 30_000;
 
 /** Does the work behind a SimpleConsumer. */
-export class SimpleMember extends Member {
+export class SimpleMember extends PopMember {
   protected readonly consumeType = 'CONSUME_ACTIVELY';
-  readonly messageModel = 'CLUSTERING';
   protected readonly from: ConsumeFromWhere;
   readonly #clock: Clock;
   readonly #kernel: PopKernel;
   readonly #telemetry: Telemetry;
   readonly #awaitMs: number;
-  readonly #invisibleMs: number;
+  readonly #invisibleMs: number | undefined;
+  readonly #closeTimeoutMs: number;
+  readonly #loops = new Set<MessageLoop>();
+  /** Gives back what pops have brought after their caller stopped waiting. */
+  readonly #returns = new Underway();
   readonly #fifo: boolean;
   readonly #consumed = new Map<string, { ok: number; failed: number }>();
   #turn = 0;
@@ -49,7 +46,8 @@ export class SimpleMember extends Member {
   constructor(client: ClientInstance, options: SimpleConsumerOptions) {
     super(client, options.group);
     this.#awaitMs = options.awaitDurationMs ?? DEFAULT_AWAIT_MS;
-    this.#invisibleMs = options.invisibleDurationMs ?? DEFAULT_INVISIBLE_MS;
+    this.#invisibleMs = options.invisibleDurationMs;
+    this.#closeTimeoutMs = options.closeTimeoutMs ?? 10_000;
     this.from =
       options.consumeFromWhere === 'CONSUME_FROM_FIRST_OFFSET' ? options.consumeFromWhere : 'CONSUME_FROM_LAST_OFFSET';
     this.#fifo = options.fifo ?? false;
@@ -58,10 +56,10 @@ export class SimpleMember extends Member {
     this.#kernel = new PopKernel(client, this.group);
   }
 
-  async receive(options: ReceiveOptions): Promise<ReceivedMessage[]> {
+  async receive(options: ReceiveOptions, isLeased = false): Promise<ReceivedMessage[]> {
     const { signal } = options;
     throwIfAborted(signal);
-    const received = this.#telemetry.receive(() => this.#receive(options));
+    const received = this.#telemetry.receive(() => this.#receive(options, isLeased));
     try {
       return await abortable(signal, received);
     } catch (error) {
@@ -75,46 +73,42 @@ export class SimpleMember extends Member {
   }
 
   async *messages(options: ReceiveOptions): AsyncGenerator<ReceivedMessage, void, undefined> {
-    const { signal, invisibleDurationMs = this.#invisibleMs } = options;
+    const { signal, invisibleDurationMs = this.#invisibleMs ?? DEFAULT_LEASE_MS } = options;
     // Without a wait at the broker the loop would spin.
     const awaitDurationMs = Math.max(options.awaitDurationMs ?? this.#awaitMs, TURN_MS);
     const goesOn = (): boolean => this.isRunning() && !signal?.aborted;
     if (!this.wasStarted()) this.checkRunning();
-    while (goesOn()) {
-      const changes = this.client.masterChanges;
-      let inHand: ReceivedMessage[] = [];
-      try {
-        inHand = await this.receive({ ...options, awaitDurationMs });
-      } catch (error) {
-        if (!goesOn()) return;
-        const isTemporary =
-          isMasterAway(error) || isSuspended(error) || PASSING_CODES.some((code) => isResponse(error, code));
-        if (!isTemporary) throw error;
-        this.client.warn(`${this.group}: ${errorText(error)}; it tries again`);
-        await abortable(signal, this.client.pauseAfterFailure(changes, RETRY_MS)).catch(() => {});
-      }
-      // At this time the broker makes the messages visible again, and may hand them to another member.
-      let expiresAt = this.#clock.monotonic() + invisibleDurationMs;
-      try {
-        while (inHand.length > 0 && goesOn() && this.#clock.monotonic() < expiresAt) {
-          // Work on the earlier messages must not use up the invisible time of the later ones.
-          const now = this.#clock.monotonic();
-          if (expiresAt - now < invisibleDurationMs / 2) {
-            inHand = await this.#renewed(inHand, invisibleDurationMs);
-            expiresAt = now + invisibleDurationMs;
-          }
-          if (inHand.length > 0) yield inHand.shift()!;
+    const loop = new MessageLoop(this.client, this.group, invisibleDurationMs);
+    this.#loops.add(loop);
+    try {
+      while (goesOn()) {
+        const message = loop.next();
+        if (message !== undefined) {
+          yield message;
+          continue;
         }
-      } finally {
-        if (this.#clock.monotonic() < expiresAt) await this.#giveBack(inHand);
+        const changes = this.client.masterChanges;
+        const maxMessages = options.maxMessages ?? Math.min(loop.room(), DEFAULT_MESSAGES);
+        try {
+          const messages = await this.receive({ signal, maxMessages, invisibleDurationMs, awaitDurationMs }, true);
+          loop.take(messages, this.#fifo || options.maxMessages !== undefined);
+        } catch (error) {
+          if (!goesOn()) return;
+          if (!isTemporary(error)) throw error;
+          this.client.warn(`${this.group}: ${errorText(error)}; it tries again`);
+          await abortable(signal, this.client.pauseAfterFailure(changes, RETRY_MS)).catch(() => {});
+        }
       }
+    } finally {
+      await loop.end();
+      this.#loops.delete(loop);
     }
   }
 
-  async #receive(options: ReceiveOptions): Promise<ReceivedMessage[]> {
+  async #receive(options: ReceiveOptions, isLeased: boolean): Promise<ReceivedMessage[]> {
     const {
       maxMessages = DEFAULT_MESSAGES,
-      invisibleDurationMs = this.#invisibleMs,
+      invisibleDurationMs = this.#invisibleMs ?? DEFAULT_INVISIBLE_MS,
       awaitDurationMs = this.#awaitMs,
       signal,
     } = options;
@@ -139,7 +133,7 @@ export class SimpleMember extends Member {
         const changes = this.client.masterChanges;
         let result: PopResult;
         try {
-          result = await this.#pop(queue, maxMessages, invisibleDurationMs, waitMs);
+          result = await this.#pop({ queue, maxMessages, invisibleMs: invisibleDurationMs, pollMs: waitMs, isLeased });
         } catch (error) {
           // The next round asks the new master.
           if (isMasterAway(error) && changes !== this.client.masterChanges) continue;
@@ -166,41 +160,64 @@ export class SimpleMember extends Member {
   }
 
   async ack(message: ReceivedMessage): Promise<void> {
-    this.checkRunning();
-    await this.#telemetry.ack([message], () => this.#kernel.ack(message));
-    this.#count(message, 1);
+    await this.#settle(message, (own) => this.#telemetry.ack([own], () => this.#kernel.ack(own)));
+    this.#acknowledged(message);
   }
 
   async ackAll(messages: readonly ReceivedMessage[]): Promise<void> {
-    this.checkRunning();
-    if (messages.length === 0) return;
-    await this.#telemetry.ack(messages, () => this.#kernel.ackAll(messages));
-    for (const message of messages) this.#count(message, 1);
+    const ackAll = (all: readonly ReceivedMessage[]): Promise<void> =>
+      this.#telemetry.ack(all, () => this.#kernel.ackAll(all));
+    const leased = messages.find((message) => this.#loopAt(message) !== undefined);
+    if (leased !== undefined)
+      await this.#settle(leased, (own) => ackAll(messages.map((one) => (one === leased ? own : one))));
+    else {
+      this.checkRunning();
+      if (messages.length > 0) await ackAll(messages);
+    }
+    for (const message of messages) this.#acknowledged(message);
   }
 
   async deadLetter(message: ReceivedMessage, reason: unknown): Promise<void> {
-    this.checkRunning();
-    if (message.receiptHandle === undefined)
-      throw new GantryError('MESSAGE', `message ${message.msgId} has no receipt handle: it was not popped`);
-    await new SendBack(this.client, this.group, 0).giveUp(message, describeError(reason));
+    await this.#settle(message, () => {
+      if (message.receiptHandle === undefined)
+        throw new GantryError('MESSAGE', `message ${message.msgId} has no receipt handle: it was not popped`);
+      return new SendBack(this.client, this.group, 0).giveUp(message, describeError(reason));
+    });
     await this.ack(message);
   }
 
-  async changeInvisibleDuration(message: ReceivedMessage, invisibleDurationMs: number): Promise<void> {
-    this.checkRunning();
-    await this.#kernel.changeInvisibleTime(message, invisibleDurationMs);
+  changeInvisibleDuration(message: ReceivedMessage, invisibleDurationMs: number): Promise<void> {
+    return this.#settle(message, (own) => this.#kernel.changeInvisibleTime(own, invisibleDurationMs));
   }
 
   async rebalance(): Promise<boolean> {
     return true;
   }
 
-  async persistOffsets(): Promise<void> {}
+  protected override async onClose(): Promise<void> {
+    await Promise.all(Array.from(this.#loops, (loop) => loop.close(this.#closeTimeoutMs)));
+    // Leaving the group ends the long polls.
+    await this.leave();
+    await nextTurn(this.#clock);
+    await this.#returns.ended();
+  }
 
-  async resetOffsets(): Promise<void> {}
+  #loopAt(message: ReceivedMessage): MessageLoop | undefined {
+    for (const loop of this.#loops) if (loop.isAt(message)) return loop;
+    return undefined;
+  }
 
-  offsets(): [] {
-    return [];
+  /** The body of a loop may settle its message even after the close, in which case the client connects once more. */
+  async #settle(message: ReceivedMessage, request: (message: ReceivedMessage) => Promise<void>): Promise<void> {
+    const loop = this.#loopAt(message);
+    if (loop === undefined || this.isRunning()) this.checkRunning();
+    if (loop === undefined) return request(message);
+    this.client.acquire();
+    try {
+      await loop.settle(request);
+    } finally {
+      await this.client.release();
+    }
   }
 
   protected runningState(): RunningState {
@@ -211,20 +228,8 @@ export class SimpleMember extends Member {
    * Takes messages that the program never got, and makes them visible again. If that fails, they come back after their
    * invisible time.
    */
-  async #giveBack(messages: readonly ReceivedMessage[]): Promise<void> {
-    if (this.isRunning()) await Promise.allSettled(messages.map((message) => this.#kernel.giveBack(message)));
-  }
-
-  /**
-   * Renews the invisible time of the messages. Returns the messages that come before the first failed renewal. The
-   * broker delivers the others again when their invisible time ends.
-   */
-  async #renewed(messages: ReceivedMessage[], invisibleMs: number): Promise<ReceivedMessage[]> {
-    const results = await Promise.allSettled(
-      messages.map((message) => this.#kernel.changeInvisibleTime(message, invisibleMs)),
-    );
-    const failed = results.findIndex(({ status }) => status === 'rejected');
-    return failed < 0 ? messages : messages.slice(0, failed);
+  #giveBack(messages: readonly ReceivedMessage[]): void {
+    for (const message of messages) this.#returns.add(this.#kernel.giveBack(message).catch(() => {}));
   }
 
   #noRoute(): GantryError {
@@ -237,41 +242,36 @@ export class SimpleMember extends Member {
     let refused = 0;
     for (const topic of this.subscriptions.topics()) {
       const { routes } = this.client;
-      let queues = routes.subscribeQueues(topic);
-      if (queues.length === 0 && refresh) {
-        await routes.refreshIfOlder(topic, RETRY_MS);
-        if (!this.isRunning()) return [];
-        queues = routes.subscribeQueues(topic);
-      }
-      if (queues.some((queue) => isLogicBroker(queue.brokerName))) {
-        const text = `${topic} is a static topic, which cannot be popped: read it with a PushConsumer or PullConsumer`;
-        if (++refused === this.subscriptions.topics().length) throw new GantryError('CONFIG_VALUE', text);
-        this.client.warn(text);
-        continue;
-      }
-      const names = new Set(queues.map((queue) => queue.brokerName));
-      for (const brokerName of names) targets.push({ topic, brokerName, queueId: ANY_QUEUE });
+      if (refresh && routes.subscribeQueues(topic).length === 0) await routes.refreshIfOlder(topic, RETRY_MS);
+      if (!this.isRunning()) return [];
+      const found = this.popTargets(topic);
+      if (typeof found !== 'string') targets.push(...found);
+      else if (++refused === this.subscriptions.topics().length) throw new GantryError('CONFIG_VALUE', found);
+      else this.client.warn(found);
     }
     return targets;
   }
 
-  async #pop(queue: MessageQueue, maxMessages: number, invisibleMs: number, pollMs: number): Promise<PopResult> {
+  async #pop(request: Omit<PopRequest, 'subscription' | 'initMode' | 'inOrder'>): Promise<PopResult> {
     const nothing: PopResult = { status: 'NOTHING', messages: [], unwanted: [] };
-    const subscription = this.subscriptions.get(queue.topic);
+    const subscription = this.subscriptions.get(request.queue.topic);
     if (subscription === undefined) return nothing;
     let result: PopResult;
     try {
       const popped = this.#kernel.pop({
-        queue,
+        ...request,
         subscription,
-        maxMessages,
-        invisibleMs,
-        pollMs,
         initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
         inOrder: this.#fifo,
       });
       const answer = await this.waiter.orWoken(popped);
-      if (answer === undefined) return nothing;
+      if (answer === undefined) {
+        popped.then(
+          (late) => this.#giveBack(late.messages),
+          () => {},
+        );
+        return nothing;
+      }
       result = answer;
     } catch (error) {
       if (!this.isRunning()) return nothing;
@@ -286,9 +286,10 @@ export class SimpleMember extends Member {
     return result;
   }
 
-  #count({ topic }: ReceivedMessage, ok: number): void {
-    const counts = this.#consumed.get(topic);
-    if (counts === undefined) this.#consumed.set(topic, { ok, failed: 0 });
-    else counts.ok += ok;
+  #acknowledged(message: ReceivedMessage): void {
+    for (const loop of this.#loops) loop.acknowledged(message);
+    const counts = this.#consumed.get(message.topic);
+    if (counts === undefined) this.#consumed.set(message.topic, { ok: 1, failed: 0 });
+    else counts.ok++;
   }
 }

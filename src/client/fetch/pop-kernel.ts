@@ -29,7 +29,7 @@ import {
   ResponseCode,
 } from '../../remoting/index.ts';
 import { BrokerError, expectSuccess } from '../connection/client-errors.ts';
-import type { Answered, ClientInstance } from '../connection/client-instance.ts';
+import type { ClientInstance } from '../connection/client-instance.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
 import { type SubscriptionData, wantsTag } from '../message/subscription.ts';
@@ -59,11 +59,15 @@ export const AT_ONCE_PAUSE_MS = 50;
 
 export type PopStatus = 'FOUND' | 'NOTHING' | 'POLLING_FULL';
 
+export type PopOrder = 'key' | 'queue';
+
 export interface PopResult {
   status: PopStatus;
   messages: ReceivedMessage[];
   /** Messages whose tag is not wanted, but has the same hash as a wanted tag. The caller must acknowledge them. */
   unwanted: ReceivedMessage[];
+  /** The order that a Gantry broker keeps, if the request has named one. */
+  order?: PopOrder | undefined;
 }
 
 export interface PopRequest {
@@ -79,6 +83,10 @@ export interface PopRequest {
   initMode: 0 | 1;
   /** If true, nothing is popped from a queue that still has invisible messages. */
   inOrder: boolean;
+  /** Asks a Gantry broker for one message of each key or queue at a time. */
+  order?: PopOrder | undefined;
+  /** Tells a Gantry broker that the messages are renewed for as long as they are worked on. */
+  isLeased?: boolean;
 }
 
 const STATUS: ReadonlyMap<number, PopStatus> = new Map([
@@ -118,15 +126,21 @@ export class PopKernel {
    * @throws BrokerError when the broker refuses (208: it has no such message), GantryError MESSAGE (it was not popped),
    * NO_ROUTE, REMOTING_...
    */
-  async ack(message: ReceivedMessage): Promise<void> {
+  async ack(message: ReceivedMessage, timeoutMs?: number): Promise<void> {
     const handle = handleOf(message);
     const header = this.#header(message, handle);
-    const { address, response } = await this.#invoke(message, handle, RequestCode.ACK_MESSAGE, header);
+    const { address, response } = await this.#client.invokeMaster(
+      queueOf(message, handle),
+      RequestCode.ACK_MESSAGE,
+      header,
+      null,
+      timeoutMs,
+    );
     expectSuccess(`the acknowledgement of ${message.msgId}`, address, response);
   }
 
   /** Sends one request to each broker. @throws as `ack`; some messages may be acknowledged then. */
-  async ackAll(messages: Iterable<ReceivedMessage>): Promise<void> {
+  async ackAll(messages: Iterable<ReceivedMessage>, timeoutMs?: number): Promise<void> {
     const brokers = new Map<string, { first: ReceivedMessage; handle: Handle; acks: BatchAcks; count: number }>();
     const alone: ReceivedMessage[] = [];
     for (const message of messages) {
@@ -145,32 +159,47 @@ export class PopKernel {
       broker.count++;
     }
     await Promise.all([
-      ...alone.map((message) => this.ack(message)),
+      ...alone.map((message) => this.ack(message, timeoutMs)),
       ...Array.from(brokers, async ([brokerName, { first, handle, acks, count }]) => {
-        if (count === 1) return this.ack(first);
+        if (count === 1) return this.ack(first, timeoutMs);
         const body = Buffer.from(encodeBatchAcks({ brokerName, acks: acks.list() }));
-        const { address, response } = await this.#invoke(first, handle, RequestCode.BATCH_ACK_MESSAGE, null, body);
+        const { address, response } = await this.#client.invokeMaster(
+          queueOf(first, handle),
+          RequestCode.BATCH_ACK_MESSAGE,
+          null,
+          body,
+          timeoutMs,
+        );
         expectSuccess(`the acknowledgement of ${count} messages`, address, response);
       }),
     ]);
   }
 
   /** Sets how long a message stays invisible from now on. It gets a new handle. @throws as `ack` */
-  async changeInvisibleTime(message: ReceivedMessage, invisibleMs: number, suspend = false): Promise<void> {
-    const handle = handleOf(message);
-    const { address, response } = await this.#invoke(message, handle, RequestCode.CHANGE_MESSAGE_INVISIBLETIME, {
-      ...this.#header(message, handle),
-      invisibleTime: invisibleMs,
-      suspend,
-    });
-    const { ext } = expectSuccess(`the change of the invisible time of ${message.msgId}`, address, response);
-    // The answer lacks these fields if an ordered message was acknowledged already.
-    if (ext['popTime'] === undefined) return;
-    const popTime = Number(ext['popTime']);
-    const invisibleTimeMs = Number(ext['invisibleTime'] ?? invisibleMs);
-    const reviveQueueId = Number(ext['reviveQid'] ?? handle.reviveQueueId);
-    const renewed = { ...handle, startOffset: handle.queueOffset, popTime, invisibleTimeMs, reviveQueueId };
-    message.renew(receiptHandleText(renewed), popTime + invisibleTimeMs);
+  async changeInvisibleTime(message: ReceivedMessage, invisibleMs: number): Promise<void> {
+    await this.#change(message, invisibleMs, {});
+  }
+
+  /** Extends a lease. Returns whether it was lost before, or undefined if the broker does not say. @throws as `ack` */
+  async renew(message: ReceivedMessage, invisibleMs: number, timeoutMs: number): Promise<boolean | undefined> {
+    const fields = { gantryLease: true, gantryFailed: false };
+    const isLost = (await this.#change(message, invisibleMs, fields, timeoutMs))['gantryLeaseLost'];
+    return isLost === undefined ? undefined : isLost === 'true';
+  }
+
+  /** Reports a failed attempt. @throws as `ack` */
+  async retryLater(
+    message: ReceivedMessage,
+    delayMs: number,
+    lastError: string | undefined,
+    timeoutMs: number,
+  ): Promise<void> {
+    await this.#change(
+      message,
+      delayMs,
+      { gantryLease: true, gantryFailed: true, gantryLastError: lastError },
+      timeoutMs,
+    );
   }
 
   /**
@@ -178,8 +207,35 @@ export class PopKernel {
    * as a try.
    * @throws as `ack`
    */
-  giveBack(message: ReceivedMessage): Promise<void> {
-    return this.changeInvisibleTime(message, 1, true);
+  async giveBack(message: ReceivedMessage, timeoutMs?: number): Promise<void> {
+    await this.#change(message, 1, { gantryLease: true, suspend: true }, timeoutMs);
+  }
+
+  async #change(
+    message: ReceivedMessage,
+    invisibleMs: number,
+    fields: ExtFields,
+    timeoutMs?: number,
+  ): Promise<RemotingResponse['ext']> {
+    const handle = handleOf(message);
+    const header = { ...this.#header(message, handle), invisibleTime: invisibleMs, suspend: false, ...fields };
+    const code = RequestCode.CHANGE_MESSAGE_INVISIBLETIME;
+    const { address, response } = await this.#client.invokeMaster(
+      queueOf(message, handle),
+      code,
+      header,
+      null,
+      timeoutMs,
+    );
+    const { ext } = expectSuccess(`the change of the invisible time of ${message.msgId}`, address, response);
+    const popTime = Number(ext['popTime'] ?? 0);
+    // The answer has no pop time if an ordered message was acknowledged already.
+    if (popTime === 0) return ext;
+    const invisibleTimeMs = Number(ext['invisibleTime'] ?? invisibleMs);
+    const reviveQueueId = Number(ext['reviveQid'] ?? handle.reviveQueueId);
+    const renewed = { ...handle, startOffset: handle.queueOffset, popTime, invisibleTimeMs, reviveQueueId };
+    message.renew(receiptHandleText(renewed), popTime + invisibleTimeMs);
+    return ext;
   }
 
   #ask(address: string, request: PopRequest, bornTime: number): Promise<RemotingResponse> {
@@ -197,18 +253,10 @@ export class PopKernel {
       exp: subscription.subString,
       order: request.inOrder,
       bname: queue.brokerName,
+      gantryOrder: request.order,
+      gantryLease: request.isLeased || undefined,
     };
     return this.#client.invokeBroker(address, RequestCode.POP_MESSAGE, header, null, request.pollMs + ANSWER_MS);
-  }
-
-  #invoke(
-    { topic }: ReceivedMessage,
-    { brokerName, queueId }: Handle,
-    code: number,
-    ext: ExtFields | null,
-    body: Uint8Array | null = null,
-  ): Promise<Answered> {
-    return this.#client.invokeMaster({ topic, brokerName, queueId }, code, ext, body);
   }
 
   #header({ topic, receiptHandle }: ReceivedMessage, handle: Handle): Record<string, string | number> {
@@ -223,7 +271,8 @@ export class PopKernel {
   }
 
   #read(response: RemotingResponse, request: PopRequest): PopResult {
-    const result: PopResult = { status: 'FOUND', messages: [], unwanted: [] };
+    const order = response.ext['gantryOrder'] as PopOrder | undefined;
+    const result: PopResult = { status: 'FOUND', messages: [], unwanted: [], order };
     const reader = new PopAnswer(response, request);
     let bytes = 0;
     for (const record of decodeMessages(response.body)) {
@@ -338,6 +387,10 @@ class BatchAcks {
   }
 }
 
-function popText(queue: MessageQueue): string {
+function queueOf({ topic }: ReceivedMessage, { brokerName, queueId }: Handle): MessageQueue {
+  return { topic, brokerName, queueId };
+}
+
+export function popText(queue: MessageQueue): string {
   return queue.queueId === ANY_QUEUE ? `${queue.topic} on ${queue.brokerName}` : queueText(queue);
 }

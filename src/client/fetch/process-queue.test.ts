@@ -66,16 +66,6 @@ test('count and bytes follow what is in hand', () => {
   assert.deepEqual([taken.count, taken.bytes, taken.firstOffset, taken.span], [0, 0, -1, 0]);
 });
 
-test('expired: only the lowest messages that a listener has had for too long, up to the first that is not', () => {
-  const { taken, messages } = filled(0, 1, 2);
-  taken.started(messages[0]!, 100);
-  taken.started(messages[2]!, 100);
-  assert.deepEqual(taken.expired(101, 16), [messages[0]]);
-  assert.deepEqual(taken.expired(100, 16), []);
-  taken.started(messages[1]!, 50);
-  assert.deepEqual(taken.expired(101, 2), [messages[0], messages[1]]);
-});
-
 test('in any order of consumption the answer never passes a message in hand', () => {
   fc.assert(
     fc.property(

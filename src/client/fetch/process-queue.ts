@@ -8,12 +8,6 @@ import { assert, type Clock, type FailStop } from '../../common/index.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 
-interface Held {
-  message: ReceivedMessage;
-  /** The wall-clock time at which the listener got the message, or 0 until then. */
-  startedAt: number;
-}
-
 export class ProcessQueue {
   readonly queue: MessageQueue;
   /** The next offset to pull. */
@@ -34,12 +28,12 @@ export class ProcessQueue {
   tryUnlockTimes = 0;
   /** For ordered consumers, this is true while the queue is waiting for its turn or taking it. */
   scheduled = false;
-  /** For ordered consumers, this is true while the listener runs. */
-  busy = false;
-  /** Called when `busy` ends. */
+  /** The listener calls whose results are not committed yet. */
+  readonly calls: Set<{ abort(reason: string): unknown }> = new Set();
+  /** For ordered consumers, this is called when `busy` ends. */
   whenIdle: (() => void) | undefined;
   // Messages are put in the order of their offsets, so the first key is the lowest offset.
-  readonly #held = new Map<number, Held>();
+  readonly #held = new Map<number, ReceivedMessage>();
   #bytes = 0;
   #lastOffset = -1;
   /** All messages below this offset have left the queue. It only grows. */
@@ -52,6 +46,10 @@ export class ProcessQueue {
     this.nextOffset = nextOffset;
     this.lastPullAt = clock.monotonic();
     this.lastConsumeAt = clock.now();
+  }
+
+  get busy(): boolean {
+    return this.calls.size > 0;
   }
 
   /** The number of messages. */
@@ -86,7 +84,7 @@ export class ProcessQueue {
     for (const message of messages) {
       const offset = message.queueOffset;
       if (offset <= this.#lastOffset) continue;
-      this.#held.set(offset, { message, startedAt: 0 });
+      this.#held.set(offset, message);
       this.#bytes += message.storedBody.length;
       this.#lastOffset = offset;
       fresh.push(message);
@@ -100,19 +98,18 @@ export class ProcessQueue {
     const messages: ReceivedMessage[] = [];
     for (const held of this.#held.values()) {
       if (messages.length >= limit) break;
-      messages.push(held.message);
+      messages.push(held);
     }
     return messages;
   }
 
   has(message: ReceivedMessage): boolean {
-    return this.#held.get(message.queueOffset)?.message === message;
+    return this.#held.get(message.queueOffset) === message;
   }
 
-  started(message: ReceivedMessage, now: number): void {
-    const held = this.#held.get(message.queueOffset);
-    if (held !== undefined) held.startedAt = now;
-    this.lastConsumeAt = now;
+  /** Aborts the signals of the running calls, whose results no longer count. */
+  abortCalls(reason: string): void {
+    for (const call of this.calls) call.abort(reason);
   }
 
   /** Removes messages. Returns the offset to save, or -1 if the queue was already empty. */
@@ -125,19 +122,6 @@ export class ProcessQueue {
     this.#checkOrder();
     // Messages after the last one may have been pulled and filtered out. They are done too.
     return this.#held.size === 0 ? Math.max(this.#lastOffset + 1, this.nextOffset) : this.firstOffset;
-  }
-
-  /**
-   * Returns the messages whose listener calls began before `deadline`: at most `limit`, from the lowest offset on. It
-   * stops at the first message whose call began later or has not begun.
-   */
-  expired(deadline: number, limit: number): ReceivedMessage[] {
-    const messages: ReceivedMessage[] = [];
-    for (const held of this.#held.values()) {
-      if (held.startedAt === 0 || held.startedAt >= deadline || messages.length === limit) break;
-      messages.push(held.message);
-    }
-    return messages;
   }
 
   /**

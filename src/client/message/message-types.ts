@@ -205,6 +205,11 @@ export class ReceivedMessage {
     return this.properties.get(PropertyName.LAST_ERROR);
   }
 
+  /** A program may keep a value of its own under this name. The broker does not learn of it. */
+  set lastError(value: unknown) {
+    Object.defineProperty(this, 'lastError', { value, writable: true, enumerable: true, configurable: true });
+  }
+
   /** A popped message is acknowledged with this handle (POP_CK). It changes whenever the invisible time is changed. */
   get receiptHandle(): string | undefined {
     return this.#receiptHandle;
@@ -247,7 +252,7 @@ export class ReceivedMessage {
 
   /**
    * Parses the body as JSON, and returns what the schema makes of it.
-   * @throws InvalidBodyError, also for a body that is not JSON. A PushConsumer does not retry such a message.
+   * @throws InvalidBodyError, also for a body that is not JSON. A Worker or PushConsumer does not retry such a message.
    * @example const order = await message.parse(z.object({ id: z.number() }));
    */
   async parse<Output>(schema: StandardSchema<unknown, Output>): Promise<Output> {
@@ -277,7 +282,7 @@ export class ReceivedMessage {
 
   /**
    * Runs `work` in the OpenTelemetry context that the message was sent in, so that its spans and sends continue that
-   * trace. A PushConsumer does this by itself.
+   * trace. A Worker or PushConsumer does this by itself.
    */
   runInTrace<T>(work: () => T): T {
     return runInTraceContext(this.properties, checkArgument('work', work, is.function));

@@ -7,6 +7,7 @@ import { PropertyName } from '../../message/index.ts';
 import { keysText } from './message-encoder.ts';
 import type { Message, ReceivedMessage, SendResult } from './message-types.ts';
 import { activeContext, type Registry, registry, runIn, spanIn, withSpan } from './open-telemetry.ts';
+import type { MessageQueue } from './queues.ts';
 import { contextIn, propertiesOf } from './trace-context.ts';
 
 /** The values of OpenTelemetry's SpanKind and SpanStatusCode. */
@@ -38,6 +39,7 @@ interface Beginning {
   /** Only the span gets these attributes, since they would make too many series of metrics. */
   readonly details: Attributes;
   readonly links?: Link[];
+  readonly queue?: MessageQueue | undefined;
   /** The operation has begun this many ms ago. */
   readonly elapsedMs?: number;
 }
@@ -53,6 +55,8 @@ interface Operation {
 export interface TelemetryOwner {
   readonly clock: Clock;
   readonly clientId: string;
+  readonly isRunning: boolean;
+  readonly routes: { readAddress(queue: MessageQueue, brokerId: number): string | undefined };
 }
 
 export class Telemetry {
@@ -76,7 +80,7 @@ export class Telemetry {
     const otel = this.#registry();
     if (otel === undefined) return send();
     const parent = activeContext(otel);
-    const details = messages.length === 1 ? sendDetails(messages[0]!, isTransaction) : {};
+    const details = messages.length === 1 ? sendDetails(messages[0]!, isTransaction, this.#owner.clock.now()) : {};
     const operation = this.#begin(otel, {
       type: 'send',
       topic: messages[0]?.topic,
@@ -94,6 +98,7 @@ export class Telemetry {
     return finish(operation, send(), (result) => {
       if (result === undefined) return undefined;
       operation.span?.setAttribute('messaging.destination.partition.id', String(result.queue.queueId));
+      operation.span?.setAttributes(this.#serverOf(result.queue));
       if (messages.length === 1) operation.span?.setAttribute('messaging.message.id', result.msgId);
       return result.status === 'SEND_OK' ? undefined : result.status;
     });
@@ -144,12 +149,21 @@ export class Telemetry {
     return finish(operation, ack(), () => undefined);
   }
 
+  #serverOf(queue: MessageQueue | undefined): Attributes {
+    const address = queue && this.#owner.isRunning ? this.#owner.routes.readAddress(queue, 0) : undefined;
+    const [, host, port] = /^\[?(.+?)\]?:(\d+)$/.exec(address ?? '') ?? [];
+    return host === undefined ? {} : { 'server.address': host, 'server.port': Number(port) };
+  }
+
   #registry(): Registry | undefined {
     const otel = this.#isEnabled ? registry() : undefined;
     return otel?.trace === undefined && otel?.metrics === undefined ? undefined : otel;
   }
 
-  #begin(otel: Registry, { type, topic, count, parent, details, links = [], elapsedMs = 0 }: Beginning): Operation {
+  #begin(
+    otel: Registry,
+    { type, topic, count, parent, details, queue, links = [], elapsedMs = 0 }: Beginning,
+  ): Operation {
     const { clock, clientId } = this.#owner;
     const name = type === 'settle' ? 'ack' : type;
     const shared = defined({
@@ -162,6 +176,9 @@ export class Telemetry {
     const attributes = defined({
       ...shared,
       ...details,
+      ...this.#serverOf(queue),
+      // RocketMQ's clients write a namespace before a resource's name. The conventions want the attribute even without one.
+      'messaging.rocketmq.namespace': /^(?:%RETRY%|%DLQ%)?([^%]+)%/.exec(topic ?? '')?.[1] ?? '',
       'messaging.client.id': clientId,
       'messaging.batch.message_count': count > 1 ? count : undefined,
     });
@@ -229,9 +246,11 @@ function errorType(error: unknown): string {
   return typeof type === 'string' ? type : '_OTHER';
 }
 
-function sendDetails(message: Message, isTransaction: boolean): Attributes {
+function sendDetails(message: Message, isTransaction: boolean, now: number): Attributes {
   const { body, tags, keys, shardingKey, delayLevel, deliverAt, delayMs, delaySeconds } = message;
-  const isDelayed = Boolean(delayLevel) || (deliverAt ?? delayMs ?? delaySeconds) !== undefined;
+  const afterMs = delaySeconds === undefined ? delayMs : delaySeconds * 1000;
+  const dueAt = afterMs === undefined ? deliverAt : now + afterMs;
+  const isDelayed = Boolean(delayLevel) || dueAt !== undefined;
   const type = isTransaction ? 'transaction' : isDelayed ? 'delay' : shardingKey === undefined ? 'normal' : 'fifo';
   return {
     'messaging.message.body.size': Buffer.byteLength(body),
@@ -240,7 +259,7 @@ function sendDetails(message: Message, isTransaction: boolean): Attributes {
     'messaging.rocketmq.message.keys': keys && keysText(keys).split(' '),
     'messaging.rocketmq.message.group': shardingKey,
     'messaging.rocketmq.message.delay_time_level': delayLevel,
-    'messaging.rocketmq.message.delivery_timestamp': deliverAt,
+    'messaging.rocketmq.message.delivery_timestamp': dueAt,
   };
 }
 
@@ -248,7 +267,7 @@ function sendDetails(message: Message, isTransaction: boolean): Attributes {
 function describe(
   otel: Registry,
   messages: readonly ReceivedMessage[],
-): Pick<Beginning, 'topic' | 'count' | 'details' | 'links'> {
+): Pick<Beginning, 'topic' | 'count' | 'details' | 'links' | 'queue'> {
   const [first] = messages;
   const whole = messages.filter(({ properties }) => typeof properties?.get === 'function');
   const links = whole.flatMap(({ msgId, properties }) => {
@@ -264,7 +283,7 @@ function describe(
     'messaging.rocketmq.message.group': only.properties.get(PropertyName.SHARDING_KEY),
   };
   const topic = messages.every((one) => one.topic === first!.topic) ? first?.topic : undefined;
-  return { topic, count: messages.length, details: details ?? {}, links };
+  return { topic, count: messages.length, details: details ?? {}, links, queue: whole[0]?.queue };
 }
 
 function defined(attributes: Attributes): Attributes {

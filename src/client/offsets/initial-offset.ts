@@ -65,7 +65,7 @@ export async function initialOffset(
   from: ConsumeFromWhere,
   timestamp: number,
 ): Promise<number> {
-  const saved = await offsets.fetch(queue, from === 'CONSUME_FROM_LAST_OFFSET');
+  const saved = await offsets.fetch(queue, { wantsNewOnly: from === 'CONSUME_FROM_LAST_OFFSET' });
   if (saved !== undefined) return saved;
   switch (from) {
     case 'CONSUME_FROM_FIRST_OFFSET':

@@ -7,10 +7,11 @@ import { OffsetTable } from './offset-table.ts';
 /** An offset is that of the next message to consume. */
 export abstract class OffsetStore extends OffsetTable {
   /**
-   * Returns the saved offset, or undefined if there is none. Rejects when it cannot be read. With `wantsNewOnly`, a
+   * Returns the saved offset, or undefined if there is none. Rejects when it cannot be read, or when the queue that the
+   * member is `taking` is held by one that is closing. With `wantsNewOnly`, a
    * Gantry broker answers with the first message since the group began if it has no offset.
    */
-  abstract fetch(queue: MessageQueue, wantsNewOnly?: boolean): Promise<number | undefined>;
+  abstract fetch(queue: MessageQueue, taking?: { wantsNewOnly: boolean }): Promise<number | undefined>;
   /** Saves the offsets of these queues. With `confirm` it waits for the answers of the brokers. Failures are logged. */
   abstract persist(queues: Iterable<MessageQueue>, confirm: boolean): Promise<void>;
 }

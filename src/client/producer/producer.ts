@@ -36,7 +36,10 @@ import { type QueueSelector, SendKernel } from './send-kernel.ts';
 export interface ProducerOptions extends ClosableOptions, TraceOptions {
   /** The producer group. */
   group: string;
-  /** All tries of one send together may take this many ms. The default is 3000. */
+  /**
+   * All tries of one send together may take this many ms. If this is set, a send waits within that time for a broker that
+   * restarts. The default is 3000, and a send then fails at once if its brokers refuse connections.
+   */
   sendTimeoutMs?: number;
   /** A failed send is tried again this many times, on another broker if there is one. The default is 2. */
   retryTimesWhenSendFailed?: number;
@@ -179,7 +182,7 @@ export class Producer extends Closable<'transactionFailed'> {
     super(options, {}, ['transactionFailed']);
     this.group = options.group;
     this.trace = MessageTrace.of(this.client, this.group, 'PRODUCE', options);
-    this.#kernel = new SendKernel(this.client, options, this.trace);
+    this.#kernel = new SendKernel(this.client, options, this.trace, options.sendTimeoutMs !== undefined);
     this.#telemetry = new Telemetry(this.client, options);
     this.#timeoutMs = options.sendTimeoutMs ?? 3000;
     this.#topics = options.topics ?? [];

@@ -1,11 +1,13 @@
 // Chooses a queue for an encoded message, sends it, and tries another broker after a failure. RocketMQ calls this
 // DefaultMQProducerImpl.
 
-import { errorText, GantryError, pause } from '../../common/index.ts';
+import { errorText, GantryError, getOrCreate, pause } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
 import {
   cappedRoute,
   MASTER_ID,
+  parseClusterInfo,
+  parseJson,
   type RemotingResponse,
   RequestCode,
   ResponseCode,
@@ -17,6 +19,8 @@ import {
   isFromSlave,
   isLinkDown,
   isMasterAway,
+  isNetworkError,
+  isNobodyServing,
   isQueueGone,
   isResponse,
 } from '../connection/client-errors.ts';
@@ -53,8 +57,10 @@ const STATUS: ReadonlyMap<number, SendStatus> = new Map([
 /** An error lists at most this many earlier tries, each in at most this many characters. */
 const MAX_TRIES_LISTED = 3;
 const MAX_TRY_CHARACTERS = 300;
-/** While the network is down, a send tries to connect at most this often. */
+/** While the network or a broker is down, a send tries to connect at most this often. */
 const RECONNECT_MS = 250;
+/** Sends that have no route yet pause under this name. */
+const UNKNOWN_BROKER = '';
 
 /** Chooses one of the queues. The list is never empty. */
 export type QueueSelector = (queues: readonly MessageQueue[]) => MessageQueue;
@@ -72,8 +78,13 @@ export class SendKernel {
   readonly #createTopicKey: string;
   readonly #defaultQueueNums: number;
   readonly #turns = new Map<string, number>();
+  readonly #awaitsRestart: boolean;
+  /** All sends to an unreachable broker share one pause, so that a new send does not overtake those that wait. */
+  readonly #pauses = new Map<string, Promise<void>>();
 
-  constructor(client: ClientInstance, options: ProducerOptions, trace?: MessageTrace) {
+  /** With `awaitsRestart`, a send also waits within its time-out for servers that refuse connections. */
+  constructor(client: ClientInstance, options: ProducerOptions, trace?: MessageTrace, awaitsRestart = false) {
+    this.#awaitsRestart = awaitsRestart;
     this.#trace = trace;
     this.#client = client;
     this.#group = options.group;
@@ -101,7 +112,7 @@ export class SendKernel {
     const { clock } = client;
     const { topic } = message;
     const deadline = clock.monotonic() + timeoutMs;
-    let queues = await this.#queuesToTry(topic, selector !== undefined);
+    let queues = this.#knownQueues(topic, selector !== undefined) ?? (await this.#firstQueues(topic, deadline));
     let chosen = selector?.(queues);
     const tries = 1 + this.#retries;
     const failures: string[] = [];
@@ -111,8 +122,10 @@ export class SendKernel {
     let refusals = 0;
     let unreachable = 0;
     for (let i = 1; ; i++) {
-      throwIfAborted(signal);
       const queue = chosen ?? this.#nextQueue(topic, queues, lastBroker);
+      const paused = this.#pauses.get(queue.brokerName);
+      if (paused !== undefined && (chosen !== undefined || unreachable > 0)) await paused;
+      throwIfAborted(signal);
       const isLast = i >= tries || chosen !== undefined;
       lastBroker = queue.brokerName;
       const began = clock.monotonic();
@@ -137,10 +150,14 @@ export class SendKernel {
         }
         this.#faults?.failed(queue.brokerName, error instanceof BrokerError);
         const rest = deadline - clock.monotonic();
-        if (i < tries && rest > 2 * RECONNECT_MS && isLinkDown(error)) {
-          // Nothing was sent, so this is no try, and only the send's own time-out ends the wait for the network.
-          const hasFailedAtOnce = clock.monotonic() - began < RECONNECT_MS;
-          if (hasFailedAtOnce && ++unreachable > 1) await pause(clock, RECONNECT_MS);
+        const mayPass = this.#awaitsRestart
+          ? isLinkDown(error) || isNobodyServing(error)
+          : i < tries && isLinkDown(error);
+        if (mayPass && rest > 2 * RECONNECT_MS) {
+          // Nothing was sent, so this is no try, and only the send's own time-out ends the wait.
+          unreachable++;
+          if (clock.monotonic() - began < RECONNECT_MS) this.#pauseSendsTo(queue.brokerName);
+          if (chosen === undefined) queues = this.#knownQueues(topic, false) ?? queues;
           i--;
           continue;
         }
@@ -174,6 +191,34 @@ export class SendKernel {
     }
   }
 
+  #pauseSendsTo(brokerName: string): void {
+    void getOrCreate(this.#pauses, brokerName, async () => {
+      await pause(this.#client.clock, RECONNECT_MS);
+      this.#pauses.delete(brokerName);
+    });
+  }
+
+  /** A missing topic fails at once, unless the whole cluster is down or starting. */
+  async #firstQueues(topic: string, deadline: number): Promise<readonly MessageQueue[]> {
+    const { clock } = this.#client;
+    for (let isUp = false; ; ) {
+      await this.#pauses.get(UNKNOWN_BROKER);
+      try {
+        return await this.queues(topic);
+      } catch (error) {
+        const hasTime = this.#awaitsRestart && deadline - clock.monotonic() > 2 * RECONNECT_MS;
+        if (isUp || !hasTime || !isMasterAway(error)) throw error;
+        isUp = !isNetworkError(error) && !(await this.#lacksBrokers());
+        if (!isUp) this.#pauseSendsTo(UNKNOWN_BROKER);
+      }
+    }
+  }
+
+  async #lacksBrokers(): Promise<boolean> {
+    const { code, body } = await this.#client.nameServers.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, null, null);
+    return code === ResponseCode.SUCCESS && Object.keys(parseClusterInfo(parseJson(body)).brokers).length === 0;
+  }
+
   /**
    * Returns those of `queues` that are left after a broker has said that it has no queue `gone`. The name server may not
    * have heard of the change yet, so its answer alone is not enough.
@@ -190,7 +235,7 @@ export class SendKernel {
 
   /** @throws GantryError NO_ROUTE, REMOTING_CONNECT */
   async sendOneway(message: EncodedMessage, selector?: QueueSelector): Promise<void> {
-    const queues = await this.#queuesToTry(message.topic, selector !== undefined);
+    const queues = this.#knownQueues(message.topic, selector !== undefined) ?? (await this.queues(message.topic));
     const queue = selector === undefined ? this.#nextQueue(message.topic, queues, undefined) : selector(queues);
     const address = await this.#client.masterAddress(queue);
     const header = this.#header(queue, message);
@@ -230,12 +275,12 @@ export class SendKernel {
    * Returns the queues to choose from. While no broker of the topic has a master, these are its earlier queues, so that
    * a send waits for the election.
    */
-  #queuesToTry(topic: string, isKeyed: boolean): readonly MessageQueue[] | Promise<readonly MessageQueue[]> {
+  #knownQueues(topic: string, isKeyed: boolean): readonly MessageQueue[] | undefined {
     const { routes } = this.#client;
     const writable = routes.publishQueues(topic);
     if (!isKeyed && writable.length > 0) return writable;
     const kept = routes.keyedQueues(topic);
-    return kept.length > 0 ? kept : this.queues(topic);
+    return kept.length > 0 ? kept : undefined;
   }
 
   /**

@@ -1,14 +1,13 @@
 // Locks queues at their brokers for an ordered consumer. A lock expires after 60 s.
 // RocketMQ does this in RebalanceImpl.
 
+import { errorText, groupBy } from '../../common/index.ts';
 import { parseJson, RequestCode, toJsonBytes } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
+import type { ProcessQueue } from '../fetch/process-queue.ts';
 import { jsonField, queueIn } from '../message/queue-json.ts';
 import { type MessageQueue, plainQueue, queueKey } from '../message/queues.ts';
-
-/** As in RocketMQ, a request to lock or unlock may take this long. */
-const TIMEOUT_MS = 1000;
 
 export class QueueLocks {
   readonly #client: ClientInstance;
@@ -19,7 +18,21 @@ export class QueueLocks {
     this.#group = group;
   }
 
-  readonly brokerOf = (queue: MessageQueue): string | undefined => this.#client.routes.brokerOf(queue);
+  /** Groups queues by broker, since each request goes to one. */
+  byBroker(queues: Iterable<ProcessQueue>): ProcessQueue[][] {
+    return [...groupBy(queues, ({ queue }) => this.#client.routes.brokerOf(queue) ?? queue.brokerName).values()];
+  }
+
+  /**
+   * Gives up the locks of queues without a running listener call. Failures are logged; those locks expire at the
+   * broker.
+   */
+  async release(queues: readonly ProcessQueue[]): Promise<void> {
+    const held = queues.filter((taken) => taken.locked && !taken.busy);
+    for (const taken of held) taken.locked = false;
+    const warn = (error: unknown): void => this.#client.logger.warn(`${this.#group}: ${errorText(error)}`);
+    await Promise.all(this.byBroker(held).map((list) => this.unlock(list.map(({ queue }) => queue)).catch(warn)));
+  }
 
   /**
    * Locks queues of one broker. Returns the keys of those that are locked for us.
@@ -44,7 +57,7 @@ export class QueueLocks {
       mqSet: queues.map(plainQueue),
       onlyThisBroker: false,
     });
-    const response = await this.#client.invokeBroker(address, code, null, body, TIMEOUT_MS);
+    const response = await this.#client.invokeBroker(address, code, null, body);
     expectSuccess(`${what} ${queues.length} queues of ${this.#group}`, address, response);
     return response.body;
   }

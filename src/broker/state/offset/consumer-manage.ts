@@ -10,6 +10,7 @@ import type { BrokerContext } from '../../broker-context.ts';
 import type { ConsumerGroupInfo } from '../client/consumer-group-info.ts';
 import { BEGAN_MS_AGO } from './beginnings.ts';
 import type { Position } from './limit-checks.ts';
+import { QueueHolds } from './queue-holds.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -31,7 +32,10 @@ export function registerConsumerManage(registry: HeaderHandlerRegistry, context:
   const seldom = new SeldomWarning(context.clock, context.logger);
   registry.register(RequestCode.GET_CONSUMER_LIST_BY_GROUP, (request) => getConsumerList(context, request));
   registry.register(RequestCode.UPDATE_CONSUMER_OFFSET, (request) => updateConsumerOffset(context, seldom, request));
-  registry.register(RequestCode.QUERY_CONSUMER_OFFSET, (request) => queryConsumerOffset(context, request));
+  const holds = new QueueHolds(context.clock);
+  registry.register(RequestCode.QUERY_CONSUMER_OFFSET, (request) => {
+    if (!holds.answers(request)) queryConsumerOffset(context, request);
+  });
   registry.register(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, (request) => searchOffset(context, request));
   registry.register(RequestCode.GET_MAX_OFFSET, (request) => {
     const topic = request.header.required('topic');

@@ -1,0 +1,103 @@
+// Makes a Worker a member of its group, and tells its PopService which brokers have its topics.
+
+import { RETRY_MS } from '../../common/index.ts';
+import type { StoredMessage } from '../../message/index.ts';
+import type { ClientInstance } from '../connection/client-instance.ts';
+import type { Events } from '../connection/events.ts';
+import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
+import type { OwnProblem } from '../connection/readiness.ts';
+import { ConcurrentContext, type MessageListener } from './consume-service.ts';
+import type { RunningState } from './consumer-running-info.ts';
+import { HandlerHost, MINUTE_MS } from './handler-host.ts';
+import { PopMember } from './pop-member.ts';
+import { PopService } from './pop-service.ts';
+import type { WorkerOptions } from './worker.ts';
+
+export class WorkerMember extends PopMember {
+  protected readonly consumeType = 'CONSUME_PASSIVELY';
+  protected readonly from: ConsumeFromWhere;
+  readonly #options: WorkerOptions;
+  readonly #listener: MessageListener;
+  readonly #host: HandlerHost;
+  readonly #service: PopService;
+
+  constructor(client: ClientInstance, options: WorkerOptions, listener: MessageListener, events: Events) {
+    super(client, options.group);
+    this.from = options.consumeFromWhere ?? 'CONSUME_FROM_FIRST_OFFSET';
+    this.#options = options;
+    this.#listener = listener;
+    const oneByOne = { ...options, consumeMessageBatchMaxSize: 1, messageModel: this.messageModel } as const;
+    this.#host = new HandlerHost(client, oneByOne, events, { inOrder: options.order !== undefined });
+    this.#service = new PopService(client, {
+      ...options,
+      ...this.#host.shared,
+      listener,
+      order: options.order,
+      initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
+      consumeTimeoutMs: Math.ceil((options.consumeTimeoutMinutes ?? Number.POSITIVE_INFINITY) * MINUTE_MS),
+      waiter: this.waiter,
+      subscription: (topic) => this.subscriptions.get(topic),
+      giveUp: (message, lastError) => this.#host.sendBack.giveUp(message, lastError),
+    });
+  }
+
+  setPaused(isPaused: boolean): void {
+    this.#service.setPaused(isPaused);
+  }
+
+  async rebalance(): Promise<boolean> {
+    if (!this.isRunning()) return true;
+    const { routes } = this.client;
+    const missing = (): string[] => this.topics().filter((topic) => routes.subscribeQueues(topic).length === 0);
+    await Promise.all(missing().map((topic) => routes.refreshIfOlder(topic, RETRY_MS)));
+    if (!this.isRunning()) return true;
+    const { sources } = this.#service;
+    sources.retain(new Set(this.topics()));
+    for (const topic of this.topics()) {
+      const targets = this.popTargets(topic);
+      if (typeof targets === 'string') this.client.warn(targets);
+      else if (targets.length > 0) sources.assign(topic, targets);
+      else this.client.warn(`${this.group}: the topic ${topic} has no route yet`);
+    }
+    return missing().length === 0;
+  }
+
+  override consumeDirectly(stored: StoredMessage, brokerName: string): Promise<object> {
+    return this.#host.consumeDirectly(stored, brokerName, (messages, call) =>
+      this.#listener(messages, new ConcurrentContext(call)),
+    );
+  }
+
+  protected override onStart(): void {
+    this.#host.shared.stalls.start();
+  }
+
+  protected override async onClose(): Promise<void> {
+    await this.#host.finish(this.#service.stop(), this.#options.closeTimeoutMs ?? Number.POSITIVE_INFINITY);
+    await this.leave();
+    await this.#service.close();
+    await this.#host.shared.trace?.close();
+  }
+
+  protected override problems(): OwnProblem[] {
+    if (!this.isRunning()) return super.problems();
+    return [...this.topics().flatMap((topic) => this.#refusals(topic)), ...this.#host.problems()];
+  }
+
+  protected runningState(): RunningState {
+    return {
+      concurrency: this.#host.shared.concurrency,
+      orderly: this.#options.order !== undefined,
+      popQueues: this.#service.sources.list(),
+      consumed: this.#service.calls.counts,
+    };
+  }
+
+  #refusals(topic: string): OwnProblem[] {
+    const targets = this.popTargets(topic);
+    if (typeof targets === 'string') return [{ code: 'no-assignment', text: targets, isFatal: true }];
+    const sources = this.#service.sources.list().filter(({ queue }) => queue.topic === topic);
+    const texts = sources.flatMap(({ refusal }) => refusal ?? []);
+    return texts.map((text) => ({ code: 'no-broker', text, isFatal: texts.length === sources.length }));
+  }
+}

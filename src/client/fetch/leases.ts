@@ -1,0 +1,212 @@
+// Keeps popped messages invisible for as long as this client works on them, and then settles them. A lease is a
+// message's invisible time. It is short, so that the messages of a killed process return soon, and is renewed after a
+// third of it.
+//
+// A renewal replaces the receipt handle, so the requests about one message never overlap. Every request is repeated
+// while the lease may still hold, which carries a message through a restart or a failover of its broker.
+
+import { errorText, getOrCreate, type Timer, Waiter } from '../../common/index.ts';
+import { isNobodyServing, isTemporary } from '../connection/client-errors.ts';
+import type { ClientInstance } from '../connection/client-instance.ts';
+import { Underway } from '../connection/underway.ts';
+import type { ReceivedMessage } from '../message/message-types.ts';
+import { PopKernel } from './pop-kernel.ts';
+
+/** A popped message that has not reached a handler after this time is given back, for a member that has room. */
+export const START_WITHIN_MS = 2000;
+const REPEAT_MS = 250;
+const MIN_TIMEOUT_MS = 1000;
+/** A Gantry broker that begins to serve lets no lease expire for this long. */
+const BROKER_GRACE_MS = 5000;
+
+export interface Lease {
+  readonly message: ReceivedMessage;
+  /** These two are on the monotonic clock. */
+  renewAt: number;
+  expiresAt: number;
+  renewal: Promise<void> | undefined;
+  /** True once the broker may have given the message to another member. */
+  isLost: boolean;
+}
+
+export class Leases {
+  readonly #client: ClientInstance;
+  readonly #group: string;
+  readonly #durationMs: number;
+  readonly #lost: (lease: Lease, reason: string) => void;
+  readonly #kernel: PopKernel;
+  readonly #held = new Set<Lease>();
+  /** Acknowledgements leave together at the end of the loop turn, in one request to each broker. */
+  readonly #done = new Map<string, Lease[]>();
+  readonly #requests = new Underway();
+  readonly #pauses: Waiter;
+  #timer: Timer | undefined;
+  /** No request is repeated after this monotonic time. */
+  #repeatsUntil = Number.POSITIVE_INFINITY;
+
+  constructor(client: ClientInstance, group: string, durationMs: number, lost: (lease: Lease, reason: string) => void) {
+    this.#client = client;
+    this.#group = group;
+    this.#durationMs = durationMs;
+    this.#lost = lost;
+    this.#kernel = new PopKernel(client, group);
+    this.#pauses = new Waiter(client.clock);
+  }
+
+  /** Begins to renew messages that have just been popped. */
+  hold(messages: readonly ReceivedMessage[]): Lease[] {
+    const { clock } = this.#client;
+    const now = clock.monotonic();
+    const renewAt = now + this.#durationMs / 3;
+    const expiresAt = now + this.#durationMs;
+    const leases = messages.map((message) => ({ message, renewAt, expiresAt, renewal: undefined, isLost: false }));
+    for (const lease of leases) this.#held.add(lease);
+    this.#timer ??= clock.every(Math.min(REPEAT_MS, Math.ceil(this.#durationMs / 10)), () => this.#renewDue());
+    return leases;
+  }
+
+  /** Stops renewing. Resolves when the message's receipt handle is final. */
+  async release(lease: Lease): Promise<void> {
+    this.#held.delete(lease);
+    await lease.renewal;
+  }
+
+  ack(lease: Lease): void {
+    this.#held.delete(lease);
+    if (lease.renewal !== undefined) {
+      this.#requests.add(lease.renewal.then(() => this.ack(lease)));
+      return;
+    }
+    if (this.#done.size === 0) this.#client.clock.soon(() => this.#flush());
+    getOrCreate(this.#done, lease.message.queue.brokerName, newList).push(lease);
+  }
+
+  /** Reports a failed attempt. The broker delivers the message again after `delayMs`. */
+  retry(lease: Lease, delayMs: number, lastError: string | undefined): void {
+    this.#settle(lease, 'failed, and its retry could not be scheduled', (timeoutMs) =>
+      this.#kernel.retryLater(lease.message, delayMs, lastError, timeoutMs),
+    );
+  }
+
+  /** Returns a message to the group. That does not count as an attempt. */
+  giveBack(lease: Lease): void {
+    this.#settle(lease, 'could not be given back', (timeoutMs) => this.#kernel.giveBack(lease.message, timeoutMs));
+  }
+
+  /** Acknowledges a message after `storeCopy` has put it into the dead letter topic. */
+  deadLetter(lease: Lease, storeCopy: () => Promise<void>): void {
+    const stored = this.repeat(lease, storeCopy).then(() => this.ack(lease));
+    this.#track(
+      stored.finally(() => this.#held.delete(lease)),
+      `message ${lease.message.msgId} could not be put into the dead letter topic and comes again`,
+    );
+  }
+
+  /** Repeats a request until it succeeds, is refused for good, or the lease has expired. @throws its last error */
+  async repeat<T>(lease: Lease, request: (timeoutMs: number) => Promise<T>): Promise<T> {
+    const { clock, settings } = this.#client;
+    for (;;) {
+      // A slow answer is worth waiting for, but half of the time is kept for another attempt.
+      const leftMs = lease.expiresAt - clock.monotonic();
+      try {
+        return await request(leftMs <= 0 ? settings.requestTimeoutMs : Math.max(MIN_TIMEOUT_MS, Math.ceil(leftMs / 2)));
+      } catch (error) {
+        const now = clock.monotonic();
+        // A broker that is down gives the message to nobody else.
+        if (isNobodyServing(error)) lease.expiresAt = Math.max(lease.expiresAt, now + BROKER_GRACE_MS);
+        const wouldEndAt = now + REPEAT_MS + MIN_TIMEOUT_MS;
+        if (!isTemporary(error) || wouldEndAt >= Math.min(lease.expiresAt, this.#repeatsUntil)) throw error;
+        await this.#pauses.sleep(REPEAT_MS);
+      }
+    }
+  }
+
+  /** Resolves when all requests have ended. A broker that is down is awaited for the length of one lease. */
+  async settled(): Promise<void> {
+    this.#repeatsUntil = Math.min(this.#repeatsUntil, this.#client.clock.monotonic() + this.#durationMs);
+    for (this.#flush(); this.#requests.size > 0; this.#flush()) await this.#requests.ended();
+  }
+
+  /** Lets the remaining leases expire. From now on, a request is tried only once. */
+  stop(): void {
+    this.#repeatsUntil = Number.NEGATIVE_INFINITY;
+    this.#held.clear();
+    this.#pauses.wakeAll();
+    this.#stopTimer();
+  }
+
+  #stopTimer(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  #renewDue(): void {
+    if (this.#held.size === 0) this.#stopTimer();
+    const now = this.#client.clock.monotonic();
+    for (const lease of this.#held) if (lease.renewAt <= now) lease.renewal ??= this.#renew(lease);
+  }
+
+  /** The broker is asked even if the lease has expired by our clock, as it has after a blocked event loop. */
+  async #renew(lease: Lease): Promise<void> {
+    const { clock } = this.#client;
+    let sentAt = 0;
+    try {
+      const isLost = await this.repeat(lease, (timeoutMs) => {
+        sentAt = clock.monotonic();
+        return this.#kernel.renew(lease.message, this.#durationMs, timeoutMs);
+      });
+      if (isLost ?? sentAt > lease.expiresAt) this.#lose(lease, 'it had expired before it was renewed');
+      lease.renewAt = sentAt + this.#durationMs / 3;
+      lease.expiresAt = sentAt + this.#durationMs;
+    } catch (error) {
+      // A refusal may be lifted, and takes nothing from the time that was granted.
+      lease.renewAt = clock.monotonic() + MIN_TIMEOUT_MS;
+      if (lease.renewAt + REPEAT_MS >= lease.expiresAt) this.#lose(lease, errorText(error));
+    }
+    lease.renewal = undefined;
+  }
+
+  #lose(lease: Lease, why: string): void {
+    lease.isLost = true;
+    if (!this.#held.delete(lease)) return;
+    const reason = `the lease of message ${lease.message.msgId} was lost: ${why}`;
+    this.#client.logger.warn(`${this.#group}: ${reason}; the message comes again`);
+    this.#lost(lease, reason);
+  }
+
+  #settle(lease: Lease, failure: string, request: (timeoutMs: number) => Promise<void>): void {
+    this.#track(
+      this.release(lease).then(() => (lease.isLost ? undefined : this.repeat(lease, request))),
+      `message ${lease.message.msgId} ${failure}, so it comes again when its lease expires`,
+    );
+  }
+
+  #flush(): void {
+    const now = this.#client.clock.monotonic();
+    for (const leases of this.#done.values()) {
+      const messages = leases.map(({ message }) => message);
+      const late = leases.find(({ isLost, expiresAt }) => isLost || expiresAt < now);
+      if (late !== undefined) {
+        this.#client.logger.warn(
+          `${this.#group}: message ${late.message.msgId} was done after its lease of ${this.#durationMs} ms had ` +
+            'expired, and may come again; a lease cannot be renewed while the event loop is blocked',
+        );
+      }
+      this.#track(
+        this.repeat(leases.at(-1)!, (timeoutMs) => this.#kernel.ackAll(messages, timeoutMs)),
+        `${messages.length} messages could not be acknowledged and come again`,
+      );
+    }
+    this.#done.clear();
+  }
+
+  #track(request: Promise<void>, failure: string): void {
+    this.#requests.add(
+      request.catch((error) => this.#client.logger.warn(`${this.#group}: ${failure}: ${errorText(error)}`)),
+    );
+  }
+}
+
+function newList(): Lease[] {
+  return [];
+}

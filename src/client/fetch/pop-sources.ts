@@ -1,0 +1,212 @@
+// Pops from several queues or brokers, and takes only as many messages as their consumer has room for.
+//
+// A source whose last answer was full has a backlog. Such sources take turns, with pops that don't wait and that reserve
+// their room. Each of the other sources has one long poll, which reserves nothing, since it may stay empty. So more can
+// arrive than there is room for, and the consumer then gives the surplus back.
+
+import { errorText, RETRY_MS, type Waiter } from '../../common/index.ts';
+import { ResponseCode } from '../../remoting/index.ts';
+import { isResponse, isTemporary } from '../connection/client-errors.ts';
+import type { ClientInstance } from '../connection/client-instance.ts';
+import { type MessageQueue, queueKey } from '../message/queues.ts';
+import type { SubscriptionData } from '../message/subscription.ts';
+import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopOrder, type PopResult, popText } from './pop-kernel.ts';
+
+/** A broker may hold a pop for this long. RocketMQ calls this BROKER_SUSPEND_MAX_TIME_MILLIS. */
+const POLL_MS = 15_000;
+/** By default, a Java broker wakes no waiting pop when the retry of an ordered message is due. */
+const ORDERED_POLL_MS = 2000;
+const BROKER_FLOW_CONTROL_MS = 20;
+const MAX_POPS_PER_SOURCE = 4;
+/** The room that a pop has reserved is freed after this time, so that a silent broker does not hold up the others. */
+const RESERVATION_MS = 500;
+
+/** A queue, or all queues of a topic on one broker. RocketMQ calls this PopProcessQueue. */
+export interface PopSource {
+  readonly queue: MessageQueue;
+  dropped: boolean;
+  /** The number of messages that are not consumed yet. */
+  waiting: number;
+  /** The time of the last pop, on the monotonic clock. */
+  lastPopAt: number;
+  /** The pops under way, each with the pause that may follow it. */
+  pops: number;
+  hasBacklog: boolean;
+  /** The order that the broker has confirmed. It then hands out one message of a key or queue at a time. */
+  order: PopOrder | undefined;
+  /** Why the broker refuses pops, if waiting won't change that. */
+  refusal: string | undefined;
+}
+
+export interface PopSourcesOptions {
+  readonly group: string;
+  readonly initMode: 0 | 1;
+  readonly order: PopOrder | undefined;
+  readonly invisibleMs: number;
+  readonly maxPerPop: number;
+  /** A source is left out while more than this many of its messages are unconsumed. */
+  readonly maxWaiting: number;
+  readonly waiter: Waiter;
+  subscription(topic: string): SubscriptionData | undefined;
+  /** Returns how many more messages the consumer can start soon. */
+  room(): number;
+  /** A pop can't be cancelled, so this is also called for a dropped source, and when there is no room. */
+  popped(source: PopSource, result: PopResult): void;
+}
+
+export class PopSources {
+  readonly #client: ClientInstance;
+  readonly #options: PopSourcesOptions;
+  readonly #kernel: PopKernel;
+  #sources: PopSource[] = [];
+  #turn = 0;
+  #reserved = 0;
+  #isFillDue = false;
+
+  constructor(client: ClientInstance, options: PopSourcesOptions) {
+    this.#client = client;
+    this.#options = options;
+    this.#kernel = new PopKernel(client, options.group);
+  }
+
+  list(): readonly PopSource[] {
+    return this.#sources;
+  }
+
+  /** Sets the sources of a topic, replacing the earlier set. */
+  assign(topic: string, queues: readonly MessageQueue[]): void {
+    const missing = new Map(queues.map((queue) => [queueKey(queue), queue]));
+    this.#keep(({ queue }) => queue.topic !== topic || missing.delete(queueKey(queue)));
+    for (const queue of missing.values()) {
+      this.#client.logger.info(`${this.#options.group} pops from ${popText(queue)}`);
+      this.#sources.push({
+        queue,
+        dropped: false,
+        waiting: 0,
+        lastPopAt: this.#client.clock.monotonic(),
+        pops: 0,
+        hasBacklog: this.#sources.length + missing.size > 1,
+        order: undefined,
+        refusal: undefined,
+      });
+    }
+    this.#fill();
+  }
+
+  /** Stops popping from all other topics. */
+  retain(topics: ReadonlySet<string>): void {
+    this.#keep(({ queue }) => topics.has(queue.topic));
+  }
+
+  /** Pops for the room that there is at the end of this loop turn. */
+  fillSoon(): void {
+    if (this.#isFillDue) return;
+    this.#isFillDue = true;
+    this.#client.clock.soon(() => {
+      this.#isFillDue = false;
+      this.#fill();
+    });
+  }
+
+  #keep(isWanted: (source: PopSource) => boolean): void {
+    for (const source of this.#sources) source.dropped = !isWanted(source);
+    this.#sources = this.#sources.filter(({ dropped }) => !dropped);
+  }
+
+  #fill(): void {
+    const { room, maxWaiting } = this.#options;
+    const sources = this.#sources;
+    for (let skipped = 0; skipped < sources.length; ) {
+      const free = room() - this.#reserved;
+      if (free <= 0) return;
+      this.#turn = (this.#turn + 1) % sources.length;
+      const source = sources[this.#turn]!;
+      // Several pops at once must not carry a source far past its limit.
+      const expected = source.waiting + source.pops * this.#options.maxPerPop;
+      if (source.pops >= (source.hasBacklog ? MAX_POPS_PER_SOURCE : 1) || expected > maxWaiting) {
+        skipped++;
+        continue;
+      }
+      skipped = 0;
+      void this.#takeTurn(source, source.hasBacklog ? free : Math.ceil(free / sources.length));
+    }
+  }
+
+  async #takeTurn(source: PopSource, room: number): Promise<void> {
+    const { group, waiter } = this.#options;
+    const changes = this.#client.masterChanges;
+    source.pops++;
+    try {
+      const pauseMs = await this.#pop(source, room);
+      if (pauseMs > 0 && !source.dropped) await waiter.sleep(pauseMs);
+    } catch (error) {
+      source.hasBacklog = false;
+      source.order = undefined;
+      source.refusal = isTemporary(error) ? undefined : errorText(error);
+      if (source.dropped) return;
+      if (isResponse(error, ResponseCode.FLOW_CONTROL)) await waiter.sleep(BROKER_FLOW_CONTROL_MS);
+      else {
+        this.#client.warn(`${group}: ${errorText(error)}`);
+        await this.#client.pauseAfterFailure(changes, RETRY_MS);
+      }
+    }
+    source.pops--;
+    this.fillSoon();
+  }
+
+  /** Returns the pause before the source's next pop. */
+  async #pop(source: PopSource, room: number): Promise<number> {
+    const { initMode, order, invisibleMs, maxPerPop, popped } = this.#options;
+    const { clock } = this.#client;
+    const { queue, hasBacklog } = source;
+    const subscription = this.#options.subscription(queue.topic);
+    if (subscription === undefined) return RETRY_MS;
+    // A Java broker would hand out successors together with their predecessor, and count an attempt for each.
+    const isUnconfirmed = order !== undefined && source.order === undefined;
+    const maxMessages = isUnconfirmed ? 1 : Math.min(room, maxPerPop);
+    const pollMs = hasBacklog ? 0 : isUnconfirmed ? ORDERED_POLL_MS : POLL_MS;
+    const began = clock.monotonic();
+    source.lastPopAt = began;
+    const unreserve = hasBacklog ? this.#reserve(source, maxMessages) : undefined;
+    const inOrder = order !== undefined;
+    const request = { queue, subscription, maxMessages, invisibleMs, pollMs, initMode, inOrder, order, isLeased: true };
+    try {
+      const result = await this.#kernel.pop(request);
+      source.refusal = undefined;
+      source.hasBacklog = result.messages.length + result.unwanted.length >= maxMessages;
+      if (result.status === 'POLLING_FULL') return RETRY_MS;
+      if (result.status === 'NOTHING')
+        return pollMs > 0 && clock.monotonic() - began < AT_ONCE_MS ? AT_ONCE_PAUSE_MS : 0;
+      this.#noteOrder(source, result.order);
+      popped(source, result);
+      return 0;
+    } finally {
+      unreserve?.();
+    }
+  }
+
+  /** Returns a function that ends the reservation. */
+  #reserve(source: PopSource, count: number): () => void {
+    let held = count;
+    this.#reserved += held;
+    const unreserve = (): void => {
+      timer.cancel();
+      this.#reserved -= held;
+      held = 0;
+      this.fillSoon();
+    };
+    const timer = this.#client.clock.after(RESERVATION_MS, () => {
+      source.hasBacklog = false;
+      unreserve();
+    });
+    return unreserve;
+  }
+
+  #noteOrder(source: PopSource, confirmed: PopOrder | undefined): void {
+    const { group, order } = this.#options;
+    source.order = confirmed;
+    if (order !== 'key' || confirmed === 'key') return;
+    const text = `${group}: ${popText(source.queue)} is ordered by queue, so a slow key holds up the others in its queue`;
+    this.#client.repeated.once(text, text);
+  }
+}

@@ -1,0 +1,243 @@
+// A message belongs to its running handler: across deployments, pauses, restarts and time limits.
+
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { until } from '../common/until.test.support.ts';
+import {
+  Producer,
+  type ReceivedMessage,
+  RetryLaterError,
+  SimpleConsumer,
+  UnrecoverableError,
+  Worker,
+  type WorkerOptions,
+} from '../entry/client.ts';
+import type { StartBrokerOptions } from './index.ts';
+import { PATIENT, withClients } from './with-clients.test.support.ts';
+
+const POLL = { everyMs: 5 };
+
+/** A job whose text begins with "long" runs until `finish` is called. */
+async function jobs(t: TestContext, more?: StartBrokerOptions) {
+  let finish = (): void => {};
+  const finished = new Promise<void>((resolve) => (finish = resolve));
+  t.after(() => finish());
+  const clients = await withClients(t, more);
+  const begun: ReceivedMessage[] = [];
+  const handler = async (message: ReceivedMessage): Promise<void> => {
+    begun.push(message);
+    if (message.text().startsWith('long')) await finished;
+  };
+  return {
+    ...clients,
+    begun,
+    handler,
+    finish,
+    texts: () => begun.map((message) => message.text()),
+    count: (count: number) => until(() => begun.length >= count, POLL),
+    async add(...bodies: string[]) {
+      for (const body of bodies) await clients.broker.publish('T', { body, shardingKey: body.at(-1)! });
+    },
+    worker(own: Partial<WorkerOptions> = {}) {
+      const worker = new Worker({ ...clients.options, handler, ...own });
+      worker.subscribe('T');
+      return clients.started(worker);
+    },
+  };
+}
+
+test('a new group gets the jobs that wait, and a closing Worker leaves all but its running one to the next', async (t) => {
+  const w = await jobs(t);
+  await w.add('long', 'b', 'c');
+  const first = await w.worker({ concurrency: 1 });
+  await w.count(1);
+  const closing = first.close();
+  await w.worker();
+  await w.count(3);
+  w.finish();
+  await closing;
+  await w.broker.waitUntilConsumed('G', PATIENT);
+  assert.deepEqual(w.texts().sort(), ['b', 'c', 'long']);
+  assert.deepEqual(w.warnings(), []);
+});
+
+for (const order of [undefined, 'key', 'queue'] as const) {
+  test(`with the order ${order}, a job outlasts its lease and a restart of the broker`, async (t) => {
+    const w = await jobs(t);
+    await w.add('long');
+    await w.worker({ order, popInvisibleTime: 5000 });
+    await w.worker({ order });
+    await w.count(1);
+    const firstExpiry = w.begun[0]!.visibleAt!;
+    await w.broker.restart();
+    await until(() => w.begun[0]!.visibleAt! > firstExpiry + 1000, POLL);
+    await w.broker.advance(Math.max(0, firstExpiry + 100 - w.broker.now()));
+    w.finish();
+    await w.broker.waitUntilConsumed('G', PATIENT);
+    assert.deepEqual(w.texts(), ['long']);
+  });
+
+  test(`with the order ${order}, what reaches a paused Worker goes to another, and is no attempt`, async (t) => {
+    const w = await jobs(t);
+    const paused = await w.worker({ order, handler: () => assert.fail('a handler began during the pause') });
+    await paused.readiness(PATIENT);
+    paused.pause();
+    await w.add('a');
+    await w.worker({ order });
+    await w.count(1);
+    assert.equal(w.begun[0]!.reconsumeTimes, 0);
+  });
+
+  test(`with the order ${order}, attempts, delay and error outlast the Worker`, async (t) => {
+    const w = await jobs(t);
+    await w.add('a');
+    const failing = (error: Error) => async (message: ReceivedMessage) => {
+      await w.handler(message);
+      throw error;
+    };
+    const first = await w.worker({ order, handler: failing(new RetryLaterError(600_000, 'HTTP 429')) });
+    await w.count(1);
+    await first.close();
+    await w.worker({ order, handler: failing(new UnrecoverableError('blocked')) });
+    await w.broker.advance('9m');
+    assert.equal(w.begun.length, 1);
+    await w.broker.advance('2m');
+    await w.count(2);
+    assert.deepEqual([w.begun[1]!.reconsumeTimes, w.begun[1]!.lastError], [1, 'RetryLaterError: HTTP 429']);
+    const dead = await until(async () => (await w.broker.messages('%DLQ%G'))[0], POLL);
+    assert.equal(dead.lastError, 'UnrecoverableError: blocked');
+  });
+}
+
+test('a time limit aborts the signal and frees the slot, but no successor starts beside the handler', async (t) => {
+  const w = await jobs(t);
+  await w.add('long x', 'second x', 'other y');
+  const signals: AbortSignal[] = [];
+  await w.worker({
+    order: 'key',
+    concurrency: 1,
+    consumeTimeoutMinutes: 0.002,
+    maxReconsumeTimes: 0,
+    handler(message, { signal }) {
+      signals.push(signal);
+      return w.handler(message);
+    },
+  });
+  await w.count(2);
+  await w.add('later z');
+  await w.count(3);
+  assert.deepEqual(w.texts(), ['long x', 'other y', 'later z']);
+  assert.equal(signals[0]!.reason.name, 'TimeoutError');
+  w.finish();
+  await w.count(4);
+  assert.match((await w.broker.messages('%DLQ%G'))[0]!.lastError!, /did not return within 120 ms/);
+});
+
+test('a close that stops waiting aborts the signal, and the interrupted job is not a failed one', async (t) => {
+  const w = await jobs(t);
+  await w.add('a');
+  const first = await w.worker({
+    closeTimeoutMs: 0,
+    maxReconsumeTimes: 0,
+    async handler(message, { signal }) {
+      await w.handler(message);
+      await new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+    },
+  });
+  await w.count(1);
+  await first.close();
+  await w.worker();
+  await w.count(2);
+  assert.equal(w.begun[1]!.reconsumeTimes, 0);
+});
+
+test('a handler may await the close of its own Worker', async (t) => {
+  const w = await jobs(t);
+  const worker: Worker = await w.worker({
+    async handler(message) {
+      await worker.close();
+      await w.handler(message);
+    },
+  });
+  await w.add('a');
+  await w.broker.waitUntilConsumed('G', PATIENT);
+  assert.deepEqual(w.texts(), ['a']);
+});
+
+for (const kind of ['handler', 'orderlyHandler'] as const) {
+  test(`a pulling ${kind} hands over its idle queues while it closes, and keeps the busy one`, async (t) => {
+    const w = await jobs(t, { topics: { T: { readQueueNums: 2, writeQueueNums: 2 } } });
+    const first = await w.started(w.consumer({ [kind]: w.handler, closeTimeoutMs: 600_000 }));
+    await w.add('long 0');
+    await w.count(1);
+    const closing = first.close();
+    const second = await w.started(w.consumer({ [kind]: w.handler, instanceName: 'z' }));
+    await w.add('next 0', 'other 1');
+    await w.count(2);
+    await until(() => first.client.consumer('G') === undefined, POLL);
+    await second.client.rebalanceNow();
+    assert.deepEqual(w.texts(), ['long 0', 'other 1']);
+    w.finish();
+    await closing;
+    await w.count(3);
+    assert.deepEqual(w.texts(), ['long 0', 'other 1', 'next 0']);
+  });
+
+  test(`a paused ${kind} starts none of the messages that it has pulled`, async (t) => {
+    const w = await jobs(t);
+    await w.add('long', 'b');
+    const consumer = await w.started(w.consumer({ [kind]: w.handler, concurrency: 1 }));
+    await w.count(1);
+    consumer.pause();
+    w.finish();
+    await until(() => w.broker.committedOffset('G', 'T') >= 1, POLL);
+    assert.deepEqual(w.texts(), ['long']);
+    consumer.resume();
+    await w.count(2);
+  });
+}
+
+for (const closeTimeoutMs of [0, 60_000]) {
+  test(`a loop's body acknowledges beside a close that waits ${closeTimeoutMs} ms, and the rest is given back`, async (t) => {
+    const w = await jobs(t);
+    await w.add('long', 'b');
+    const consumer = new SimpleConsumer({
+      ...w.options,
+      closeTimeoutMs,
+      consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+    });
+    await consumer.subscribe('T');
+    await w.started(consumer);
+    const loop = (async () => {
+      for await (const message of consumer.messages({ maxMessages: 2, invisibleDurationMs: 600_000 })) {
+        await w.handler(message);
+        await consumer.ack(message);
+      }
+    })();
+    await w.count(1);
+    const closing = consumer.close();
+    await w.worker();
+    await w.count(2);
+    w.finish();
+    await Promise.all([loop, closing]);
+    await w.broker.waitUntilConsumed('G', PATIENT);
+    assert.deepEqual(w.texts(), ['long', 'b']);
+  });
+}
+
+test('sends with a sendTimeoutMs wait for a broker that is down, and keep their order', async (t) => {
+  const w = await jobs(t);
+  const patient = await w.started(new Producer({ ...w.options, sendTimeoutMs: 60_000 }));
+  const hasty = await w.started(new Producer(w.options));
+  const send = (producer: Producer, body: string) => producer.send({ topic: 'T', body, shardingKey: 'k' });
+  await Promise.all([patient.publishQueues('T'), hasty.publishQueues('T')]);
+  await w.broker.crash('kill');
+  const sends = [send(patient, '1'), send(patient, '2')];
+  await assert.rejects(send(hasty, 'never'));
+  await w.broker.restart();
+  await Promise.all([...sends, send(patient, '3')]);
+  assert.deepEqual(
+    (await w.broker.messages('T')).map((message) => message.text()),
+    ['1', '2', '3'],
+  );
+});
