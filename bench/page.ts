@@ -68,6 +68,7 @@ const LINES: ReadonlyArray<string | readonly [name: string, what: string, ...Sho
   ['kafka-1k', '1 × 64, 1 KiB', ...PEER],
   ['kafka-4k', '1 × 64, 4 KiB', ...PEER],
   ['kafka-batch', '1 × 5, batches of 110 × 128 B', ...PEER],
+  ['bullmq', 'jobs of 256 B: 64 adders; then 64 empty handlers', ['added/s', '/s'], ['handled/s', '/s']],
   'Small messages, 128 B',
   ['send', '8 × 64; with p99', RATE, CPU, P99],
   ['send-keys', 'the same with keys', RATE, CPU],

@@ -15,6 +15,7 @@ import { measureFailover } from './failover.ts';
 import { FEATURES, measureFeature } from './features.ts';
 import { measureFilter } from './filter-load.ts';
 import { measureGrpc } from './grpc.ts';
+import { measureJobs } from './jobs.ts';
 import { measureKeyLookups } from './key-lookups.ts';
 import { measureLight } from './light-queues.ts';
 import { measureEcho, measureLoop, measureWrite } from './limits.ts';
@@ -99,6 +100,7 @@ const TABLE: readonly Row[] = [
   ...['acl', 'tls', 'quota', 'bucket'].map((name) => ({ ...featureRow(name), tableRounds: 2 })),
   { name: 'start', tableRounds: 1, run: measureStarts },
   { name: 'nats', tableRounds: 2, run: (d) => measurePeer(NATS, d) },
+  { name: 'bullmq', tableRounds: 3, run: measureJobs },
   { name: 'grpc', setup: 'grpc', tableRounds: 1, run: (d) => measureGrpc(d.brokers, d.effort, d.say) },
   { name: 'failover', tableRounds: 1, run: (d) => measureFailover(d.systems, d.base, d.effort.rounds, d.say) },
   { name: 'kafka', tableRounds: 2, tableWarmSeconds: 30, run: (d) => measurePeer(KAFKA, d) },

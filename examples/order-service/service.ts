@@ -12,10 +12,10 @@ import { json } from 'node:stream/consumers';
 import {
   InvalidBodyError,
   type Logger,
-  PushConsumer,
   RetryLaterError,
   TransactionProducer,
   UnrecoverableError,
+  Worker,
 } from 'gantry/client';
 import { type Database, DuplicateOrder } from './database.ts';
 import { type Order, orders } from './orders.ts';
@@ -37,7 +37,7 @@ export interface ServiceOptions {
 export class OrderService {
   readonly #options: ServiceOptions;
   readonly #producer: TransactionProducer;
-  readonly #consumer: PushConsumer;
+  readonly #worker: Worker;
   readonly #server: Server;
 
   constructor(options: ServiceOptions) {
@@ -52,22 +52,20 @@ export class OrderService {
       sendTimeoutMs: 10_000,
       check: async ({ msgId }) => ((await database.settle(msgId)) ? 'COMMIT_MESSAGE' : 'ROLLBACK_MESSAGE'),
     });
-    this.#consumer = new PushConsumer({
+    this.#worker = new Worker({
       namesrvAddr,
       logger,
       group: GROUP,
-      consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
       concurrency: 8,
       maxReconsumeTimes: 12,
       retryDelayMs: ({ reconsumeTimes }) => Math.min(2000 * 2 ** reconsumeTimes, MAX_BACK_OFF_MS),
       stalledAfterMs: 30_000,
       handler: orders.handler((order) => this.#bill(order)),
     });
-    this.#consumer.subscribe(orders.name, 'placed');
-    this.#consumer.on('connected', ({ server, address }) => logger.info(`connected to the ${server} at ${address}`));
-    this.#consumer.on('rebalanced', ({ queues }) => logger.info(`billing reads ${queues.length} queues`));
-    this.#consumer.on('stalled', ({ message, forMs }) => logger.error(`${message.keys} has hung for ${forMs} ms`));
-    this.#consumer.on('handlerFailed', ({ message, outcome }) => {
+    this.#worker.subscribe(orders.name, 'placed');
+    this.#worker.on('connected', ({ server, address }) => logger.info(`connected to the ${server} at ${address}`));
+    this.#worker.on('stalled', ({ message, forMs }) => logger.error(`${message.keys} has hung for ${forMs} ms`));
+    this.#worker.on('handlerFailed', ({ message, outcome }) => {
       if (outcome === 'deadLetter') logger.error(`${message.keys} needs a person: gantry dead-letters read ${GROUP}`);
     });
     this.#server = createServer(async (request, response) => {
@@ -78,7 +76,7 @@ export class OrderService {
 
   /** Returns the port. The service starts without a broker too, and is not ready until there is one. */
   async start(port: number, host = '127.0.0.1'): Promise<number> {
-    await Promise.all([this.#producer.start(), this.#consumer.start()]);
+    await Promise.all([this.#producer.start(), this.#worker.start()]);
     await once(this.#server.listen(port, host), 'listening');
     return (this.#server.address() as AddressInfo).port;
   }
@@ -86,13 +84,13 @@ export class OrderService {
   /** Finishes the requests and handlers that are under way. */
   async close(): Promise<void> {
     await new Promise((resolve) => this.#server.close(resolve));
-    await this.#consumer.close();
+    await this.#worker.close();
     await this.#producer.close();
   }
 
   async #answer(request: IncomingMessage): Promise<[status: number, body: object]> {
     if (request.url === '/ready') {
-      const all = await Promise.all([this.#producer.readiness(), this.#consumer.readiness()]);
+      const all = await Promise.all([this.#producer.readiness(), this.#worker.readiness()]);
       return [all.every(({ ready }) => ready) ? 200 : 503, all.flatMap(({ problems }) => problems)];
     }
     if (request.url !== '/orders' || request.method !== 'POST') return [404, { error: 'no such route' }];

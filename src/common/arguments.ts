@@ -51,6 +51,8 @@ export function shown(value: unknown): string {
  */
 export function isRecord(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value) || ArrayBuffer.isView(value)) return false;
+  // Each of the checks below is a call into Node's native code.
+  if (value.constructor === Object) return true;
   return !(types.isMap(value) || types.isSet(value) || types.isPromise(value) || types.isAnyArrayBuffer(value));
 }
 
@@ -136,6 +138,19 @@ export interface FieldCheck {
   readonly hint?: (name: string) => string | undefined;
 }
 
+type Row = Readonly<{ name: string; rule: Rule; isRequired: boolean }>;
+const rowsByTable = new WeakMap<object, readonly Row[]>();
+
+/** Each message that is sent is checked, and rows of one shape are much faster to walk than a table of differing rules. */
+function rowsOf(table: Readonly<Record<string, Rule>>): readonly Row[] {
+  let rows = rowsByTable.get(table);
+  if (rows === undefined) {
+    rows = Object.entries(table).map(([name, rule]) => ({ name, rule, isRequired: rule.isRequired === true }));
+    rowsByTable.set(table, rows);
+  }
+  return rows;
+}
+
 /**
  * Returns a copy of an object with only the fields that are given and have a rule. A field without a rule causes a
  * warning.
@@ -146,10 +161,9 @@ export function checkFields<T extends object>(given: T, rules: Rules<T>, check: 
   const fields = checkArgument(what, given, is.object, undefined, code) as Record<string, unknown>;
   const table: Readonly<Record<string, Rule>> = rules;
   const checked: Record<string, unknown> = {};
-  for (const name in table) {
-    const rule = table[name]!;
+  for (const { name, rule, isRequired } of rowsOf(table)) {
     const value = fields[name];
-    if (!rule.isRequired && (value === undefined || (value === null && !rule.passes(null)))) continue;
+    if (!isRequired && (value === undefined || (value === null && !rule.passes(null)))) continue;
     const result = rule.passes(value) ? value : checkArgument(`${name} in ${what}`, value, rule, warn, code);
     if (result !== undefined) checked[name] = result;
   }

@@ -26,7 +26,7 @@ export function createOffsetMessageId(storeHost: Uint8Array, offset: number): st
  */
 export class OffsetMessageIds {
   readonly #host: Uint8Array;
-  #text: Uint8Array = new Uint8Array(0);
+  #text: Buffer = new Uint8Array(0);
   #view: DataView = viewOf(this.#text);
 
   constructor(storeHost: Uint8Array) {
@@ -147,7 +147,7 @@ export class UniqueIds {
   /** Returns a new id; `nowMs` is the wall clock. */
   next(nowMs: number): string {
     this.#make(nowMs);
-    return Buffer.from(this.#text).toString('latin1');
+    return this.#text.toString('latin1');
   }
 
   /** Does the same as `next`, and writes the id to `target[at, at + length)`. */

@@ -82,9 +82,19 @@ test('a send, its handler, a receive and an acknowledgement are spans of one sto
     'messaging.rocketmq.message.type': 'normal',
     'messaging.rocketmq.message.tag': 'paid',
     'messaging.rocketmq.message.keys': ['a', 'b'],
+    'messaging.rocketmq.namespace': '',
+    'server.address': '127.0.0.1',
+    'server.port': Number(producer.client.routes.brokerAddresses(true)[0]!.split(':')[1]),
   });
   assert.equal(process.attributes['error.type'], 'UnrecoverableError');
   assert.equal(process.attributes['messaging.consumer.group.name'], 'G');
+  assert.equal(process.attributes['server.address'], '127.0.0.1');
+
+  const earliest = Date.now() + 60_000;
+  await producer.send({ topic: 'shop%T', body: 'x', delaySeconds: 60 });
+  const { attributes } = spans.at(-1)!;
+  assert.equal(attributes['messaging.rocketmq.namespace'], 'shop');
+  assert.ok(Number(attributes['messaging.rocketmq.message.delivery_timestamp']) >= earliest);
 });
 
 test("the program's own trace context stays, and telemetry can be turned off", async (t) => {

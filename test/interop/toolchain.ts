@@ -174,6 +174,16 @@ export function prepareNode(version: number, platform?: 'win-64'): string {
   return join(folder, 'env', platform === undefined ? 'bin/node' : 'node.exe');
 }
 
+/** BullMQ from npm, and Redis from conda-forge. */
+export function prepareBullMq(): { modules: string; redisServer: string } {
+  const folder = join(cacheDir(), 'bullmq-6.9.0');
+  once(folder, (part) => {
+    run('npm', ['install', '--prefix', part, 'bullmq@6.9.0', 'ioredis@5'], part);
+    run('micromamba', ['create', '-qy', '-p', `${part}/env`, '-c', 'conda-forge', 'redis-server=8.8'], part);
+  });
+  return { modules: join(folder, 'node_modules'), redisServer: join(folder, 'env/bin/redis-server') };
+}
+
 /** The program of Bun, from its package on npm. */
 export function prepareBun(version: string): string {
   const folder = join(cacheDir(), `bun-${version}`);

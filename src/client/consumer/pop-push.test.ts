@@ -179,7 +179,7 @@ for (const [what, answer] of Object.entries({
     const usual = broker.answer;
     broker.answer = (request) => (request.code === RequestCode.CHANGE_MESSAGE_INVISIBLETIME ? answer : usual(request));
     await cluster.until('the signal', () => signal.aborted, 20);
-    assert.match(signal.reason.message, /^the lease of message \w+ was lost/);
+    assert.match(signal.reason.message, /^the lease of message \S+ was lost/);
     end();
     await broker.ask(RequestCode.GET_CONSUMER_RUNNING_INFO, { consumerGroup: 'G', clientId: 'x' });
     assert.deepEqual(broker.pops.acked, []);

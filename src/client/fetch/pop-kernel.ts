@@ -358,7 +358,7 @@ function handleOf({ receiptHandle, msgId }: ReceivedMessage): Handle {
   if (queueId < 0 || queueOffset < startOffset || realTopicOf('', '', retryFlag) === undefined) {
     throw new GantryError('MESSAGE', `message ${msgId} has a receipt handle that names no message: ${receiptHandle}`);
   }
-  return { ...handle, queueOffset };
+  return handle as Handle;
 }
 
 /** Collects the acknowledgements for one broker, with one entry for each pop. */

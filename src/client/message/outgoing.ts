@@ -137,6 +137,14 @@ const OTHER_NAMES = [
   ['messageGroup', 'shardingKey'],
 ] as const;
 const DELAYS = ['delayLevel', 'delayMs', 'delaySeconds', 'deliverAt'] as const;
+const CONVERTED_FIELDS: ReadonlySet<string> = new Set([
+  'topic',
+  'body',
+  'json',
+  'bodyBase64',
+  'properties',
+  'deliverAt',
+]);
 
 /** These properties describe an earlier delivery, so they are dropped when a received message is sent again. */
 const DELIVERY_PROPERTIES: ReadonlySet<string> = new Set([...RESERVED_PROPERTIES, ...Object.values(PropertyName)]);
@@ -173,8 +181,10 @@ export function checkMessage(given: OutgoingMessage, warn: Warn, mayBeDelayed = 
     else if (fields[rival] !== fields[theirs]) warn(`${theirs} in the message is ignored, since it has ${rival} too`);
     delete fields[theirs];
   }
-  const { json, bodyBase64, properties, deliverAt, ...rest } = fields;
-  const message = { ...rest, body: bodyOf(fields, warn) } as Message;
+  // With spread syntax, V8 would give each message a hidden class of its own, which slows down all that reads it.
+  const message = { topic: fields.topic, body: bodyOf(fields, warn) } as Message & Record<string, unknown>;
+  for (const name in fields) if (!CONVERTED_FIELDS.has(name)) message[name] = fields[name];
+  const { properties, deliverAt } = fields;
   if (deliverAt !== undefined) message.deliverAt = Number(deliverAt);
   const trace = activeTraceContext();
   if (properties !== undefined) copyProperties(properties, isReceived, trace, message, warn);

@@ -98,7 +98,8 @@ export class Telemetry {
     return finish(operation, send(), (result) => {
       if (result === undefined) return undefined;
       operation.span?.setAttribute('messaging.destination.partition.id', String(result.queue.queueId));
-      operation.span?.setAttributes(this.#serverOf(result.queue));
+      for (const [name, value] of Object.entries(this.#serverOf(result.queue)))
+        operation.span?.setAttribute(name, value!);
       if (messages.length === 1) operation.span?.setAttribute('messaging.message.id', result.msgId);
       return result.status === 'SEND_OK' ? undefined : result.status;
     });

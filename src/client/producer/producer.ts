@@ -113,6 +113,8 @@ const SEND_RULES: Rules<SendOptions> = {
 };
 const { timeoutMs: _timeoutMs, ...ONEWAY_RULES } = SEND_RULES;
 const { selector: _selector, ...BATCH_RULES } = SEND_RULES;
+const NO_OPTIONS: SendOptions = {};
+const SOME_OPTIONS = is.harmless(is.object);
 
 /** @internal A checked message with its checked options. */
 export interface Sending {
@@ -232,9 +234,9 @@ export class Producer extends Closable<'transactionFailed'> {
    */
   async send<Call extends boolean = true>(
     message: Accepted<OutgoingMessage, Call>,
-    options: SendOptions = {},
+    options: SendOptions = NO_OPTIONS,
   ): Promise<SendResult> {
-    return this.sendAs(this.checkSending(message, options));
+    return await this.sendAs(this.checkSending(message, options));
   }
 
   /**
@@ -288,7 +290,7 @@ export class Producer extends Closable<'transactionFailed'> {
    */
   async request<Call extends boolean = true>(
     message: Accepted<OutgoingMessage, Call>,
-    options: SendOptions = {},
+    options: SendOptions = NO_OPTIONS,
   ): Promise<ReceivedMessage> {
     const sending = this.checkSending(message, options);
     const { signal, timeoutMs = this.#timeoutMs } = sending.options;
@@ -433,15 +435,16 @@ export class Producer extends Closable<'transactionFailed'> {
   async #send({ message, options, selector }: Sending, system: SystemFields | undefined): Promise<SendResult> {
     const { signal, timeoutMs } = options;
     const encoded = await encodeChecked(message, this.client.nextMessageId(), this.#limits, system);
-    return abortable(signal, this.#kernel.send(encoded, selector, timeoutMs, signal));
+    return await abortable(signal, this.#kernel.send(encoded, selector, timeoutMs, signal));
   }
 
   #checkSendOptions(given: SendOptions, rules: Partial<Rules<SendOptions>>): SendOptions {
     this.#checkRunning();
+    if (given === NO_OPTIONS) return given;
     if (SIGNAL.passes(given)) return this.#checkSendOptions({ signal: given } as SendOptions, rules);
     // `messages.map(producer.send, producer)` passes an array index as the options, so a value that is not an object is
     // only warned about.
-    const fields = checkArgument('the options of a send', given, is.harmless(is.object), this.client.warn) ?? {};
+    const fields = checkArgument('the options of a send', given, SOME_OPTIONS, this.client.warn) ?? {};
     const options = checkFields(fields, rules as Rules<SendOptions>, {
       what: 'the options of a send',
       warn: this.client.warn,

@@ -353,7 +353,7 @@ export function readSendResult(
     status,
     msgId: message.msgId,
     offsetMsgId: response.ext['msgId'] ?? '',
-    queue: { ...queue, queueId },
+    queue: { topic: queue.topic, brokerName: queue.brokerName, queueId },
     queueOffset: Number(response.ext['queueOffset'] ?? -1),
     transactionId: response.ext['transactionId'],
     recallHandle: response.ext['recallHandle'],

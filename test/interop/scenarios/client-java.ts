@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import {
   AdminClient,
   type ClientOptions,
@@ -15,6 +16,7 @@ import {
   SimpleConsumer,
   stderrLogger,
   TransactionProducer,
+  Worker,
 } from '../../../src/client/index.ts';
 import { RequestCode } from '../../../src/remoting/index.ts';
 import { Child } from '../child.ts';
@@ -557,6 +559,37 @@ async function examples(env: Env): Promise<void> {
   assert.match(await run('simple-consumer', topic).ended(), /^try 1: hello$/m);
 }
 
+/** Step 0 takes twice its lease on a Worker that is closing, and step 2 fails once. */
+async function workers(env: Env, order: 'key' | undefined): Promise<void> {
+  const topic = `ClientWorker-${order}`;
+  await createTopic(env, topic);
+  const producer = new Producer({ ...options(env, `${topic}-producer`), group: `PID-${topic}` });
+  await producer.start();
+  for (const step of [0, 1, 2, 3]) await producer.send({ topic, json: step, shardingKey: 'customer' });
+  await producer.close();
+  const ended: string[] = [];
+  let calls = 0;
+  const handler = async (message: ReceivedMessage): Promise<void> => {
+    calls++;
+    if (message.json() === 0) await delay(12_000);
+    ended.push(`${message.text()}.${message.reconsumeTimes}`);
+    if (ended.at(-1) === '2.0') throw new Error('once');
+  };
+  const start = async (name: string): Promise<Worker> => {
+    const own = { group: `GID-${topic}`, order, handler, concurrency: 1, popInvisibleTime: 6000, retryDelayMs: 500 };
+    const worker = new Worker({ ...options(env, `${topic}-${name}`), ...own });
+    worker.subscribe(topic);
+    await worker.start();
+    return worker;
+  };
+  const first = await start('first');
+  await until('the long step', () => calls === 1);
+  const [second] = await Promise.all([start('second'), first.close()]);
+  await until('all steps', () => ended.length >= 5);
+  await second.close();
+  assert.deepEqual(order === undefined ? ended.sort() : ended, ['0.0', '1.0', '2.0', '2.1', '3.0']);
+}
+
 export const clientJava: Suite = {
   name: 'client-java',
   needs: ['java'],
@@ -585,6 +618,8 @@ export const clientJava: Suite = {
     { name: 'delay levels and timers of all kinds; one is recalled', run: delays },
     { name: 'mqadmin shows the trace of what was sent and consumed', run: trace },
     { name: 'pops: simple consumers, and a listener by the broker’s assignment', run: pops },
+    { name: 'a Worker keeps a long job through a deployment', run: (env) => workers(env, undefined) },
+    { name: 'an ordered Worker does so too, and keeps the order', run: (env) => workers(env, 'key') },
     { name: 'the examples do what they say', run: examples },
   ],
 };

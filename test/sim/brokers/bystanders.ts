@@ -8,6 +8,7 @@ import { Producer, PushConsumer } from '../../../src/client/index.ts';
 import { errorText, getOrCreate, LOSS_KINDS } from '../../../src/common/index.ts';
 import { gatherEvents } from '../../../src/survey/index.ts';
 import { addressOf } from './cluster.ts';
+import { Deployments } from './deployments.ts';
 import { Machine } from './machine.ts';
 import { createGroup, createTopic } from './model/feature.ts';
 import { attempt, defaultClientOptionsOf } from './operator.ts';
@@ -26,6 +27,7 @@ export class Bystanders {
   readonly #consumerMachines: readonly Machine[];
   readonly #stage: Stage;
   readonly #producer: Producer;
+  readonly #deployments: Deployments;
   readonly #sends: Array<Promise<void>> = [];
   /** The numbers of the messages that have not arrived, by key. Those without a key have the empty one. */
   readonly #owed = new Map<string, number[]>();
@@ -34,6 +36,7 @@ export class Bystanders {
 
   constructor(stage: Stage) {
     this.#stage = stage;
+    this.#deployments = new Deployments(stage, TOPIC);
     this.producerMachine = new Machine('uploader', '10.0.5.1', stage);
     this.#consumerMachines = [2, 3].map((at) => new Machine(`consumer-${at}`, `10.0.5.${at}`, stage));
     const options = defaultClientOptionsOf(stage.cluster, this.producerMachine, this.producerMachine.boot());
@@ -41,7 +44,7 @@ export class Bystanders {
   }
 
   get machines(): Machine[] {
-    return [this.producerMachine, ...this.#consumerMachines];
+    return [this.producerMachine, ...this.#consumerMachines, this.#deployments.machine];
   }
 
   async start(): Promise<void> {
@@ -49,6 +52,7 @@ export class Bystanders {
     await createTopic(model, TOPIC, KEYS.length);
     await createGroup(model, GROUP);
     await Promise.all([this.#producer.start(), ...this.#consumerMachines.map((one) => this.#consume(one))]);
+    await this.#deployments.start();
     await time.sleep(REBALANCE_MS);
     await this.burst(1, 0);
     this.#watch().catch((error) => time.fail(error));
@@ -65,6 +69,7 @@ export class Bystanders {
     const missing = (): number[] => [...this.#owed.values()].flat();
     for (const end = time.elapsed + MAX_DELIVERY_MS; missing().length > 0; await time.sleep(100))
       assert.ok(time.elapsed < end, `the messages ${missing()} never arrive`);
+    await this.#deployments.finish(this.#sends.length);
     const addresses = cluster.members.map(addressOf);
     const { events, failures } = await gatherEvents(operator.requests, addresses, 'GANTRY_GET_EVENTS', {});
     assert.deepEqual([...failures, ...events.filter(({ kind }) => LOSS_KINDS.some((loss) => loss === kind))], []);

@@ -12,6 +12,7 @@ import {
   PushConsumer,
   type ReceivedMessage,
   SimpleConsumer,
+  Worker,
 } from '../../../../src/client/index.ts';
 import { attempt } from '../operator.ts';
 import {
@@ -33,7 +34,7 @@ type Receive = (message: ReceivedMessage) => void;
 type Options = ClientOptions & { group: string; consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' };
 type Start = (options: Options, receive: Receive, world: World) => Promise<void>;
 
-function startPushing(consumer: PushConsumer): Promise<void> {
+function startPushing(consumer: PushConsumer | Worker): Promise<void> {
   consumer.subscribe(TOPIC, '*');
   return consumer.start();
 }
@@ -52,6 +53,14 @@ const KINDS: Readonly<Record<string, Start>> = {
   orderly: (options, orderlyHandler) => startPushing(new PushConsumer({ ...options, orderlyHandler })),
   broadcasting: (options, handler) =>
     startPushing(new PushConsumer({ ...options, handler, messageModel: 'BROADCASTING' })),
+  working: (options, receive, { random, time }) => {
+    const handler = async (message: ReceivedMessage): Promise<void> => {
+      // Some jobs outlast their lease, and so run through a fault.
+      if (random.int(15) === 0) await time.sleep(random.int(12_000));
+      receive(message);
+    };
+    return startPushing(new Worker({ ...options, handler, popInvisibleTime: 5000 }));
+  },
   pulling: async (options, receive, world) => {
     const consumer = new PullConsumer(options);
     await consumer.subscribe(TOPIC, '*');
