@@ -26,7 +26,7 @@ export function createOffsetMessageId(storeHost: Uint8Array, offset: number): st
  */
 export class OffsetMessageIds {
   readonly #host: Uint8Array;
-  #text: Buffer = new Uint8Array(0);
+  #text: Uint8Array = new Uint8Array(0);
   #view: DataView = viewOf(this.#text);
 
   constructor(storeHost: Uint8Array) {
@@ -128,7 +128,7 @@ export class UniqueIds {
   /** An id has this many bytes, all of them ASCII. */
   readonly length: number;
   /** The last id generated: a fixed prefix, then 12 digits. */
-  readonly #text: Uint8Array;
+  readonly #text: Buffer;
   #counter: number;
   #monthStart = 0;
   #nextMonth = 0;
