@@ -9,6 +9,7 @@
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type BuildOptions, build } from 'esbuild';
+import { runbooksPage } from './runbooks-page.ts';
 import { builtCommit } from './commit.ts';
 import { inConstantScope } from './constant-scope.ts';
 import { licencesOf } from './licences.ts';
@@ -118,3 +119,4 @@ await build({
     js: ['preact', 'uplot'].map((name) => `/* ${name}\n${readFileSync(`node_modules/${name}/LICENSE`)}*/`).join('\n'),
   },
 });
+writeFileSync('dist/lib/web/runbooks.html', runbooksPage());

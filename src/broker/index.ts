@@ -26,3 +26,4 @@ export { chooseEvents } from './state/history/event-query.ts';
 export { brokerQuotas } from './state/quota/quota-admin.ts';
 export type { LogicQueueMappingItem } from './state/statictopic/topic-queue-mapping.ts';
 export { isWriteable } from './state/topic/topic-config.ts';
+export { MAX_SINGLE_REPLAYS } from './state/offset/replayed-letters.ts';

@@ -13,6 +13,7 @@ export {
 export { replayDeadLetters } from './admin/dead-letters.ts';
 export { askForTrace, traceWith } from './admin/message-trace.ts';
 export { deadLetterCopy } from './admin/replay-sender.ts';
+export { replayWay } from './admin/replay-way.ts';
 export { BrokerError } from './connection/client-errors.ts';
 export { ClientInstance } from './connection/client-instance.ts';
 export type { ClientOptions } from './connection/client-options.ts';
@@ -35,7 +36,7 @@ export type { MessageContent, OutgoingMessage } from './message/outgoing.ts';
 export type { MessageQueue } from './message/queues.ts';
 export { MessageSelector } from './message/subscription.ts';
 export { BrokerFaults } from './producer/broker-faults.ts';
-export { Producer, type ProducerOptions } from './producer/producer.ts';
+export { Producer, type ProducerOptions, selectByShardingKey } from './producer/producer.ts';
 export {
   type LocalTransactionState,
   TransactionProducer,

@@ -2,7 +2,7 @@
 // left out. "This broker" is the one in the dashboard's process. A dashboard that runs by itself for a whole cluster
 // has no such broker.
 
-import type { ClusterQuota, MessageTrace } from '../protocol/index.ts';
+import type { CancelledMessage, ClusterQuota, MessageTrace, MovedMessage } from '../protocol/index.ts';
 
 export type { ClusterQuota, FateEvent, GroupFate, MessageFate, MessageTrace, QuotaLimit } from '../protocol/index.ts';
 
@@ -21,6 +21,7 @@ export interface Reads {
   message: MessageDetail;
   body: { base64: string };
   waiting: Waiting;
+  deadLetters: DeadLetterList;
   quotas: QuotaList;
   events: Listing<EventRow>;
 }
@@ -31,6 +32,9 @@ export interface Writes {
   logout: object;
   send: Sent;
   resend: Sent;
+  replay: Replayed;
+  move: MovedMessage;
+  cancel: CancelledMessage;
   reset: Reset;
   setQuota: object;
 }
@@ -205,6 +209,8 @@ export interface GroupRow {
   deadLetters: number;
   /** The dead letters that were not replayed. */
   deadLettersWaiting: number;
+  /** Whether at least ten of those have come in the last ten minutes. */
+  manyNewDeadLetters?: Maybe<boolean>;
 }
 
 /** An entry of a broker's history. */
@@ -245,6 +251,13 @@ export interface GroupDetail extends Listing<GroupQueue> {
   now: number;
   group: GroupRow;
   topics: string[];
+  /** The messages that consumers have, and the failed ones that wait for their next attempt. */
+  running: number;
+  retrying: number;
+  /** The retries among the running ones, where retries have a topic of their own. */
+  runningRetries: number;
+  /** What `gantry doctor` says about the group. */
+  problems: Problem[];
   clients: Array<{ id: string; address: string; language: string }>;
 }
 
@@ -270,6 +283,28 @@ export interface MessageList extends Joined {
   cut?: boolean;
   /** Whether a list without a topic covers only the busiest topics. */
   someTopics?: Maybe<boolean>;
+}
+
+export interface DeadLetterRow extends MessageRow {
+  /** The topic that it was sent to. */
+  origin: string;
+  error: string;
+  /** The error with `#` for its ids and numbers, or `–` if none was recorded. */
+  kind: string;
+}
+
+/** The rows are those that match the query's `kind` and `filter`. */
+export interface DeadLetterList extends Listing<DeadLetterRow> {
+  /** Of the `waiting` dead letters, which were not replayed, the oldest `read` were looked at. */
+  waiting: number;
+  read: number;
+  kinds: Array<{ kind: string; count: number; lastAt: number }>;
+  /** A replay passes each of these, until its count is 0. */
+  brokers: Array<{ broker: string; until: number }>;
+}
+
+export interface Replayed {
+  count: number;
 }
 
 export interface RecordField {

@@ -47,4 +47,6 @@ export interface ReplayTarget {
   readonly isOnlyReader?: boolean;
   /** Why no retry topic reaches the group. */
   readonly refusal?: string;
+  /** If the request names a `queueId`, these are the log offsets of its dead letters that were replayed out of order. */
+  readonly replayed?: readonly number[] | undefined;
 }

@@ -8,11 +8,12 @@ import {
   type ReceivedMessage,
   RetryLaterError,
   SimpleConsumer,
+  silentLogger,
   UnrecoverableError,
   Worker,
   type WorkerOptions,
 } from '../entry/client.ts';
-import type { StartBrokerOptions } from './index.ts';
+import { type StartBrokerOptions, startCluster } from './index.ts';
 import { PATIENT, withClients } from './with-clients.test.support.ts';
 
 const POLL = { everyMs: 5 };
@@ -70,8 +71,7 @@ for (const order of [undefined, 'key', 'queue'] as const) {
     await w.count(1);
     const firstExpiry = w.begun[0]!.visibleAt!;
     await w.broker.restart();
-    await until(() => w.begun[0]!.visibleAt! > firstExpiry + 1000, POLL);
-    await w.broker.advance(Math.max(0, firstExpiry + 100 - w.broker.now()));
+    await until(() => w.begun[0]!.visibleAt! > firstExpiry + 5000, POLL);
     w.finish();
     await w.broker.waitUntilConsumed('G', PATIENT);
     assert.deepEqual(w.texts(), ['long']);
@@ -226,18 +226,20 @@ for (const closeTimeoutMs of [0, 60_000]) {
 }
 
 test('sends with a sendTimeoutMs wait for a broker that is down, and keep their order', async (t) => {
-  const w = await jobs(t);
-  const patient = await w.started(new Producer({ ...w.options, sendTimeoutMs: 60_000 }));
-  const hasty = await w.started(new Producer(w.options));
+  const cluster = await startCluster({ replicas: 1, topics: ['T'] });
+  const options = { namesrvAddr: cluster.namesrvAddress, group: 'P', logger: silentLogger };
+  const [patient, hasty] = [new Producer({ ...options, sendTimeoutMs: 60_000 }), new Producer(options)];
+  t.after(() => Promise.all([patient.close(), hasty.close(), cluster.stop()]));
+  await Promise.all([patient.start(), hasty.start()]);
   const send = (producer: Producer, body: string) => producer.send({ topic: 'T', body, shardingKey: 'k' });
   await Promise.all([patient.publishQueues('T'), hasty.publishQueues('T')]);
-  await w.broker.crash('kill');
+  const member = await cluster.kill(cluster.master());
   const sends = [send(patient, '1'), send(patient, '2')];
   await assert.rejects(send(hasty, 'never'));
-  await w.broker.restart();
+  await cluster.restart(member);
   await Promise.all([...sends, send(patient, '3')]);
   assert.deepEqual(
-    (await w.broker.messages('T')).map((message) => message.text()),
+    (await cluster.messages('T')).map((message) => message.text()),
     ['1', '2', '3'],
   );
 });

@@ -40,7 +40,7 @@ const POLL_MS = 3000;
 
 /**
  * Sends the dead letters of a group again, the oldest first, and returns their number.
- * They stay in their topic, but the next call only sends later ones.
+ * They stay in their topic, but the next call only sends later ones. Those that the dashboard has replayed are left out.
  *
  * @example
  * const count = await replayDeadLetters({ namesrvAddr: '127.0.0.1:9876', group: 'GID_orders' });
@@ -64,14 +64,16 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
   try {
     const queues = await consumer.fetchMessageQueues(deadLetterTopic(group));
     const ends = new Map<string, number>();
+    const replayed = new Map<string, Set<number>>();
     let there = 0;
     for (const queue of queues) {
       const end = await consumer.maxOffset(queue);
       const from = Math.max((await consumer.committed(queue)) ?? 0, await consumer.minOffset(queue));
       ends.set(queueKey(queue), end);
+      if (end > from) replayed.set(queueKey(queue), await sender.replayedIn(queue));
       there += Math.max(0, end - from);
     }
-    const wanted = Math.min(options.count ?? there, there);
+    let wanted = Math.min(options.count ?? there, there);
     let sent = 0;
     if (wanted > 0) await consumer.assign(queues);
     while (sent < wanted) {
@@ -81,6 +83,10 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
         // It came after the start and is left for the next call.
         consumer.pause([message.queue]);
         consumer.seek(message.queue, message.queueOffset);
+        continue;
+      }
+      if (replayed.get(queueKey(message.queue))?.has(message.physicalOffset)) {
+        wanted = Math.min(wanted, --there);
         continue;
       }
       let next = message.queueOffset;
@@ -98,6 +104,8 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
       if (sent % 100 === 0) await consumer.commit();
     }
     await consumer.commit();
+    // This makes a broker forget the single ones that the offset has passed, so that a reset replays them again.
+    for (const queue of queues) if (replayed.get(queueKey(queue))?.size) await sender.replayedIn(queue);
     if (sent < wanted && (await hasUnread(consumer, queues, ends))) {
       throw new GantryError(
         'REMOTING_TIMEOUT',

@@ -1,10 +1,4 @@
-// Sends one dead letter again, to where its group reads.
-//
-//   the group                                           the copy goes to
-//   reads its retry topic                               that topic
-//   pops without order                                  the retry topic of its pops, where the broker stores it
-//   reads no retry topic, and alone reads the topic     that topic
-//   reads no retry topic, and shares the topic          nowhere, unless the caller names a topic
+// Sends one dead letter again, to where its group reads (replay-way.ts).
 
 import { types } from 'node:util';
 import { checkArgument, GantryError, getOrCreate, is, isRecord, type Rule } from '../../common/index.ts';
@@ -27,6 +21,7 @@ import { QUEUE } from '../message/validators.ts';
 import { selectByShardingKey } from '../producer/producer.ts';
 import { SendKernel } from '../producer/send-kernel.ts';
 import { TIMEOUT_MS } from './admin-requests.ts';
+import { replayWay } from './replay-way.ts';
 
 const DEAD = deadLetterTopic('');
 
@@ -60,19 +55,19 @@ export class ReplaySender {
   /** @throws GantryError if the copy is not stored safely, or would reach other groups and `topic` is not given */
   async send(message: ReceivedMessage, topic: string | undefined): Promise<SendResult> {
     if (topic !== undefined) return await this.#sendToNamed(message, topic);
-    const group = this.#group;
-    const last = message.properties.get(PropertyName.RETRY_TOPIC) ?? '';
-    const origin = normalTopicOf(last, group);
-    const { isPopped, refusal, topic: retry } = await this.#targetAt(message.queue, origin);
-    if (isPopped) return await this.#storeForPops(message);
-    if (retry !== undefined) return await this.#sendTo(message, retry);
-    // If the broker can't tell, the dead letter can: that of a group that pops names the retry topic that it came from.
-    if (refusal === undefined) return await this.#sendTo(message, origin === last ? retryTopic(group) : last);
-    if (await this.#isOnlyReader(origin)) return await this.#sendTo(message, origin);
-    throw new GantryError(
-      'CLIENT_STATE',
-      `the group ${group} gets no dead letter by way of a retry topic, because ${refusal}, and other groups may read ${origin} too; to send them there for all groups, run: gantry dead-letters replay ${group} --to ${origin}`,
-    );
+    const way = await replayWay(this.#group, message.properties, {
+      targetOf: (origin) => this.#targetAt(message.queue, origin),
+      isOnlyReader: (origin) => this.#isOnlyReader(origin),
+    });
+    if ('refusal' in way) throw new GantryError('CLIENT_STATE', way.refusal);
+    return await ('topic' in way ? this.#sendTo(message, way.topic) : this.#storeForPops(message));
+  }
+
+  /** Returns the log offsets of the dead letters beyond the replay's offset that the dashboard has replayed. */
+  async replayedIn(queue: MessageQueue): Promise<Set<number>> {
+    const { body, code } = await this.#ask(queue, RequestCode.GANTRY_GET_REPLAY_TARGET, { origin: queue.topic, queueId: queue.queueId });
+    const target: ReplayTarget = code === ResponseCode.SUCCESS ? JSON.parse(Buffer.from(body).toString()) : {};
+    return new Set(target.replayed);
   }
 
   /** A send creates a misspelt topic, and the dead letters count as replayed. The warning says how to undo the latter. */

@@ -140,7 +140,3 @@ export async function send(call: SiteCall): Promise<Sent> {
   }
   return (await brokers.one({ ...call, input: input.with({ broker }) }, 'send')).value;
 }
-
-export async function resend(call: SiteCall): Promise<Sent> {
-  return (await call.brokers.one(call, 'resend')).value;
-}

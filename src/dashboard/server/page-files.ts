@@ -1,4 +1,4 @@
-// Serves the page's three static files from memory, compressed if the browser accepts that.
+// Serves the page's static files from memory, compressed if the browser accepts that.
 
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -11,6 +11,7 @@ import { Refusal } from './input.ts';
 const FOLDER = new URL(import.meta.url.endsWith('/page-files.js') ? '../../../lib/web/' : 'web/', import.meta.url);
 const TYPES = new Map([
   ['index.html', 'text/html'],
+  ['runbooks.html', 'text/html'],
   ['app.js', 'text/javascript'],
   ['style.css', 'text/css'],
 ]);

@@ -6,7 +6,8 @@ import type { Clock } from '../../common/index.ts';
 import { log, pulse, topic, topics } from './broker-views.ts';
 import type { Call } from './call.ts';
 import { send } from './changes.ts';
-import { resend } from './dead-letters.ts';
+import { deadLetters, replay, resend } from './dead-letters.ts';
+import { cancel, move } from './one-message.ts';
 import { brokerEvents } from './events.ts';
 import { type Input, Refusal } from './input.ts';
 import { body, message, trace } from './message-detail.ts';
@@ -31,6 +32,10 @@ interface Table {
   events: typeof brokerEvents;
   send: typeof send;
   resend: typeof resend;
+  deadLetters: typeof deadLetters;
+  replay: typeof replay;
+  move: typeof move;
+  cancel: typeof cancel;
   quotas: typeof quotasPart;
   setQuota: typeof setQuotaPart;
 }
@@ -50,10 +55,15 @@ const TABLE: Table = {
   waiting,
   send,
   resend,
+  deadLetters,
+  replay,
+  move,
+  cancel,
   events: brokerEvents,
   quotas: quotasPart,
   setQuota: setQuotaPart,
 };
+const CHANGING: ReadonlySet<string> = new Set(['send', 'resend', 'replay', 'move', 'cancel']);
 const MAX_RUNNING = 64;
 
 export class Parts {
@@ -76,7 +86,7 @@ export class Parts {
       return await TABLE[name as PartName]({ ...this.#shared, input, visitor });
     } finally {
       this.#running--;
-      if (name === 'send' || name === 'resend') this.snapshots.forget();
+      if (CHANGING.has(name)) this.snapshots.forget();
     }
   }
 }

@@ -7,7 +7,8 @@ import { plainIp } from '../../remoting/index.ts';
 import type { Reads, Writes } from '../api.ts';
 import { Brokers } from './brokers.ts';
 import type { SiteCall } from './call.ts';
-import { body, message, messages, resend, send, waiting } from './cluster-messages.ts';
+import { body, message, messages, send, waiting } from './cluster-messages.ts';
+import { deadLetters } from './cluster-dead-letters.ts';
 import { ClusterView } from './cluster-view.ts';
 import type { DashboardOptions } from './dashboard.ts';
 import { deploymentOf } from './deployment.ts';
@@ -17,7 +18,7 @@ import { Input, Refusal } from './input.ts';
 import { Logins } from './logins.ts';
 import { cluster, overview, session } from './overview.ts';
 import { PageFiles } from './page-files.ts';
-import { Parts } from './parts.ts';
+import { type Part, type PartName, Parts } from './parts.ts';
 import { quotas, setQuota } from './quotas.ts';
 import type { RateHistory } from './rate-history.ts';
 import { reset } from './reset.ts';
@@ -38,10 +39,11 @@ const READS: Handlers<Omit<Reads, 'session'>> = {
   message,
   body,
   waiting,
+  deadLetters,
   quotas,
   events,
 };
-const CHANGES: Handlers<Omit<Writes, 'login' | 'logout'>> = { send, resend, reset, setQuota };
+const CHANGES: Handlers<Omit<Writes, 'login' | 'logout'>> = { send, reset, setQuota, resend: atOneBroker('resend'), replay: atOneBroker('replay'), move: atOneBroker('move'), cancel: atOneBroker('cancel') };
 const MAX_LOGIN_BYTES = 4096;
 const MAX_CHANGE_BYTES = 1024 * 1024;
 const MAX_RUNNING_REQUESTS = 32;
@@ -138,6 +140,10 @@ export class Site {
       this.#running--;
     }
   }
+}
+
+function atOneBroker<Name extends PartName>(part: Name): (call: SiteCall) => Promise<Part<Name>> {
+  return async (call): Promise<Part<Name>> => (await call.brokers.one(call, part)).value;
 }
 
 function sendJson(response: ServerResponse, status: number, value: unknown): void {

@@ -2,13 +2,14 @@
 
 import { type GroupSnapshot, groupSnapshots } from '../../broker/index.ts';
 import { errorText, GROUP_STATES, sumBy } from '../../common/index.ts';
+import { retryTopic } from '../../protocol/index.ts';
 import { ANSWER_MS, type BrokerGroups, byKey, clusterLag, mergeGroups } from '../../survey/index.ts';
-import type { GroupDetail, GroupQueue, GroupRow, Listing, Missing, TopicDetail, TopicRow } from '../api.ts';
+import type { GroupDetail, GroupQueue, GroupRow, Listing, Missing, Problem, TopicDetail, TopicRow } from '../api.ts';
 import { answering, named, silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import type { ClusterState } from './cluster-view.ts';
 import { type Input, Refusal } from './input.ts';
-import { visibleOf } from './visible.ts';
+import { seesSubjects, visibleOf } from './visible.ts';
 
 export async function topics(call: SiteCall): Promise<Listing<TopicRow>> {
   const { input, visitor } = call;
@@ -74,12 +75,22 @@ export async function group(call: SiteCall): Promise<GroupDetail> {
   const absent = missing?.map(({ broker, reason }) => ` There is no answer from ${broker}: ${reason}.`) ?? [];
   if (snapshot === undefined) throw new Refusal(404, `There is no such group.${absent.join('')}`);
   const topics = snapshot.topics.toSorted((a, b) => Number(a.isRetry) - Number(b.isRetry)).map((part) => part.topic);
+  // A popped message that waits for its retry is still in flight, and a pulled one is not.
+  const running = ({ inFlight, retrying = 0, topic }: GroupSnapshot['topics'][number]): number =>
+    topic === retryTopic(name) ? inFlight : Math.max(0, inFlight - retrying);
+  const subjects = [name, ...topics.map((topic) => `${topic}@${name}`)];
+  const isAboutIt = (problem: Problem): boolean =>
+    subjects.includes(`${problem.figures['group'] ?? problem.figures['subject']}`) && seesSubjects(visitor, problem);
   return {
     ...input.pageOf(topics.flatMap((topic) => brokers.flatMap((broker) => queueRows(call, broker, topic)))),
     now: deployment.now(),
     missing,
     group: groupRow(snapshot),
     topics,
+    running: sumBy(snapshot.topics, running),
+    runningRetries: sumBy(snapshot.topics.filter(({ isRetry }) => isRetry), running),
+    retrying: snapshot.retrying ?? 0,
+    problems: (await call.cluster.get()).problems.map(({ problem }) => problem).filter(isAboutIt),
     clients: snapshot.clients.map(({ clientId: id, address, language }) => ({ id, address, language })),
   };
 }
@@ -147,6 +158,7 @@ export function groupRow(group: GroupSnapshot): GroupRow {
     lagByMinute,
     deadLetters,
     deadLettersWaiting,
+    manyNewDeadLetters: (deadLettersWaiting > 0 && group.hasManyNewDeadLetters) || undefined,
   };
 }
 

@@ -4,6 +4,7 @@ import { render } from 'preact';
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import type { Overview, Session } from '../api.ts';
 import { ClusterPage } from './pages/cluster.tsx';
+import { DeadLettersPage } from './pages/dead-letters.tsx';
 import { EventsPage } from './pages/events.tsx';
 import { GroupPage, GroupsPage } from './pages/groups.tsx';
 import { MessagePage } from './pages/message.tsx';
@@ -29,6 +30,7 @@ const PAGES = new Map(
     topic: TopicPage,
     groups: GroupsPage,
     group: GroupPage,
+    'dead-letters': DeadLettersPage,
     messages: MessagesPage,
     message: MessagePage,
     waiting: WaitingPage,

@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { BrowserContextOptions, Locator, Page } from 'playwright-core';
-import { AdminClient, Producer, PushConsumer, TransactionProducer } from '../../../src/client/index.ts';
+import { AdminClient, Producer, PushConsumer, TransactionProducer, Worker } from '../../../src/client/index.ts';
 import { silentLogger, systemClock } from '../../../src/common/index.ts';
 import {
   type ApiClient,
@@ -261,6 +261,45 @@ async function packedByKeyboard({ dir, open, after }: Visit): Promise<void> {
   assert.equal(await page.getByLabel('Filter by name').inputValue(), 'greetingz');
   assert.equal((await gantry.signal('SIGTERM')).code, 0);
   await see(page, 'The broker does not answer');
+}
+
+async function workOffFailures(visit: Visit): Promise<void> {
+  const { mq, api } = await world(visit);
+  let [isFixed, handled] = [false, 0];
+  const worker = new Worker({ namesrvAddr: mq.namesrvAddress, group: 'billing', logger: silentLogger, maxReconsumeTimes: 0, handler(message) {
+      const { id } = message.json<{ id: number }>();
+      if (!isFixed) throw new Error(id % 3 === 0 ? 'the bank answers HTTP 503' : `<b>order ${id}</b> has no address`);
+      handled++;
+    },
+  });
+  visit.after(() => worker.close());
+  for (let id = 0; id < 12; id++) await mq.publish(topic, { json: { id } });
+  await mq.publish(topic, { body: 'reminder', delaySeconds: 3600 });
+  worker.subscribe(topic);
+  await worker.start();
+  await mq.waitUntilConsumed('billing', { topic, timeoutMs: 60_000 });
+  isFixed = true;
+  const chinese = await visit.open(`${api.url}/#/dead-letters?name=billing`, { locale: 'zh-CN' });
+  await see(chinese, '未重放：12');
+  await checkLayout(chinese, 'dead-letters-zh');
+  await chinese.goto(`${api.url}/runbooks.html#disk-full`);
+  await checkLayout(chinese, 'runbooks');
+  const page = await visit.open(`${api.url}/#/group?name=billing`);
+  await see(page, 'many dead letters');
+  await checkLayout(page, 'failing-group');
+  await page.getByRole('link', { name: 'Dead letters: 12' }).click();
+  await page.getByRole('link', { name: '<b>order #</b> has no address' }).click();
+  await see(page, 'Messages: 8');
+  await checkLayout(page, 'dead-letters');
+  await button(page, 'Replay those that match').click();
+  await logIn(page);
+  await button(page, 'Send').click();
+  await see(page, 'Not replayed: 4');
+  await until('the dead letters arrive', () => handled === 8);
+  await page.goto(`${api.url}/#/waiting`);
+  await button(page, 'Cancel delivery').click();
+  await button(page, 'Apply').click();
+  await page.getByRole('link', { name: 'reminder' }).waitFor({ state: 'detached' });
 }
 
 async function repairConsumer(visit: Visit): Promise<void> {
@@ -530,6 +569,7 @@ export const dashboard: Suite = {
     inBrowser('after a bad night: groups, quotas, the last error and events, in both languages', afterANight),
     inBrowser('from the packed tarball: log in, send and find by keyboard', packedByKeyboard),
     inBrowser('skip a message with a preview, and send a dead letter again', repairConsumer),
+    inBrowser('replay dead letters by their error, and cancel a delayed message', workOffFailures),
     inBrowser('a stalled disk turns its mark amber and says why', stalledDisk),
     inBrowser('HTML, terminal codes and formulas stay text', textStaysText),
     inBrowser('another site can neither read nor send', otherSite),

@@ -1,16 +1,17 @@
 import { useContext, useState } from 'preact/hooks';
 import type { GroupDetail, GroupQueue, GroupRow } from '../../api.ts';
-import { Amount, BrokerBadge, Card, Heading, Name, Progress } from '../parts/basics.tsx';
-import { Change, Dialog } from '../parts/forms.tsx';
-import { GroupState, LagTrend } from '../parts/group-state.tsx';
+import { Amount, BrokerBadge, Card, Figure, Heading, Name, Progress } from '../parts/basics.tsx';
+import { Change, Dialog, Form } from '../parts/forms.tsx';
+import { GroupState, LagTrend, reasonOf } from '../parts/group-state.tsx';
 import { Plot, remember } from '../parts/plot.tsx';
+import { Problems } from '../parts/problems.tsx';
 import { ResetForm } from '../parts/reset.tsx';
 import { type Column, Filter, Pager, Table } from '../parts/table.tsx';
-import { Shared, useRead } from '../requests.ts';
+import { post, Shared, useRead } from '../requests.ts';
 import { link, type Query } from '../route.ts';
 import { count, duration, type Phrase, t } from '../text.ts';
 
-const deadLettersOf = (group: GroupRow) => link('messages', { topic: `%DLQ%${group.name}` });
+const deadLettersOf = (group: GroupRow) => link('dead-letters', { name: group.name });
 
 export function GroupsPage({ query }: { query: Query }) {
   const sort = query.sort ?? 'state';
@@ -83,13 +84,13 @@ export function GroupPage({ query }: { query: Query }) {
         title={group.name}
         note={
           <>
-            {t('Group')} · {t('Lag')}: {count(group.lag)} · <GroupState group={group} /> <Presence group={group} />
+            {t('Group')} · {t('Lag')}: {count(group.lag)} · <Presence group={group} /> <GroupState group={group} /> {reasonOf(group)}
           </>
         }
       >
         {group.deadLetters > 0 && (
           <a class="button" href={deadLettersOf(group)}>
-            {t('Dead letters')}: {count(group.deadLetters)}
+            {t('Dead letters')}: {count(group.deadLettersWaiting)}
           </a>
         )}
         <a class="button" href={link('events', { group: group.name })}>
@@ -102,6 +103,12 @@ export function GroupPage({ query }: { query: Query }) {
         )}
       </Heading>
       <Progress of={loaded} />
+      <Problems problems={data.problems} />
+      <div class="figures">
+        <Figure label={t('With consumers')}>{count(data.running)}</Figure>
+        <Figure label={t('Running retries')}>{count(data.runningRetries)}</Figure>
+        <Figure label={t('Waiting retries')}>{count(data.retrying)}</Figure>
+      </div>
       <div class="columns">
         <Card title={t('Lag')}>
           <Plot lines={[t('Lag')]} points={remember(`group ${group.name}`, [data.now, group.lag])} />
@@ -127,6 +134,7 @@ export function GroupPage({ query }: { query: Query }) {
 function Queues({ detail }: { detail: GroupDetail }) {
   const { asUser } = useContext(Shared);
   const [skip, setSkip] = useState<GroupQueue>();
+  const [move, setMove] = useState<GroupQueue>();
   const lags = detail.rows.map((row) => row.lag);
   const next = (row: GroupQueue) =>
     row.ageMs !== undefined && (
@@ -134,6 +142,7 @@ function Queues({ detail }: { detail: GroupDetail }) {
         <a href={link('message', { broker: row.broker, topic: row.topic, queue: row.queue, offset: row.offset })}>
           {t('{0} old', duration(row.ageMs))}
         </a>
+        <button type="button" onClick={() => asUser(() => setMove(row))}>{t('Move to dead letters')}</button>
         <button type="button" onClick={() => asUser(() => setSkip(row))}>
           {t('Skip')}
         </button>
@@ -162,11 +171,32 @@ function Queues({ detail }: { detail: GroupDetail }) {
         ]}
       />
       <Pager of={detail} />
+      {move && (
+        <Dialog title={t('Move to dead letters')} onClose={() => setMove(undefined)}>
+          <MoveForm group={detail.group.name} row={move} />
+        </Dialog>
+      )}
       {skip && (
         <Dialog title={t('Reset offsets')} onClose={() => setSkip(undefined)}>
           <ResetForm group={detail.group.name} topics={[skip.topic]} skip={skip} />
         </Dialog>
       )}
     </Card>
+  );
+}
+
+function MoveForm({ group, row }: { group: string; row: GroupQueue }) {
+  const [outcome, setOutcome] = useState<string>();
+  if (outcome !== undefined) {
+    return (
+      <p class="notice good" role="status">
+        {t('The message is a dead letter now.')} {outcome === 'finished-meanwhile' && t('The group has also finished it meanwhile.')}
+      </p>
+    );
+  }
+  return (
+    <Form action={t('Apply')} onSubmit={async () => setOutcome((await post('move', { ...row, group })).outcome)}>
+      <p>{t('The queue continues after offset {0}, and you can replay that message later. Later messages that a consumer has fetched may be repeated.', row.offset)}</p>
+    </Form>
   );
 }

@@ -1,13 +1,17 @@
+import { useContext, useState } from 'preact/hooks';
+import { Dialog, Form } from '../parts/forms.tsx';
 import type { WaitingList, WaitingMessage } from '../../api.ts';
 import { Card, Figure, Heading, Name, Progress } from '../parts/basics.tsx';
 import { type Column, Table } from '../parts/table.tsx';
-import { useRead } from '../requests.ts';
-import { count, dateTime, duration, type Phrase, t } from '../text.ts';
+import { post, Shared, useRead } from '../requests.ts';
+import { count, dateTime, duration, type Phrase, t, visible } from '../text.ts';
 import { BODY_COLUMN, messageLink } from './messages.tsx';
 
 type Columns = Column<WaitingMessage>[];
 
 export function WaitingPage() {
+  const { asUser } = useContext(Shared);
+  const [chosen, setChosen] = useState<WaitingMessage>();
   const loaded = useRead('waiting', {});
   const { data } = loaded;
   if (data === undefined) return <Progress of={loaded} />;
@@ -24,6 +28,11 @@ export function WaitingPage() {
     { title: 'Producer group', class: 'clipped extra', cell: (row) => row.producerGroup },
     { title: 'Checks', class: 'number extra', cell: (row) => row.checks },
   ];
+  const cancel: Columns[0] = {
+    title: 'Action',
+    class: 'number',
+    cell: (row) => !row.target.startsWith('%RETRY%') && <button type="button" onClick={() => asUser(() => setChosen(row))}>{t('Cancel delivery')}</button>,
+  };
   const lists: Array<[Phrase, WaitingList, Columns, Phrase]> = [
     ['Delayed by level', data.delayed, delayed, 'The next ones of each level. Retries wait here, too.'],
     ['Timed', data.timed, delayed, 'Those that still wait among the 200 sent last.'],
@@ -45,9 +54,16 @@ export function WaitingPage() {
         ([title, list, columns, note]) =>
           list.count > 0 && (
             <Card key={title} title={t(title)} note={t(note)}>
-              <Table rows={list.rows} id={messageLink} columns={[...columns, topic, BODY_COLUMN]} />
+              <Table rows={list.rows} id={messageLink} columns={[...columns, topic, BODY_COLUMN, ...(columns === delayed ? [cancel] : [])]} />
             </Card>
           ),
+      )}
+      {chosen && (
+        <Dialog title={t('Cancel delivery')} onClose={() => setChosen(undefined)}>
+          <Form action={t('Apply')} onSubmit={() => post('cancel', chosen.place).then(() => setChosen(undefined))}>
+            <p>{t('Message {0} will not be delivered. This cannot be undone.', visible(chosen.id))}</p>
+          </Form>
+        </Dialog>
       )}
     </>
   );

@@ -12,12 +12,32 @@ const STATES: Record<GroupRow['state'], [label: Phrase, tone: string]> = {
 };
 const [WIDTH, HEIGHT, MARGIN] = [96, 22, 3];
 
-function toneOf({ lag, silenced, state }: GroupRow): string {
+const REASONS: Record<GroupRow['state'], Phrase> = {
+  stuck: 'A message blocks its queue.',
+  failing: 'Most of its deliveries fail.',
+  'falling-behind': 'Its oldest message has waited for over a minute.',
+  suspended: 'An operator has suspended it.',
+  unknown: 'The age of its oldest message is unknown.',
+  'keeping-up': 'No message is overdue.',
+  offline: 'No client is connected.',
+};
+
+/** Such a group has no lag, and still does not get its work done. */
+const givesUp = ({ manyNewDeadLetters, state }: GroupRow) => state === 'keeping-up' && manyNewDeadLetters;
+
+export function reasonOf(group: GroupRow): string {
+  return t(givesUp(group) ? 'Ten or more messages have become dead letters in the last ten minutes.' : REASONS[group.state]);
+}
+
+function toneOf(group: GroupRow): string {
+  const { lag, silenced, state } = group;
+  if (givesUp(group)) return 'warn';
   return state === 'offline' && lag > 0 && !silenced ? 'warn' : STATES[state][1];
 }
 
 export function GroupState({ group }: { group: GroupRow }) {
-  return <span class={`badge ${toneOf(group)}`}>{t(group.silenced ? 'silenced' : STATES[group.state][0])}</span>;
+  const label = givesUp(group) ? 'many dead letters' : STATES[group.state][0];
+  return <span class={`badge ${toneOf(group)}`}>{t(group.silenced ? 'silenced' : label)}</span>;
 }
 
 /** Draws the lag of the last minutes, from 0 to its highest value. The present is at the right edge. */

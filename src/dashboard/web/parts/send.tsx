@@ -42,22 +42,31 @@ function SendForm({ topic }: { topic: string | undefined }) {
   );
 }
 
-export function ResendForm({ message }: { message: MessageDetail }) {
+export function ResendForm({ message }: { message: Pick<MessageDetail, 'deadLetter' | 'place'> }) {
   const [sent, setSent] = useState<Sent>();
   const { group, topic } = message.deadLetter!;
   if (sent) return <Receipt sent={sent} />;
   return (
     <Form action={t('Send')} onSubmit={async ({ to }) => setSent(await post('resend', { ...message.place, to }))}>
+      <ReplayChoice group={group} toTopic={topic && t('To the topic {0}, for all of its groups', visible(topic))} />
+    </Form>
+  );
+}
+
+/** `toTopic` is the label of the second choice, if there is one. */
+export function ReplayChoice({ group, toTopic }: { group: string; toTopic: string | undefined }) {
+  return (
+    <>
       <label>
         <input type="radio" name="to" value="group" defaultChecked /> {t('Only to the group {0}', visible(group))}
       </label>
-      {topic && (
+      {toTopic && (
         <label>
-          <input type="radio" name="to" value="topic" /> {t('To the topic {0}, for all of its groups', visible(topic))}
+          <input type="radio" name="to" value="topic" /> {toTopic}
         </label>
       )}
       <p class="muted">{t('The copy keeps id, tag, keys and properties. The dead letter stays where it is.')}</p>
-    </Form>
+    </>
   );
 }
 
