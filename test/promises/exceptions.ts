@@ -29,9 +29,17 @@ const WRONG_RESULTS: readonly Exception[] = [
     reason:
       'The default dropped pages that consumers were about to read, which changed nothing but speed. A value that is set acts as before.',
   },
+  {
+    ids: [/^test pop-push: what the broker assigns for pops is popped/],
+    reason: 'It expects a pop of 32 messages for 20 slots. Those that waited in the client expired there, and lost attempts.',
+  },
 ];
 
 const OPEN_SETS: readonly Exception[] = [
+  {
+    ids: [/^test client-telemetry: a send, its handler, a receive/],
+    reason: "It compares all attributes of a span, which now has the broker's address and the namespace too.",
+  },
   {
     ids: [
       /^wider (ErrorCode|(Gantry|Broker)Error\.code|RequestCode|ResponseCode|PutMessageStatus|FindingId|Fault\.of|SettingState)$/,
@@ -144,6 +152,11 @@ export const SKIPPED_TESTS: ReadonlyArray<{ release: string; source: string; rea
     source: "test('offsets out of order fail the consumer",
     reason:
       "It causes its fault by replacing a getter of a class that is not exported, which can't reach today's package.",
+  })),
+  ...['be74fbf', '323cf92', '2dfedd74', '4327c724', '516793fa'].map((release) => ({
+    release,
+    source: "test('a listener that ends after the invisible time",
+    reason: 'It waits until the success of a slow listener is discarded, which was wrong. Its lease is renewed now.',
   })),
   {
     release: '323cf92',

@@ -66,7 +66,7 @@ test('what the broker assigns for pops is popped, and acknowledged once the list
   assert.equal(broker.of(RequestCode.UPDATE_CONSUMER_OFFSET).length, 0);
   const { ext } = broker.of(RequestCode.POP_MESSAGE)[0]!;
   assert.equal(ext['pollTime'], '15000');
-  assert.equal(ext['invisibleTime'], '30000');
+  assert.equal(ext['invisibleTime'], '60000');
   assert.equal(ext['maxMsgNums'], '20');
   assert.equal(ext['initMode'], '0');
   assert.equal(ext['exp'], 'A || B');

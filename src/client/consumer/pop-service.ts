@@ -26,11 +26,11 @@ import { HandlerCall } from './handler-call.ts';
 import { ListenerCalls, type ListenerOptions, RETURNED_FAILURE } from './listener-calls.ts';
 import type { Failure } from './retry-plan.ts';
 
-/** These limits apply while a PushConsumer pops, which it does only with `clientRebalance: false`. */
+/** These limits apply to a Worker, and while a PushConsumer pops, which it does only with `clientRebalance: false`. */
 export interface PopLimits {
   /**
    * A popped message is leased for this many ms, from 5000 to 300000, and the lease is renewed while its handler runs.
-   * The messages of a killed process return within this time. The default is 30000.
+   * The messages of a killed process return within this time. The default is 30000 for a Worker, and otherwise 60000.
    */
   popInvisibleTime?: number;
   /** One pop takes at most this many messages, from 1 to 32. The default is 32. */
@@ -45,6 +45,7 @@ export interface PopLimits {
 /** @internal */
 export interface PopServiceOptions extends PopLimits, ListenerOptions {
   listener: MessageListener;
+  popInvisibleTime: number;
   initMode: 0 | 1;
   order: PopOrder | undefined;
   maxReconsumeTimes: number;
@@ -55,7 +56,6 @@ export interface PopServiceOptions extends PopLimits, ListenerOptions {
   giveUp: (message: ReceivedMessage, lastError: string | undefined) => Promise<void>;
 }
 
-const DEFAULT_LEASE_MS = 30_000;
 /**
  * Seconds until a failed message comes again, indexed by the number of its earlier tries. RocketMQ calls this
  * DefaultMQPushConsumerImpl.popDelayLevel.
@@ -96,7 +96,7 @@ export class PopService {
   #surplusTimer: Timer | undefined;
 
   constructor(client: ClientInstance, options: PopServiceOptions) {
-    const { group, concurrency, batchSize, popInvisibleTime: invisibleMs = DEFAULT_LEASE_MS } = options;
+    const { group, concurrency, batchSize, popInvisibleTime: invisibleMs } = options;
     this.#client = client;
     this.#options = options;
     this.#maxPrefetch = options.maxReconsumeTimes < MIN_RETRIES_TO_PREFETCH ? 0 : MAX_PREFETCH;

@@ -20,7 +20,7 @@ export interface SimpleConsumerOptions extends ClosableOptions {
   awaitDurationMs?: number;
   /**
    * A received message stays invisible to the group for this many ms, unless `receive` says otherwise. The default is
-   * 60000. A `for await` loop renews this time while its body runs, and its default is 30000.
+   * 60000. A `for await` loop renews this time while its body runs.
    */
   invisibleDurationMs?: number;
   /**

@@ -23,8 +23,6 @@ const DEFAULT_INVISIBLE_MS = 60_000;
 /** With several topics or brokers, `receive` waits this long at one of them before it turns to the next. */
 const TURN_MS = 1000;
 const DEFAULT_MESSAGES = 16;
-/** A loop renews the invisible time, so it can be shorter than that of `receive`. */
-const DEFAULT_LEASE_MS = 30_000;
 
 /** Does the work behind a SimpleConsumer. */
 export class SimpleMember extends PopMember {
@@ -34,7 +32,7 @@ export class SimpleMember extends PopMember {
   readonly #kernel: PopKernel;
   readonly #telemetry: Telemetry;
   readonly #awaitMs: number;
-  readonly #invisibleMs: number | undefined;
+  readonly #invisibleMs: number;
   readonly #closeTimeoutMs: number;
   readonly #loops = new Set<MessageLoop>();
   /** Gives back what pops have brought after their caller stopped waiting. */
@@ -46,7 +44,7 @@ export class SimpleMember extends PopMember {
   constructor(client: ClientInstance, options: SimpleConsumerOptions) {
     super(client, options.group);
     this.#awaitMs = options.awaitDurationMs ?? DEFAULT_AWAIT_MS;
-    this.#invisibleMs = options.invisibleDurationMs;
+    this.#invisibleMs = options.invisibleDurationMs ?? DEFAULT_INVISIBLE_MS;
     this.#closeTimeoutMs = options.closeTimeoutMs ?? 10_000;
     this.from =
       options.consumeFromWhere === 'CONSUME_FROM_FIRST_OFFSET' ? options.consumeFromWhere : 'CONSUME_FROM_LAST_OFFSET';
@@ -73,7 +71,7 @@ export class SimpleMember extends PopMember {
   }
 
   async *messages(options: ReceiveOptions): AsyncGenerator<ReceivedMessage, void, undefined> {
-    const { signal, invisibleDurationMs = this.#invisibleMs ?? DEFAULT_LEASE_MS } = options;
+    const { signal, invisibleDurationMs = this.#invisibleMs } = options;
     // Without a wait at the broker the loop would spin.
     const awaitDurationMs = Math.max(options.awaitDurationMs ?? this.#awaitMs, TURN_MS);
     const goesOn = (): boolean => this.isRunning() && !signal?.aborted;
@@ -108,7 +106,7 @@ export class SimpleMember extends PopMember {
   async #receive(options: ReceiveOptions, isLeased: boolean): Promise<ReceivedMessage[]> {
     const {
       maxMessages = DEFAULT_MESSAGES,
-      invisibleDurationMs = this.#invisibleMs ?? DEFAULT_INVISIBLE_MS,
+      invisibleDurationMs = this.#invisibleMs,
       awaitDurationMs = this.#awaitMs,
       signal,
     } = options;

@@ -32,6 +32,7 @@ export class WorkerMember extends PopMember {
       ...options,
       ...this.#host.shared,
       listener,
+      popInvisibleTime: options.popInvisibleTime ?? 30_000,
       order: options.order,
       initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
       consumeTimeoutMs: Math.ceil((options.consumeTimeoutMinutes ?? Number.POSITIVE_INFINITY) * MINUTE_MS),
