@@ -9,10 +9,10 @@
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type BuildOptions, build } from 'esbuild';
-import { runbooksPage } from './runbooks-page.ts';
 import { builtCommit } from './commit.ts';
 import { inConstantScope } from './constant-scope.ts';
 import { licencesOf } from './licences.ts';
+import { runbooksPage } from './runbooks-page.ts';
 
 const SRC = 'dist/src';
 const ENTRY_POINTS = ['index', 'client', 'testing', 'store', 'remoting', 'namesrv', 'broker', 'proxy'];

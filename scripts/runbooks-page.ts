@@ -10,7 +10,10 @@ export function runbooksPage(): string {
   const marked = new Marked({
     renderer: {
       heading({ depth, text, tokens }) {
-        const id = text.toLowerCase().replace(/[^\w -]/g, '').replaceAll(' ', '-');
+        const id = text
+          .toLowerCase()
+          .replace(/[^\w -]/g, '')
+          .replaceAll(' ', '-');
         return `<h${depth} id="${id}">${this.parser.parseInline(tokens)}</h${depth}>\n`;
       },
       // The dashboard serves no other page of the manual, so a link to one becomes its path in the package.

@@ -56,6 +56,7 @@ import { BroadcastOffsetManager } from './state/offset/broadcast-offset-manager.
 import { ConsumerOffsetManager } from './state/offset/consumer-offset-manager.ts';
 import { noteFilters } from './state/offset/group-positions.ts';
 import { OffsetLimits } from './state/offset/offset-limits.ts';
+import { ReplayedLetters } from './state/offset/replayed-letters.ts';
 import { SlowConsumers } from './state/offset/slow-consumers.ts';
 import { MovedQueues } from './state/owed/moved-queues.ts';
 import { OwedMessages } from './state/owed/owed-messages.ts';
@@ -117,6 +118,8 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   readonly consumers: ConsumerManager;
   /** What each group subscribes to, whether or not a member is connected. */
   readonly subscriptions: Subscriptions;
+  /** @internal */
+  readonly replayed: ReplayedLetters;
   /** Says which messages a group has yet to get. */
   readonly owed: OwedMessages;
   readonly members: ReturningMembers;
@@ -256,7 +259,8 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const brokerAddress = isIP(config.brokerIP1) === 0 ? `${config.brokerIP1}:${config.listenPort}` : hostText(storeHost);
   const transactions = new TransactionService(deps, { ...shared, producers, brokerAddress });
   const subscriptions = new Subscriptions(deps, { consumers, groups, store });
-  const owed = new OwedMessages({ ...shared, consumers, subscriptions });
+  const replayed = new ReplayedLetters(deps, shared);
+  const owed = new OwedMessages({ ...shared, consumers, replayed, subscriptions });
   const members = new ReturningMembers({ ...shared, consumers, subscriptions });
   const moves = new MovedQueues({ ...shared, consumers, members, subscriptions });
   const history = new EventHistory(deps, brokerAddress);
@@ -317,6 +321,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     failing,
     history,
     subscriptions,
+    replayed,
     owed,
     members,
     moves,

@@ -23,7 +23,7 @@ export { copyIn, isRecall, Search } from './operate/trace/copies.ts';
 export { traceOnBroker } from './operate/trace/trace-message.ts';
 export { registerProcessors } from './request-processors.ts';
 export { chooseEvents } from './state/history/event-query.ts';
+export { MAX_SINGLE_REPLAYS } from './state/offset/replayed-letters.ts';
 export { brokerQuotas } from './state/quota/quota-admin.ts';
 export type { LogicQueueMappingItem } from './state/statictopic/topic-queue-mapping.ts';
 export { isWriteable } from './state/topic/topic-config.ts';
-export { MAX_SINGLE_REPLAYS } from './state/offset/replayed-letters.ts';

@@ -17,7 +17,11 @@ for (const order of [undefined, 'key'] as const) {
     const errors = ['HTTP 404', 'no order 17', 'HTTP 503', 'no order a-18', 'HTTP 500'];
     const handled: string[] = [];
     let isFixed = false;
-    worker = new Worker({ ...options, order, maxReconsumeTimes: 0, handler(message) {
+    worker = new Worker({
+      ...options,
+      order,
+      maxReconsumeTimes: 0,
+      handler(message) {
         if (!isFixed) throw new Error(message.text());
         handled.push(message.text());
       },
@@ -34,7 +38,10 @@ for (const order of [undefined, 'key'] as const) {
     await api.post('resend', rows[0]!.place);
     const chosen = { name, kind: kinds[0]!.kind, ...brokers[0] };
     assert.deepEqual(await api.post('replay', { ...chosen, until: 1 }), { count: 0 });
-    assert.deepEqual([await api.post('replay', chosen), await api.post('replay', chosen)], [{ count: 2 }, { count: 0 }]);
+    assert.deepEqual(
+      [await api.post('replay', chosen), await api.post('replay', chosen)],
+      [{ count: 2 }, { count: 0 }],
+    );
     assert.equal((await api.get('group', { name })).group.deadLettersWaiting, 2);
     await until(() => handled.length === 3, POLL);
     await mq.waitUntilConsumed(name, { timeoutMs: 60_000 });
@@ -54,7 +61,8 @@ test('a blocking message is moved to the dead letters, and delayed ones are canc
   await api.post('move', { group: name, topic: 'orders', queue: 0, offset: 0 });
   assert.equal((await api.get('deadLetters', { name })).rows[0]!.preview, 'poison');
 
-  for (const delay of [{ delaySeconds: 300 }, { delayLevel: 9 }]) await mq.publish('orders', { body: 'never', ...delay });
+  for (const delay of [{ delaySeconds: 300 }, { delayLevel: 9 }])
+    await mq.publish('orders', { body: 'never', ...delay });
   const listed = async () => {
     const { delayed, timed } = await api.get('waiting');
     return [...delayed.rows, ...timed.rows];

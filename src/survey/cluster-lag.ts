@@ -63,6 +63,7 @@ export function mergeGroups(brokers: ReadonlyArray<Pick<BrokerGroups, 'groups'>>
       state: worstState(parts.map((part) => part.state)),
       isSilenced: parts.every((part) => part.isSilenced),
       lagByMinute: sumByMinute(parts.map((part) => part.lagByMinute ?? [])),
+      ...(parts.some((part) => part.hasManyNewDeadLetters) && { hasManyNewDeadLetters: true }),
       deadLetters: sumBy(parts, (part) => part.deadLetters),
       deadLettersWaiting: sumBy(parts, (part) => part.deadLettersWaiting ?? part.deadLetters),
       topics,

@@ -33,7 +33,7 @@ export const STORE_FILES: readonly StoreFile[] = [
   ...each('primary', 'config/gantryLosses.json config/gantryGroupTopics.json'),
   ...each('primary', 'config/gantrySettings.json config/consumerFilter.json gantry/state.json gantry/drain.json'),
   ...each('primary', 'config/gantryUserVersions.json config/gantryQuotas.json'),
-  ...each('primary', 'config/gantryEvents.json config/gantryCancelled.json'),
+  ...each('primary', 'config/gantryEvents.json config/gantryCancelled.json config/gantryReplayed.json'),
   ...each('primary', 'config/gantryQueueLocks.json config/gantrySubscriptions.json config/gantryRollbacks.json'),
   // With configManagerVersion=v2 or storeType=defaultRocksDB, tables are in these databases.
   ...each('primary', 'config/topics config/subscriptionGroups config/consumerOffsets config/metadata config/rdb'),

@@ -31,7 +31,8 @@ const WRONG_RESULTS: readonly Exception[] = [
   },
   {
     ids: [/^test pop-push: what the broker assigns for pops is popped/],
-    reason: 'It expects a pop of 32 messages for 20 slots. Those that waited in the client expired there, and lost attempts.',
+    reason:
+      'It expects a pop of 32 messages for 20 slots. Those that waited in the client expired there, and lost attempts.',
   },
 ];
 

@@ -1,6 +1,12 @@
 import type { Command } from 'commander';
 import { countText, sumBy, timeText } from '../../common/index.ts';
-import { DLQ_GROUP_TOPIC_PREFIX, dlqTopic, isDeadLetterTopic, REPLAY_GROUP_PREFIX, type ReplayTarget } from '../../protocol/index.ts';
+import {
+  DLQ_GROUP_TOPIC_PREFIX,
+  dlqTopic,
+  isDeadLetterTopic,
+  REPLAY_GROUP_PREFIX,
+  type ReplayTarget,
+} from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { quietLogger } from '../client-side.ts';
 import { printMessages } from '../messages.ts';
@@ -70,7 +76,8 @@ async function notReplayed(cluster: Cluster, group: string): Promise<number> {
     const fields = { group, origin: topic, queueId };
     const allowed = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION];
     const { body, code } = await cluster.ask(address, 'GANTRY_GET_REPLAY_TARGET', fields, { allowed });
-    const { replayed = [] }: ReplayTarget = code === ResponseCode.SUCCESS ? JSON.parse(Buffer.from(body).toString()) : {};
+    const { replayed = [] }: ReplayTarget =
+      code === ResponseCode.SUCCESS ? JSON.parse(Buffer.from(body).toString()) : {};
     return Math.max(0, maxOffset - Math.max(minOffset, replayedTo) - replayed.length);
   });
   return sumBy(await Promise.all(counts), (count) => count);

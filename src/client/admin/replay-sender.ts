@@ -65,7 +65,10 @@ export class ReplaySender {
 
   /** Returns the log offsets of the dead letters beyond the replay's offset that the dashboard has replayed. */
   async replayedIn(queue: MessageQueue): Promise<Set<number>> {
-    const { body, code } = await this.#ask(queue, RequestCode.GANTRY_GET_REPLAY_TARGET, { origin: queue.topic, queueId: queue.queueId });
+    const { body, code } = await this.#ask(queue, RequestCode.GANTRY_GET_REPLAY_TARGET, {
+      origin: queue.topic,
+      queueId: queue.queueId,
+    });
     const target: ReplayTarget = code === ResponseCode.SUCCESS ? JSON.parse(Buffer.from(body).toString()) : {};
     return new Set(target.replayed);
   }

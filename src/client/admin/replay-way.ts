@@ -17,7 +17,11 @@ export interface ReplayFacts {
   isOnlyReader(origin: string): boolean | Promise<boolean>;
 }
 
-export async function replayWay(group: string, properties: ReadonlyMap<string, string>, facts: ReplayFacts): Promise<ReplayWay> {
+export async function replayWay(
+  group: string,
+  properties: ReadonlyMap<string, string>,
+  facts: ReplayFacts,
+): Promise<ReplayWay> {
   const last = properties.get(PropertyName.RETRY_TOPIC) ?? '';
   const origin = normalTopicOf(last, group);
   const { isPopped, refusal, topic } = await facts.targetOf(origin);

@@ -14,7 +14,10 @@ export async function deadLetters(call: SiteCall): Promise<DeadLetterList> {
   const rows = answers
     .flatMap(({ label: broker, value }) => value.rows.map((row) => ({ ...row, place: { ...row.place, broker } })))
     .sort((a, b) => a.storedAt - b.storedAt);
-  const kinds = Array.from(groupBy(rows, ({ kind }) => kind), ([kind, all]) => ({ kind, count: all.length, lastAt: all.at(-1)!.storedAt }));
+  const kinds = Array.from(
+    groupBy(rows, ({ kind }) => kind),
+    ([kind, all]) => ({ kind, count: all.length, lastAt: all.at(-1)!.storedAt }),
+  );
   return {
     ...input.pageOf(rows.filter((row) => isChosen(input, row))),
     kinds: kinds.sort((a, b) => b.count - a.count).slice(0, MAX_KINDS),

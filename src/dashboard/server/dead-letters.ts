@@ -2,7 +2,13 @@
 // topic. It shares the choice of the way, and the record of what was replayed, with `gantry dead-letters replay`.
 
 import { MAX_SINGLE_REPLAYS, replayTarget, replayToPops } from '../../broker/index.ts';
-import { deadLetterCopy, deadLetterTopic, ReceivedMessage, replayWay, selectByShardingKey } from '../../client/index.ts';
+import {
+  deadLetterCopy,
+  deadLetterTopic,
+  ReceivedMessage,
+  replayWay,
+  selectByShardingKey,
+} from '../../client/index.ts';
 import { groupBy, nextTurn } from '../../common/index.ts';
 import { decodeOffsetMessageId, normalTopicOf, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
@@ -84,7 +90,10 @@ async function recording<T>(call: Call, group: string, work: (done: StoredMessag
   const { replayed } = context;
   if (replaying.has(context)) throw new Refusal(409, 'Another replay is running. Try again.');
   if (queueIdsOf(call, deadLetterTopic(group)).some((id) => replayed.singles(group, id).size >= MAX_SINGLE_REPLAYS))
-    throw new Refusal(409, `${MAX_SINGLE_REPLAYS} were replayed out of order. Run: gantry dead-letters replay ${group}`);
+    throw new Refusal(
+      409,
+      `${MAX_SINGLE_REPLAYS} were replayed out of order. Run: gantry dead-letters replay ${group}`,
+    );
   const done: StoredMessage[] = [];
   replaying.add(context);
   try {
@@ -148,7 +157,8 @@ async function sendAgain(call: Call, message: StoredMessage): Promise<Sent> {
     throw new Refusal(409, 'This group does not read a retry topic. Send the message to its topic.');
   const facts = { targetOf: () => target, isOnlyReader: () => target.isOnlyReader === true };
   const way = await replayWay(group, message.properties, facts);
-  if ('refusal' in way) throw new Refusal(409, 'This group does not read a retry topic. Send the message to its topic.');
+  if ('refusal' in way)
+    throw new Refusal(409, 'This group does not read a retry topic. Send the message to its topic.');
   if ('topic' in way) return await sendTo(call, message, way.topic);
   const stored = await replayToPops(context, group, message);
   if (typeof stored === 'string') throw new Refusal(409, stored);

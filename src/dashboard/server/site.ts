@@ -7,8 +7,8 @@ import { plainIp } from '../../remoting/index.ts';
 import type { Reads, Writes } from '../api.ts';
 import { Brokers } from './brokers.ts';
 import type { SiteCall } from './call.ts';
-import { body, message, messages, send, waiting } from './cluster-messages.ts';
 import { deadLetters } from './cluster-dead-letters.ts';
+import { body, message, messages, send, waiting } from './cluster-messages.ts';
 import { ClusterView } from './cluster-view.ts';
 import type { DashboardOptions } from './dashboard.ts';
 import { deploymentOf } from './deployment.ts';
@@ -43,7 +43,15 @@ const READS: Handlers<Omit<Reads, 'session'>> = {
   quotas,
   events,
 };
-const CHANGES: Handlers<Omit<Writes, 'login' | 'logout'>> = { send, reset, setQuota, resend: atOneBroker('resend'), replay: atOneBroker('replay'), move: atOneBroker('move'), cancel: atOneBroker('cancel') };
+const CHANGES: Handlers<Omit<Writes, 'login' | 'logout'>> = {
+  send,
+  reset,
+  setQuota,
+  resend: atOneBroker('resend'),
+  replay: atOneBroker('replay'),
+  move: atOneBroker('move'),
+  cancel: atOneBroker('cancel'),
+};
 const MAX_LOGIN_BYTES = 4096;
 const MAX_CHANGE_BYTES = 1024 * 1024;
 const MAX_RUNNING_REQUESTS = 32;

@@ -88,7 +88,10 @@ export async function group(call: SiteCall): Promise<GroupDetail> {
     group: groupRow(snapshot),
     topics,
     running: sumBy(snapshot.topics, running),
-    runningRetries: sumBy(snapshot.topics.filter(({ isRetry }) => isRetry), running),
+    runningRetries: sumBy(
+      snapshot.topics.filter(({ isRetry }) => isRetry),
+      running,
+    ),
     retrying: snapshot.retrying ?? 0,
     problems: (await call.cluster.get()).problems.map(({ problem }) => problem).filter(isAboutIt),
     clients: snapshot.clients.map(({ clientId: id, address, language }) => ({ id, address, language })),

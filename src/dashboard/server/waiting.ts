@@ -21,7 +21,10 @@ export async function waiting(call: Call): Promise<Waiting> {
   visitor.requireVisible('Cluster', config.brokerClusterName);
   const { atMs, delayLevels, timer, transactions } = await brokerSnapshot(context);
   const born = (message: StoredMessage): number => message.bornTimestamp;
-  const due = (message: StoredMessage): number | undefined => schedule.cancelled.atMs(message) === undefined ? message.storeTimestamp + schedule.delayOf(message.queueId + 1) : undefined;
+  const due = (message: StoredMessage): number | undefined =>
+    schedule.cancelled.atMs(message) === undefined
+      ? message.storeTimestamp + schedule.delayOf(message.queueId + 1)
+      : undefined;
   const timed = timer === undefined ? 0 : timer.waiting + timer.unread;
   const inRows = await context.transactions.rows?.open(MAX_ROWS);
   const parked = TRANS_CHECK_MAX_TIME_TOPIC;

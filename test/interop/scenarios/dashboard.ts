@@ -266,7 +266,12 @@ async function packedByKeyboard({ dir, open, after }: Visit): Promise<void> {
 async function workOffFailures(visit: Visit): Promise<void> {
   const { mq, api } = await world(visit);
   let [isFixed, handled] = [false, 0];
-  const worker = new Worker({ namesrvAddr: mq.namesrvAddress, group: 'billing', logger: silentLogger, maxReconsumeTimes: 0, handler(message) {
+  const worker = new Worker({
+    namesrvAddr: mq.namesrvAddress,
+    group: 'billing',
+    logger: silentLogger,
+    maxReconsumeTimes: 0,
+    handler(message) {
       const { id } = message.json<{ id: number }>();
       if (!isFixed) throw new Error(id % 3 === 0 ? 'the bank answers HTTP 503' : `<b>order ${id}</b> has no address`);
       handled++;

@@ -307,6 +307,8 @@ export interface GroupSnapshot extends Lag {
   readonly deadLettersWaiting?: number;
   /** @internal The dead letters of the last ten minutes. It is absent unless they keep coming. */
   readonly deadLetterFlow?: number;
+  /** @internal True if ten or more that were not replayed have come in that time, even if all at once. */
+  readonly hasManyNewDeadLetters?: boolean;
   /** The time that a handler may take, if an operator has set one. */
   readonly handlerMs?: number;
   /** True if the broker has not counted all waiting retries yet, so that `retrying` may be too low. */

@@ -31,12 +31,12 @@ export class ReplayedLetters extends EntryTable {
    * Maps the queue offsets of the single ones to their offsets in the log. A reader compares both, because a queue offset
    * is used again after a truncation.
    */
-  singles(group: string, queueId: number): Map<number, number> {
+  singles(group: string, queueId: number, from?: number): Map<number, number> {
     const { store } = this.#tables;
     const entry = this.entry(`${group}@${queueId}`);
     if (entry === undefined) return new Map();
     const topic = dlqTopic(group);
-    const [start, end] = [this.start(group, queueId), store.maxOffsetInQueue(topic, queueId)];
+    const [start, end] = [from ?? this.start(group, queueId), store.maxOffsetInQueue(topic, queueId)];
     const pairs = Object.entries(entry).map(([offset, inLog]) => [Number(offset), Number(inLog)] as const);
     const deletedBelow = store.deletedBelow(topic);
     return new Map(pairs.filter(([offset, inLog]) => offset >= start && offset < end && inLog >= deletedBelow));
@@ -47,7 +47,8 @@ export class ReplayedLetters extends EntryTable {
     const { groups, offsets } = this.#tables;
     const singles = this.singles(group, queueId);
     const start = this.start(group, queueId);
-    for (const { queueOffset, physicalOffset } of letters) if (queueOffset >= start) singles.set(queueOffset, physicalOffset);
+    for (const { queueOffset, physicalOffset } of letters)
+      if (queueOffset >= start) singles.set(queueOffset, physicalOffset);
     const reader = REPLAY_GROUP_PREFIX + group;
     if (letters.length > 0 && singles.has(start) && groups.findOrCreate(reader)) {
       let next = start;

@@ -12,6 +12,7 @@ import { KeptFilters } from '../filter/kept-filters.ts';
 import { matchesAll, unionOf } from '../filter/member-filters.ts';
 import type { Subscription } from '../offset/group-history.ts';
 import { lastPull } from '../offset/group-positions.ts';
+import type { ReplayedLetters } from '../offset/replayed-letters.ts';
 import { FilterScan } from './filter-scan.ts';
 import type { Subscriptions } from './subscriptions.ts';
 
@@ -21,6 +22,7 @@ interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
   readonly store: MessageStore;
   readonly consumers: ConsumerManager;
   readonly subscriptions: Subscriptions;
+  readonly replayed: ReplayedLetters;
 }
 
 export interface GroupQueue {
@@ -74,7 +76,8 @@ export class OwedMessages {
   deadLetters(group: string, queueId: number, from: number, to: number): Owed {
     const replayedTo = this.#deps.offsets.query(REPLAY_GROUP_PREFIX + group, dlqTopic(group), queueId);
     const first = Math.min(to, Math.max(from, replayedTo));
-    return { first, count: to - first };
+    const singles = [...this.#deps.replayed.singles(group, queueId, first).keys()];
+    return { first, count: to - first - singles.filter((offset) => offset < to).length };
   }
 
   filterOf(queue: GroupQueue): TagFilter {

@@ -36,12 +36,27 @@ export function DeadLettersPage({ query }: { query: Query }) {
   );
   return (
     <>
-      <Heading title={t('Dead letters')} note={<><Name of="group" name={name} /> · {t('Not replayed: {0}', count(data.waiting))}</>}>
-        <a class="button" href={link('messages', { topic: `%DLQ%${name}` })}>{t('Include replayed ones')}</a>
-        {data.total > 0 && <button type="button" class="primary" onClick={() => asUser(() => setMany(data))}>{title}</button>}
+      <Heading
+        title={t('Dead letters')}
+        note={
+          <>
+            <Name of="group" name={name} /> · {t('Not replayed: {0}', count(data.waiting))}
+          </>
+        }
+      >
+        <a class="button" href={link('messages', { topic: `%DLQ%${name}` })}>
+          {t('Include replayed ones')}
+        </a>
+        {data.total > 0 && (
+          <button type="button" class="primary" onClick={() => asUser(() => setMany(data))}>
+            {title}
+          </button>
+        )}
       </Heading>
       <Progress of={loaded} />
-      {data.read < data.waiting && <p class="notice warn">{t('Errors and filters cover only the oldest {0}.', count(data.read))}</p>}
+      {data.read < data.waiting && (
+        <p class="notice warn">{t('Errors and filters cover only the oldest {0}.', count(data.read))}</p>
+      )}
       {data.read > 0 && (
         <Card title={t('Most frequent errors')}>
           <Table
@@ -64,7 +79,7 @@ export function DeadLettersPage({ query }: { query: Query }) {
         </Card>
       )}
       <Card title={`${t('Messages')}: ${count(data.total)}`} note={search}>
-        <Table
+        <Table<DeadLetterRow>
           rows={data.rows}
           id={messageLink}
           columns={[
@@ -75,7 +90,11 @@ export function DeadLettersPage({ query }: { query: Query }) {
             {
               title: 'Action',
               class: 'number',
-              cell: (row) => <button type="button" onClick={() => asUser(() => setOne(row))}>{t('Replay')}</button>,
+              cell: (row) => (
+                <button type="button" onClick={() => asUser(() => setOne(row))}>
+                  {t('Replay')}
+                </button>
+              ),
             },
           ]}
         />
@@ -100,7 +119,12 @@ function ReplayForm({ query: { name = '', kind, filter }, list }: { query: Query
   const [sent, setSent] = useState(0);
   const [isDone, setDone] = useState(false);
   const isOpen = useRef(true);
-  useEffect(() => () => { isOpen.current = false; }, []);
+  useEffect(
+    () => () => {
+      isOpen.current = false;
+    },
+    [],
+  );
   const replay = async ({ to }: Query) => {
     for (const broker of list.brokers) {
       while (isOpen.current) {
@@ -111,7 +135,11 @@ function ReplayForm({ query: { name = '', kind, filter }, list }: { query: Query
     }
     setDone(true);
   };
-  const status = <p class={`notice ${isDone ? 'good' : ''}`} role="status">{t('Replayed: {0}', count(sent))}</p>;
+  const status = (
+    <p class={`notice ${isDone ? 'good' : ''}`} role="status">
+      {t('Replayed: {0}', count(sent))}
+    </p>
+  );
   if (isDone) return status;
   return (
     <Form action={t('Send')} onSubmit={replay}>

@@ -84,7 +84,8 @@ export function GroupPage({ query }: { query: Query }) {
         title={group.name}
         note={
           <>
-            {t('Group')} · {t('Lag')}: {count(group.lag)} · <Presence group={group} /> <GroupState group={group} /> {reasonOf(group)}
+            {t('Group')} · {t('Lag')}: {count(group.lag)} · <Presence group={group} /> <GroupState group={group} />{' '}
+            {reasonOf(group)}
           </>
         }
       >
@@ -142,7 +143,9 @@ function Queues({ detail }: { detail: GroupDetail }) {
         <a href={link('message', { broker: row.broker, topic: row.topic, queue: row.queue, offset: row.offset })}>
           {t('{0} old', duration(row.ageMs))}
         </a>
-        <button type="button" onClick={() => asUser(() => setMove(row))}>{t('Move to dead letters')}</button>
+        <button type="button" onClick={() => asUser(() => setMove(row))}>
+          {t('Move to dead letters')}
+        </button>
         <button type="button" onClick={() => asUser(() => setSkip(row))}>
           {t('Skip')}
         </button>
@@ -190,13 +193,19 @@ function MoveForm({ group, row }: { group: string; row: GroupQueue }) {
   if (outcome !== undefined) {
     return (
       <p class="notice good" role="status">
-        {t('The message is a dead letter now.')} {outcome === 'finished-meanwhile' && t('The group has also finished it meanwhile.')}
+        {t('The message is a dead letter now.')}{' '}
+        {outcome === 'finished-meanwhile' && t('The group has also finished it meanwhile.')}
       </p>
     );
   }
   return (
     <Form action={t('Apply')} onSubmit={async () => setOutcome((await post('move', { ...row, group })).outcome)}>
-      <p>{t('The queue continues after offset {0}, and you can replay that message later. Later messages that a consumer has fetched may be repeated.', row.offset)}</p>
+      <p>
+        {t(
+          'The queue continues after offset {0}, and you can replay that message later. Later messages that a consumer has fetched may be repeated.',
+          row.offset,
+        )}
+      </p>
     </Form>
   );
 }

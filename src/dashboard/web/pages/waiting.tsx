@@ -1,7 +1,7 @@
 import { useContext, useState } from 'preact/hooks';
-import { Dialog, Form } from '../parts/forms.tsx';
 import type { WaitingList, WaitingMessage } from '../../api.ts';
 import { Card, Figure, Heading, Name, Progress } from '../parts/basics.tsx';
+import { Dialog, Form } from '../parts/forms.tsx';
 import { type Column, Table } from '../parts/table.tsx';
 import { post, Shared, useRead } from '../requests.ts';
 import { count, dateTime, duration, type Phrase, t, visible } from '../text.ts';
@@ -31,7 +31,12 @@ export function WaitingPage() {
   const cancel: Columns[0] = {
     title: 'Action',
     class: 'number',
-    cell: (row) => !row.target.startsWith('%RETRY%') && <button type="button" onClick={() => asUser(() => setChosen(row))}>{t('Cancel delivery')}</button>,
+    cell: (row) =>
+      !row.target.startsWith('%RETRY%') && (
+        <button type="button" onClick={() => asUser(() => setChosen(row))}>
+          {t('Cancel delivery')}
+        </button>
+      ),
   };
   const lists: Array<[Phrase, WaitingList, Columns, Phrase]> = [
     ['Delayed by level', data.delayed, delayed, 'The next ones of each level. Retries wait here, too.'],
@@ -54,7 +59,11 @@ export function WaitingPage() {
         ([title, list, columns, note]) =>
           list.count > 0 && (
             <Card key={title} title={t(title)} note={t(note)}>
-              <Table rows={list.rows} id={messageLink} columns={[...columns, topic, BODY_COLUMN, ...(columns === delayed ? [cancel] : [])]} />
+              <Table
+                rows={list.rows}
+                id={messageLink}
+                columns={[...columns, topic, BODY_COLUMN, ...(columns === delayed ? [cancel] : [])]}
+              />
             </Card>
           ),
       )}

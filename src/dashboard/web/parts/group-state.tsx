@@ -26,7 +26,9 @@ const REASONS: Record<GroupRow['state'], Phrase> = {
 const givesUp = ({ manyNewDeadLetters, state }: GroupRow) => state === 'keeping-up' && manyNewDeadLetters;
 
 export function reasonOf(group: GroupRow): string {
-  return t(givesUp(group) ? 'Ten or more messages have become dead letters in the last ten minutes.' : REASONS[group.state]);
+  return t(
+    givesUp(group) ? 'Ten or more messages have become dead letters in the last ten minutes.' : REASONS[group.state],
+  );
 }
 
 function toneOf(group: GroupRow): string {

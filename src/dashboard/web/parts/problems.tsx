@@ -62,7 +62,11 @@ export function Notice(problem: Problem) {
       <p>
         {advice} {ABOUT_GROUPS.includes(problem.id) && <Name of="group" name={`${problem.figures.group}`} />}
       </p>
-      <p class="muted"><a href={problem.runbook.replace(/^[^#]*/, 'runbooks.html')} target="_blank" rel="noopener">{t('Runbook: {0}', problem.runbook)}</a></p>
+      <p class="muted">
+        <a href={problem.runbook.replace(/^[^#]*/, 'runbooks.html')} target="_blank" rel="noopener">
+          {t('Runbook: {0}', problem.runbook)}
+        </a>
+      </p>
     </div>
   );
 }

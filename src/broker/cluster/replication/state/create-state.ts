@@ -29,6 +29,7 @@ type Dependencies = Omit<DefinitionDependencies, 'copyAgain'> &
     readonly settings: RuntimeConfig;
     readonly subscriptions: Subscriptions;
     readonly history: EventHistory;
+    readonly replayed: EntryTable;
     readonly schedule: { readonly cancelled: EntryTable };
     readonly savedClients: { readonly locks: EntryTable; readonly differences: EntryTable };
     readonly transactions: { readonly outcomes: { readonly rollbacks: EntryTable } };
@@ -73,6 +74,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     subscriptionKind(deps),
     tableKind(peerClock, 'rollbacks', 'rollbacks by operators', deps.transactions.outcomes.rollbacks),
     tableKind(peerClock, 'cancelled', 'cancelled messages', deps.schedule.cancelled),
+    tableKind(peerClock, 'replayed', 'replayed dead letters', deps.replayed),
     ...queueKinds({ ...deps, fs, note, beginSnapshot: () => state.beginSnapshot() }),
     ...progressKinds(deps),
     eventKind(peerClock, deps.history),
