@@ -147,7 +147,7 @@ const schema = { '~standard': { version: 1, vendor: 'test', validate: (value: un
 
 test('every export is tried here', () => {
   const tried =
-    'AdminClient BrokerError ClientInstance MessageSelector Producer PullConsumer PushConsumer ReceivedMessage RetryLaterError SimpleConsumer TransactionProducer TypedTopic allocateAveragely clientSecurity deadLetterCopy deadLetterTopic decompressBody encodeMessage parseRecallHandle replayDeadLetters selectByShardingKey sendHeader FakeClock TestBroker TestClock startBroker startCluster';
+    'AdminClient BrokerError ClientInstance MessageSelector Producer PullConsumer PushConsumer ReceivedMessage RetryLaterError SimpleConsumer TransactionProducer TypedTopic Worker allocateAveragely clientSecurity deadLetterCopy deadLetterTopic decompressBody encodeMessage parseRecallHandle replayDeadLetters selectByShardingKey sendHeader FakeClock TestBroker TestClock startBroker startCluster';
   // The disk has the tests of src/io, and the others are plain values or errors.
   const others = 'ErrorCode GantryError InvalidBodyError UnrecoverableError MemoryFileSystem silentLogger stderrLogger';
   assert.deepEqual(
@@ -209,10 +209,11 @@ test('consumers outlive wrong values', async () => {
   const base = { namesrvAddr: broker.namesrvAddress, logger, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const;
   const pushed: string[] = [];
   await using push = new client.PushConsumer({ ...base, group: 'push', handler: (one) => pushed.push(one.text()) });
+  await using worker = new client.Worker({ ...base, group: 'worker', handler: () => {} });
   await using pull = new client.PullConsumer({ ...base, group: 'pull' });
   await using assigned = new client.PullConsumer({ ...base, group: 'assigned' });
   await using simple = new client.SimpleConsumer({ ...base, group: 'simple', awaitDurationMs: 0 });
-  await Promise.all([push.start(), pull.start(), assigned.start(), simple.start()]);
+  await Promise.all([push.start(), worker.start(), pull.start(), assigned.start(), simple.start()]);
   await Promise.all([simple.subscribe('T'), assigned.assign([queue])]);
   const [popped] = await simple.receive(1, 60_000, 10_000);
   const subscriptions = { subscribe: ['T', 'a || b'], unsubscribe: ['other'], ...ofEveryClient };
@@ -223,6 +224,7 @@ test('consumers outlive wrong values', async () => {
   await tryAll(
     [
       ...methods(push, subscriptions, ['pause', 'resume']),
+      ...methods(worker, subscriptions, ['pause', 'resume']),
       ['subscribe', (topic: never, expression: never) => pull.subscribe(topic, expression), ['T', '*']],
       ...methods(
         assigned,
@@ -378,6 +380,10 @@ test('constructors and functions refuse wrong values, or make a client that star
         ...fields(
           'orderlyHandler listener orderlyListener messageModel clientRebalance concurrency consumeMessageBatchMaxSize maxReconsumeTimes retryDelayMs stalledAfterMs suspendCurrentQueueTimeMillis consumeTimeoutMinutes closeTimeoutMs popInvisibleTime popBatchNums popThresholdForQueue',
         ),
+      }),
+      made(client.Worker, {
+        handler: () => {},
+        ...fields('order concurrency consumeFromWhere consumeTimeoutMinutes closeTimeoutMs popInvisibleTime'),
       }),
       made(client.PullConsumer, { ...limits, ...fields('autoCommit pullThresholdForAll') }),
       made(client.SimpleConsumer, fields('awaitDurationMs invisibleDurationMs consumeFromWhere fifo')),
