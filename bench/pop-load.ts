@@ -26,6 +26,8 @@ export interface PopOptions {
   invisibleMs: number;
   /** False: what is popped stays out of sight, and `count` messages end the run. */
   ack: boolean;
+  /** Asks for order by key. */
+  byKey?: boolean;
   count: number;
   seconds: number;
   warmup: number;
@@ -130,6 +132,7 @@ class Popper {
   #pop(now: number): void {
     const { topic, batch, invisibleMs } = this.#options;
     const run = this.#run;
+    const order = this.#options.byKey ? '"order":"true","gantryOrder":"key"' : '"order":"false"';
     this.#group = run.group;
     this.#popping = true;
     this.#sentAt[0] = now;
@@ -138,7 +141,7 @@ class Popper {
       0,
       `"exp":"*","bornTime":"${Math.floor(performance.timeOrigin + now)}","initMode":"0","topic":"${topic}",\
 "queueId":"-1","consumerGroup":"${run.name}${this.#group}","maxMsgNums":"${batch}","invisibleTime":"${invisibleMs}","pollTime":"${POLL_MS}",\
-"expType":"TAG","order":"false"`,
+"expType":"TAG",${order}`,
     );
   }
 

@@ -6,6 +6,7 @@ import { memory } from '../src/cli/bench/index.ts';
 import { maxOffset, storedMessages } from '../test/interop/probe.ts';
 import type { SendOptions } from './drive.ts';
 import { type DrivenFigures, drive, driveDelays, drivePops, driveTransactions } from './drive.ts';
+import { compareKeyPops, fillKeys } from './key-pops.ts';
 import type { Limit } from './limits.ts';
 import { follow, PACED } from './paced.ts';
 import { createTopic, untilDispatched } from './requests.ts';
@@ -243,6 +244,15 @@ export const workloads: readonly Workload[] = [
         [REFUSED]: refused(driven),
       };
     },
+  },
+  {
+    name: 'pop-keys',
+    title: 'the same pops in order by key, with 10,000 keys, and without order; Java orders by queue',
+    setup: 'async',
+    warmShare: 0.4,
+    prepare: ({ addr }) => fillKeys(addr),
+    run: ({ addr, pid, brokerName }, { seconds, warmup }) =>
+      compareKeyPops({ addr, broker: brokerName, pid, seconds, warmup }),
   },
   {
     name: 'pop-memory',

@@ -20,6 +20,8 @@ export interface Dimension {
   readonly name: string;
   /** The larger of the two sizes. */
   readonly count: number;
+  /** Its first use may take this much more memory than its creation. */
+  readonly maxGrowthBytes?: number;
   readonly settings?: Settings;
   /** Where gRPC clients are served. */
   readonly proxy?: 'in the broker' | 'separate';
@@ -38,8 +40,8 @@ export const groupName = (i: number): string => `GID-shop-service-${i}`;
 export const range = (count: number, from = 0): number[] => Array.from({ length: count }, (_, i) => from + i);
 export const uniqueKey = (i: number): string => `UNIQ_KEY\x01AC110001${i.toString(16).padStart(24, '0')}\x02`;
 
-export function createTopics({ admin }: Target, names: string[], attributes = {}): Promise<unknown> {
-  const fields = { readQueueNums: 8, writeQueueNums: 8, perm: 6, attributes };
+export function createTopics({ admin }: Target, names: string[], attributes = {}, queues = 8): Promise<unknown> {
+  const fields = { readQueueNums: queues, writeQueueNums: queues, perm: 6, attributes };
   const topicConfigList = names.map((topicName) => ({ topicName, ...fields }));
   return admin.must('UPDATE_AND_CREATE_TOPIC_LIST', {}, { topicConfigList });
 }

@@ -21,6 +21,7 @@ import {
   uniqueKey,
 } from './dimension.ts';
 import { GRPC_DIMENSIONS } from './grpc-dimensions.ts';
+import { KEY_DIMENSIONS } from './key-dimensions.ts';
 import { each, type Peer, until } from './peer.ts';
 
 const LIST_LENGTH = 500;
@@ -278,6 +279,7 @@ export const DIMENSIONS: readonly Dimension[] = [
   manyTimers,
   manyTransactions,
   manyPops,
+  ...KEY_DIMENSIONS,
   manyLiteTopics,
   manyLongMessages,
   ...GRPC_DIMENSIONS,

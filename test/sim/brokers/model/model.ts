@@ -14,6 +14,7 @@ import { Compacted } from './compacted.ts';
 import { Deliveries } from './deliveries.ts';
 import { type Application, type Feature, isAtRisk, type World } from './feature.ts';
 import { JavaTier } from './java-tier.ts';
+import { KeyedPops } from './keyed-pops.ts';
 import { OrderedPops, Pops } from './pops.ts';
 import { Progress } from './progress.ts';
 import { Proxied } from './proxied.ts';
@@ -68,7 +69,7 @@ export class Model implements World {
       deliveries: [this.#deliveries],
       compacted: [new Compacted(this)],
       pops: [new Pops(this)],
-      'ordered pops': [new OrderedPops(this)],
+      'ordered pops': [new OrderedPops(this), new KeyedPops(this)],
       progress: [new Progress(this)],
       tables: [new Tables(this)],
       fates: [new Fates(this)],

@@ -1,0 +1,121 @@
+// Order by key. Through all faults, no message is delivered before its predecessors are acknowledged, and none is
+// skipped. Messages are held across faults, so that late acknowledgements and renewals reach new masters.
+
+import assert from 'node:assert/strict';
+import { attempt } from '../operator.ts';
+import { type Popped, RawPops } from '../raw-pops.ts';
+import { HOUR_MS } from '../set-up.ts';
+import {
+  createGroup,
+  createTopic,
+  type Feature,
+  isKept,
+  mayHaveExpired,
+  pick,
+  queueOf,
+  type World,
+} from './feature.ts';
+
+const TOPIC = 'bookings';
+const GROUP = 'accounting';
+
+interface Booking {
+  readonly key: string;
+  readonly sentAt: number;
+  /** It is known once the message is stored for good. */
+  offset: number | undefined;
+  /** Whether an acknowledgement was sent, even if it failed. */
+  isDone: boolean;
+}
+
+export class KeyedPops implements Feature {
+  state: Map<string, Booking> = new Map();
+  readonly toleratesLoss = true;
+  readonly #world: World;
+  #held: Popped[] = [];
+  #serial = 0;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  get #pops(): RawPops {
+    return new RawPops(this.#world.operator, GROUP, TOPIC);
+  }
+
+  async create(): Promise<void> {
+    await createTopic(this.#world, TOPIC, 1);
+    await createGroup(this.#world, GROUP, { consumeMessageOrderly: true, attributes: { '+gantry.order': 'key' } });
+  }
+
+  /** A restore replaces the application, and with it the messages that it holds. */
+  async connect(): Promise<[]> {
+    this.#held = [];
+    return [];
+  }
+
+  async step(): Promise<void> {
+    const { random } = this.#world;
+    if (random.int(2) === 0) await this.#send();
+    for (const popped of this.#held.splice(0)) {
+      const action = random.int(8);
+      if (action < 4) await this.#acknowledge(popped);
+      else if (action === 4) await this.#pops.change(popped, 1000, { gantryFailed: true, gantryLastError: 'declined' });
+      else if (action === 5) await this.#pops.change(popped, 0, { suspend: true });
+      else if (action === 6 || (await this.#pops.change(popped, 3000)) !== 'lost') this.#held.push(popped);
+    }
+    await this.#pop(pick(random, [3000, 3000, HOUR_MS]));
+  }
+
+  async audit(): Promise<void> {
+    await this.#send();
+    await this.step();
+  }
+
+  async missing(): Promise<string[]> {
+    do {
+      for (const popped of this.#held.splice(0)) await this.#acknowledge(popped);
+      await this.#pop(3000);
+    } while (this.#held.length > 0);
+    return [...this.state].filter(([, booking]) => this.#isOwed(booking)).map(([name]) => name);
+  }
+
+  #isOwed({ isDone, offset, sentAt }: Booking): boolean {
+    return offset !== undefined && !isDone && !mayHaveExpired(this.#world, sentAt);
+  }
+
+  async #send(): Promise<void> {
+    const { application, random, time } = this.#world;
+    const [body, key] = [`booking${this.#serial++}`, pick(random, ['a', 'a', 'b', 'c'])];
+    const booking: Booking = { key, sentAt: time.now, offset: undefined, isDone: false };
+    this.state.set(body, booking);
+    const message = { topic: TOPIC, body, shardingKey: key };
+    const result = await attempt(application.producer.send(message, { queue: queueOf(TOPIC) }));
+    if (isKept(this.#world, result)) booking.offset = result!.queueOffset;
+  }
+
+  async #pop(invisibleTime: number): Promise<void> {
+    const gantryLease = this.#world.random.int(2) === 0;
+    const keys = new Set<string>();
+    for (const popped of (await this.#pops.pop({ order: true, gantryOrder: 'key', gantryLease, invisibleTime })) ??
+      []) {
+      const { body, message } = popped;
+      const key = this.state.get(body)?.key;
+      this.#world.trace?.(`popped ${body} of key ${key} at ${message.queueOffset}`);
+      this.#world.count('pops by key');
+      assert.ok(key !== undefined, `${body} is popped, although it was sent after the time of the restore`);
+      assert.ok(!keys.has(key), `one answer has two messages of the key ${key}`);
+      keys.add(key);
+      for (const [name, other] of this.state) {
+        const isEarlier: boolean = other.key === key && this.#isOwed(other) && other.offset! < message.queueOffset;
+        assert.ok(!isEarlier, `${body} is popped before ${name} of the same key is acknowledged`);
+      }
+      this.#held.push(popped);
+    }
+  }
+
+  async #acknowledge(popped: Popped): Promise<void> {
+    this.state.get(popped.body)!.isDone = true;
+    await this.#pops.ack(popped);
+  }
+}
