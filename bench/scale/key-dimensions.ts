@@ -13,11 +13,11 @@ const MAX_GROWTH_BYTES = 32_000_000;
 const keyed = (key: string): string => `__SHARDINGKEY\x01${key}\x02`;
 
 /** Acknowledges all but the stuck messages, which stay out for an hour. */
-async function flowPast({ admin }: Target, round: number): Promise<void> {
+async function flowPast({ admin }: Target, round: number, flowing: number, keys: number): Promise<void> {
   const open = new Set<string>();
-  await each(FLOWING, 100, (i) => {
+  await each(flowing, 100, (i) => {
     open.add(`${round} ${i}`);
-    return admin.send(TOPIC, i % QUEUES, keyed(`flowing-${round}-${i % (8 * QUEUES)}`), `${round} ${i}`);
+    return admin.send(TOPIC, i % QUEUES, keyed(`flowing-${round}-${i % keys}`), `${round} ${i}`);
   });
   const common = { consumerGroup: GROUP, topic: TOPIC };
   const wants = {
@@ -30,13 +30,22 @@ async function flowPast({ admin }: Target, round: number): Promise<void> {
   };
   for (const endMs = Date.now() + 600_000; open.size > 0; assert.ok(Date.now() < endMs, 'other keys are stopped')) {
     const { body, extFields: ext = {} } = await admin.ask('POP_MESSAGE', { ...common, ...wants });
+    const acks: Array<Promise<unknown>> = [];
     for (const { body: text, queueId, queueOffset: offset } of decodeMessages(body)) {
       if (!open.delete(Buffer.from(text).toString())) continue;
       const extraInfo = `${offset} ${ext['popTime']} ${ext['invisibleTime']} ${ext['reviveQid']} 0 broker-a ${queueId}`;
-      await admin.must('ACK_MESSAGE', { ...common, queueId, offset, extraInfo });
+      acks.push(admin.must('ACK_MESSAGE', { ...common, queueId, offset, extraInfo }));
     }
+    await Promise.all(acks);
   }
   await admin.must('GET_BROKER_RUNTIME_INFO', { gantryReport: true });
+}
+
+/** Any reader of a backlog fills the read cache. This does so beforehand, so that the growth is that of the keys. */
+async function pullFirstQueue({ admin }: Target): Promise<void> {
+  const fields = { consumerGroup: 'readers', topic: TOPIC, queueId: 0, maxMsgNums: 32, subscription: '*', sysFlag: 4 };
+  const pulls = Math.floor((await admin.end(TOPIC)) / 32);
+  await each(pulls, 16, (i) => admin.must('PULL_MESSAGE', { ...fields, queueOffset: 32 * i }));
 }
 
 /** `keyOf` gives the number of each stuck message's key. */
@@ -44,17 +53,22 @@ function stuck(name: string, count: number, keyOf: (i: number) => number): Dimen
   return {
     name,
     count,
-    maxGrowthBytes: MAX_GROWTH_BYTES,
     async create(target) {
       await createTopics(target, [TOPIC], {}, QUEUES);
       await each(target.count, 500, (i) => target.admin.send(TOPIC, keyOf(i) % QUEUES, keyed(`order-${keyOf(i)}`)));
+      await pullFirstQueue(target);
     },
-    use: flowPast,
+    use: (target, round) => flowPast(target, round, FLOWING, 8 * QUEUES),
     remove: (target) => deleteGroup(target, GROUP),
   };
 }
 
 export const KEY_DIMENSIONS: readonly Dimension[] = [
-  stuck('stuck-key', 1_000_000, () => 0),
+  { ...stuck('stuck-key', 1_000_000, () => 0), maxGrowthBytes: MAX_GROWTH_BYTES },
+  {
+    ...stuck('flowing-keys', 100_000, () => 0),
+    maxGrowthBytes: MAX_GROWTH_BYTES,
+    use: (target, round) => flowPast(target, round, target.count, target.count),
+  },
   stuck('open-keys', 100_000, (i) => i),
 ];

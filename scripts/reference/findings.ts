@@ -64,6 +64,10 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'no-name-server': 'a request has emptied `namesrvAddr`',
   'wrong-address': 'the advertised address does not lead to the broker',
   'consumers-behind': "a group's oldest message is a minute old",
+  'keys-blocked':
+    'in a group that is ordered by key, a message has failed three times or is held for too long (a note after fewer failures)',
+  'too-many-open-keys':
+    'a queue has 10,000 open keys, and later messages wait (a note unless half of the keys are blocked)',
   'consumer-stuck':
     'a consumer has had one message for a minute without finishing it, or the message was delivered three times; the text names the message and [the cause](monitoring.md#stuck-consumers)',
   'messages-failing': 'a group has failed more than half of its deliveries in a topic, and at least three messages',
@@ -82,6 +86,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'transactions-parked':
     'the broker has stopped checking transactions, and nobody has had them checked again or [acknowledged](events.md#losses) that',
   'hanging-transactions': 'a transaction is open after three check intervals',
+  'key-order-pulled': 'a member of a group that is ordered by key pulls',
   'fifo-topic-read-without-order': 'a group that is not orderly reads a FIFO topic (a note for push consumers)',
   'message-not-taken': 'a slave that acts as master has due messages or retries that no other master takes',
   'retry-topic-shared': 'the retry topics of two groups would have the same name (a note)',

@@ -37,6 +37,7 @@ export interface Writes {
   cancel: CancelledMessage;
   reset: Reset;
   setQuota: object;
+  setOrder: object;
 }
 
 export interface Session {
@@ -243,11 +244,15 @@ export interface GroupQueue {
   lag: number;
   /** The number of messages that are delivered, but not finished. */
   inFlight: number;
+  blockedKeys?: Maybe<
+    ReadonlyArray<{ key: string; offset: number; failures: number; waiting: number; lastError?: Maybe<string> }>
+  >;
   /** The age of the message at `offset`. */
   ageMs?: Maybe<number>;
 }
 
 export interface GroupDetail extends Listing<GroupQueue> {
+  order?: Maybe<'key' | 'queue' | 'none'>;
   now: number;
   group: GroupRow;
   topics: string[];

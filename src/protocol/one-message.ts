@@ -10,6 +10,8 @@ export interface MovedMessage {
   readonly earlier?: readonly string[];
   /** The later messages of the queue that were delivered already, and are delivered again. */
   readonly repeated: number;
+  /** The key that the message blocks, in a group that is ordered by key. */
+  readonly key?: string;
   /** Whether a consumer has locked queues of the group, to call its listener in order. */
   readonly isOrdered: boolean;
   /**

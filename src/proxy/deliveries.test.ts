@@ -38,6 +38,18 @@ test('a push consumer of an orderly group gets only its assigned queue, and a si
   assert.deepEqual(bodiesOf(all.messages).sort(), ['q0', 'q1', 'q2']);
 });
 
+test('a client of a group that is ordered by key never gets two messages that must follow each other', async (t) => {
+  const { client, world } = await open(t, topic, 'FIFO');
+  await world.createGroup(GROUP, { consumeMessageOrderly: true, attributes: { '+gantry.order': 'key' } });
+  for (const body of ['a1', 'b1', 'c1', 'a2', 'a3'])
+    await store(world, body, { i: `__SHARDINGKEY\u0001${body[0]}\u0002` });
+  const [first, second] = [(await client.receive(topic)).messages, (await client.receive(topic)).messages];
+  assert.deepEqual([bodiesOf(first), bodiesOf(second)], [['a1'], ['b1', 'c1']], 'a batch needs a confirmation');
+  for (const message of [...first, ...second]) await client.ack(message);
+  await world.createGroup(GROUP, { consumeMessageOrderly: true, attributes: { '-gantry.order': '' } });
+  assert.deepEqual(bodiesOf((await client.receive(topic)).messages), ['a2']);
+});
+
 test("a push consumer that returns a message at once gets the pause of its group's policy", async (t) => {
   const { client, world } = await open(t);
   const groupRetryPolicy = { type: 'CUSTOMIZED', customizedRetryPolicy: { next: [7000, 40_000, 90_000] } };

@@ -21,7 +21,7 @@ const OUTCOMES: Readonly<Record<MovedMessage['outcome'], string>> = {
 export function addMove(deadLetters: Command): void {
   const description = 'Move the message that blocks a group to its dead letters. Without --yes it is a preview.';
   clusterCommand(deadLetters, 'move <group> <msgId>', description, {
-    notes: `It must be the first unfinished message of its queue, which "gantry doctor" names.
+    notes: `It must be the first unfinished message of its queue or key, which "gantry doctor" names.
 A listener that never returns keeps its thread, and an ordered one its queue, until the consumer is restarted.`,
     failsIf: 'the message blocks no queue of the group, or the dead letter could not be stored',
     examples: ['gantry dead-letters move billing 7F00000100002A9F0000000000000000 --yes'],
@@ -73,6 +73,7 @@ async function move(
   const describe = ({
     earlier = [],
     isOrdered,
+    key,
     outcome,
     queueId,
     queueOffset,
@@ -84,7 +85,8 @@ async function move(
     ...(repeated > 0
       ? [`The group gets ${countOf(repeated, 'later message')} again, which it has fetched already.`]
       : []),
-    OUTCOMES[outcome],
+    ...(key === undefined ? [] : [`It blocks the key ${JSON.stringify(key)}.`]),
+    key !== undefined && outcome === 'fetched' ? 'Done. The key goes on.' : OUTCOMES[outcome],
     ...(isOrdered && outcome !== 'finished-meanwhile' ? [IF_HUNG] : []),
   ];
   const fields = { group, msgId, withEarlier, apply: yes === true };

@@ -8,6 +8,7 @@ import type { Call } from './call.ts';
 import { send } from './changes.ts';
 import { deadLetters, replay, resend } from './dead-letters.ts';
 import { brokerEvents } from './events.ts';
+import { setOrderPart } from './group-order.ts';
 import { type Input, Refusal } from './input.ts';
 import { body, message, trace } from './message-detail.ts';
 import { messages } from './message-search.ts';
@@ -37,6 +38,7 @@ interface Table {
   move: typeof move;
   cancel: typeof cancel;
   quotas: typeof quotasPart;
+  setOrder: typeof setOrderPart;
   setQuota: typeof setQuotaPart;
 }
 
@@ -61,6 +63,7 @@ const TABLE: Table = {
   cancel,
   events: brokerEvents,
   quotas: quotasPart,
+  setOrder: setOrderPart,
   setQuota: setQuotaPart,
 };
 const CHANGING: ReadonlySet<string> = new Set(['send', 'resend', 'replay', 'move', 'cancel']);

@@ -13,6 +13,7 @@ import { ClusterView } from './cluster-view.ts';
 import type { DashboardOptions } from './dashboard.ts';
 import { deploymentOf } from './deployment.ts';
 import { events } from './events.ts';
+import { setOrder } from './group-order.ts';
 import { checkHost, checkOrigin, readJson, SAFE_HEADERS } from './http-rules.ts';
 import { Input, Refusal } from './input.ts';
 import { Logins } from './logins.ts';
@@ -46,6 +47,7 @@ const READS: Handlers<Omit<Reads, 'session'>> = {
 const CHANGES: Handlers<Omit<Writes, 'login' | 'logout'>> = {
   send,
   reset,
+  setOrder,
   setQuota,
   resend: atOneBroker('resend'),
   replay: atOneBroker('replay'),

@@ -86,6 +86,7 @@ export async function group(call: SiteCall): Promise<GroupDetail> {
     now: deployment.now(),
     missing,
     group: groupRow(snapshot),
+    order: snapshot.order,
     topics,
     running: sumBy(snapshot.topics, running),
     runningRetries: sumBy(
@@ -120,14 +121,24 @@ function queueRows(
 ): GroupQueue[] {
   const broker = brokers.labelOf(brokerName);
   const queues = groups[0]?.topics.find((part) => part.topic === topic)?.queues ?? [];
-  return queues.map(({ queueId: queue, consumerOffset, maxOffset: max, lag, inFlight, lagMs }) => {
+  return queues.map(({ queueId: queue, consumerOffset, maxOffset: max, lag, inFlight, lagMs, keys }) => {
     // A group without an offset is shown at the queue's first offset. For another broker, that offset is not known
     // here. But such a group's lag covers the whole queue, so the first offset is `max - lag`.
     const offset =
       broker === undefined
         ? Math.max(consumerOffset ?? 0, deployment.broker!.internals.store.minOffsetInQueue(topic, queue))
-        : Math.max(consumerOffset ?? 0, max - lag);
-    return { broker, topic, queue, offset, max, lag, inFlight, ageMs: offset < max ? lagMs : undefined };
+        : Math.max(consumerOffset ?? 0, keys ? 0 : max - lag);
+    return {
+      broker,
+      topic,
+      queue,
+      offset,
+      max,
+      lag,
+      inFlight,
+      ageMs: offset < max ? lagMs : undefined,
+      blockedKeys: keys?.named,
+    };
   });
 }
 

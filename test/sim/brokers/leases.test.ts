@@ -98,3 +98,28 @@ scenario('a consumer that unregisters first gets the answers to its waiting pops
   await s.time.sleep(1);
   assert.deepEqual([...answers], [['leaving', []]]);
 });
+
+scenario('a retry still arrives after its group has become ordered by key', { mode: 'single' }, async (s) => {
+  const pops = new RawPops(s.operator, 'workers', TOPIC);
+  const wants = { order: true, gantryOrder: 'key', invisibleTime: 1000 };
+  await createGroup(s, 'workers');
+  const [body] = await s.send();
+  await pops.pop({ invisibleTime: 1000 });
+  for (const attempts of [1, 2]) {
+    const retry = await s.until(async () => (await pops.pop(wants))?.[0]);
+    assert.deepEqual([retry.body, retry.message.reconsumeTimes], [body, attempts]);
+    if (attempts === 2) await pops.ack(retry);
+  }
+  await s.time.sleep(10_000);
+  assert.deepEqual(await pops.pop(wants), []);
+});
+
+scenario('the last attempts of unordered pops come alone', { mode: 'single' }, async (s) => {
+  const pops = new RawPops(s.operator, 'workers', TOPIC);
+  await createGroup(s, 'workers', { retryMaxTimes: 2 });
+  await s.send(2);
+  for (const count of [2, 2, 1]) {
+    assert.equal((await pops.pop({ invisibleTime: 1000 }))!.length, count);
+    await s.time.sleep(20_000);
+  }
+});

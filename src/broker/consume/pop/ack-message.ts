@@ -24,7 +24,7 @@ import type { BrokerContext } from '../../broker-context.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
 import { ackLite, isAboutLite } from '../lite/ack-lite.ts';
 import { AckBatches } from './ack-batches.ts';
-import { ackOrderly, OrderlyBatch } from './orderly-acks.ts';
+import { ackKeyNow, ackOrderly, OrderlyBatch } from './orderly-acks.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -106,6 +106,10 @@ export class AckMessageProcessor {
     }
     const { invisibleTimeMs, popTime, reviveQueueId } = handle;
     if (isOrderHandle(handle)) {
+      if (ackKeyNow(this.#context, topic, group, queueId, offset, popTime)) {
+        request.respond(ResponseCode.SUCCESS);
+        return;
+      }
       const { channel } = request;
       const responder = request.defer();
       const ack = { group, topic, queueId, offset, popTime, invisibleTimeMs };

@@ -32,6 +32,8 @@ export class OpenPops {
   /** When the consumer had received the newest of the messages that it has acknowledged. */
   newestDoneSinceMs = 0;
   lastDoneMs = 0;
+  /** When the lease ends that was renewed last. */
+  leasedUntilMs = 0;
 
   add(
     popTime: number,

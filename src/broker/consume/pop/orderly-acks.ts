@@ -67,6 +67,26 @@ export function ackOrderly(
   });
 }
 
+/** Acknowledges a message of a group that is ordered by key, in the common case. Otherwise `ackOrderly` is needed. */
+export function ackKeyNow(
+  { pop }: Context,
+  topic: string,
+  group: string,
+  queueId: number,
+  offset: number,
+  popTime: number,
+): boolean {
+  const keys = pop.order.byKey.peek(topic, group, queueId);
+  const key = keys?.deliveredAt(offset);
+  if (keys === undefined || key?.popTime !== popTime) return false;
+  const queue = pop.queues.find(topic, group, queueId);
+  if (queue === undefined || queue.isLocked || queue.hasReset || queue.committed !== keys.lowest) return false;
+  keys.finish(key);
+  pop.keysChanged(keys, queue);
+  pop.queues.landed(topic, group, queueId, popTime, 1);
+  return true;
+}
+
 /** The acknowledgements of ordered messages in one BATCH_ACK. Some may have to wait while a pop reads their queue. */
 export class OrderlyBatch {
   /** Why the first invalid acknowledgement was refused. */
@@ -80,6 +100,7 @@ export class OrderlyBatch {
   }
 
   add(context: Context, ack: OrderlyAck, peer: string): void {
+    if (ackKeyNow(context, ack.topic, ack.group, ack.queueId, ack.offset, ack.popTime)) return;
     this.#waiting++;
     ackOrderly(context, ack, peer, (fault) => {
       this.fault ??= fault;

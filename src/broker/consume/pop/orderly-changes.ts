@@ -26,6 +26,9 @@ export function changeOrderly(
     // A late renewal must not cut a back-off short.
     if (!wasOut && reason.kind === 'renewal' && last.isLease) return 'stale';
     last.note(offset, reason);
+    // Diagnosis must not count the next delivery as a repeat.
+    const flows = offsets.find(group, topic)?.flows;
+    if (reason.kind === 'unseen' && flows?.get(queueId)?.head === offset) flows.delete(queueId);
     pop.order.updateNextVisibleTime(topic, group, queueId, offset, popTime, visibleMs);
     return wasOut ? 'changed' : 'repeated';
   }

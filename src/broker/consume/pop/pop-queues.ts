@@ -178,6 +178,7 @@ export class PopQueues {
     const holder = held?.consumer.isOpen ? held.consumer : consumer;
     // The renewal of a lease shows that its handler is within its time limit.
     const heldSinceMs = ck.isLease ? ck.popTime : sinceMs;
+    if (open !== undefined && ck.isLease) open.leasedUntilMs = ck.popTime + ck.invisibleTimeMs;
     open?.add(ck.popTime, ck.startOffset, 1, ck.popTime + ck.invisibleTimeMs, holder, hasFailed, heldSinceMs);
     if (hasFailed) this.#options.failing.popFailed(ck.topic, ck.group, popTime, 'reported');
     return sinceMs === popTime;

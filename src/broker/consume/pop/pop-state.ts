@@ -52,6 +52,7 @@ import { type KvPut, openKvStore } from './kv/kv-put.ts';
 import { Leases } from './leases.ts';
 import { PopBufferMerge } from './pop-buffer-merge.ts';
 import { PopLongPolling } from './pop-long-polling.ts';
+import type { PopQueue } from './pop-queue.ts';
 import { PopQueues } from './pop-queues.ts';
 import type { QueueLevelConsumerManager } from './queue-level-consumer-manager.ts';
 import { RevivePut, type RevivePutDependencies } from './revive-put.ts';
@@ -154,11 +155,24 @@ export class PopState {
     this.notifications.notifyGroups(topic, queueId);
   }
 
+  /** Returns the open keys of a queue, if the group's next pop will go on with them. */
+  keysOf({ group, queueId, topic }: Pick<KeyQueue, 'group' | 'queueId' | 'topic'>): KeyQueue | undefined {
+    const { groups, offsets } = this.#deps;
+    const keys = this.order.byKey.peek(topic, group, queueId);
+    if (keys === undefined || !isOrderedByKey(groups.find(group)) || offsets.hasReset(group, topic, queueId))
+      return undefined;
+    const committed = offsets.query(group, topic, queueId);
+    // A replica gets the keys and the offset at different times, and must keep keys that are ahead.
+    if (committed <= keys.lowest) return committed === keys.lowest ? keys : undefined;
+    if (committed >= keys.scanned || this.queues.find(topic, group, queueId)?.isLocked) return undefined;
+    return this.order.byKey.find(topic, group, queueId, committed);
+  }
+
   /** Commits the offset after a change of a queue's keys, and wakes a pop if there is something to take. */
-  keysChanged(keys: KeyQueue): void {
-    const { groups, offsets, store } = this.#deps;
+  keysChanged(keys: KeyQueue, queue: PopQueue = this.queues.of(keys.topic, keys.group, keys.queueId)): void {
+    const { groups, store } = this.#deps;
     const { group, queueId, topic } = keys;
-    if (!offsets.hasReset(group, topic, queueId)) offsets.commit('pop', group, topic, queueId, keys.lowest);
+    if (!queue.hasReset) queue.commit(keys.lowest);
     this.order.byKey.changedQueue(keys);
     if (this.waiting.size + this.notifications.size === 0) return;
     if (keys.available(store.maxOffsetInQueue(topic, queueId)) > 0 || !isOrderedByKey(groups.find(group)))

@@ -11,6 +11,7 @@ import {
   queuesNotReadable,
   timerBehind,
 } from './delivery-checks.ts';
+import { keysBlocked, tooManyOpenKeys } from './key-checks.ts';
 import { unacknowledgedLosses } from './loss-checks.ts';
 import {
   coldReads,
@@ -51,6 +52,8 @@ const CHECKS: readonly Check[] = [
 /** Each of these judges every group by itself. */
 const GROUP_CHECKS: readonly Check[] = [
   consumersStuck,
+  keysBlocked,
+  tooManyOpenKeys,
   messagesKeepFailing,
   queuesNotRead,
   queuesNotReadable,

@@ -9,6 +9,7 @@
 import { NOT_READ_MS, nextTurn, TimeSlice, totalLag } from '../../../common/index.ts';
 import {
   isLightQueue,
+  isOrderedByKey,
   isRetryTopic,
   isSystemPullGroup,
   popRetryTopicV1,
@@ -24,6 +25,7 @@ import type { SubscriptionGroupConfig } from '../../state/subscription/subscript
 import { deadLetterState } from './dead-letter-state.ts';
 import { BEHIND_MS, groupState } from './group-state.ts';
 import { handlerMsOf, MIN_HANDLER_MS } from './handler-time.ts';
+import { isAwaited, keyLag } from './ordered-lag.ts';
 import { liteStandstills, silenceOf, standstillOf } from './standstill.ts';
 import type { GroupSnapshot, QueueLag, TopicLag } from './types.ts';
 import { ageOf } from './waiting-messages.ts';
@@ -154,6 +156,7 @@ async function groupSnapshot(
     group,
     isSystem: isSystemPullGroup(group) || group.startsWith(REPLAY_GROUP_PREFIX),
     consumeEnable,
+    ...(config.consumeMessageOrderly && { order: isOrderedByKey(config) ? ('key' as const) : ('queue' as const) }),
     ...(context.history.isSilenced(group) && { isSilenced: true }),
     mode: pops ? 'pop' : type && MODES[type],
     clients: [...(online?.channels.values() ?? [])].map(({ channel, clientId, language, version }) => ({
@@ -218,6 +221,8 @@ async function topicLag(context: GroupSource, group: string, topic: string, retr
 function isInHandlerTime(context: GroupSource, group: string, lag: TopicLag): boolean {
   const { inFlight, isUnattended, lagMs = 0, queues, rateOut, readyMs = 0, topic } = lag;
   if (lagMs < Math.min(BEHIND_MS, NOT_READ_MS) || isUnattended || !context.consumers.find(group)) return false;
+  const late = queues.filter((queue) => (queue.lagMs ?? 0) >= BEHIND_MS || queue.isNeglected);
+  if (late.length > 0 && late.every((queue) => queue.isAwaited)) return true;
   if (readyMs >= BEHIND_MS && rateOut * 60 > 2 * inFlight) return false;
   const busy = lag.isLite ? [0] : queues.filter((queue) => queue.inFlight > 0).map(({ queueId }) => queueId);
   return busy.some((queueId) => {
@@ -300,6 +305,8 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const first = Math.min(maxOffset, Math.max(position, store.minOffsetInQueue(topic, queueId)));
   const isFiltered = first < maxOffset && owed.isFiltered(place);
   if (isFiltered) await watch.learn(() => owed.examine(place, first), { topic, queueId, offset: first });
+  const keys = context.pop.keysOf(place);
+  if (keys !== undefined) return await keyLag(context, keys, (offset) => ageOf(context, topic, queueId, offset));
   const isReset = offsets.hasReset(group, topic, queueId);
   const popped = isReset ? undefined : context.pop.queues.find(topic, group, queueId);
   const delivered =
@@ -332,6 +339,7 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
     lagMs,
     readyMs,
     ...neglect,
+    ...((lagMs ?? 0) >= NOT_READ_MS && isAwaited(context, place, held.first, readyMs) && { isAwaited: true }),
     ...stands,
     ...(stuck && { stuck }),
   };

@@ -9,6 +9,7 @@ import { MIN_REPEATS } from '../../state/progress/failing-groups.ts';
 import type { QueueFlow } from '../../state/progress/queue-flow.ts';
 import { isLiteQueue, liteParts } from '../../state/topic/lite-names.ts';
 import { handlerMsOf, MIN_HANDLER_MS } from './handler-time.ts';
+import { isLeasedOrBackedOff } from './ordered-lag.ts';
 import type { LiteStandstill, Standstill } from './types.ts';
 
 type Context = Pick<
@@ -119,7 +120,7 @@ async function heldAtHead(context: Context, place: Place, flow: QueueFlow): Prom
   if (!isHeld) return undefined;
   if (flow.deliveries - flow.holders + 1 >= MIN_REPEATS)
     return { ...found, cause: 'redelivered', times: flow.deliveries };
-  if (heldMs < handlerMsOf(context, place)) return undefined;
+  if (heldMs < handlerMsOf(context, place) || isLeasedOrBackedOff(context, place, flow.head)) return undefined;
   return { ...found, cause: client === undefined ? 'unfinished' : await causeAt(context, place, flow, client) };
 }
 

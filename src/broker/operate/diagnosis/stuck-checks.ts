@@ -105,7 +105,7 @@ export function consumersStuck(_: BrokerSnapshot, groups: readonly GroupSnapshot
 }
 
 /** A producer chooses the id of its message, so an unusual one must not get into a command that may be pasted. */
-function word(msgId = ''): string {
+export function word(msgId = ''): string {
   return /^\w[\w-]{0,127}$/.test(msgId) ? msgId : 'ID';
 }
 

@@ -220,6 +220,33 @@ export interface QueueLag extends Lag {
   /** For how long the first delivered message has waited for its commit. It is absent if none does, and for most pops. */
   readonly standsMs?: number;
   readonly stuck?: Standstill;
+  /** True if its old messages are long jobs or backed off, or wait for such a message. @internal */
+  readonly isAwaited?: boolean;
+  /** It is set if the group is ordered by key. @internal */
+  readonly keys?: QueueKeys;
+}
+
+export interface QueueKeys {
+  readonly open: number;
+  /** Whether later messages wait because no more keys may be open. */
+  readonly isAtLimit: boolean;
+  readonly blocked: number;
+  /** The oldest of the blocked keys. */
+  readonly named: readonly BlockedKey[];
+}
+
+/** A key whose first message has failed, or is not acknowledged in the time that a handler may take. */
+export interface BlockedKey {
+  readonly key: string;
+  readonly offset: number;
+  readonly msgId: string | undefined;
+  readonly failures: number;
+  /** The later messages of the key, as far as the queue has been scanned. */
+  readonly waiting: number;
+  readonly lastError: string | undefined;
+  readonly retryAtMs: number | undefined;
+  /** It is set if the message has not failed. */
+  readonly heldMs: number | undefined;
 }
 
 /** A message that a group does not finish. */
@@ -292,6 +319,8 @@ export interface GroupSnapshot extends Lag {
   readonly group: string;
   readonly isSystem: boolean;
   readonly consumeEnable: boolean;
+  /** It is absent unless the group is orderly. */
+  readonly order?: 'key' | 'queue';
   /** True if an operator has silenced the group, and no consumer has connected since. */
   readonly isSilenced?: boolean;
   readonly mode: 'push' | 'pull' | 'pop' | undefined;

@@ -18,6 +18,7 @@ import type { BrokerContext } from '../../broker-context.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
 import { Perm } from '../../state/topic/topic-config.ts';
+import { findBlocking, unblock } from './blocking-key.ts';
 
 export type MoveContext = Pick<
   BrokerContext,
@@ -50,7 +51,9 @@ export function deadLetterHead(context: MoveContext, request: Request): void {
   answerLater(request, async (responder) => {
     if (context.consumers.find(group)?.isBroadcasting)
       refuse(ResponseCode.SYSTEM_ERROR, `group ${group} broadcasts, so it has no dead letters`);
+    const blocking = await findBlocking(context, group, id);
     const messages =
+      (blocking && [blocking.message]) ??
       (await findFromHead(context, group, id, 1)) ??
       (await findFromHead(context, group, id, MAX_BATCH)) ??
       refuse(ResponseCode.QUERY_NOT_FOUND, 'it blocks no queue');
@@ -68,8 +71,9 @@ export function deadLetterHead(context: MoveContext, request: Request): void {
     const plan = { msgId, topic, queueId, queueOffset, repeated, isOrdered: context.locks.hasLiveLock(group) };
     const moved: MovedMessage = {
       ...plan,
+      ...(blocking && { key: blocking.key }),
       ...(earlier.length > 0 && { earlier }),
-      outcome: isPreview ? 'preview' : await move(context, group, messages, by),
+      outcome: isPreview ? 'preview' : await move(context, group, messages, by, blocking !== undefined),
     };
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(moved)));
   });
@@ -77,6 +81,7 @@ export function deadLetterHead(context: MoveContext, request: Request): void {
 
 /** Returns the offset of a queue's first unfinished message. An unordered pop has none that blocks. */
 function headOf({ offsets, pop, store }: MoveContext, group: string, topic: string, queueId: number): number {
+  if (pop.keysOf({ group, topic, queueId })?.keys.size) return -1;
   if (pop.queues.find(topic, group, queueId) && pop.order.lastPop(topic, group, queueId) === undefined) return -1;
   const flow = offsets.find(group, topic)?.flows?.get(queueId);
   const committed = offsets.query(group, topic, queueId);
@@ -120,6 +125,7 @@ async function move(
   group: string,
   messages: readonly StoredMessage[],
   by: string,
+  blocksKey: boolean,
 ): Promise<MovedMessage['outcome']> {
   const { logger, recordEvent, offsets, pop } = context;
   const message = messages.at(-1)!;
@@ -131,6 +137,7 @@ async function move(
   const ranges = [{ queueId, from: messages[0]!.queueOffset, to: queueOffset + 1 }];
   logger.warn(`${text} ${by} has asked for it`);
   recordEvent({ kind: 'dead-lettered', text, topic, group, by, count: msgIds.length, ranges, msgIds });
+  if (blocksKey) return (await unblock(context, group, message)) ? 'fetched' : 'finished-meanwhile';
   if (headOf(context, group, topic, queueId) > queueOffset) return 'finished-meanwhile';
   const holder = offsets.find(group, topic)?.pullers?.get(queueId);
   noteReset(context, group, topic, new Map([[queueId, queueOffset + 1]]));

@@ -22,6 +22,7 @@ import {
 } from '../../state/offset/group-history.ts';
 import { lastPull } from '../../state/offset/group-positions.ts';
 import type { Copy } from './copies.ts';
+import { keyVerdict } from './key-fate.ts';
 import { findOpenPop, type PopContext } from './open-pop.ts';
 
 export type GroupContext = PopContext &
@@ -72,11 +73,19 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
   const clientAt = (address: string | undefined): string | undefined =>
     [...(members?.channels.values() ?? [])].find(({ channel }) => channel.remoteAddress === address)?.clientId ??
     address;
+  const keys = pop.keysOf({ group, topic, queueId });
+  const byKey = keys && keyVerdict(keys, copy, context.clock.now(), clientAt);
+  if (byKey?.retry !== undefined) return byKey;
+  if (byKey !== undefined) return skipOf(context, copy, group, byKey.state === 'waiting') ?? byKey;
   if (queueOffset >= committed && ordered?.offsets.includes(queueOffset)) {
     const [atMs, retry] = [ordered.hiddenUntil(queueOffset), ordered.consumed?.get(queueOffset) ?? 0];
     if (atMs === undefined) return { state: 'passed', retry };
     const client = clientAt(held.find(({ popTime }) => popTime === ordered.popTime)?.consumer.remoteAddress);
-    if (atMs > context.clock.now()) return { state: 'in-flight', atMs, client, retry };
+    const error = errorOf(ordered.errors?.get(queueOffset));
+    const attempts = ordered.attemptsOf(queueOffset);
+    if (ordered.isOut(queueOffset)) {
+      if (atMs > context.clock.now()) return { state: 'in-flight', atMs, client, retry, ...error };
+    } else if (attempts > 0) return { state: 'retrying', atMs, retry: attempts, ...error };
   }
   const next = Math.max(pop.nextOffset(topic, group, queueId), pulled?.offset ?? 0);
   const isUnread = queueOffset >= next;
@@ -108,9 +117,19 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
   if (open === undefined) return skip ?? doubtOf(context, copy, group) ?? { state: 'passed' };
   const [atMs, sinceMs] = [reviveTimeOf(open), open.popTime];
   const known = held.find(({ popTime }) => popTime === open.popTime);
-  if (atMs > context.clock.now() && !known?.hasFailed)
+  if (atMs > context.clock.now() && !known?.hasFailed && open.lastError === undefined)
     return { state: 'in-flight', atMs, sinceMs, client: clientAt(known?.consumer.remoteAddress) };
-  return { state: 'retrying', atMs, sinceMs, retry: copy.reconsumeTimes + (open.suspend ? 0 : 1) };
+  return {
+    state: 'retrying',
+    atMs,
+    sinceMs,
+    retry: copy.reconsumeTimes + (open.suspend ? 0 : 1),
+    ...errorOf(open.lastError),
+  };
+}
+
+function errorOf(lastError: string | undefined): Pick<Verdict, 'lastError'> {
+  return lastError ? { lastError } : {};
 }
 
 function jumpOver({ jumps }: TopicHistory, queue: string, offset: number): Jump | undefined {

@@ -132,7 +132,7 @@ async function findingOf(
       const isSure = search.isComplete && copy.offsetMessageId !== key.toUpperCase();
       if (verdict === undefined || (verdict.state === 'passed' && !isSure)) verdict = NOT_ALL_COPIES;
       const lastError = copy.group && copy.properties.get(PropertyName.LAST_ERROR);
-      if (lastError) verdict = { ...verdict, lastError };
+      if (lastError) verdict = { lastError, ...verdict };
       findings.push({ group, retry: copy.group ? copy.reconsumeTimes : 0, sinceMs: copy.storeTimestamp, ...verdict });
     }
   }

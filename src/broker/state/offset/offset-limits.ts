@@ -38,7 +38,11 @@ export interface LimitDependencies extends BaseDependencies {
   readonly consumers: ConsumerManager;
   readonly beginnings: Pick<Beginnings, 'noteReading'>;
   /** The state of ordered pops. */
-  readonly orders: { clearBeyond(endOf: QueueEnds): void; saved(): Promise<void> };
+  readonly orders: {
+    clearBeyond(endOf: QueueEnds): void;
+    saved(): Promise<void>;
+    readonly byKey: { saved(): Promise<void> };
+  };
 }
 
 /** A group that reads a topic. The name of a broadcasting one ends in `@broadcast`. */
@@ -107,7 +111,9 @@ export class OffsetLimits {
     logger.warn(`queues may have lost their ends ${LOSS_CAUSES[cause]}; consumers that are beyond them are moved back`);
     if (cause === 'power-failure') this.#recordPowerFailure();
     this.#isUnsaved = true;
-    const saves = await Promise.allSettled([offsets.starts, offsets.losses, offsets, orders].map((one) => one.saved()));
+    const saves = await Promise.allSettled(
+      [offsets.starts, offsets.losses, offsets, orders, orders.byKey].map((one) => one.saved()),
+    );
     this.#noteSaved(saves.every(({ status }) => status === 'fulfilled'));
   }
 

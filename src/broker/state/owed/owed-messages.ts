@@ -23,6 +23,13 @@ interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
   readonly consumers: ConsumerManager;
   readonly subscriptions: Subscriptions;
   readonly replayed: ReplayedLetters;
+  /** A group that is ordered by key has also finished messages beyond its offset. */
+  readonly keysOf: (queue: GroupQueue) => ScannedKeys | undefined;
+}
+
+interface ScannedKeys {
+  readonly scanned: number;
+  unfinishedBetween(from: number, to: number): number;
 }
 
 export interface GroupQueue {
@@ -68,6 +75,11 @@ export class OwedMessages {
     if (from >= to || !this.#deps.subscriptions.isOwed(queue.group, queue.topic)) return { first: to, count: 0 };
     const scan = this.#scanOf(queue);
     const start = Math.max(from, this.#positionOf(queue, scan !== undefined));
+    const keys = this.#deps.keysOf(queue);
+    if (keys !== undefined && start < keys.scanned) {
+      const [open, rest] = [keys.unfinishedBetween(start, to), this.between(queue, keys.scanned, to)];
+      return open === 0 ? rest : { first: start, count: open + rest.count };
+    }
     const first = Math.min(to, scan?.firstWanted(start) ?? start);
     return { first, count: scan?.count(first, to) ?? to - first };
   }

@@ -28,7 +28,14 @@ test('a push consumer is named once it has had time to lock its queues, and no l
   const findings = new StandingFindings(logger, clock);
   const locks = new RebalanceLockManager(clock, logger, { gantryRebalanceLockMaxLiveTime: 60_000 });
   const consumers = { find: () => ({ behaviour: { consumeType: 'CONSUME_PASSIVELY' } }) } as unknown as ConsumerManager;
-  const unordered = new UnorderedReaders({ clock, logger, findings, locks, consumers });
+  const unordered = new UnorderedReaders({
+    clock,
+    logger,
+    findings,
+    locks,
+    consumers,
+    groups: { find: () => undefined },
+  });
   const findingsAfter = (ms: number): number => {
     clock.advance(ms);
     unordered.pulled('G', FIFO);

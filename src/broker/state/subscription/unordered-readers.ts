@@ -4,9 +4,11 @@
 
 import { type BaseDependencies, type Findings, setNewest } from '../../../common/index.ts';
 import { topicTypeOf } from '../../../message/index.ts';
+import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { RebalanceLockManager } from '../client/rebalance-lock-manager.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
+import type { SubscriptionGroupManager } from './subscription-group-manager.ts';
 
 const ID = 'fifo-topic-read-without-order';
 /** The finding ends this long after the last such read. */
@@ -21,6 +23,7 @@ const MAX_READERS = 1000;
 interface Dependencies extends BaseDependencies {
   readonly findings: Findings;
   readonly consumers: ConsumerManager;
+  readonly groups: Pick<SubscriptionGroupManager, 'find'>;
   readonly locks: RebalanceLockManager;
 }
 
@@ -53,6 +56,7 @@ export class UnorderedReaders {
    * the finding is only a note.
    */
   pulled(group: string, topic: TopicConfig): void {
+    if (isOrderedByKey(this.#deps.groups.find(group))) this.#pulledByKey(group, topic);
     if (!isFifo(topic)) return;
     const { consumers, locks, findings } = this.#deps;
     const info = consumers.find(group);
@@ -72,7 +76,20 @@ export class UnorderedReaders {
     });
   }
 
+  #pulledByKey(group: string, { topicName }: TopicConfig): void {
+    if (isRetryTopic(topicName) || this.#note(`@${group}`) < RENEW_MS) return;
+    this.#deps.findings.raise({
+      id: 'key-order-pulled',
+      subject: group,
+      severity: 'note',
+      text: `Group ${group} is ordered by key, but a member pulls ${topicName}, and so gets at most order by queue.`,
+      advice: 'Use consumers that pop, such as gRPC clients, for all its members.',
+      forMs: FINDING_MS,
+    });
+  }
+
   groupDeleted(group: string): void {
+    this.#deps.findings.clear('key-order-pulled', group);
     for (const subject of this.#notedMs.keys()) if (subject.endsWith(`@${group}`)) this.#end(subject);
   }
 

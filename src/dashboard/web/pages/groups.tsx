@@ -1,4 +1,5 @@
 import { useContext, useState } from 'preact/hooks';
+import { BlockedKeys, OrderChange } from '../parts/group-order.tsx';
 import type { GroupDetail, GroupQueue, GroupRow } from '../../api.ts';
 import { Amount, BrokerBadge, Card, Figure, Heading, Name, Progress } from '../parts/basics.tsx';
 import { Change, Dialog, Form } from '../parts/forms.tsx';
@@ -97,6 +98,7 @@ export function GroupPage({ query }: { query: Query }) {
         <a class="button" href={link('events', { group: group.name })}>
           {t('Events')}
         </a>
+        {!group.system && <OrderChange detail={data} />}
         {topics.length > 0 && (
           <Change title={t('Reset offsets')}>
             <ResetForm group={group.name} topics={topics} />
@@ -127,6 +129,7 @@ export function GroupPage({ query }: { query: Query }) {
           />
         </Card>
       </div>
+      <BlockedKeys detail={data} />
       <Queues detail={data} />
     </>
   );
@@ -188,7 +191,7 @@ function Queues({ detail }: { detail: GroupDetail }) {
   );
 }
 
-function MoveForm({ group, row }: { group: string; row: GroupQueue }) {
+function MoveForm({ group, row: { blockedKeys, ...row } }: { group: string; row: GroupQueue }) {
   const [outcome, setOutcome] = useState<string>();
   if (outcome !== undefined) {
     return (

@@ -10,6 +10,8 @@ const ABOUT_GROUPS = [
   'queues-not-read',
   'queues-not-readable',
   'consumer-stuck',
+  'keys-blocked',
+  'too-many-open-keys',
   'message-keeps-failing',
   'dead-letters-waiting',
   'dead-letters-growing',

@@ -15,6 +15,8 @@ const MAX_TIMER_MS = 60_000;
 export class KeyOrders extends KeyedManager {
   readonly #table = new Map<string, KeyQueue>();
   readonly #onDue: (queue: KeyQueue) => void;
+  /** The acknowledgements of a queue come in runs, and building its id costs more than the rest of each. */
+  #recent: KeyQueue | undefined;
   #isStopped = false;
 
   /** `onDue` is called when a hidden key of a queue may be delivered again. */
@@ -34,7 +36,11 @@ export class KeyOrders extends KeyedManager {
 
   /** Returns a queue's state as it is. It may not fit the group's offset. */
   peek(topic: string, group: string, queueId: number): KeyQueue | undefined {
-    return this.#table.size === 0 ? undefined : this.#table.get(keyQueueId(topic, group, queueId));
+    if (this.#table.size === 0) return undefined;
+    const recent = this.#recent;
+    if (recent?.queueId === queueId && recent.group === group && recent.topic === topic) return recent;
+    this.#recent = this.#table.get(keyQueueId(topic, group, queueId));
+    return this.#recent;
   }
 
   /**
@@ -85,6 +91,7 @@ export class KeyOrders extends KeyedManager {
   }
 
   remove(id: string): void {
+    this.#recent = undefined;
     this.#table.get(id)?.timer?.cancel();
     if (this.#table.delete(id)) this.entryChanged(id);
   }
@@ -118,6 +125,7 @@ export class KeyOrders extends KeyedManager {
   }
 
   protected override decode(json: JsonObject): void {
+    this.#recent = undefined;
     for (const [id, queue] of readTable(json, 'table', (entry, name) => readEntry(name, entry)))
       this.#table.set(id, queue);
   }

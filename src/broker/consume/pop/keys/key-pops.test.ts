@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PropertyName, parseNumberInfo } from '../../../../message/index.ts';
+import { ROOM_BYTES } from '../../../../remoting/index.ts';
 import { messageWith } from '../../../broker-fixture.test.support.ts';
 import { type Fields, type PopAnswer, PopWorld } from '../pop-world.test.support.ts';
 
@@ -13,13 +14,16 @@ function attemptsOf({ ext, popped }: PopAnswer): number[] {
   return popped.map(({ message }) => counts.get(`0@qo0%${message.queueOffset}`) ?? counts.get('0@0')!);
 }
 
-/** The first letter of a body is its key. */
+/** The first letter of a body is its key, and the rest its tag. */
 async function worldWith(bodies: readonly string[], group: Fields = {}): Promise<PopWorld> {
   const world = await PopWorld.open();
   const { groups } = world.context;
   groups.update([{ ...groups.findOrCreate('G')!, ...group }]);
   for (const body of bodies) {
-    const properties = new Map([[PropertyName.SHARDING_KEY, body[0]!]]);
+    const properties = new Map([
+      [PropertyName.SHARDING_KEY, body[0]!],
+      [PropertyName.TAGS, body.slice(1)],
+    ]);
     await world.broker.put(messageWith({ topic: 'T', queueId: 0, body: Buffer.from(body), properties }));
   }
   await world.broker.dispatched();
@@ -53,6 +57,43 @@ test('at most one message of a key is out, and a failing key stops no other', as
   assert.equal(world.savedOffset(), 2);
   await world.ack((await world.pop(BY_KEY)).popped[0]!);
   assert.equal(world.savedOffset(), 5);
+});
+
+test('other keys pass a hot key, whose messages then all come in order', async () => {
+  const hot = Array.from({ length: 1200 }, (_, i) => `a${i}`);
+  const world = await worldWith([...hot, 'b1']);
+  const got: string[] = [];
+  for (let answer = await world.pop(BY_KEY); answer.popped.length > 0; answer = await world.pop(BY_KEY)) {
+    got.push(...bodiesOf(answer));
+    await world.ackTogether(answer.popped);
+  }
+  assert.deepEqual(got, ['a0', 'b1', ...hot.slice(1)]);
+});
+
+test('a message that the filter rejects blocks no key, also if it was scanned under another filter', async () => {
+  const world = await worldWith(['a1', 'a2', 'a3', 'a4', 'b1']);
+  for (const [exp, expected] of [
+    ['2 || 3 || 4', 'a2'],
+    ['4', 'a4'],
+  ] as const) {
+    const answer = await world.pop({ ...BY_KEY, exp });
+    assert.deepEqual(bodiesOf(answer), [expected]);
+    await world.ackTogether(answer.popped);
+  }
+  assert.equal(world.savedOffset(), 5);
+});
+
+test('a message that is given back unseen costs no turn at a quota, and neither does a lack of room', async () => {
+  const world = await worldWith(['a1']);
+  world.context.quotas.table.adoptEntry('Group:G', { deliverMessages: 1 });
+  world.context.quotas.deliveries.refresh();
+  for (let i = 0; i < 5; i++) {
+    assert.deepEqual(bodiesOf(await world.pop({ ...BY_KEY, [ROOM_BYTES]: 1 })), []);
+    const answer = await world.pop(BY_KEY);
+    assert.deepEqual(attemptsOf(answer), [0]);
+    await world.change(answer.popped[0]!, 0, { suspend: true });
+  }
+  assert.ok(world.context.quotas.deliveries.meters.groups.of('G')!.waitMs(world.clock.monotonic()) <= 0);
 });
 
 test('a pop does not weaken the order of a group that is ordered by queue', async () => {

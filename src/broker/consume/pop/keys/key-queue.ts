@@ -84,6 +84,16 @@ export class KeyQueue {
     return this.#ready.size + this.#searching.size + (this.isFull ? 0 : Math.max(0, end - this.scanned));
   }
 
+  /** Counts the scanned, unfinished messages in a range. For a key that lies partly inside it, that is an estimate. */
+  unfinishedBetween(from: number, to: number): number {
+    let sum = 0;
+    for (const { count, last, offset } of this.#keys.values()) {
+      const inside = Math.min(to, last + 1) - Math.max(from, offset);
+      if (inside > 0) sum += Math.ceil((count * inside) / (last + 1 - offset));
+    }
+    return sum;
+  }
+
   deliveredAt(offset: number): OpenKey | undefined {
     return this.#delivered.get(offset);
   }

@@ -1,0 +1,60 @@
+import { useState } from 'preact/hooks';
+import type { GroupDetail } from '../../api.ts';
+import { post } from '../requests.ts';
+import { link, type Query } from '../route.ts';
+import { count, t } from '../text.ts';
+import { Card, Name } from './basics.tsx';
+import { Change, Field, Form } from './forms.tsx';
+import { Table } from './table.tsx';
+
+const ORDERS = { none: 'No order', queue: 'Order by queue', key: 'Order by key' } as const;
+
+/** The button shows the present order. */
+export function OrderChange({ detail: { group, order = 'none' } }: { detail: GroupDetail }) {
+  const [chosen, setChosen] = useState<string>();
+  const [isSaved, setSaved] = useState(false);
+  const save = async (values: Query) => {
+    await post('setOrder', { ...values, group: group.name });
+    setSaved(true);
+  };
+  return (
+    <Change title={`${t(ORDERS[order])}…`}>
+      <Form action={t('Save')} onSubmit={save} onInput={() => setSaved(false)}>
+        <p class="muted">{t('This applies to consumers that pop. Restart them after a change.')}</p>
+        <Field label={t('Order')}>
+          <select name="order" value={chosen ?? order} onInput={(event) => setChosen(event.currentTarget.value)}>
+            {Object.entries(ORDERS).map(([value, label]) => (
+              <option key={value} value={value}>
+                {t(label)}
+              </option>
+            ))}
+          </select>
+        </Field>
+        {isSaved && <p role="status">{t('Saved.')}</p>}
+      </Form>
+    </Change>
+  );
+}
+
+export function BlockedKeys({ detail }: { detail: GroupDetail }) {
+  if (detail.order !== 'key') return null;
+  const rows = detail.rows.flatMap(({ blockedKeys = [], broker, queue, topic }) =>
+    blockedKeys.map((one) => ({ ...one, place: { broker, topic, queue, offset: one.offset } })),
+  );
+  return (
+    <Card title={t('Oldest blocked keys')}>
+      <Table
+        rows={rows}
+        id={({ place }) => Object.values(place).join(' ')}
+        empty="No key is blocked."
+        columns={[
+          { title: 'Key', class: 'name', cell: (row) => <a href={link('message', row.place)}>{row.key || '–'}</a> },
+          { title: 'Topic', class: 'extra', cell: (row) => <Name of="topic" name={row.place.topic} /> },
+          { title: 'Failed attempts', class: 'number', cell: (row) => count(row.failures) },
+          { title: 'Waiting', class: 'number', cell: (row) => count(row.waiting) },
+          { title: 'Last error', class: 'name', cell: (row) => row.lastError ?? '–' },
+        ]}
+      />
+    </Card>
+  );
+}
