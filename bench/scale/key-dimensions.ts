@@ -12,13 +12,15 @@ const MAX_GROWTH_BYTES = 32_000_000;
 
 const keyed = (key: string): string => `__SHARDINGKEY\x01${key}\x02`;
 
-/** Acknowledges all but the stuck messages, which stay out for an hour. */
-async function flowPast({ admin }: Target, round: number, flowing: number, keys: number): Promise<void> {
-  const open = new Set<string>();
-  await each(flowing, 100, (i) => {
-    open.add(`${round} ${i}`);
-    return admin.send(TOPIC, i % QUEUES, keyed(`flowing-${round}-${i % keys}`), `${round} ${i}`);
-  });
+function sendFlowing({ admin }: Target, round: number, flowing: number): Promise<void> {
+  return each(flowing, 100, (i) => admin.send(TOPIC, i % QUEUES, keyed(`flowing-${round}-${i}`), `${round} ${i}`));
+}
+
+/** Acknowledges all but the stuck messages, which stay out for an hour. The creation has sent those of round 0. */
+async function flowPast(target: Target, round: number, flowing: number): Promise<void> {
+  const { admin } = target;
+  if (round > 0) await sendFlowing(target, round, flowing);
+  const open = new Set(Array.from({ length: flowing }, (_, i) => `${round} ${i}`));
   const common = { consumerGroup: GROUP, topic: TOPIC };
   const wants = {
     queueId: -1,
@@ -49,16 +51,22 @@ async function pullFirstQueue({ admin }: Target): Promise<void> {
 }
 
 /** `keyOf` gives the number of each stuck message's key. */
-function stuck(name: string, count: number, keyOf: (i: number) => number): Dimension {
+function stuck(
+  name: string,
+  count: number,
+  keyOf: (i: number) => number,
+  flowingOf = (_: Target) => FLOWING,
+): Dimension {
   return {
     name,
     count,
     async create(target) {
       await createTopics(target, [TOPIC], {}, QUEUES);
       await each(target.count, 500, (i) => target.admin.send(TOPIC, keyOf(i) % QUEUES, keyed(`order-${keyOf(i)}`)));
+      await sendFlowing(target, 0, flowingOf(target));
       await pullFirstQueue(target);
     },
-    use: (target, round) => flowPast(target, round, FLOWING, 8 * QUEUES),
+    use: (target, round) => flowPast(target, round, flowingOf(target)),
     remove: (target) => deleteGroup(target, GROUP),
   };
 }
@@ -66,9 +74,13 @@ function stuck(name: string, count: number, keyOf: (i: number) => number): Dimen
 export const KEY_DIMENSIONS: readonly Dimension[] = [
   { ...stuck('stuck-key', 1_000_000, () => 0), maxGrowthBytes: MAX_GROWTH_BYTES },
   {
-    ...stuck('flowing-keys', 100_000, () => 0),
+    ...stuck(
+      'flowing-keys',
+      100_000,
+      () => 0,
+      ({ count }) => count,
+    ),
     maxGrowthBytes: MAX_GROWTH_BYTES,
-    use: (target, round) => flowPast(target, round, target.count, target.count),
   },
   stuck('open-keys', 100_000, (i) => i),
 ];
