@@ -260,7 +260,13 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const transactions = new TransactionService(deps, { ...shared, producers, brokerAddress });
   const subscriptions = new Subscriptions(deps, { consumers, groups, store });
   const replayed = new ReplayedLetters(deps, shared);
-  const owed: OwedMessages = new OwedMessages({ ...shared, consumers, replayed, subscriptions, keysOf: (queue) => pop.keysOf(queue) });
+  const owed: OwedMessages = new OwedMessages({
+    ...shared,
+    consumers,
+    replayed,
+    subscriptions,
+    keysOf: (queue) => pop.keysOf(queue),
+  });
   const members = new ReturningMembers({ ...shared, consumers, subscriptions });
   const moves = new MovedQueues({ ...shared, consumers, members, subscriptions });
   const history = new EventHistory(deps, brokerAddress);

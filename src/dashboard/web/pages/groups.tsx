@@ -1,8 +1,8 @@
 import { useContext, useState } from 'preact/hooks';
-import { BlockedKeys, OrderChange } from '../parts/group-order.tsx';
 import type { GroupDetail, GroupQueue, GroupRow } from '../../api.ts';
 import { Amount, BrokerBadge, Card, Figure, Heading, Name, Progress } from '../parts/basics.tsx';
 import { Change, Dialog, Form } from '../parts/forms.tsx';
+import { BlockedKeys, OrderChange } from '../parts/group-order.tsx';
 import { GroupState, LagTrend, reasonOf } from '../parts/group-state.tsx';
 import { Plot, remember } from '../parts/plot.tsx';
 import { Problems } from '../parts/problems.tsx';
