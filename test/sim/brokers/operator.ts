@@ -33,6 +33,7 @@ const HARMLESS = new Set([
   'transactions-parked',
   'consumers-behind',
   'consumer-stuck',
+  'keys-blocked',
   'messages-failing',
   'message-keeps-failing',
   'queues-not-read',
