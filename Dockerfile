@@ -23,7 +23,10 @@ WORKDIR /gantry
 COPY --from=build /gantry/package.json ./
 COPY --from=build /gantry/node_modules node_modules
 COPY --from=build /gantry/dist/lib dist/lib
-RUN mkdir /data && chown node:node /data
+RUN chmod +x dist/lib/gantry.js && ln -s /gantry/dist/lib/gantry.js /usr/local/bin/gantry
+# Any uid may make its store here. A new store closes its own folders to other users.
+RUN mkdir -m 1777 /data && chown node:node /data
+ENV GANTRY_DATA_DIR=/data
 USER node
 VOLUME /data
 EXPOSE 9876 10911 8081 8082

@@ -19,6 +19,7 @@ const LAYERS = [
   'filter',
   'log-history',
   'store',
+  'embedded',
   'tables',
   'offline',
   'bucket/target',

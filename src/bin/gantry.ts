@@ -9,5 +9,28 @@ if (process.pid === 1) {
   }
 }
 
-const { main } = await import('../cli/index.ts');
-process.exitCode = await main(process.argv.slice(2));
+// Node 12 must be able to parse this file, in order to be told that it is too old. So there is no top-level await.
+const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
+if (major < 20 || (major === 20 && minor < 19) || typeof process.getBuiltinModule !== 'function') {
+  const needed = major > 20 ? '22.3' : '20.19';
+  process.stderr.write(`gantry: Node ${process.versions.node} is too old; install Node ${needed} or later\n`);
+  process.exit(1);
+}
+
+try {
+  process.getBuiltinModule('node:os').homedir();
+} catch {
+  // The user has neither HOME nor an entry in /etc/passwd. Docker gives such a user the same folder.
+  process.env['HOME'] = '/';
+}
+
+/** A command that is left waiting with nothing to wake it must not look like a success. */
+function failUnfinished(): void {
+  process.exitCode = 1;
+}
+
+process.once('beforeExit', failUnfinished);
+void import('../cli/index.ts').then(async ({ main }) => {
+  process.exitCode = await main(process.argv.slice(2));
+  process.off('beforeExit', failUnfinished);
+});

@@ -45,7 +45,7 @@ import type { Elector } from './cluster/replication/role/elector.ts';
 import type { LedgerRole } from './cluster/replication/role/ledger-role.ts';
 import type { Replication } from './cluster/replication/role/replication.ts';
 import { takeBackProgress } from './cluster/replication/state/take-back.ts';
-import { loadTables, openStore } from './open-store.ts';
+import { loadTables, openStore, takeBrokerStore } from './open-store.ts';
 import { SendDeduplication } from './produce/send/send-deduplication.ts';
 import { withGuards } from './request-guards.ts';
 import { registerProcessors } from './request-processors.ts';
@@ -61,6 +61,7 @@ export interface BrokerParts {
   readonly access: AccessControl;
   readonly context: BrokerContext;
   readonly tables: OpenTables;
+  readonly releaseStore: () => void;
   readonly server: RemotingServer;
   readonly client: RemotingClient;
   readonly nameServerList: NameServerList;
@@ -84,11 +85,13 @@ export type UndoStep = () => Promise<unknown>;
  * later part of the start fails, the caller must run those steps in reverse order.
  */
 export async function assembleBroker(
-  options: BrokerOptions,
+  unchecked: BrokerOptions,
   deps: ResolvedDependencies,
   undo: UndoStep[],
 ): Promise<BrokerParts> {
   const { clock, peerClock, logger, findings, failStop } = deps;
+  const { options, release } = takeBrokerStore(unchecked, deps.fs);
+  undo.push(async () => release(true));
   const config: BrokerConfig = { ...defaultBrokerConfig(), ...options.config };
   const host = options.host ?? '0.0.0.0';
   const { settings } = options;
@@ -257,6 +260,7 @@ export async function assembleBroker(
     access,
     context,
     tables,
+    releaseStore: release,
     server,
     client,
     nameServerList,

@@ -63,7 +63,7 @@ export class BrokerLifecycle {
 
   /** Stops the whole broker. A second call returns the same promise. */
   stop(): Promise<void> {
-    this.#stopping ??= this.#stop();
+    this.#stopping ??= this.#stop().finally(this.#parts.releaseStore);
     return this.#stopping;
   }
 

@@ -76,6 +76,8 @@ export interface BrokerDependencies extends SharedReporters {
   bucket?: Bucket;
   memoryBytes?: number;
   processId?: number;
+  /** @internal The caller has checked the settings, and holds the store's lock. */
+  isTaken?: boolean;
 }
 
 /** The dependencies of a broker after the defaults have been filled in. */

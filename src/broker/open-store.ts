@@ -1,7 +1,19 @@
 // Opens a broker's store, and reads the tables in its folder `config`.
 
-import { onlyLogging, silentLogger } from '../common/index.ts';
-import { checkTimerFiles, type FilterBits, MessageStore, type StoreDependencies } from '../store/index.ts';
+import { BROKER_SETTINGS, checkConfig, STORE_SETTINGS } from '../common/config/index.ts';
+import { onlyLogging, silentLogger, warningLogger } from '../common/index.ts';
+import type { FileSystem } from '../io/index.ts';
+import {
+  checkStoreConfig,
+  checkTimerFiles,
+  type FilterBits,
+  MessageStore,
+  type ReleaseStore,
+  type StoreDependencies,
+  saveBrokerName,
+  savedBrokerName,
+  takeStore,
+} from '../store/index.ts';
 import { layoutOf, OpenTables } from '../tables/index.ts';
 import type { BrokerConfig } from './base/broker-config.ts';
 import type { ConfigDependencies, ConfigManager } from './base/config-manager.ts';
@@ -24,6 +36,24 @@ interface OpenedStore {
 }
 
 /**
+ * Checks the settings that a program has given, takes the store's lock, and recalls the broker's name. The lock also
+ * covers users and tables, which are written before the store opens and after it has closed.
+ */
+export function takeBrokerStore(
+  given: BrokerOptions,
+  fs: FileSystem,
+): { options: BrokerOptions; release: ReleaseStore } {
+  if (given.deps?.isTaken) return { options: given, release: () => {} };
+  const logger = given.deps?.logger ?? warningLogger;
+  const storeConfig = checkStoreConfig(given.storeConfig, logger);
+  const config = checkConfig(given.config ?? {}, [BROKER_SETTINGS, STORE_SETTINGS], (text) => logger.warn(text));
+  const release = takeStore(fs, storeConfig, logger);
+  const brokerName = config.brokerName ?? savedBrokerName(fs, storeConfig.storePathRootDir);
+  if (brokerName !== undefined) config.brokerName = brokerName;
+  return { options: { ...given, config, storeConfig }, release };
+}
+
+/**
  * Opens the store. Its recovery may have to rebuild queues and filter bits, and needs the topics and filters for that,
  * so they are read first. The topics are read into a temporary table, which `useTopics` replaces later.
  */
@@ -43,6 +73,7 @@ export async function openStore(
   const filterBits: FilterBits = filters.bitsOf.bind(filters);
   const store = await MessageStore.open(storeConfig, {
     ...deps,
+    isTaken: true,
     isBatchTopic: (topic) => topics.select(topic)?.isBatchQueue,
     topicNames: () => Array.from(topics.all(), ({ topicName }) => topicName),
     isCompactionTopic: (topic) => {
@@ -51,6 +82,7 @@ export async function openStore(
     },
     filterBits,
   });
+  saveBrokerName(fs, root, config.brokerName, logger);
   return {
     store,
     tables,

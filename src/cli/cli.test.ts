@@ -6,7 +6,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { lockStore } from '../server/lock/store-lock.ts';
+import { lockStore } from '../io/index.ts';
 import { base, program, Run, startServer, succeed } from './run.test.support.ts';
 
 describe('start, produce, consume', { concurrency: 2 }, () => {

@@ -78,7 +78,7 @@ export { loadKoffi } from './koffi.ts';
 export { GROUP_STATES, type GroupState, type Lag, NOT_READ_MS, totalLag, worstState } from './lag.ts';
 export { isFarSlower, Latencies } from './latencies.ts';
 export { everyLive } from './live-interval.ts';
-export { CollectingLogger, guardedLogger, type Logger, loggerOf, silentLogger } from './logger.ts';
+export { CollectingLogger, guardedLogger, type Logger, loggerOf, silentLogger, warningLogger } from './logger.ts';
 export { loopShare, spareTime } from './loop-share.ts';
 export { memoryLimit } from './memory-limit.ts';
 export { addressServerUrl, lookupOf, type NameServerLookup, splitEntries } from './name-server-entry.ts';

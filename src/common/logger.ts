@@ -59,3 +59,8 @@ export function loggerOf(write: Write): Logger {
   const at = (level: Parameters<Write>[0]): Logger['warn'] => write.bind(null, level);
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }
+
+/** Writes warnings and errors as warnings of Node. It is for what a program must learn even if it has passed no logger. */
+export const warningLogger: Logger = loggerOf((level, text) => {
+  if (level === 'warn' || level === 'error') process.emitWarning(text, 'GantryWarning');
+});

@@ -2,6 +2,7 @@
 
 import '../deprecated/store-members.ts';
 
+export { type Appended, type NewMessage, type ReadOptions, Store, type StoreMessage } from '../embedded/index.ts';
 export {
   type BuildInput,
   buildDerived,
@@ -38,8 +39,8 @@ export {
   STORE_TYPES,
   type StoreReport,
   type TimerSettings,
-  verifyStore,
 } from '../offline/verify/index.ts';
+export { verifyStore } from '../offline/verify-directory.ts';
 export {
   type AckTarget,
   type ArrivalListener,

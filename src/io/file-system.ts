@@ -142,6 +142,8 @@ export interface FileSystem {
    * file is made and removed again to find out. A disk without this method accepts any name.
    */
   nameRules?(folder: string, mayWrite: boolean): NameRules;
+  /** @internal Takes the lock of a store. A disk that ends with its process has none. */
+  lock?(root: string): { readonly kind: 'record' | 'pid'; release(undo?: boolean): void };
   /** Maps files into memory. It is absent where that is not supported. Each access returns a new mapper. */
   readonly mapper?: FileMapper | undefined;
   /**

@@ -3,6 +3,7 @@ export type { FileMapper, Mapping } from './file-mapper.ts';
 export type { DiskDependencies, Done, DoneBytes, FileHandle, FileStat, FileSystem, SyncLane } from './file-system.ts';
 export { withHomeFolder } from './home-path.ts';
 export { findSaved, loadSaved } from './json-file.ts';
+export { lockStore } from './lock/store-lock.ts';
 export { SimulatedEngine } from './memory-database/simulated-engine.ts';
 export type { FaultRule, Hold, InjectedFault, Operation } from './memory-faults.ts';
 export { MemoryFileSystem } from './memory-file-system.ts';
@@ -10,6 +11,7 @@ export { ANY_NAME, foldName, holdsAnyName, type NameRules, nameFault, whyForbidd
 export { nodeFileSystem } from './node-file-system.ts';
 export { copyPermissions, isOpenToOthers, makePrivateDirectory } from './permissions.ts';
 export { isAlive, parentOf, startMark } from './process-identity.ts';
+export { factsOf } from './processes.ts';
 export { StateFile } from './state-file.ts';
 export { syncDescriptor } from './sync-descriptor.ts';
 export {

@@ -7,6 +7,7 @@ import { readCached } from './cached-read.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode } from './file-system.ts';
 import { ioError } from './io-error.ts';
+import { lockStore } from './lock/store-lock.ts';
 import { loadFileMapper } from './mmap.ts';
 import { probeNameRules } from './node-name-rules.ts';
 import { openOrCreate, permissionsOf, setPermissions } from './node-permissions.ts';
@@ -256,6 +257,8 @@ export const nodeFileSystem: FileSystem = {
   },
 
   nameRules: probeNameRules,
+
+  lock: lockStore,
 
   get mapper(): FileMapper | undefined {
     return loadFileMapper();

@@ -3,8 +3,16 @@
 import { dirname } from 'node:path';
 import { guardChanges, innerCredentials, tlsOf } from '../auth/index.ts';
 import { readNamesrvSettings, type Settings } from '../common/config/index.ts';
-import { errorText, guardedClock, ownerReporters, type SharedReporters, splitEntries } from '../common/index.ts';
-import type { DiskDependencies } from '../io/index.ts';
+import {
+  errorText,
+  guardedClock,
+  ownerReporters,
+  type SharedReporters,
+  silentLogger,
+  splitEntries,
+  systemClock,
+} from '../common/index.ts';
+import { type DiskDependencies, nodeFileSystem } from '../io/index.ts';
 import {
   addressText,
   clientOptionsOf,
@@ -62,8 +70,7 @@ const STOP_GRACE_MS = 1_000;
  * A running name server.
  *
  * ```ts
- * const deps = { fs, clock, logger };
- * const nameServer = await NameServer.start({ host: '127.0.0.1', port: 9876, kvConfigPath, deps });
+ * const nameServer = await NameServer.start({ host: '127.0.0.1', port: 9876, kvConfigPath });
  * await nameServer.stop();
  * ```
  */
@@ -77,10 +84,13 @@ export class NameServer {
   #stopped: Promise<void> | undefined;
 
   /**
-   * Starts a name server.
+   * Starts a name server, by default with the real disk and clock.
    * @throws GantryError PORT_TAKEN or ADDRESS; CONFIG_FILE if the KV configuration cannot be read.
    */
-  static async start(options: NameServerOptions): Promise<NameServer> {
+  static async start(
+    wanted: Omit<NameServerOptions, 'deps'> & { readonly deps?: Partial<NameServerDependencies> },
+  ): Promise<NameServer> {
+    const options = { ...wanted, deps: withDefaults(wanted.deps ?? {}) };
     const { fs, hasQuorum, network } = options.deps;
     const { logger, findings, failStop } = ownerReporters(options.deps);
     const clock = guardedClock(failStop, options.deps.clock);
@@ -159,6 +169,11 @@ export class NameServer {
     this.#stopped ??= this.#close();
     return this.#stopped;
   }
+}
+
+function withDefaults(deps: Partial<NameServerDependencies>): NameServerDependencies {
+  const { clock = systemClock, fs = nodeFileSystem, logger = silentLogger } = deps;
+  return { ...deps, clock, fs, logger };
 }
 
 function settingsOf(options: NameServerOptions): Settings {

@@ -9,6 +9,8 @@ import {
   type Logger,
   reportersOf,
   type SharedReporters,
+  silentLogger,
+  systemClock,
 } from '../common/index.ts';
 import { SocketChannel } from './channel.ts';
 import { RequestCode, ResponseCode, SerializeType } from './codes.ts';
@@ -75,7 +77,8 @@ export class RemotingClient {
   readonly #closeListeners: Array<(address: string, channel: Channel) => void> = [];
   #closed = false;
 
-  constructor(options: RemotingClientOptions) {
+  constructor(given: Partial<RemotingClientOptions> = {}) {
+    const options = { ...given, clock: given.clock ?? systemClock, logger: given.logger ?? silentLogger };
     this.network = options.network ?? systemNetwork;
     this.#clock = options.clock;
     this.#tune = options.tune;

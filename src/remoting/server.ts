@@ -12,6 +12,8 @@ import {
   type Logger,
   reportersOf,
   type SharedReporters,
+  silentLogger,
+  systemClock,
   TimeSlice,
 } from '../common/index.ts';
 import { addressText, plainIp } from './address.ts';
@@ -101,7 +103,8 @@ export class RemotingServer {
   readonly #handler: FrameHandler = (channel, header, buffer, bodyStart, end) =>
     this.#dispatcher.handle(channel, header, buffer, bodyStart, end);
 
-  constructor(options: RemotingServerOptions) {
+  constructor(given: Partial<RemotingServerOptions> = {}) {
+    const options = { ...given, clock: given.clock ?? systemClock, logger: given.logger ?? silentLogger };
     this.tls = options.tls ?? new Tls({}, options);
     this.#clock = options.clock;
     const { findings, failStop } = reportersOf(options);

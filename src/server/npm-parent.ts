@@ -1,7 +1,6 @@
 // A signal that ends `npm start` doesn't reach the script. So a server started by npm watches whether npm still runs.
 
-import { isAlive, parentOf } from '../io/index.ts';
-import { factsOf } from './processes.ts';
+import { factsOf, isAlive, parentOf } from '../io/index.ts';
 import type { EnvironmentVariables } from './server-settings.ts';
 
 const LOOK_MS = 250;

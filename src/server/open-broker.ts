@@ -1,13 +1,20 @@
 // Plans and opens one broker: the read-only checks, the store's lock, and the broker with its monitoring.
 
-import { rmdirSync, statSync } from 'node:fs';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { attempt, type FailStop, type Logger, memoryLimit, systemClock, systemRandom } from '../common/index.ts';
+import { type FailStop, type Logger, memoryLimit, systemClock, systemRandom } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { Monitoring } from '../metrics/index.ts';
 import { zoneIn } from '../protocol/index.ts';
-import { defaultStoreConfig, type MessageStoreConfig, makeStoreDirectory } from '../store/index.ts';
+import {
+  brokerNameInTopics,
+  defaultStoreConfig,
+  type MessageStoreConfig,
+  makeStoreDirectory,
+  savedBrokerName,
+  takeStore,
+  UNCONFIGURED_FREE_BYTES,
+} from '../store/index.ts';
 import {
   type AdvertisedAddress,
   chooseAdvertisedAddress,
@@ -16,11 +23,17 @@ import {
   resolveHost,
 } from './advertised-address.ts';
 import type { BrokerFacts } from './banner.ts';
-import { lockStore } from './lock/store-lock.ts';
+import { warningsOfPlace } from './data-folder.ts';
 import { resolvedFolderSettings } from './log-folders.ts';
 import { checkPort, checkRocksDb, checkStoreDirectory } from './preflight.ts';
 import type { Running } from './running.ts';
-import { type BrokerOptions, configuredAddress, type EnvironmentVariables, storeDirectory } from './server-settings.ts';
+import {
+  type BrokerOptions,
+  configuredAddress,
+  type EnvironmentVariables,
+  hostBrokerName,
+  storeDirectory,
+} from './server-settings.ts';
 import { openMonitoring } from './start-monitoring.ts';
 import { brokerIdOf, haPortOption, roleText } from './start-replication.ts';
 
@@ -51,7 +64,7 @@ export async function planBroker(
   settings: Settings,
   host: string,
   options: Pick<BrokerOptions, 'store'>,
-  name: string,
+  name?: string,
 ): Promise<BrokerPlan> {
   const store = storeDirectory(settings);
   const from = settings.isGiven('storePathRootDir')
@@ -59,6 +72,7 @@ export async function planBroker(
     : 'the default';
   checkRocksDb(settings);
   checkStoreDirectory(store, options.store === undefined ? from : '--store');
+  settings.warnings.push(...warningsOfPlace(store));
   const address = await chooseAdvertisedAddress({
     listen: host,
     configured: configuredAddress(settings),
@@ -67,33 +81,36 @@ export async function planBroker(
   });
   if (address.warning !== undefined) settings.warnings.push(address.warning);
   await checkListening(settings, host, '--port');
-  return { settings, host, name: settings.text('brokerName') ?? name, store, address };
+  return { settings, host, name: brokerNameOf(settings, store, name), store, address };
 }
 
-export function makeDirectoryOf({ store, settings }: Pick<BrokerPlan, 'store' | 'settings'>): void {
-  const gantryStoreReadableByOthers = settings.value('gantryStoreReadableByOthers') === true;
-  makeStoreDirectory(nodeFileSystem, { storePathRootDir: store, gantryStoreReadableByOthers });
+function privacyOf({ store, settings }: Pick<BrokerPlan, 'store' | 'settings'>) {
+  return {
+    storePathRootDir: store,
+    gantryStoreReadableByOthers: settings.value('gantryStoreReadableByOthers') === true,
+  };
+}
+
+export function makeDirectoryOf(plan: Pick<BrokerPlan, 'store' | 'settings'>): void {
+  makeStoreDirectory(nodeFileSystem, privacyOf(plan));
+}
+
+/** Without a setting, a broker keeps the name that its store has had. A new one is called `first`, or after its host. */
+export function brokerNameOf(settings: Settings, store: string, first?: string): string {
+  const known = settings.text('brokerName') ?? savedBrokerName(nodeFileSystem, store);
+  return known ?? first ?? brokerNameInTopics(nodeFileSystem, store) ?? hostBrokerName();
 }
 
 /** Creates the directory and takes the lock. Until `keep` is called, a failed start removes what was created. */
-export function takeStore(plan: BrokerPlan, running: Running): { keep(): void } {
-  const { store } = plan;
-  const isNew = statSync(store, { throwIfNoEntry: false }) === undefined;
-  makeDirectoryOf(plan);
+export function takeStoreOf(plan: BrokerPlan, running: Running, logger: Logger): { keep(): void } {
+  const release = takeStore(nodeFileSystem, privacyOf(plan), logger);
   let started = false;
-  if (isNew) running.push(() => void (started || removeIfEmpty(store)));
-  const lock = lockStore(store);
-  running.push(() => lock.release(!started));
+  running.push(() => release(!started));
   return {
     keep: () => {
       started = true;
     },
   };
-}
-
-function removeIfEmpty(folder: string): void {
-  // The directory is not empty, so it stays.
-  attempt(() => rmdirSync(folder));
 }
 
 /** What differs for a broker that shares its machine with others. */
@@ -137,6 +154,7 @@ export async function openBroker(
       ...within('gantryReadCacheBytes', 16),
       ...(settings.isGiven('gantryColdReadBytesPerSecond') && { gantryColdReadRateAdapts: false }),
       ...within('gantryColdCacheBytes', 16),
+      ...(settings.file === undefined && { gantryDiskMinFreeBytes: UNCONFIGURED_FREE_BYTES }),
       storePathRootDir: store,
       ...resolvedFolderSettings((key) => settings.text(key)),
     },
@@ -153,6 +171,7 @@ export async function openBroker(
       random: systemRandom,
       logger,
       failStop,
+      isTaken: true,
       ...(memoryBytes && { memoryBytes }),
     },
   };

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { HIDE_PROC } from './processes.test.support.ts';
-import { parseElapsed, secondsRunning } from './processes.ts';
+import { HIDE_PROC } from '../io/processes.test.support.ts';
+import { parseElapsed, secondsRunning } from '../io/processes.ts';
 
 test('the times that ps and PowerShell print', () => {
   assert.deepEqual(['17\r\n', '  01:02\n', '03:00:01', '2-00:00:05'].map(parseElapsed), [17, 62, 10_801, 172_805]);

@@ -15,6 +15,7 @@ import {
 } from '../common/config/index.ts';
 import { GantryError, splitEntries } from '../common/index.ts';
 import { expandHome } from '../terminal/index.ts';
+import { defaultFolder } from './data-folder.ts';
 import type { LogLevel } from './log/pino-logger.ts';
 
 /** The options that go into the settings of every server. */
@@ -170,7 +171,7 @@ function splitAdvertised(text: string, from: string): Override[] {
 /** Returns the store's absolute directory. With a configuration file, RocketMQ's default applies. */
 export function storeDirectory(settings: Settings): string {
   const named = settings.text('storePathRootDir');
-  return resolve(named ?? (settings.file === undefined ? './gantry-data' : `${homedir()}/store`));
+  return resolve(named ?? defaultFolder(settings.file === undefined ? './gantry-data' : `${homedir()}/store`));
 }
 
 /** As in RocketMQ, a broker without a name takes the host's name, or else DEFAULT_BROKER. */

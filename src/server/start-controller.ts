@@ -5,11 +5,11 @@ import { resolve } from 'node:path';
 import { type Override, readNamesrvSettings, type Settings } from '../common/config/index.ts';
 import { type FailStop, GantryError, type Logger, systemClock, systemRandom } from '../common/index.ts';
 import type { Controller } from '../controller/index.ts';
-import { makeDirectoryDurably, nodeFileSystem } from '../io/index.ts';
+import { nodeFileSystem } from '../io/index.ts';
 import { ControllerMetrics } from '../metrics/index.ts';
 import { splitAddress } from '../remoting/index.ts';
 import { formatAddress } from './advertised-address.ts';
-import { lockStore } from './lock/store-lock.ts';
+import { defaultFolder } from './data-folder.ts';
 import type { Steps } from './running.ts';
 import { type ServerOptions, settingsInput } from './server-settings.ts';
 import { openMonitoring } from './start-monitoring.ts';
@@ -31,7 +31,7 @@ export function controllerSettings({ configFile, host, port, store, strict }: Co
     }
     add('controllerDLegerPeers', `n0-${formatAddress(host ?? '127.0.0.1', Number(port ?? 9878))}`, '--host and --port');
     add('controllerDLegerSelfId', 'n0', 'the default');
-    add('controllerStorePath', store ?? './gantry-controller', '--store');
+    add('controllerStorePath', store ?? defaultFolder('./gantry-controller', 'controller'), '--store');
   } else {
     if (port !== undefined)
       throw new GantryError('CONFIG_VALUE', `--port: set it in the list of peers in ${configFile}`);
@@ -48,12 +48,12 @@ export async function openController(
   failStop: FailStop,
 ): Promise<Controller> {
   const { Controller, folderOf, planGroup } = await import('../controller/index.ts');
-  const fallback = `${homedir()}/${settings.text('controllerType')}Controller`;
+  const fallback = defaultFolder(`${homedir()}/${settings.text('controllerType')}Controller`, 'controller');
   const storePath = resolve(settings.text('controllerStorePath') ?? fallback);
   const folder = folderOf(storePath, planGroup(settings));
-  makeDirectoryDurably(nodeFileSystem, folder);
-  const lock = lockStore(folder);
-  running.push(() => lock.release(false));
+  // A controller has no messages, so the mode of its folder is left to the umask.
+  const { takeStore } = await import('../store/index.ts');
+  running.push(takeStore(nodeFileSystem, { storePathRootDir: folder, gantryStoreReadableByOthers: true }, logger));
   const host = settings.isGiven('bindAddress') ? settings.text('bindAddress') : undefined;
   const metrics = settings.value('metricsExporterType') === 'DISABLE' ? undefined : new ControllerMetrics();
   const controller = await Controller.start({

@@ -8,7 +8,7 @@ import * as fs from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { after, before, describe, test } from 'node:test';
-import { lockStore } from './lock/store-lock.ts';
+import { lockStore } from '../io/lock/store-lock.ts';
 
 const program = new URL('../../lib/gantry.js', import.meta.url).pathname;
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/server$/, '');

@@ -7,13 +7,13 @@ import type { Settings } from '../common/config/index.ts';
 import { systemClock } from '../common/index.ts';
 import { ExitCode, usage } from '../terminal/index.ts';
 import { checkLayout, planLayout, warningsOfLoneBroker } from './container/index.ts';
-import { checkListening, listenHost, openBroker, planBroker, takeStore } from './open-broker.ts';
+import { defaultFolder } from './data-folder.ts';
+import { brokerNameOf, checkListening, listenHost, openBroker, planBroker, takeStoreOf } from './open-broker.ts';
 import { run } from './run-server.ts';
 import {
   type BrokerOptions,
   brokerSettings,
   type EnvironmentVariables,
-  hostBrokerName,
   namesrvSettings,
   type ProxyCommandOptions,
   printed,
@@ -37,8 +37,8 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
   if (printed(settings, options)) return ExitCode.OK;
   const local = isLocalOnly(settings, options);
   const host = local ? LOOPBACK : listenHost(settings);
-  const name = settings.text('brokerName') ?? (settings.file === undefined ? 'broker-a' : hostBrokerName());
   const store = storeDirectory(settings);
+  const name = brokerNameOf(settings, store, settings.file === undefined ? 'broker-a' : undefined);
   const layout = planLayout(store, name, options);
   settings.warnings.push(...checkLayout(store, layout));
   if (layout.brokers.length * layout.replicas > 1) {
@@ -48,7 +48,7 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
   const plan = await planBroker(settings, host, options, name);
   const front = await planFront(options, environment, host, plan.store);
   return run(options, [settings, front.namesrv, front.proxy], async (running, logger, failStop) => {
-    const undoStore = takeStore(plan, running);
+    const undoStore = takeStoreOf(plan, running, logger);
     const names = await openNames(front, settings, running, logger, failStop);
     if (isEmptyMaster(settings, plan.store)) await delay(SLAVES_REGISTER_MS);
     const { broker, facts } = await openBroker(plan, names.namesrv, environment, running, logger, failStop);
@@ -76,12 +76,12 @@ async function runBroker(given: BrokerOptions, environment: EnvironmentVariables
   const options = { ...given, ...(namesrvAddr !== undefined && { namesrvAddr }) };
   const settings = brokerSettings(options, environment);
   if (printed(settings, options)) return ExitCode.OK;
-  const plan = await planBroker(settings, listenHost(settings), options, hostBrokerName());
+  const plan = await planBroker(settings, listenHost(settings), options);
   if (proxy !== undefined) await checkListening(proxy, plan.host, 'grpcServerPort', 'grpcServerPort');
   settings.warnings.push(...warningsOfLoneBroker(plan.store));
   warnOfNoNameServer(settings);
   return run(options, proxy === undefined ? [settings] : [settings, proxy], async (running, logger, failStop) => {
-    const undoStore = takeStore(plan, running);
+    const undoStore = takeStoreOf(plan, running, logger);
     const { broker, facts } = await openBroker(plan, undefined, environment, running, logger, failStop);
     undoStore.keep();
     const grpc = proxy && (await openLocalProxy(proxy, plan.host, broker, settings, running, logger, failStop));
@@ -98,7 +98,8 @@ export async function startNamesrv(options: ServerOptions): Promise<number> {
   if (printed(settings, options)) return ExitCode.OK;
   const host = listenHost(settings);
   await checkListening(settings, host, '--port');
-  const kvConfigPath = settings.text('kvConfigPath') ?? `${homedir()}/namesrv/kvConfig.json`;
+  const kvConfigPath =
+    settings.text('kvConfigPath') ?? `${defaultFolder(`${homedir()}/namesrv`, 'namesrv')}/kvConfig.json`;
   return run(options, [settings], async (running, logger, failStop) => {
     const names = await openNames(
       { namesrv: settings, namesrvHost: host, kvConfigPath },

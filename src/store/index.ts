@@ -21,7 +21,7 @@ export type { ArrivalListener, FilterBits } from './dispatch/queue-dispatch.ts';
 export { RecordProperties } from './dispatch/record-properties.ts';
 export type { LogWatcher } from './engine.ts';
 export type { AckTarget } from './flush/ack-queue.ts';
-export { decidingDisk } from './flush/disk-guard.ts';
+export { decidingDisk, UNCONFIGURED_FREE_BYTES } from './flush/disk-guard.ts';
 export * from './folders/index.ts';
 export { IndexLayout, IndexService, keyHash, queryHash, type TopicSeeds, topicSeeds } from './index-file/index.ts';
 export {
@@ -39,6 +39,7 @@ export { logFoldersOf } from './ledger/ledger-folders.ts';
 export type { StoreDependencies } from './load-store.ts';
 export { MessageStore, type Watermarks } from './message-store.ts';
 export { nameRulesOf, sharedFolders, sharingText, withTopicFolders } from './names/index.ts';
+export { brokerNameInTopics, saveBrokerName, savedBrokerName } from './notes/broker-name.ts';
 export { DeletedTopics } from './notes/deleted-topics.ts';
 export { LOSS_CAUSES, type LossCause, type ShortenedQueues, writeLostEnd } from './notes/lost-end.ts';
 export { loadQueueBounds, noBounds, type QueueBeginning, type QueueBounds } from './notes/queue-bounds.ts';
@@ -46,12 +47,15 @@ export { type QueueSides, readQueueSides } from './notes/queue-sides.ts';
 export { seedStore } from './notes/seed.ts';
 export type { LongBatch } from './put/index.ts';
 export { isLost, isStored, PutMessageStatus, PutRequest, PutResult, putStatusName } from './put/index.ts';
+export { trustedRequest } from './put/put.ts';
+export { isBytes } from './put/request-fault.ts';
 export * from './read/get.ts';
 export { hasKey, type QueryResult } from './read/message-reader.ts';
 export type { KeyQuery, OlderMessages, OlderRecord, OlderRun } from './read/older-messages.ts';
 export type { TopicLimit } from './read/older-reads.ts';
 export { QueueUnits } from './read/queue-units.ts';
 export type { RawRead } from './read/raw-reader.ts';
+export { repeated } from './read/repeated.ts';
 export { checkAhead } from './recovery/check-ahead.ts';
 export { type Placeholder, placeholderBytes, placeholdersFor } from './recovery/placeholders.ts';
 export { GapFinder, type LostUnit } from './recovery/queue-gaps.ts';
@@ -73,6 +77,7 @@ export type { DamagedRun } from './scan/resync.ts';
 export { basesIn, ReadCache, ReadLane, type Ready, SegmentFile, segmentName } from './segment/index.ts';
 export {
   type BrokerRole,
+  checkStoreConfig,
   type DamagedRecordPolicy,
   defaultStoreConfig,
   type FlushDiskType,

@@ -57,6 +57,8 @@ export interface StoreDependencies extends SharedReporters {
   recoverySaveMs?: number;
   /** Is called when the start has checked the log, and has not changed anything yet. @internal */
   onChecked?: () => void;
+  /** @internal The caller has checked the settings, and holds the store's lock. */
+  isTaken?: boolean;
   /** This number is written into the file `abort`. */
   processId?: number;
   /** Whether a topic has batch queues (attribute queue.type = BatchCQ); undefined for a topic without a config. */
@@ -117,7 +119,8 @@ export async function loadStore(config: MessageStoreConfig, deps: StoreDependenc
   const root = config.storePathRootDir;
   const fs = withTopicFolders(deps.fs ?? nodeFileSystem, root, true);
   const [list, fileSize] = [logFoldersOf(config), config.mappedFileSizeCommitLog];
-  const folders = new LogFolders({ fs, clock, logger, root, list, fileSize, limits: () => diskLimits(config) });
+  const limits = () => diskLimits(config, fs.partitionBytes(root));
+  const folders = new LogFolders({ fs, clock, logger, root, list, fileSize, limits });
   // The parser starts its threads only if there is much to parse.
   const parser = config.enableBuildConsumeQueueConcurrently ? (deps.parser ?? new ShareParser(logger)) : undefined;
   const common = {

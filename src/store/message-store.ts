@@ -9,8 +9,9 @@ import {
   type QueueOffset,
   queueOffset,
   systemClock,
+  warningLogger,
 } from '../common/index.ts';
-import { ANY_NAME } from '../io/index.ts';
+import { ANY_NAME, nodeFileSystem } from '../io/index.ts';
 import type { RecordView } from '../message/index.ts';
 import type { CommitLog } from './commit-log/commit-log.ts';
 import type { CompactionLog, CompactionStore } from './compaction/index.ts';
@@ -21,6 +22,7 @@ import { Engine, type LogWatcher, type StoreFigures } from './engine.ts';
 import type { AckQueue, AckTarget } from './flush/ack-queue.ts';
 import type { PutGuard } from './flush/put-guard.ts';
 import type { Turns } from './flush/turns.ts';
+import { type ReleaseStore, takeStore } from './folders/index.ts';
 import type { Ledger } from './ledger/ledger.ts';
 import { loadStore, type StoreDependencies, type StoreParts } from './load-store.ts';
 import { nameRulesOf, QueueNames } from './names/index.ts';
@@ -46,7 +48,7 @@ import type { Replication } from './replica/replication.ts';
 import type { Retention } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';
 import type { Ready } from './segment/index.ts';
-import { defaultStoreConfig, type MessageStoreConfig } from './store-config.ts';
+import { checkStoreConfig, defaultStoreConfig, type MessageStoreConfig } from './store-config.ts';
 import { offsetAtPosition } from './truncation/offset-at-position.ts';
 
 /** The watermarks say how far the log has come. All are physical offsets, each the end of what its name says. */
@@ -105,6 +107,7 @@ export class MessageStore {
   readonly #guard: PutGuard;
   readonly #turns: Turns;
   readonly #observer: DispatchObserver = { onRead: () => this.#turns.ask() };
+  #release: ReleaseStore | undefined;
 
   private constructor(deps: StoreParts, engine: Engine) {
     this.config = deps.config;
@@ -136,9 +139,9 @@ export class MessageStore {
 
   /**
    * Opens a store directory written by Gantry or by a Java broker, recovers it and starts its timers. `config` is
-   * completed with RocketMQ's defaults.
-   * @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED, STORE_UNWRITABLE, IO, CONFIG_VALUE; the first two leave the
-   * disk unchanged.
+   * checked, and completed with RocketMQ's defaults. The store's lock is held until `close`.
+   * @throws GantryError STORE_LOCKED, STORE_FILE_SIZE, STORE_DAMAGED, STORE_UNWRITABLE, IO, CONFIG_VALUE; the first
+   * three leave the disk unchanged.
    * @example const store = await MessageStore.open({ storePathRootDir: '/var/rocketmq/store' });
    */
   static async open(
@@ -147,16 +150,22 @@ export class MessageStore {
   ): Promise<MessageStore> {
     const reporters = ownerReporters(given);
     const deps = { ...given, ...reporters, clock: guardedClock(reporters.failStop, given.clock ?? systemClock) };
-    const parts = await loadStore({ ...defaultStoreConfig(config.storePathRootDir), ...config }, deps);
-    const engine = new Engine(parts);
-    const store = new MessageStore(parts, engine);
+    const warnings = given.logger ?? warningLogger;
+    const checked = given.isTaken ? config : checkStoreConfig(config, warnings);
+    const release = given.isTaken ? undefined : takeStore(given.fs ?? nodeFileSystem, checked, warnings);
+    let engine: Engine | undefined;
     try {
+      const parts = await loadStore({ ...defaultStoreConfig(checked.storePathRootDir), ...checked }, deps);
+      engine = new Engine(parts);
+      const store = new MessageStore(parts, engine);
+      store.#release = release;
       await engine.start();
+      return store;
     } catch (error) {
-      await engine.release();
+      if (engine !== undefined) await engine.release();
+      release?.(true);
       throw error;
     }
-    return store;
   }
 
   /** Returns both copies of the queues, or undefined if they are stored only once. */
@@ -271,7 +280,7 @@ export class MessageStore {
    * Appends one message, or all messages of a batch, in memory. `result` is complete on return. PUT_OK means that the
    * message has its final place; before answering a client, wait with `park` or `whenDurable`. With any other status
    * nothing was appended. RocketMQ calls this asyncPutMessage, and makes the same checks in the same order in
-   * checkBeforePutMessage.
+   * checkBeforePutMessage. A request with a missing or malformed field gets MESSAGE_ILLEGAL.
    */
   put(request: PutRequest, result: PutResult): void {
     const refusal = this.#guard.check(request, result, this.#turns.asked);
@@ -601,7 +610,14 @@ export class MessageStore {
 
   /** Closes the store in order: refuses new messages, makes all earlier ones durable, and removes the file `abort`. */
   async close(): Promise<void> {
-    await this.#engine.close();
+    // A second call returns at once, and must not release the lock while the first still writes.
+    const release = this.#release;
+    this.#release = undefined;
+    try {
+      await this.#engine.close();
+    } finally {
+      release?.();
+    }
   }
 
   /**

@@ -1,6 +1,7 @@
 // The settings that the store reads. Their types, defaults and explanations come from the table in src/common/config.
 
-import { type ConfigOf, defaultsOf, STORE_SETTINGS } from '../common/config/for-store.ts';
+import { type ConfigOf, checkConfig, defaultsOf, STORE_SETTINGS } from '../common/config/for-store.ts';
+import { checkArgument, type Logger, type Rule } from '../common/index.ts';
 
 /** The settings of the store, by RocketMQ's names. conf/broker.conf explains each of them. */
 export interface MessageStoreConfig extends ConfigOf<typeof STORE_SETTINGS, 'store'> {
@@ -25,4 +26,15 @@ export function isConfirmedByOthers(config: MessageStoreConfig): boolean {
 /** Whether consumers see a message only once it is synced, so that a power failure takes none that they have read. */
 export function showsOnlySynced(config: MessageStoreConfig): boolean {
   return config.flushDiskType === 'SYNC_FLUSH' && !config.readUnCommitted;
+}
+
+const DIRECTORY: Rule = {
+  allowed: 'the path of a directory',
+  passes: (path) => typeof path === 'string' && path !== '',
+};
+
+/** Checks the settings that a program has given, as `checkConfig` says. @throws GantryError CONFIG_VALUE */
+export function checkStoreConfig<T extends Partial<MessageStoreConfig>>(given: T, logger: Logger): T {
+  checkArgument('storePathRootDir', given?.storePathRootDir, DIRECTORY);
+  return checkConfig(given, [STORE_SETTINGS], (text) => logger.warn(text));
 }

@@ -9,7 +9,6 @@ import { createInterface } from 'node:readline';
 import { after, test } from 'node:test';
 import { nodeFileSystem } from '../../src/io/index.ts';
 import { checkCrcs, startCrcThread } from '../../src/offline/verify/crc-thread.ts';
-import { lockStore } from '../../src/server/lock/store-lock.ts';
 import { MessageStore, PutResult } from '../../src/store/index.ts';
 import { putRequest } from '../../src/store/put/put-request.test.support.ts';
 import { fingerprint, flip, flipInLog, golden } from './stores.ts';
@@ -61,13 +60,11 @@ test('bodies are decompressed, and cannot control the terminal', () => {
 
 test('a store in use is read and followed into its next file, but not changed', async (t) => {
   const { root } = plain.open(nodeFileSystem, `${base}/live`);
-  const lock = lockStore(root);
   const store = await MessageStore.open({ ...plain.settings, storePathRootDir: root });
   const tail = spawn(process.execPath, [...STORE, 'tail', root, '-n', '1', '--follow', '--json']);
   t.after(async () => {
     tail.kill('SIGKILL');
     await store.close();
-    lock.release();
   });
   const lines = createInterface(tail.stdout)[Symbol.asyncIterator]();
   await lines.next();

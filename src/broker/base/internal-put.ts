@@ -10,7 +10,7 @@ import {
   type StoredMessage,
 } from '../../message/index.ts';
 import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
-import { type MessageStore, PutMessageStatus, PutRequest, PutResult } from '../../store/index.ts';
+import { type MessageStore, PutMessageStatus, type PutRequest, PutResult, trustedRequest } from '../../store/index.ts';
 
 /** These properties request a delivery time. */
 const TIMER_PROPERTIES = [PropertyName.TIMER_DELIVER_MS, PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS];
@@ -60,7 +60,7 @@ export function copyOf(message: StoredMessage): InternalMessage {
 
 /** Converts a message to a put request, without changing its topic, queue or properties. */
 export function toPutRequest(message: InternalMessage, storeHost: Uint8Array): PutRequest {
-  const request = new PutRequest();
+  const request = trustedRequest();
   request.topic = message.topic;
   request.topicBytes = Buffer.from(message.topic, 'utf8');
   request.queueId = message.queueId;

@@ -59,6 +59,7 @@ export async function buildStore(
     fs,
     clock,
     logger: startLogger(logger),
+    isTaken: true,
     isBatchTopic,
     isCompactionTopic,
     topicNames: () => topics.keys(),

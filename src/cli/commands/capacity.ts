@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { BrokerSnapshot, LogGrowth } from '../../broker/index.ts';
-import { bytesText, countText, durationText, percentText, timeText } from '../../common/index.ts';
+import { bytesText, countText, durationText, errorText, percentText, timeText } from '../../common/index.ts';
 import { ExitCode, facts, print, printJson } from '../../terminal/index.ts';
 import type { Cluster } from '../cluster.ts';
 import { clusterCommand, onCluster, timeSpan } from './cluster-command.ts';
@@ -59,6 +59,9 @@ interface BucketForecast {
 const DAY_MS = 86_400_000;
 /** For a broker of an earlier release, each message is assumed to take one unit of its queue and one of the index. */
 const DERIVED_BYTES_PER_MESSAGE = 40;
+/** The defaults of mappedFileSizeCommitLog and diskMaxUsedSpaceRatio. */
+const PLANNED_FILE_BYTES = 1024 ** 3;
+const PLANNED_USE = 0.75;
 
 function wholeHours(text: string): number {
   const hours = timeSpan(text) / 3_600_000;
@@ -67,8 +70,22 @@ function wholeHours(text: string): number {
 }
 
 export function addCapacity(program: Command, ends: Ends): void {
+  const ofBrokers = onCluster(async (cluster, { keep, ...options }: Assumptions & { keep?: number }) => {
+    const assumed = keep === undefined ? options : { ...options, hours: keep };
+    const reports = await cluster.reports();
+    const growths = await Promise.all(reports.map(({ address, report }) => report && growthOf(cluster, address)));
+    const rows = reports.map(({ address, report, error = 'the broker does not tell the size of its disk' }, i) => {
+      const forecast = report && forecastOf(report.broker, assumed, growths[i]);
+      return { address, forecast, error: forecast === undefined ? error : undefined };
+    });
+    const texts = rows.map(({ forecast, error }) => (forecast ? forecastText(forecast) : facts([['error', error]])));
+    if (cluster.options.json) printJson(rows);
+    else print(texts.map((text, i) => `${titleOf(reports[i]!)}\n${text}`).join('\n\n'));
+    if (rows.some(({ error }) => error !== undefined)) ends(ExitCode.FAILED);
+  });
   clusterCommand(program, 'capacity', 'Work out whether and when each disk will be full.', {
-    notes: 'The rate is that of the busiest hour in the log, or the mean since the start if that is higher.',
+    notes:
+      'The rate is that of the busiest hour in the log, or the mean since the start if that is higher.\nWith --rate and --keep, no broker is needed.',
     failsIf: 'a broker did not tell its figures',
     examples: ['gantry capacity', 'gantry capacity --rate 5MB --keep 7d --copies 3'],
   })
@@ -76,23 +93,36 @@ export function addCapacity(program: Command, ends: Ends): void {
     .option('--keep <duration>', 'assume this retention (fileReservedTime), like 12h or 7d', wholeHours)
     .addOption(new Option('--hours <n>').argParser(wholeNumber).hideHelp())
     .option('--copies <n>', 'assume so many copies (default: the master and its connected slaves)', wholeNumber)
-    .action(
-      onCluster(async (cluster, { keep, ...options }: Assumptions & { keep?: number }) => {
-        const assumed = keep === undefined ? options : { ...options, hours: keep };
-        const reports = await cluster.reports();
-        const growths = await Promise.all(reports.map(({ address, report }) => report && growthOf(cluster, address)));
-        const rows = reports.map(({ address, report, error = 'the broker does not tell the size of its disk' }, i) => {
-          const forecast = report && forecastOf(report.broker, assumed, growths[i]);
-          return { address, forecast, error: forecast === undefined ? error : undefined };
-        });
-        const texts = rows.map(({ forecast, error }) =>
-          forecast ? forecastText(forecast) : facts([['error', error]]),
-        );
-        if (cluster.options.json) printJson(rows);
-        else print(texts.map((text, i) => `${titleOf(reports[i]!)}\n${text}`).join('\n\n'));
-        if (rows.some(({ error }) => error !== undefined)) ends(ExitCode.FAILED);
-      }),
-    );
+    .action(async function (this: Command, options: Assumptions & { keep?: number }) {
+      const { broker, json, namesrvAddr } = this.opts();
+      const { copies = 1, keep: hours = options.hours, rate } = options;
+      try {
+        await ofBrokers.call(this, options);
+      } catch (error) {
+        // A cluster that was named must answer.
+        if (rate === undefined || hours === undefined || (broker ?? namesrvAddr) !== undefined) throw error;
+        process.stderr.write(`gantry: no disk is compared with these figures: ${errorText(error)}\n`);
+        printPlan(rate, hours, copies, json === true);
+      }
+    });
+}
+
+/** Sizes the disk of a broker that does not exist yet, with default settings and messages of 1 KiB. */
+function printPlan(rate: number, hours: number, copies: number, json: boolean): void {
+  const withDerived = 1 + DERIVED_BYTES_PER_MESSAGE / 1024;
+  const bytesPerDay = (rate / 1000) * DAY_MS * withDerived;
+  const neededBytes = (bytesPerDay * hours) / 24 + PLANNED_FILE_BYTES;
+  const diskBytes = neededBytes / PLANNED_USE;
+  if (json) return printJson([{ forecast: { bytesPerDay, withDerived, hours, copies, neededBytes, diskBytes } }]);
+  print(
+    facts([
+      ['growth', `${bytesText(bytesPerDay)} a day, assumed`],
+      ['derived', `queues and index add ${percentText(withDerived - 1)} to the log, with messages of 1 KiB`],
+      ['needs', `${bytesText(neededBytes)} to keep ${hours} hours`],
+      [`${copies} copies`, copies > 1 ? `${bytesText(copies * neededBytes)} on all disks together` : undefined],
+      ['disk', `${bytesText(diskBytes)} for each copy, to stay below ${percentText(PLANNED_USE)}`],
+    ]),
+  );
 }
 
 /** A broker of an earlier release answers with RocketMQ's table, which has none of these fields. */

@@ -3,7 +3,7 @@
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { bytesText } from '../../common/index.ts';
-import { nodeFileSystem } from '../../io/index.ts';
+import { lockStore, nodeFileSystem } from '../../io/index.ts';
 import { defaultSettings, StoreDirectory, type StoreSettings, type Progress as Update } from '../../offline/index.ts';
 import { furtherStores } from '../../server/container/layout.ts';
 import { resolvedFolderSettings, resolveFolders } from '../../server/log-folders.ts';
@@ -101,7 +101,6 @@ export async function withLock<T>(
   work: (store: StoreDirectory) => T,
 ): Promise<Awaited<T>> {
   if (!writes) return await work(store);
-  const { lockStore } = await import('../../server/lock/store-lock.ts');
   const lock = lockStore(store.root);
   try {
     return await work(store.reread());

@@ -23,8 +23,7 @@ import {
   systemRandom,
   timeText,
 } from '../../common/index.ts';
-import { nodeFileSystem } from '../../io/index.ts';
-import { lockStore } from '../../server/lock/store-lock.ts';
+import { lockStore, nodeFileSystem } from '../../io/index.ts';
 import { brokerSettings } from '../../server/server-settings.ts';
 import { makeStoreDirectory, RESTORE_STATE } from '../../store/index.ts';
 import { CommandFailure, facts, Progress, print, printJson, safeText } from '../../terminal/index.ts';

@@ -117,6 +117,7 @@ export const BASICS = {
     default: 30_000,
     unit: 'ms',
     min: 1,
+    clamped: [10_000, 60_000],
     text: 'Time between two registrations with the name servers. Values below 10 seconds count as 10 seconds, and values above 60 seconds as 60 seconds.',
   },
   registerBrokerTimeoutMills: {
@@ -183,6 +184,7 @@ export const BASICS = {
     default: 800,
     unit: 'topics',
     live: true,
+    clamped: [2, null],
     text: 'Number of topics in one part of a registration. Values below 2 count as 2.',
   },
   enableSplitMetadata: {

@@ -29,6 +29,7 @@ export const SENDS_AND_PULLS = {
     unit: 'ms',
     min: 0,
     live: true,
+    clamped: [null, 1000],
     text: 'How long a send may wait for an overloaded store before it is refused. Values above 1000 count as 1000. It applies only if brokerFastFailureEnable is on.',
   },
   storeReplyMessageEnable: {
@@ -175,6 +176,7 @@ export const SENDS_AND_PULLS = {
     default: 5,
     unit: 'groups',
     live: true,
+    clamped: [5, null],
     text: 'Smallest number of groups for which printChannelGroups writes a line. Values below 5 count as 5.',
   },
   gantrySubscriptionGracePeriodMs: {

@@ -186,6 +186,7 @@ export const POP = {
     default: 16_384,
     unit: 'messages',
     live: true,
+    clamped: [1, null],
     text: 'How many notes of fetched pop messages are read from kvStore at once. Values below 1 count as 1.',
   },
   popReviveMaxAttemptTimes: {

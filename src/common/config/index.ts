@@ -6,6 +6,7 @@ export type { LITE_TOPICS } from './broker-lite-settings.ts';
 export { BROKER_SETTINGS } from './broker-settings.ts';
 export { shownValue } from './bucket-settings.ts';
 export type { Change, ChangePlan } from './change.ts';
+export { checkConfig } from './check-config.ts';
 export { type ConfigOf, defaultsOf, type FieldsOf } from './config-of.ts';
 export { MACHINE_SETTINGS } from './machine-settings.ts';
 export { NAMESRV_SETTINGS } from './namesrv-settings.ts';

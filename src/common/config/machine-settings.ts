@@ -17,6 +17,7 @@ export const MACHINE_SETTINGS: readonly string[] = [
   'logicalDiskSpaceCleanForciblyThreshold',
   'replicasPerDiskPartition',
   'gantryDiskFullRatio',
+  'gantryDiskMinFreeBytes',
   'gantryLocalReservedBytes',
   'gantryColdCacheBytes',
   'accessMessageInMemoryMaxRatio',

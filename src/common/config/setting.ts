@@ -27,6 +27,8 @@ export interface Row {
   readonly unit?: string;
   readonly min?: number;
   readonly max?: number;
+  /** As in RocketMQ, a value outside these bounds is accepted and counts as the nearest one. That causes a warning. */
+  readonly clamped?: readonly [least: number | null, most: number | null];
   /**
    * Whether a change by a request takes effect immediately. If so, the code must read the setting at each use, or
    * subscribe with `Settings.onChange`. Changes to other settings are saved for the next start.

@@ -8,7 +8,7 @@ import { FileNotes, OUTDATED } from './file-notes.ts';
 import { isJsonSettings, parseJsonSettings } from './json-settings.ts';
 import { type PropertyEntry, parseProperties } from './properties.ts';
 import type { Setting, SettingState, SettingTable, SettingValue } from './setting.ts';
-import { allowedValues, parseValue } from './value.ts';
+import { allowedValues, clampWarning, parseValue } from './value.ts';
 
 /** A configuration file: the path as the user wrote it, and its text. */
 export interface SettingsFile {
@@ -89,6 +89,7 @@ export class Settings {
     for (const { key, value, from } of this.#overrides) this.#set(key, value, from);
     this.#guard();
     this.#check?.(this);
+    this.warnings.push(...this.#clampWarnings([...this.#given]));
   }
 
   /**
@@ -226,7 +227,7 @@ export class Settings {
       .filter(({ key }) => changes.some((change) => change.key === key))
       .map(({ key, from }) => `${key} (${from})`);
     const fresh = warnings.filter((warning) => !this.warnings.includes(warning));
-    return { changes, remark: remarkOn(changes, overridden, fresh) };
+    return { changes, remark: remarkOn(changes, overridden, [...this.#clampWarnings(changed(changes)), ...fresh]) };
   }
 
   /** Carries out changes from `plan`. The caller writes them into the file (`editProperties`). */
@@ -389,6 +390,10 @@ export class Settings {
       'CONFIG_UNSUPPORTED',
       `${key}=${value} (${from}) is not supported: ${why}; ${instead}${also === '' ? '' : `; the same goes for ${also}`}`,
     );
+  }
+
+  #clampWarnings(values: ReadonlyArray<readonly [string, Given]>): string[] {
+    return values.flatMap(([key, { value }]) => clampWarning(this.setting(key), value) ?? []);
   }
 
   #hint(key: string): string {

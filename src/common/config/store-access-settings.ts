@@ -45,6 +45,14 @@ export const PUTS_AND_READS = {
     live: true,
     text: 'How full the disk may be, from 0 to 1, before sends are refused. Reads continue. Without a value diskSpaceWarningLevelRatio counts, which cannot be above 90 %. Set it to use more of a large disk.',
   },
+  gantryDiskMinFreeBytes: {
+    type: 'long',
+    default: 0,
+    unit: 'bytes',
+    min: 0,
+    live: true,
+    text: 'For a disk that is mostly filled by other files. Sends are accepted while this much is free, and no message is deleted early while twice as much is. A limit that was lowered, and gantryDiskFullRatio, still apply. With 0 only the ratios count. Without a configuration file it is 2 GiB.',
+  },
   gantryDamagedRecord: {
     type: ['refuse', 'cut', 'skip'],
     default: 'refuse',

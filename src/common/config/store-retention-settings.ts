@@ -28,6 +28,7 @@ export const RECOVERY_AND_RETENTION = {
     min: 1,
     max: 100,
     live: true,
+    clamped: [10, 95],
     text: 'How full the disk may be before expired files are deleted at once, and not only at deleteWhen. Values below 10 count as 10, and values above 95 as 95.',
   },
   fileReservedTime: {
@@ -99,6 +100,7 @@ export const RECOVERY_AND_RETENTION = {
     default: 90,
     unit: '%',
     live: true,
+    clamped: [35, 90],
     text: 'How full the disk may be before sends are refused. Values below 35 count as 35, and values above 90 as 90. See gantryDiskFullRatio for more than 90.',
   },
   diskSpaceCleanForciblyRatio: {
@@ -106,6 +108,7 @@ export const RECOVERY_AND_RETENTION = {
     default: 85,
     unit: '%',
     live: true,
+    clamped: [30, 85],
     text: 'How full the disk may be before the oldest messages are deleted early. It applies only if cleanFileForciblyEnable is on. Values below 30 count as 30, and values above 85 as 85.',
   },
   cleanResourceInterval: {

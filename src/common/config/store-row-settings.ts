@@ -11,6 +11,7 @@ export const MESSAGE_ROWS = {
     default: 7,
     unit: 'days',
     live: true,
+    clamped: [1, null],
     text: 'How many days a search in the RocksDB index covers, counted back from the end of its range. Values below 1 count as 1.',
   },
   transRocksDBEnable: {
@@ -40,12 +41,14 @@ export const MESSAGE_ROWS = {
     default: 8000,
     unit: 'a second',
     live: true,
+    clamped: [1, null],
     text: 'How many timer messages in RocksDB with a long delay are stored again in a second. Values below 1 count as 1.',
   },
   timerRocksDBTimeExpiredMaxTps: {
     type: 'double',
     default: 200_000,
     unit: 'a second',
+    clamped: [1, null],
     text: 'How many timer messages from RocksDB are delivered in a second. Values below 1 count as 1.',
   },
   timerRocksDBRollIntervalHours: {
@@ -53,6 +56,7 @@ export const MESSAGE_ROWS = {
     default: 1,
     unit: 'h',
     live: true,
+    clamped: [1, null],
     text: 'How often timer messages in RocksDB with a long delay are stored again, so that old files can be removed. Values below 1 count as 1.',
   },
   timerRocksDBRollRangeHours: {
@@ -60,6 +64,7 @@ export const MESSAGE_ROWS = {
     default: 2,
     unit: 'h',
     live: true,
+    clamped: [1, null],
     text: 'Timer messages in RocksDB that are due within this time are not stored again. Values below 1 count as 1.',
   },
   timerRecallToTimeWheelEnable: {
@@ -84,6 +89,7 @@ export const MESSAGE_ROWS = {
     type: 'long',
     default: 60,
     unit: 'min',
+    clamped: [1, null],
     text: 'Time between two clean-ups of consume queues in RocksDB. Values below 1 count as 1.',
   },
   statRocksDBCQIntervalSec: {
@@ -97,6 +103,7 @@ export const MESSAGE_ROWS = {
     default: 3_600_000,
     unit: 'ms',
     config: 'broker',
+    clamped: [1000, null],
     text: 'Time between two flushes of topics, groups and offsets in RocksDB. A flush shortens the log that a start reads; changes are safe without it. Values below 1000 count as 1000.',
   },
   enableRocksDBLog: {

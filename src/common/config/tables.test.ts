@@ -63,7 +63,7 @@ test('every row is whole, and no table has a key twice', () => {
 // The compiler checks neither: `as const` allows any further field, and `default` may have any type of value.
 test('no row has a misspelt field, or a default that its own type and limits refuse', () => {
   const fields =
-    /^(key|state|type|default|rocketmq|unit|min|max|live|fixed|important|secret|public|isHidden|config|unneeded|text|missing|guard)$/;
+    /^(key|state|type|default|rocketmq|unit|min|max|clamped|live|fixed|important|secret|public|isHidden|config|unneeded|text|missing|guard)$/;
   for (const setting of [...BROKER_TABLES, ...NAMESRV_TABLES, ...PROXY_TABLES].flatMap((table) => table.settings)) {
     for (const field of Object.keys(setting)) assert.match(field, fields, setting.key);
     if (setting.state !== 'honoured' || setting.default === null) continue;

@@ -43,3 +43,12 @@ export function parseValue(setting: Setting, text: string): SettingValue | undef
   if (value > Math.min(limit, setting.max ?? limit) || value < Math.max(least, setting.min ?? least)) return undefined;
   return value;
 }
+
+/** Says what a value counts as, if that is another value. */
+export function clampWarning({ clamped, key }: Setting, value: SettingValue): string | undefined {
+  if (clamped === undefined || typeof value !== 'number') return undefined;
+  const used = Math.max(clamped[0] ?? -Infinity, Math.min(value, clamped[1] ?? Infinity));
+  if (used === value) return undefined;
+  const hint = key === 'diskSpaceWarningLevelRatio' && used < value ? ' (gantryDiskFullRatio allows more)' : '';
+  return `${key}=${value} counts as ${used}, which is its ${used < value ? 'upper' : 'lower'} limit${hint}`;
+}

@@ -10,9 +10,8 @@ import { defaultMetricsConfig, type MetricSource, Monitoring } from '../../metri
 import { ExitCode, failureLine } from '../../terminal/index.ts';
 import { startWatchdog } from '../health/index.ts';
 import type { LogLevel } from '../log/pino-logger.ts';
-import { listenHost, openBroker, planBroker, takeStore } from '../open-broker.ts';
+import { listenHost, openBroker, planBroker, takeStoreOf } from '../open-broker.ts';
 import { Running, stopInOrder, tuneForServing } from '../running.ts';
-import { hostBrokerName } from '../server-settings.ts';
 import { openDashboard } from '../start-dashboard.ts';
 import { memberSettings } from './member-settings.ts';
 import type { FromMember, MemberFacts, MemberResources, MemberSpec, ToMember } from './messages.ts';
@@ -88,8 +87,8 @@ async function openMember(
 ): Promise<Opened> {
   const isShared = ownNamesrvAddr !== undefined;
   const settings = memberSettings(spec, process.env, { isShared });
-  const plan = await planBroker(settings, listenHost(settings), {}, hostBrokerName());
-  const undoStore = takeStore(plan, running);
+  const plan = await planBroker(settings, listenHost(settings), {});
+  const undoStore = takeStoreOf(plan, running, logger);
   const counts = isShared ? new Monitoring(settings.fill(defaultMetricsConfig()), systemClock, logger) : undefined;
   const { broker, facts } = await openBroker(plan, ownNamesrvAddr, process.env, running, logger, failStop, {
     counts,

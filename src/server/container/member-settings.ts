@@ -3,10 +3,10 @@
 import { existsSync } from 'node:fs';
 import { readBrokerSettings, type Settings } from '../../common/config/index.ts';
 import { bytesText, GantryError, memoryLimit } from '../../common/index.ts';
-import { lockStore } from '../lock/store-lock.ts';
+import { lockStore } from '../../io/index.ts';
 import { type BrokerPlan, listenHost, planBroker } from '../open-broker.ts';
 import { checkPort } from '../preflight.ts';
-import { type EnvironmentVariables, hostBrokerName, readSettingsFile, withNamesrvAddr } from '../server-settings.ts';
+import { type EnvironmentVariables, readSettingsFile, withNamesrvAddr } from '../server-settings.ts';
 import { haPortOption } from '../start-replication.ts';
 import type { MemberSpec } from './messages.ts';
 
@@ -68,7 +68,7 @@ export async function checkBroker(
     claim(`port ${port}`, `choose another port with ${option}`);
     await checkPort({ host, port, from: `${key} of ${name}`, option });
   }
-  const plan = await planBroker(settings, host, {}, hostBrokerName());
+  const plan = await planBroker(settings, host, {});
   claim(`the store ${plan.store}`, 'give each its own storePathRootDir');
   if (existsSync(`${plan.store}/lock`)) lockStore(plan.store).release(true);
   return plan;

@@ -21,6 +21,10 @@ import type { MessageStoreConfig } from '../store-config.ts';
 /** This is short enough that sends are accepted again within 10 s after there is space. */
 const PROBE_MS = 9000;
 const PROBE_BYTES = 64 * 1024;
+/** The value of gantryDiskMinFreeBytes without a configuration file. It is room for two files of the log. */
+export const UNCONFIGURED_FREE_BYTES: number = 2 * 1024 ** 3;
+const MAX_FULL = 0.9;
+const MAX_FORCED = 0.85;
 
 /** The level says what is allowed. Each level includes those before it. */
 export const DiskLevel = {
@@ -43,6 +47,7 @@ export interface DiskGuardDependencies extends DiskDependencies {
   config: Pick<
     MessageStoreConfig,
     | 'gantryDiskFullRatio'
+    | 'gantryDiskMinFreeBytes'
     | 'diskMaxUsedSpaceRatio'
     | 'diskSpaceCleanForciblyRatio'
     | 'diskSpaceWarningLevelRatio'
@@ -62,6 +67,7 @@ export class DiskGuard {
   #writeFault: string | undefined;
   #full: string | undefined;
   #closed = false;
+  #partitionBytes = -1;
   #timer: { cancel(): void } | undefined;
   readonly #deps: DiskGuardDependencies;
   readonly #seldom: SeldomWarning;
@@ -135,10 +141,13 @@ export class DiskGuard {
   /** Measures the disk and returns what it allows. */
   probe(): DiskLevel {
     const { fs, root, folders, logger } = this.#deps;
-    this.used = decidingDisk(fs, root, folders).used;
+    const { path, used } = decidingDisk(fs, root, folders);
+    this.used = used;
+    this.#partitionBytes = fs.partitionBytes(path);
     const { setting, full, forced, expired } = this.limits();
     if (this.used > full) {
-      this.#full = `the disk is full: ${percent(this.used)} of the partition is used, the limit ${setting} is ${percent(full)}`;
+      const hint = setting !== 'gantryDiskFullRatio' && full >= MAX_FULL ? ', which gantryDiskFullRatio can raise' : '';
+      this.#full = `the disk is full: ${percent(this.used)} of the partition is used, the limit ${setting} is ${percent(full)}${hint}`;
       this.#seldom.warn('full', `${this.#full}; sends are refused until there is space`);
       return DiskLevel.FULL;
     }
@@ -175,7 +184,7 @@ export class DiskGuard {
   }
 
   limits(): ReturnType<typeof diskLimits> {
-    return diskLimits(this.#deps.config);
+    return diskLimits(this.#deps.config, this.#partitionBytes);
   }
 }
 
@@ -189,17 +198,26 @@ export function decidingDisk(fs: FileSystem, root: string, folders: readonly str
 }
 
 /** Returns the limits. As in RocketMQ, settings outside of certain bounds are clamped to those bounds. */
-export function diskLimits(config: DiskGuardDependencies['config']): {
+export function diskLimits(
+  config: DiskGuardDependencies['config'],
+  partitionBytes: number,
+): {
   setting: string;
   full: number;
   forced: number;
   expired: number;
 } {
   const own = config.gantryDiskFullRatio;
+  const spare = config.gantryDiskMinFreeBytes / partitionBytes;
+  /** A limit that nobody has lowered rises until only the fraction `free` is left. */
+  const raised = (limit: number, max: number, free: number): number =>
+    limit < max ? limit : Math.max(max, free > 0 ? 1 - free : 0);
+  const full = raised(Math.max(0.35, config.diskSpaceWarningLevelRatio / 100), MAX_FULL, spare);
+  const setting = full > MAX_FULL ? 'from gantryDiskMinFreeBytes' : 'diskSpaceWarningLevelRatio';
   return {
-    setting: own === null ? 'diskSpaceWarningLevelRatio' : 'gantryDiskFullRatio',
-    full: own ?? between(0.35, config.diskSpaceWarningLevelRatio / 100, 0.9),
-    forced: between(0.3, config.diskSpaceCleanForciblyRatio / 100, 0.85),
+    setting: own === null ? setting : 'gantryDiskFullRatio',
+    full: own ?? full,
+    forced: raised(Math.max(0.3, config.diskSpaceCleanForciblyRatio / 100), MAX_FORCED, 2 * spare),
     expired: between(0.1, config.diskMaxUsedSpaceRatio / 100, 0.95),
   };
 }

@@ -7,6 +7,7 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ReplicaState } from '../commit-log/replica-state.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import { PutMessageStatus, type PutRequest, type PutResult } from '../put/put.ts';
+import { requestFault } from '../put/request-fault.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { DiskGuard } from './disk-guard.ts';
 import type { PoolCommit } from './pool-commit.ts';
@@ -133,6 +134,11 @@ export class PutGuard {
     const { shortage } = replicas;
     if (shortage !== undefined && request.waitStoreMsgOK) {
       return this.#refuse('tooFewReplicas', result, shortage, PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH);
+    }
+    const fault = request.isTrusted || request.isOwn ? undefined : requestFault(request);
+    if (fault !== undefined) {
+      result.reason = fault;
+      return PutMessageStatus.MESSAGE_ILLEGAL;
     }
     const topicBytes = request.topicBytes.length;
     if (topicBytes === 0 || (topicBytes > MAX_TOPIC_LENGTH && topicBytes > topicLimit(request.topic))) {

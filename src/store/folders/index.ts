@@ -11,3 +11,4 @@ export { type FolderUsage, usageOfFolders } from './folder-usage.ts';
 export { LogFolders } from './log-folders.ts';
 export { surveyFolders } from './missing-folder.ts';
 export { makeStoreDirectory, privacyFindings, protectNewStore } from './privacy.ts';
+export { type ReleaseStore, takeStore } from './take-store.ts';

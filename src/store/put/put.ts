@@ -75,6 +75,15 @@ export class PutRequest extends RecordSource {
   isOwn = false;
   /** The result of `MessageStore.queuesOf` for `topic`. Without it, the store looks the queues up. */
   queues: readonly ConsumeQueue[] | undefined = undefined;
+  /** @internal See `trustedRequest`. */
+  isTrusted = false;
+}
+
+/** Returns a request whose fields the store does not check, for Gantry's own hot paths. */
+export function trustedRequest(): PutRequest {
+  const request = new PutRequest();
+  request.isTrusted = true;
+  return request;
 }
 
 /** What a put did. After a refusal only `status` and `reason` are valid. */

@@ -95,7 +95,9 @@ export function* dispatchBehind({ log: { troubles, waitMs, watermarks } }: Broke
 export function* diskNearlyFull({ disk, retention }: BrokerSnapshot): Iterable<Finding> {
   if (disk === undefined) return;
   const { used, forcedAt, fullAt } = disk;
-  if (used < Math.min(forcedAt ?? 1, fullAt) - DISK_MARGIN) return;
+  const limit = Math.min(forcedAt ?? 1, fullAt);
+  // A limit that follows the free bytes is so high that the usual margin would be many times those bytes.
+  if (used < limit - Math.min(DISK_MARGIN, 2 * (1 - (forcedAt ?? 0)))) return;
   const forced =
     forcedAt === undefined ? '' : ` Above ${percentText(forcedAt)} messages are removed before their time.`;
   yield {

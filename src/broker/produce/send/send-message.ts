@@ -38,7 +38,7 @@ import {
   type RequestHandler,
   ResponseCode,
 } from '../../../remoting/index.ts';
-import { isBlankKey, PutMessageStatus, PutRequest, PutResult } from '../../../store/index.ts';
+import { isBlankKey, PutMessageStatus, type PutRequest, PutResult, trustedRequest } from '../../../store/index.ts';
 import { parseDelayLevel } from '../../base/internal-put.ts';
 import { type ConnectionAnswers, ConnectionAnswersPool, rewriteRetry } from '../../base/requests/connection-answers.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
@@ -79,7 +79,7 @@ export class SendMessageProcessor {
   readonly #context: Context;
   readonly #header = new SendHeader();
   readonly #table = new PropertyTable();
-  readonly #put = new PutRequest();
+  readonly #put = trustedRequest();
   readonly #result = new PutResult();
   readonly #topics: SendTopics;
   readonly #rules: SendRules;
@@ -518,7 +518,7 @@ export class SendMessageProcessor {
     body: Uint8Array | undefined,
   ): void {
     const { queueId, topic } = send;
-    const put = new PutRequest();
+    const put = trustedRequest();
     this.#fill(put, request, header, topic, queueId, sysFlag);
     // The batch is stored some turns later. So it must not use the request's time, the reused buffer of the topic's
     // name, or the queues that the topic has now.

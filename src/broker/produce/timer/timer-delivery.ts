@@ -4,7 +4,7 @@
 import { copyBytes } from '../../../common/index.ts';
 import { type NameBytes, nameBytes, PropertyName } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
-import { PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../../store/index.ts';
+import { PutMessageStatus, PutResult, putStatusName, trustedRequest } from '../../../store/index.ts';
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
@@ -45,7 +45,7 @@ export class TimerDelivery {
   readonly #enqueued = new Stamp(PropertyName.TIMER_ENQUEUE_MS);
   readonly #dequeued = new Stamp(PropertyName.TIMER_DEQUEUE_MS);
   readonly #timerTopic: Uint8Array = Buffer.from(TIMER_TOPIC, 'utf8');
-  readonly #request = new PutRequest();
+  readonly #request = trustedRequest();
   readonly #result = new PutResult();
   #text: Uint8Array = new Uint8Array(1024);
 

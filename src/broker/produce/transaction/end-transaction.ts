@@ -18,7 +18,7 @@ import {
 } from '../../../message/index.ts';
 import { TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { isStored, PutMessageStatus, PutRequest, PutResult } from '../../../store/index.ts';
+import { isStored, PutMessageStatus, PutResult, trustedRequest } from '../../../store/index.ts';
 import { ConnectionAnswersPool } from '../../base/requests/connection-answers.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
@@ -68,7 +68,7 @@ export class EndTransactionProcessor {
   readonly #slow: SlowEnds;
   readonly #record = new RecordView();
   readonly #table = new PropertyTable();
-  readonly #put = new PutRequest();
+  readonly #put = trustedRequest();
   readonly #result = new PutResult();
   readonly #topics: SendTopics;
   readonly #halfTopic: Uint8Array = Buffer.from(TRANS_HALF_TOPIC);

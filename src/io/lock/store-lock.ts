@@ -3,8 +3,8 @@
 // on Linux we see one that is running.
 
 import * as fs from 'node:fs';
-import { attempt, errorText, GantryError } from '../../common/index.ts';
-import { isAlive, startMark } from '../../io/index.ts';
+import { attempt, errorText, GantryError, systemClock } from '../../common/index.ts';
+import { isAlive, startMark } from '../process-identity.ts';
 import { secondsRunning } from '../processes.ts';
 import { loadRecordLocks, lockHolderInProc, type RecordLocks } from './record-lock.ts';
 
@@ -137,6 +137,9 @@ function refuseIfHeld(root: string, pidPath: string, kind: StoreLock['kind']): v
     if (isOpenAs(pidPath, Number(owner.fd))) throw locked(root, pid);
     return;
   }
+  // The copy of a running store has a copy of this file, which its owner does not have open.
+  const isCopy = attempt(() => fs.statSync(`/proc/${pid}/fd/${owner.fd}`).ino !== fs.statSync(pidPath).ino);
+  if (isCopy === true && kind === 'record' && owner.kind === 'record') return;
   const mark = startMark(pid);
   if (mark !== undefined) {
     if (mark === owner.started) throw locked(root, pid);
@@ -145,7 +148,7 @@ function refuseIfHeld(root: string, pidPath: string, kind: StoreLock['kind']): v
   // The system releases a record lock when its process ends, so the attempt to take it shows whether the owner runs.
   if (kind === 'record' && owner.kind === 'record') return;
   const seconds = pid === process.pid ? process.uptime() : secondsRunning(pid);
-  if (seconds !== undefined && Date.now() - 1000 * seconds > owner.writtenMs + START_SLACK_MS) return;
+  if (seconds !== undefined && systemClock.now() - 1000 * seconds > owner.writtenMs + START_SLACK_MS) return;
   throw locked(root, pid, `. If that process is no broker, remove ${pidPath}`);
 }
 

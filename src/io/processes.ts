@@ -4,7 +4,7 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { attempt } from '../common/index.ts';
-import { parentOf } from '../io/index.ts';
+import { parentOf } from './process-identity.ts';
 
 const MAX_ASK_MS = 10_000;
 
