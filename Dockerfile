@@ -26,11 +26,10 @@ COPY --from=build /gantry/dist/lib dist/lib
 RUN chmod +x dist/lib/gantry.js && ln -s /gantry/dist/lib/gantry.js /usr/local/bin/gantry
 # Any uid may make its store here. A new store closes its own folders to other users.
 RUN mkdir -m 1777 /data && chown node:node /data
-ENV GANTRY_DATA_DIR=/data
+ENV GANTRY_DATA_DIR=/data GANTRY_HEALTH_SOCKET=gantry
 USER node
 VOLUME /data
 EXPOSE 9876 10911 8081 8082
-HEALTHCHECK --interval=10s --timeout=3s --start-period=30s \
-  CMD ["node", "-e", "require('net').connect(10911, '127.0.0.1').once('connect', () => process.exit(0)).once('error', () => process.exit(1))"]
+HEALTHCHECK --interval=10s --timeout=10s --start-period=10m CMD ["node", "dist/lib/health-check.js"]
 ENTRYPOINT ["node", "dist/lib/gantry.js"]
 CMD ["start", "--host", "0.0.0.0", "--store", "/data"]

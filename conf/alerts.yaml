@@ -98,3 +98,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
           runbook_url: docs/operate/runbooks.md#out-of-file-descriptors
+      - alert: GantryCertificateExpires
+        expr: gantry_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate {{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+          runbook_url: docs/operate/runbooks.md#unprotected-access

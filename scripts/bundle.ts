@@ -24,6 +24,7 @@ const THREADS = [
   'offline/verify/crc-worker',
   'server/container/member-main',
   'server/health/watchdog-worker',
+  'server/health/health-check',
 ];
 
 /**

@@ -12,7 +12,7 @@ import { inspect } from 'node:util';
 import { parse } from 'yaml';
 import { AdminClient } from '../src/client/index.ts';
 import { silentLogger } from '../src/common/index.ts';
-import { startBroker } from '../src/testing/index.ts';
+import { defaultFolder } from '../src/server/data-folder.ts';
 
 const root = join(import.meta.dirname, '../..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
@@ -42,9 +42,11 @@ test('the image starts from its own files, and advertises the address and port o
   const here: Record<string, string> = { '0.0.0.0': '127.0.0.1', [instruction('VOLUME')]: join(folder, 'data') };
   const command = [...wordsOf('ENTRYPOINT').slice(1), ...wordsOf('CMD').map((word) => here[word] ?? word)];
   const freePorts = ['--port', '--namesrv-port', '--proxy-port', '--dashboard-port'].flatMap((name) => [name, '0']);
+  const env = { GANTRY_ADVERTISE: '127.0.0.1:20911', GANTRY_HEALTH_SOCKET: `test-${process.pid}` };
+  const health = () => spawnSync(process.execPath, wordsOf('HEALTHCHECK').slice(1), { cwd: folder, env }).status;
   const child = spawn(process.execPath, [...command, ...freePorts, '--json'], {
     cwd: folder,
-    env: { GANTRY_ADVERTISE: '127.0.0.1:20911' },
+    env,
     stdio: ['ignore', 'pipe', 'ignore'],
   });
   t.after(() => child.kill('SIGKILL'));
@@ -54,18 +56,21 @@ test('the image starts from its own files, and advertises the address and port o
   t.after(() => admin.close());
   await admin.start();
   assert.match(inspect(await admin.clusterInfo(), { depth: null }), /'127\.0\.0\.1:20911'/);
+  if (process.platform === 'linux') assert.equal(health(), 0);
   child.kill('SIGTERM');
   assert.deepEqual(await once(child, 'exit'), [0, null]);
+  assert.equal(health(), 1);
 });
 
-test('the health check passes while the port of the broker is open, and fails afterwards', async () => {
-  const broker = await startBroker();
-  const port = broker.address.split(':')[1]!;
-  const words = wordsOf('HEALTHCHECK').map((word) => word.replace('10911', port));
-  const check = (): number | null => spawnSync(process.execPath, words.slice(1)).status;
-  const running = check();
-  await broker.stop();
-  assert.deepEqual([running, check()], [0, 1]);
+test('with a file that names no store, the image stores in its volume, unless the old place is in use', (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'gantry-image-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  assert.equal(defaultFolder(join(folder, 'store')), join(folder, 'store'));
+  process.env['GANTRY_DATA_DIR'] = /GANTRY_DATA_DIR=(\S+)/.exec(instruction('ENV'))![1];
+  t.after(() => delete process.env['GANTRY_DATA_DIR']);
+  assert.equal(defaultFolder(join(folder, 'store')), join(instruction('VOLUME')));
+  mkdirSync(join(folder, 'store/commitlog'), { recursive: true });
+  assert.equal(defaultFolder(join(folder, 'store')), join(folder, 'store'));
 });
 
 test('the image runs without privileges, and compose.yaml has its ports on the loopback and its volume', () => {

@@ -28,6 +28,7 @@ export const LABELS: ReadonlyArray<[RegExp, string]> = [
   [/^gantry_findings$/, 'id severity'],
   [/^gantry_(lost_messages_total|unacknowledged_losses)$/, 'kind'],
   [/^gantry_build_info$/, 'version commit store_format'],
+  [/^gantry_certificate_/, 'file'],
   [/^gantry_watermark_/, 'watermark'],
   [/^gantry_refused_sends_total$/, 'cause'],
   [/^gantry_log_folder_/, 'folder'],

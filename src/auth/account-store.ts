@@ -28,8 +28,10 @@ const SUBJECT_TYPE_USER = 1;
  * exception is a deleted user whose ACL could not be removed afterwards: that user stays deleted.
  */
 export class AccountStore implements Accounts {
-  /** The users that the settings name, and that each start creates if they are missing. */
+  /** The users that the settings name, and that a start creates if they have never existed. */
   readonly fromSettings: Set<string> = new Set();
+  /** @internal The users that a request had deleted before this start. */
+  readonly deletedAtStart: Set<string> = new Set();
   /** Whether this broker is a slave, which gets the changes of its master too. */
   isCopy: () => boolean = () => false;
   readonly #listeners: Array<(username: string) => void> = [];

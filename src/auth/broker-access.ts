@@ -17,6 +17,8 @@ export interface BrokerAccessOptions extends DiskDependencies {
   readonly cluster: string;
   /** The store's folder `config`. */
   readonly folder: string;
+  /** Returns the users that a request has ever changed or deleted. No file brings those back. */
+  readonly decidedUsers?: () => Iterable<string>;
   /** Takes the handlers that manage users and ACLs. The default is the server. */
   readonly registry: Pick<RemotingServer, 'register'>;
 }
@@ -46,17 +48,24 @@ export async function protectBroker(server: RemotingServer, options: BrokerAcces
 export async function openAccounts(
   settings: Settings,
   enabled: boolean,
-  { folder, fs, logger }: Pick<BrokerAccessOptions, 'folder' | 'fs' | 'logger'>,
+  { decidedUsers, folder, fs, logger }: Pick<BrokerAccessOptions, 'decidedUsers' | 'folder' | 'fs' | 'logger'>,
 ): Promise<AccountStore | undefined> {
   const migrates = settings.value('migrateAuthFromV1Enabled') === true || hasOldSwitch(settings);
   // A broker may keep users without checking them. Its proxies may need them, or an operator may create them before
   // turning access control on.
   if (!enabled && !migrates && settings.text('authenticationMetadataProvider') === undefined) return undefined;
   const store = new AccountStore(fs, folder);
+  // A store without any user, as after a restore without them, is seeded anew.
+  const decided = store.list().length === 0 ? [] : [...(decidedUsers?.() ?? [])];
+  for (const username of decided) if (store.get(username) === undefined) store.deletedAtStart.add(username);
   const first = [credentialsIn(settings, 'initAuthenticationUser', 'username', 'password'), innerCredentials(settings)];
   for (const { accessKey: username, secretKey: password } of first.filter((user) => user !== undefined)) {
     store.fromSettings.add(username);
     if (store.get(username) !== undefined) continue;
+    if (store.deletedAtStart.has(username)) {
+      logger.info(`the settings name the user ${username}, who was deleted and is not created again`);
+      continue;
+    }
     store.put(new Account({ username, password, userType: 'Super', userStatus: 'enable' }, []));
   }
   if (migrates) {

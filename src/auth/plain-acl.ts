@@ -34,6 +34,7 @@ export function migratePlainAcl(fs: FileSystem, folder: string, store: AccountSt
   for (const path of paths) {
     for (const account of readPlainAcl(readWhole(fs, path)!, path, logger)) {
       const { username } = account.user;
+      if (store.deletedAtStart.has(username)) continue;
       const known = added.get(username) ?? store.get(username);
       const wanted = withTraces(account);
       if (known !== undefined && isSame(known, wanted)) continue;

@@ -83,8 +83,10 @@ export class FollowedUsers {
   /** Takes what is newer, and saves it. `changed` has the names that it took. @throws GantryError IO, DISK_FULL, BODY */
   adopt(users: readonly SuperUser[]): SuperUsersAnswer & { changed: string[] } {
     // A user that no request has changed has the password of a broker's settings, which is no better than ours.
-    const newer = users.filter(({ username, version }) => {
-      const held = this.#told.get(username)?.version ?? (this.passwordsOf(username).length > 0 ? 0 : -1);
+    const newer = users.filter(({ password, username, version }) => {
+      // The inner user is saved even so. Other servers still sign as that user when our settings name its successor.
+      const isInner = username === this.#inner?.accessKey && password === this.#inner.secretKey;
+      const held = this.#told.get(username)?.version ?? (isInner || this.passwordsOf(username).length === 0 ? -1 : 0);
       return version > held;
     });
     if (newer.length > 0) this.#save(new Map([...this.#told, ...newer.map((user) => [user.username, user] as const)]));

@@ -40,12 +40,13 @@ import type { NameServerRegistration } from './cluster/register/name-server-regi
 import { SuperUserPush } from './cluster/register/super-user-push.ts';
 import { TopicSpread } from './cluster/register/topic-spread.ts';
 import { warnOfBucket } from './cluster/replication/backup/bucket-warnings.ts';
+import type { Departure } from './cluster/replication/handover/departure.ts';
 import { LogCopies } from './cluster/replication/repair/log-copies.ts';
 import type { Elector } from './cluster/replication/role/elector.ts';
 import type { LedgerRole } from './cluster/replication/role/ledger-role.ts';
 import type { Replication } from './cluster/replication/role/replication.ts';
 import { takeBackProgress } from './cluster/replication/state/take-back.ts';
-import { loadTables, openStore, takeBrokerStore } from './open-store.ts';
+import { loadTables, openStore, takeBrokerStore, versionedUsers } from './open-store.ts';
 import { SendDeduplication } from './produce/send/send-deduplication.ts';
 import { withGuards } from './request-guards.ts';
 import { registerProcessors } from './request-processors.ts';
@@ -75,6 +76,7 @@ export interface BrokerParts {
   readonly tier: { close(): void } | undefined;
   readonly routes: TopicRoutes;
   readonly hold: PullRequestHold;
+  readonly departure: Departure | undefined;
 }
 
 /** Closes one thing that a start has opened. */
@@ -133,6 +135,7 @@ export async function assembleBroker(
     settings,
     cluster: config.brokerClusterName,
     folder: `${options.storeConfig.storePathRootDir}/config`,
+    decidedUsers: () => versionedUsers(deps, options.storeConfig.storePathRootDir),
     registry: withGuards(server, () => context),
   });
   const replicaAccess = new ReplicaAccess(settings, tls, { accounts: access.accounts, clock: peerClock, logger });

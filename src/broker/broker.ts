@@ -89,6 +89,14 @@ export class Broker {
   }
 
   /**
+   * Does what the commands do at SIGTERM: an elected master hands over, and forwards for clients with an old route. It
+   * resolves within `gantryStopHandoverSeconds`, and logs what could not be done. Call `stop` afterwards.
+   */
+  async prepareToStop(): Promise<void> {
+    await this.#parts.departure?.run(1000 * this.internals.config.gantryStopHandoverSeconds);
+  }
+
+  /**
    * Stops in order: leaves the name servers, answers requests in progress, syncs and closes the store, saves the
    * tables. A second call returns the same promise.
    */

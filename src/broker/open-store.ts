@@ -17,6 +17,7 @@ import {
 import { layoutOf, OpenTables } from '../tables/index.ts';
 import type { BrokerConfig } from './base/broker-config.ts';
 import type { ConfigDependencies, ConfigManager } from './base/config-manager.ts';
+import { EntryTable } from './base/entry-table.ts';
 import type { BrokerContext } from './broker-context.ts';
 import type { BrokerOptions, ResolvedDependencies } from './broker-options.ts';
 import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './consume/pop/queue-level-consumer-manager.ts';
@@ -133,4 +134,12 @@ function checkTables(deps: ConfigDependencies, config: BrokerConfig, enableLmq: 
   const orders = new QueueLevelConsumerManager(deps, NO_ORDER_TABLES);
   for (const table of [topics, mappings, groups, offsets, modes, orders, orders.byKey]) table.check();
   return topics;
+}
+
+/** Returns the users that have a version, which deleted ones keep. @throws GantryError CONFIG_FILE */
+export function versionedUsers({ clock, fs }: ResolvedDependencies, root: string): Iterable<string> {
+  const files = { clock, fs, ...onlyLogging(silentLogger), folder: `${root}/config` };
+  const versions = new EntryTable(files, 'gantryUserVersions.json');
+  versions.check();
+  return versions.keys();
 }

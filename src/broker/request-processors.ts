@@ -6,6 +6,7 @@ import type { HeldInput } from '../remoting/index.ts';
 import { PullRequestHold } from './base/longpolling/pull-request-hold.ts';
 import type { HandlerRegistry } from './base/requests/handler-registry.ts';
 import type { BrokerContext } from './broker-context.ts';
+import type { Departure } from './cluster/replication/handover/departure.ts';
 import type { HandOverParts } from './cluster/replication/handover/hand-over.ts';
 import { registerFixedRole, registerHandover } from './cluster/replication/handover/handover-requests.ts';
 import { Relay } from './cluster/replication/handover/relay.ts';
@@ -69,6 +70,8 @@ export interface ProcessorServices {
 export interface Processors {
   readonly hold: PullRequestHold;
   readonly routes: TopicRoutes;
+  /** @internal Only a broker whose group elects its master has this. */
+  readonly departure: Departure | undefined;
   /** The server must call this at the end of each turn. */
   readonly endTurn: (isEarly: boolean) => void;
 }
@@ -138,7 +141,7 @@ export function registerProcessors(
   registerLiteSubscriptionCtl(registry, context);
   registerLiteAdmin(registry, context);
   if (handover === undefined) registerFixedRole(registry, context);
-  else registerHandover(registry, context, handover);
+  const departure = handover && registerHandover(registry, context, handover);
   // This comes last, because it replaces the answers of a broker without replicas.
   replication?.register(registry);
 
@@ -149,5 +152,5 @@ export function registerProcessors(
     // A client that has its answer may ask for the message immediately, and that request may be read in this same turn.
     if (isEarly) store.dispatchNow();
   };
-  return { hold, routes, endTurn };
+  return { hold, routes, departure, endTurn };
 }

@@ -184,6 +184,10 @@ export class Controller {
   }
 
   /** The name of this controller in its group. */
+  get tls(): RemotingServer['tls'] {
+    return this.#server.tls;
+  }
+
   get id(): string {
     return this.#plan.selfId;
   }

@@ -9,6 +9,7 @@ import { gzip } from 'node:zlib';
 import type { Broker } from '../broker/index.ts';
 import { type Clock, errorText, GantryError, type Logger, SharedRun } from '../common/index.ts';
 import { addressText } from '../remoting/index.ts';
+import { withCertificates } from './certificates.ts';
 import type { MetricSource } from './family.ts';
 import type { MetricsConfig } from './metrics-config.ts';
 import { ProcessMetrics } from './process-metrics.ts';
@@ -64,7 +65,8 @@ export class Monitoring {
   /** Begins to count what the broker does. */
   async count(broker: Broker): Promise<void> {
     if (this.#config.metricsExporterType === 'DISABLE') return;
-    this.#source ??= (await import('./broker-source.ts')).brokerSource(broker, this.#config);
+    const { brokerSource } = await import('./broker-source.ts');
+    this.#source ??= withCertificates(brokerSource(broker, this.#config), broker.server.tls);
   }
 
   /** The metrics of the broker that was given to `count`, and of this process, unless metrics are off. */
@@ -81,7 +83,7 @@ export class Monitoring {
    * Publishes a broker's metrics and readiness. A broker that refuses sends is still ready, since consumers need it.
    * One whose disk hangs is not, but it stays alive, because a restart would not help.
    */
-  async watchBroker(broker: Broker): Promise<void> {
+  async watchBroker(broker: Broker, whyUnreachable: () => string | undefined = () => undefined): Promise<void> {
     await this.count(broker);
     const { role, store } = broker.internals;
     const whyNotReady = (): string | undefined => {
@@ -90,9 +92,11 @@ export class Monitoring {
       const states = broker.registration.states();
       return states.length > 0 && !states.some(({ registered }) => registered)
         ? 'no name server knows this broker'
-        : undefined;
+        : whyUnreachable();
     };
     this.#whyBehind = () => {
+      if (store.config.enableDLegerCommitLog && role.isSlave && !role.isFollowing())
+        return 'this member follows no leader';
       if (!store.config.enableControllerMode) return undefined;
       if (store.replication.standing.trust !== 'current')
         return 'this replica has not caught up with a master since its start';
@@ -136,6 +140,11 @@ export class Monitoring {
     } catch (error) {
       this.#logger.error(`metrics are off: ${errorText(error)}`);
     }
+  }
+
+  /** Says why /healthz or /readyz?caughtUp would fail. systemd and the image's health check go by this too. */
+  async whyUnfit(): Promise<string | undefined> {
+    return this.#whyNotAlive() ?? (await this.#whyNotReady()) ?? this.#whyBehind();
   }
 
   /** Call this before the watched server stops. */

@@ -28,6 +28,12 @@ export interface LoadedTls {
   readonly context: SecureContext;
 }
 
+/** @internal When the certificates of a file stop working. */
+export interface Expiry {
+  readonly path: string;
+  readonly atMs: number;
+}
+
 /** The files are read again when a new connection needs them, but at most once in this time. */
 const RELOAD_MS = 1_000;
 const CERTIFICATES = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
@@ -86,6 +92,23 @@ export class TlsFiles {
       this.#reload();
     }
     return this.#loaded;
+  }
+
+  /**
+   * A chain ends with its first certificate to expire. A trust file may hold authorities that nobody uses, so only those
+   * count that have signed one of `own`, if there are any, and of them the last.
+   * @internal
+   */
+  expiries(own: readonly X509Certificate[]): Expiry[] {
+    const { certPath, trustCertPath } = this.#paths;
+    const { ca, cert } = this.current().given;
+    const ends = (list: readonly X509Certificate[]): number[] => list.map(({ validTo }) => Date.parse(validTo));
+    const trusted = certificatesIn(String(ca));
+    const issuers = trusted.filter((authority) => own.some((one) => one.verify(authority.publicKey)));
+    return [
+      { path: certPath, atMs: Math.min(...ends(certificatesIn(String(cert)))) },
+      { path: trustCertPath, atMs: Math.max(...ends(issuers.length > 0 ? issuers : trusted)) },
+    ].flatMap(({ atMs, path }) => (path !== undefined && Number.isFinite(atMs) ? { path, atMs } : []));
   }
 
   #reload(): void {

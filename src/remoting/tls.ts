@@ -7,7 +7,15 @@ import type { ConnectionOptions, SecureContextOptions, Server, TLSSocket } from 
 import { SeldomWarning } from '../common/index.ts';
 import { addressText, plainIp } from './address.ts';
 import { selfSignedCertificate } from './certificate.ts';
-import { certificatesIn, type LoadedTls, nodeTls, type TlsDependencies, TlsFiles, type TlsPaths } from './tls-files.ts';
+import {
+  certificatesIn,
+  type Expiry,
+  type LoadedTls,
+  nodeTls,
+  type TlsDependencies,
+  TlsFiles,
+  type TlsPaths,
+} from './tls-files.ts';
 import { writeInPieces } from './tls-writes.ts';
 
 /**
@@ -82,6 +90,14 @@ export class Tls implements TlsDialer {
     // RocketMQ never checks the host name in a certificate. That is safe only with a private certificate authority, so
     // we skip the check only if a trust file is given.
     return client?.trustCertPath === undefined ? options : { ...options, checkServerIdentity: () => undefined };
+  }
+
+  /** @internal Returns when each file of certificates that is in use expires, the earliest first. */
+  expiries(): Expiry[] {
+    const sides = [this.#serverFiles, this.#clientFiles].filter((files) => files !== undefined);
+    const own = sides.flatMap((files) => certificatesIn(String(files.current().given.cert)));
+    const all = sides.flatMap((files) => files.expiries(own)).sort((a, b) => a.atMs - b.atMs);
+    return all.filter(({ path }, at) => all.findIndex((other) => other.path === path) === at);
   }
 
   /** The certificate that this server shows now. */

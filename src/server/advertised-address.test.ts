@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GantryError } from '../common/index.ts';
+import { FakeClock, GantryError, StandingFindings, silentLogger } from '../common/index.ts';
 import {
   type AdvertisedAddress,
   chooseAdvertisedAddress,
   formatAddress,
   type LocalAddress,
+  listenAddress,
 } from './advertised-address.ts';
+import { AddressWatch } from './health/address-watch.ts';
 
 const names: Readonly<Record<string, string>> = { 'mq.example': '203.0.113.7', localhost: '127.0.0.1' };
 
@@ -93,4 +95,32 @@ test('addresses with ports', () => {
   assert.equal(formatAddress('10.0.0.4', 1), '10.0.0.4:1');
   assert.equal(formatAddress('::1', 1), '[::1]:1');
   assert.equal(formatAddress('[::1]', 1), '[::1]:1');
+});
+
+test('IPv6 is opened only if clients are to come by it', () => {
+  const [six, four] = [local('eth0', 'fd00::5'), local('eth0', '10.0.0.4')];
+  assert.equal(listenAddress('0.0.0.0', undefined, [lo, six]), '::');
+  assert.equal(listenAddress('0.0.0.0', 'FD00:0::5', [four, six]), '::');
+  assert.equal(listenAddress('0.0.0.0', undefined, [four, six]), '0.0.0.0');
+  assert.equal(listenAddress('0.0.0.0', 'fd00::9', [four, six]), '0.0.0.0');
+  assert.equal(listenAddress('127.0.0.1', undefined, [lo, six]), '127.0.0.1');
+});
+
+test('the loss of the chosen address is a finding, and a further address is none', async () => {
+  const clock = new FakeClock();
+  const findings = new StandingFindings(silentLogger, clock);
+  let addresses = ['10.0.0.4'];
+  const watch = new AddressWatch('10.0.0.4', {
+    clock,
+    findings,
+    localAddresses: () => addresses.map((address) => ({ address })),
+  });
+  const findingsWith = async (...now: string[]): Promise<string[]> => {
+    addresses = now;
+    await clock.advance(5000);
+    return findings.list().map(({ id }) => id);
+  };
+  assert.deepEqual(await findingsWith('10.0.0.9'), ['wrong-address']);
+  assert.match(watch.fault!, /10\.0\.0\.4/);
+  assert.deepEqual(await findingsWith('10.0.0.9', '10.0.0.4'), []);
 });

@@ -8,7 +8,7 @@
 
 import { lookup } from 'node:dns/promises';
 import { existsSync, readFileSync } from 'node:fs';
-import { isIP } from 'node:net';
+import { isIP, SocketAddress } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { attempt, GantryError } from '../common/index.ts';
 
@@ -109,6 +109,19 @@ function chooseLocal(local: readonly LocalAddress[]): AdvertisedAddress {
       ? `the only address of this machine (${chosen.name})`
       : `${reach}; others: ${others.join(', ')}`;
   return { host: chosen.address, ip: chosen.address, why, warning: undefined };
+}
+
+/**
+ * Returns the address to listen on. 0.0.0.0 takes no IPv6 connections, so it becomes :: if clients are to come by IPv6:
+ * the advertised address is such an address of this machine, or none is set and the machine has no other kind.
+ */
+export function listenAddress(host: string, advertised?: string, given?: readonly LocalAddress[]): string {
+  if (host !== '0.0.0.0') return host;
+  const local = given ?? attempt(localAddresses) ?? [];
+  const ip = advertised?.replace(/^\[|\]$/g, '') ?? chooseLocal(local).ip;
+  if (isIP(ip) !== 6) return host;
+  const wanted = new SocketAddress({ address: ip, family: 'ipv6' }).address;
+  return local.some(({ address, internal }) => address === wanted && !internal) ? '::' : host;
 }
 
 export function isLoopback(ip: string): boolean {

@@ -19,11 +19,13 @@ import {
   type AdvertisedAddress,
   chooseAdvertisedAddress,
   formatAddress,
+  listenAddress,
   localAddresses,
   resolveHost,
 } from './advertised-address.ts';
 import type { BrokerFacts } from './banner.ts';
 import { warningsOfPlace } from './data-folder.ts';
+import { AddressWatch } from './health/address-watch.ts';
 import { resolvedFolderSettings } from './log-folders.ts';
 import { checkPort, checkRocksDb, checkStoreDirectory } from './preflight.ts';
 import type { Running } from './running.ts';
@@ -38,7 +40,8 @@ import { openMonitoring } from './start-monitoring.ts';
 import { brokerIdOf, haPortOption, roleText } from './start-replication.ts';
 
 export function listenHost(settings: Settings): string {
-  return settings.text('bindAddress') ?? '0.0.0.0';
+  const advertised = settings.knows('brokerIP1') ? settings.text('brokerIP1') : undefined;
+  return listenAddress(settings.text('bindAddress') ?? '0.0.0.0', advertised);
 }
 
 export async function checkListening(
@@ -62,7 +65,7 @@ export interface BrokerPlan {
 
 export async function planBroker(
   settings: Settings,
-  host: string,
+  listen: string,
   options: Pick<BrokerOptions, 'store'>,
   name?: string,
 ): Promise<BrokerPlan> {
@@ -74,12 +77,13 @@ export async function planBroker(
   checkStoreDirectory(store, options.store === undefined ? from : '--store');
   settings.warnings.push(...warningsOfPlace(store));
   const address = await chooseAdvertisedAddress({
-    listen: host,
+    listen,
     configured: configuredAddress(settings),
     local: localAddresses(),
     resolve: resolveHost,
   });
   if (address.warning !== undefined) settings.warnings.push(address.warning);
+  const host = listenAddress(listen, address.ip);
   await checkListening(settings, host, '--port');
   return { settings, host, name: brokerNameOf(settings, store, name), store, address };
 }
@@ -189,7 +193,13 @@ export async function openBroker(
   const { logTroubles } = await import('./health/broker-log.ts');
   running.push(logTroubles(broker.internals, systemClock, logger));
   running.push(() => monitoring.unwatch());
-  if (counts === undefined) await monitoring.watchBroker(broker);
+  const { findings } = broker.internals;
+  const isChosen = configuredAddress(settings) === undefined;
+  const watch = isChosen ? new AddressWatch(address.ip, { clock: systemClock, findings, localAddresses }) : undefined;
+  running.push(() => watch?.stop());
+  if (counts === undefined) await monitoring.watchBroker(broker, () => watch?.fault);
+  running.checks.push(() => monitoring.whyUnfit());
+  running.beforeStop = () => broker.prepareToStop();
   const facts = {
     name,
     cluster: String(settings.value('brokerClusterName')),

@@ -6,7 +6,7 @@ import type { Settings } from '../common/config/index.ts';
 import { attempt, BUILD, buildText, FailStop, reportBroken, systemClock } from '../common/index.ts';
 import { ExitCode, untilSignal } from '../terminal/index.ts';
 import { banner, readyLine, type ServerFacts } from './banner.ts';
-import { notifySystemd, startWatchdog } from './health/index.ts';
+import { notifySystemd, serveReadiness, startWatchdog } from './health/index.ts';
 import { openLogger, type ProcessLogger } from './log/pino-logger.ts';
 import { npmGone } from './npm-parent.ts';
 import { ownCommand } from './own-command.ts';
@@ -55,6 +55,9 @@ export async function run(
   const watchLoop = startWatchdog({ name: `gantry ${process.argv[2]}`, format }, systemClock, logger);
   const tellReady = notifySystemd(systemClock, logger);
   const running = new Running();
+  let phase: string | undefined = 'starting';
+  const whyNotReady = async (): Promise<string | undefined> => phase ?? running.whyNotReady();
+  serveReadiness(whyNotReady, logger);
   try {
     logger.info(`Gantry ${BUILD.version} is starting (${buildText(BUILD)})`);
     for (const warning of settings.flatMap((part) => part.warnings)) logger.warn(warning);
@@ -71,8 +74,12 @@ export async function run(
   }
   tuneForServing();
   watchLoop();
-  tellReady();
-  logger.info(`stopping, because of ${await signal}`);
+  phase = undefined;
+  void tellReady(whyNotReady);
+  const reason = await signal;
+  phase = 'stopping';
+  logger.info(`stopping, because of ${reason}`);
+  if (reason === 'SIGTERM') await running.beforeStop?.();
   await stopInOrder(running, logger);
   logger.info('stopped');
   return ExitCode.OK;

@@ -1,10 +1,17 @@
 // Remembers what a start has opened, and closes it again in reverse order.
 
-import type { Logger } from '../common/index.ts';
+import { errorText, type Logger } from '../common/index.ts';
 import { ExitCode } from '../terminal/index.ts';
 import { STOP_TICK_MS, type StopState, StopWatch } from './stop-watch.ts';
 
+/** Returns why a server is not ready, or undefined if it is. */
+export type ReadyCheck = () => Promise<string | undefined> | string | undefined;
+
 export class Running {
+  /** The process is ready when all of these pass. */
+  readonly checks: ReadyCheck[] = [];
+  /** Runs at SIGTERM, while all servers of the process still serve. */
+  beforeStop: (() => Promise<void>) | undefined;
   /** Each step closes one thing. They run in reverse order. */
   readonly steps: Array<() => Promise<void> | void> = [];
   #progress: (() => StopState) | undefined;
@@ -31,6 +38,11 @@ export class Running {
       this.#ended++;
     }
     if (failures.length > 0) throw failures[0];
+  }
+
+  async whyNotReady(): Promise<string | undefined> {
+    const reasons = await Promise.all(this.checks.map(async (check) => check())).catch((error) => [errorText(error)]);
+    return reasons.find((reason) => reason !== undefined);
   }
 
   get state(): StopState {
@@ -66,4 +78,4 @@ export function tuneForServing(): void {
 }
 
 /** Collects the steps that a stop must take. */
-export type Steps = { push(step: () => Promise<void> | void): void };
+export type Steps = { push(step: () => Promise<void> | void): void; readonly checks?: ReadyCheck[] };

@@ -103,6 +103,13 @@ export function brokerOverrides(options: BrokerOptions, environment: Environment
   }
   add(overrides, 'bindAddress', options.host, '--host');
   add(overrides, 'listenPort', options.port, '--port');
+  const stopVariable = 'GANTRY_STOP_HANDOVER_SECONDS';
+  add(
+    overrides,
+    'gantryStopHandoverSeconds',
+    environment[stopVariable] || undefined,
+    `the environment variable ${stopVariable}`,
+  );
   add(overrides, 'storePathRootDir', options.store, '--store');
   add(overrides, 'gantryDashboardPort', options.dashboardPort, '--dashboard-port');
   if (options.dashboard === false) add(overrides, 'gantryDashboardEnable', 'false', '--no-dashboard');

@@ -84,6 +84,7 @@ export async function startCluster(wish: ClusterSpec): Promise<number> {
       plan &&
       (await startReplicas(plan, { supervisor, namesrvAddr: names.namesrv, before, running, logger, failStop }));
     running.push(() => monitoring.unwatch());
+    running.checks.push(() => monitoring.whyUnfit());
     await monitoring.watch(
       metricsOfMembers(supervisor, String(settings.value('brokerClusterName'))),
       () => supervisor.whyNotReady(),

@@ -6,13 +6,19 @@ import { type Override, readNamesrvSettings, type Settings } from '../common/con
 import { type FailStop, GantryError, type Logger, systemClock, systemRandom } from '../common/index.ts';
 import type { Controller } from '../controller/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
-import { ControllerMetrics } from '../metrics/index.ts';
+import { ControllerMetrics, withCertificates } from '../metrics/index.ts';
 import { splitAddress } from '../remoting/index.ts';
-import { formatAddress } from './advertised-address.ts';
+import { formatAddress, listenAddress } from './advertised-address.ts';
 import { defaultFolder } from './data-folder.ts';
 import type { Steps } from './running.ts';
 import { type ServerOptions, settingsInput } from './server-settings.ts';
 import { openMonitoring } from './start-monitoring.ts';
+
+/**
+ * A controller is ready once it has joined its group, so that the next one may restart. If there is no quorum for this
+ * long, it counts as ready too, because the other servers of its machine wait for that.
+ */
+const JOIN_MS = 30_000;
 
 export interface ControllerCommandOptions extends ServerOptions {
   store?: string;
@@ -54,7 +60,8 @@ export async function openController(
   // A controller has no messages, so the mode of its folder is left to the umask.
   const { takeStore } = await import('../store/index.ts');
   running.push(takeStore(nodeFileSystem, { storePathRootDir: folder, gantryStoreReadableByOthers: true }, logger));
-  const host = settings.isGiven('bindAddress') ? settings.text('bindAddress') : undefined;
+  const given = settings.isGiven('bindAddress') ? settings.text('bindAddress') : undefined;
+  const host = given && listenAddress(given);
   const metrics = settings.value('metricsExporterType') === 'DISABLE' ? undefined : new ControllerMetrics();
   const controller = await Controller.start({
     settings,
@@ -64,10 +71,19 @@ export async function openController(
     deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger, failStop },
   });
   running.push(() => controller.stop());
+  const joinEndMs = systemClock.monotonic() + JOIN_MS;
+  running.checks?.push(() => {
+    const isJoining = controller.metadata.controllerLeaderId === undefined && systemClock.monotonic() < joinEndMs;
+    return controller.failure ?? (isJoining ? 'the controller knows no leader yet' : undefined);
+  });
   if (metrics !== undefined) {
     const monitoring = await openMonitoring(settings, host ?? splitAddress(controller.address).host, running, logger);
     running.push(() => monitoring.unwatch());
-    await monitoring.watch(metrics.sourceFor(controller), undefined, () => controller.failure);
+    await monitoring.watch(
+      withCertificates(metrics.sourceFor(controller), controller.tls),
+      undefined,
+      () => controller.failure,
+    );
   }
   return controller;
 }

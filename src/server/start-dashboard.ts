@@ -17,6 +17,7 @@ import {
 import type { ClusterReach } from '../dashboard/index.ts';
 import { NameServerList } from '../discovery/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
+import { listenAddress } from './advertised-address.ts';
 import type { Steps } from './running.ts';
 import type { BrokerOptions, EnvironmentVariables } from './server-settings.ts';
 
@@ -76,7 +77,8 @@ export async function openDashboard(
   const chosen = environment['GANTRY_DASHBOARD_PASSWORD'];
   const password = chosen || randomBytes(8).toString('hex');
   // bindAddress is not used here, because the firewall around an existing broker may not cover this port.
-  const host = settings.text('gantryDashboardHost') ?? options.host ?? '127.0.0.1';
+  const host =
+    settings.text('gantryDashboardHost') ?? listenAddress(options.host ?? '127.0.0.1', settings.text('brokerIP1'));
   try {
     const dashboard = await Dashboard.start({
       ...deployment,

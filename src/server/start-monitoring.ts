@@ -1,9 +1,11 @@
 // Opens a server together with its health checks and metrics.
 
 import { hostname } from 'node:os';
+import { tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { type Logger, systemClock } from '../common/index.ts';
-import { defaultMetricsConfig, gauge, Monitoring } from '../metrics/index.ts';
+import { type Logger, silentLogger, systemClock } from '../common/index.ts';
+import { nodeFileSystem } from '../io/index.ts';
+import { defaultMetricsConfig, gauge, Monitoring, withCertificates } from '../metrics/index.ts';
 import type { Steps } from './running.ts';
 
 /**
@@ -26,7 +28,7 @@ export async function openMonitoring(
 export async function monitorProxy(settings: Settings, host: string, running: Steps, logger: Logger): Promise<void> {
   const monitoring = await openMonitoring(settings, host, running, logger);
   running.push(() => monitoring.unwatch());
-  await monitoring.watch({
+  const source = {
     scope: 'broker-meter',
     labels: {
       cluster: String(settings.value('proxyClusterName')),
@@ -35,5 +37,8 @@ export async function monitorProxy(settings: Settings, host: string, running: St
       proxy_mode: 'cluster',
     },
     collect: async () => [gauge('rocketmq_proxy_up', 'Always 1', [[{}, 1]])],
-  });
+  };
+  // The proxy reads the same files, and logs what is wrong with them.
+  const tls = tlsOf(settings, { clock: systemClock, fs: nodeFileSystem, logger: silentLogger });
+  await monitoring.watch(withCertificates(source, tls));
 }

@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Settings } from '../common/config/index.ts';
 import { systemClock } from '../common/index.ts';
 import { ExitCode, usage } from '../terminal/index.ts';
+import { listenAddress } from './advertised-address.ts';
 import { checkLayout, planLayout, warningsOfLoneBroker } from './container/index.ts';
 import { defaultFolder } from './data-folder.ts';
 import { brokerNameOf, checkListening, listenHost, openBroker, planBroker, takeStoreOf } from './open-broker.ts';
@@ -46,14 +47,14 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
     return startCluster({ settings, options, environment, host, store, layout });
   }
   const plan = await planBroker(settings, host, options, name);
-  const front = await planFront(options, environment, host, plan.store);
+  const front = await planFront(options, environment, plan.host, plan.store);
   return run(options, [settings, front.namesrv, front.proxy], async (running, logger, failStop) => {
     const undoStore = takeStoreOf(plan, running, logger);
     const names = await openNames(front, settings, running, logger, failStop);
     if (isEmptyMaster(settings, plan.store)) await delay(SLAVES_REGISTER_MS);
     const { broker, facts } = await openBroker(plan, names.namesrv, environment, running, logger, failStop);
     undoStore.keep();
-    const grpc = await openLocalProxy(front.proxy, host, broker, settings, running, logger, failStop);
+    const grpc = await openLocalProxy(front.proxy, plan.host, broker, settings, running, logger, failStop);
     const dashboard = await openDashboard({ settings, options, environment }, { broker }, running, logger, failStop);
     return { ...names, broker: facts, grpc, dashboard };
   });
@@ -143,7 +144,7 @@ export async function startProxy(options: ProxyCommandOptions, environment: Envi
   }
   if (options.brokerConfigPath !== undefined) settings.warnings.push('-bc has no effect without -pm local');
   // Without a file, listen only locally, like gantry start: there is no access control.
-  const host = options.host ?? (settings.file === undefined ? LOOPBACK : '0.0.0.0');
+  const host = listenAddress(options.host ?? (settings.file === undefined ? LOOPBACK : '0.0.0.0'));
   return run(options, [settings], async (running, logger, failStop) => {
     const grpc = await openClusterProxy(settings, host, running, logger, failStop);
     await monitorProxy(settings, host, running, logger);

@@ -147,3 +147,28 @@ test('a setting of free text is listed only if it is declared public', () => {
   );
   assert.deepEqual([listed.get('metricsGrpcExporterHeader'), listed.get('metricsLabel')], [undefined, 'a:b']);
 });
+
+test('a name server that gets the next inner user before the brokers still takes the present one', async (t) => {
+  const { nameServer, takes, world } = await setUp(t);
+  const names = await nameServer();
+  const broker = await world.broker({ ...ACL_CONF, ...usersOf(ADMIN) });
+  const operator = world.asker(broker.address, OPERATOR);
+  await ok(operator('AUTH_CREATE_USER', { username: NEXT.accessKey }, { password: NEXT.secretKey, userType: 'Super' }));
+  await until(() => takes(names.address, NEXT), OFTEN);
+  await names.stop();
+  assert.equal(await takes((await nameServer(0, NEXT)).address, ADMIN), true);
+});
+
+test('no start brings a deleted administrator back, but a new name in the file lets the owner in', async (t) => {
+  const world = new World(t);
+  const conf = { ...ACL_CONF, ...usersOf(ADMIN) };
+  const first = await world.broker(conf);
+  await ok(world.asker(first.address, ADMIN)('AUTH_DELETE_USER', { username: OPERATOR.accessKey }));
+  await first.stop();
+  const second = await world.broker(conf);
+  assert.equal(second.access.accounts.get(OPERATOR.accessKey), undefined);
+  await second.stop();
+  const initAuthenticationUser = JSON.stringify({ username: NEXT.accessKey, password: NEXT.secretKey });
+  const third = await world.broker({ ...conf, initAuthenticationUser });
+  await ok(world.asker(third.address, NEXT)('AUTH_LIST_USER'));
+});

@@ -101,6 +101,10 @@ spec:
           valueFrom: { fieldRef: { fieldPath: status.podIP } }
         - name: NAMESRV_ADDR
           value: {{ printf "%s%s" (replace "," (print $port ";") $nameServers) $port | quote }}
+        {{- if eq .kind "broker" }}
+        # If the hook is refused, as after a change of admin's password, the broker takes the same steps at SIGTERM.
+        - { name: GANTRY_STOP_HANDOVER_SECONDS, value: "{{ add 45 (min 60 $waitSeconds) }}" }
+        {{- end }}
         {{- if $values.acl.enabled }}
         - { name: ROCKETMQ_ACCESS_KEY, value: admin }
         {{- include "gantry.secretVariable" (dict "root" .root "name" "ROCKETMQ_SECRET_KEY" "key" "adminPassword") | nindent 8 }}

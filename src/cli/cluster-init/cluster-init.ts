@@ -39,6 +39,8 @@ interface HostFile {
 
 /** The units expect the files here. */
 const CONF_FOLDER = '/etc/gantry';
+/** This leaves a minute for the wait for other replicas. */
+const STOP_HANDOVER_SECONDS = 105;
 const CLIENT_FILE = 'client.env';
 const SERVERS = {
   namesrv: { file: 'namesrv.conf', title: 'name server and controller', read: readNamesrvSettings },
@@ -124,7 +126,7 @@ function configurationOf({ host, kind, settings }: PlannedServer, warnings: Set<
   return { host, name, text };
 }
 
-function unitOf({ host, kind, listen, port }: PlannedServer, { settings }: ClusterSpec): HostFile {
+function unitOf({ host, kind, listen }: PlannedServer, { settings }: ClusterSpec): HostFile {
   const { file, title } = SERVERS[kind];
   // All units of a machine share the state directory, so they must agree on its mode.
   const isOpen = /^true$/i.test(settings['gantryStoreReadableByOthers'] ?? '');
@@ -132,9 +134,9 @@ function unitOf({ host, kind, listen, port }: PlannedServer, { settings }: Clust
   // systemd stops units in the reverse of their order, so a stopping broker can still reach the controller on its
   // machine.
   const after = kind === 'namesrv' ? '' : ' gantry-namesrv.service';
-  const handover = `# A master hands over to a replica before it stops. If that fails, the controller elects one.
-EnvironmentFile=${CONF_FOLDER}/${CLIENT_FILE}
-ExecStop=-/usr/bin/env gantry cluster handover -b ${formatAddress(host, port)} --yes
+  const stopSeconds = Number(settings['gantryStopHandoverSeconds'] ?? STOP_HANDOVER_SECONDS);
+  const handover = `# At SIGTERM a broker waits while its group needs it, and a master hands over, within this time.
+Environment=GANTRY_STOP_HANDOVER_SECONDS=${stopSeconds}
 `;
   const text = `[Unit]
 Description=Gantry ${title}
@@ -142,6 +144,9 @@ Wants=network-online.target
 After=network-online.target${after}
 
 [Service]
+# A start ends when the server is ready, which a replica is once it has caught up.
+Type=notify
+TimeoutStartSec=infinity
 User=gantry
 StateDirectory=gantry
 StateDirectoryMode=${isOpen ? '0755' : '0750'}
@@ -154,7 +159,7 @@ RestartSec=2
 WatchdogSec=60
 WatchdogSignal=SIGKILL
 NotifyAccess=all
-TimeoutStopSec=120
+TimeoutStopSec=${120 + (kind === 'broker' ? stopSeconds : 0)}
 LimitNOFILE=65536
 
 [Install]
@@ -188,7 +193,7 @@ Copy each folder to its machine, which needs gantry on its PATH. There, as root 
 
   useradd --system --user-group gantry
   install -d -o gantry ${CONF_FOLDER} && cp * ${CONF_FOLDER} && chown gantry ${CONF_FOLDER}/*
-  cp *.service /etc/systemd/system && systemctl enable --now *.service
+  cp *.service /etc/systemd/system && systemctl enable --now --no-block *.service
 
 ${[...notes, `Then check the cluster: gantry doctor -n '${namesrvAddr}'`].join('\n')}`;
 }

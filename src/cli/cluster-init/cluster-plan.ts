@@ -105,6 +105,7 @@ export function planCluster(spec: ClusterSpec): ClusterPlan {
         namesrvAddr,
         ...safe.broker,
         ...FAILOVER_TIMES.broker,
+        gantryStopHandoverSeconds: '45',
       }),
       server('proxy', host, {
         namesrvAddr,

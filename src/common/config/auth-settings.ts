@@ -52,7 +52,7 @@ export const AUTH_SETTINGS: SettingTable = table('access control', JAVA_ONLY_AUT
     type: 'text',
     default: null,
     secret: true,
-    text: 'A super user that is created if it does not exist: {"username":"NAME","password":"PASSWORD"}.',
+    text: 'A super user that is created unless it exists or was deleted: {"username":"NAME","password":"PASSWORD"}.',
   },
   innerClientAuthenticationCredentials: {
     type: 'text',

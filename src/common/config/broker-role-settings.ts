@@ -154,4 +154,12 @@ export const ROLES = {
     live: true,
     text: 'With how many other consumers a consumer shares its queues in POP mode. 0 or less means that every consumer may read every queue.',
   },
+  gantryStopHandoverSeconds: {
+    type: 'int',
+    default: 5,
+    unit: 's',
+    min: 0,
+    max: 86_400,
+    text: 'How long a broker with an elected role may go on serving after SIGTERM. A master hands over in this time, and then forwards for up to 35 s. With more than 45, the rest is spent first on waiting while the group would take no sends without this broker. Keep it below the time after which the process is killed. 0 stops at once. GANTRY_STOP_HANDOVER_SECONDS overrides it.',
+  },
 } as const;

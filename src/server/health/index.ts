@@ -1,3 +1,4 @@
+export { serveReadiness } from './ready-socket.ts';
 export { threadStates } from './shared.ts';
 export { notifySystemd } from './systemd.ts';
 export { startWatchdog } from './watchdog.ts';

@@ -1,23 +1,38 @@
 // Tells systemd that the server is ready, and that its event loop turns (`Type=notify` and `WatchdogSec=`).
 
 import { execFile } from 'node:child_process';
-import { type Clock, errorText, type Logger, loadKoffi, SeldomWarning } from '../../common/index.ts';
+import { type Clock, errorText, type Logger, loadKoffi, pause, SeldomWarning } from '../../common/index.ts';
 
 /** A recovery may block the event loop for long, so the watchdog's limit is a year until the server has started. */
 const STARTING_USEC = 365 * 86_400e6;
 const PINGS_PER_LIMIT = 6;
+const LOOK_MS = 200;
 
-/** Does nothing outside of systemd. Call the returned function once the server has started. */
-export function notifySystemd(clock: Clock, logger: Logger): () => void {
-  if (!process.env['NOTIFY_SOCKET']) return () => {};
+/**
+ * Does nothing outside of systemd. Call the returned function once the server has started. Until the server is also
+ * ready, `systemctl start` waits, and `systemctl status` shows the reason.
+ */
+export function notifySystemd(
+  clock: Clock,
+  logger: Logger,
+): (whyNotReady: () => Promise<string | undefined>) => Promise<void> {
+  if (!process.env['NOTIFY_SOCKET']) return async () => {};
   const seldom = new SeldomWarning(clock, logger);
   const send = sender((reason) => seldom.warn('notify', `systemd cannot be notified: ${reason}`));
   const limitUsec = Number(process.env['WATCHDOG_USEC']);
-  if (!(limitUsec > 0)) return () => send('READY=1');
-  send(`WATCHDOG_USEC=${STARTING_USEC}`);
-  return () => {
-    send('READY=1', `WATCHDOG_USEC=${limitUsec}`);
-    clock.every(limitUsec / 1000 / PINGS_PER_LIMIT, () => send('WATCHDOG=1'));
+  if (limitUsec > 0) send(`WATCHDOG_USEC=${STARTING_USEC}`);
+  const linesOf = (why: string | undefined): string[] =>
+    why === undefined ? ['READY=1', 'STATUS='] : [`STATUS=${why}`];
+  return async (whyNotReady) => {
+    let why = await whyNotReady();
+    send(...linesOf(why), ...(limitUsec > 0 ? [`WATCHDOG_USEC=${limitUsec}`] : []));
+    if (limitUsec > 0) clock.every(limitUsec / 1000 / PINGS_PER_LIMIT, () => send('WATCHDOG=1'));
+    while (why !== undefined) {
+      await pause(clock, LOOK_MS);
+      const before: string = why;
+      why = await whyNotReady();
+      if (why !== before) send(...linesOf(why));
+    }
   };
 }
 

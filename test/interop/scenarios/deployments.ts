@@ -60,6 +60,7 @@ const fromUnits = withMachines(async (env, next, closing) => {
   const out = join(env.dir, 'files');
   const hosts = `--hosts=${machines.map(({ ip }) => ip).join()}`;
   const words = ['cluster', 'init', hosts, `--out=${out}`, '--store=data', '--acl', ...portOptions(ports)];
+  words.push('--set=gantryStopHandoverSeconds=10');
   await machines[0]!.start(words, { GANTRY_ADMIN_PASSWORD: PASSWORD }).finish();
   const commandOf = ({ ip }: Machine, unit: string, key: string): string[] => {
     const text = readFileSync(join(out, ip, unit), 'utf8').replaceAll('/etc/gantry', join(out, ip));
@@ -85,7 +86,9 @@ const fromUnits = withMachines(async (env, next, closing) => {
 
   const machineAt = (ip: string): Machine => machines.find((machine) => machine.ip === ip)!;
   const first = machineAt(await traffic.master());
-  await first.start([...commandOf(first, 'gantry-broker.service', 'ExecStop'), SHORT_LINGER], client).finish();
+  assert.equal((await first.process('broker').signal('SIGTERM')).code, 0);
+  first.start(commandOf(first, 'gantry-broker.service', 'ExecStart'));
+  await first.untilAnswers('broker', ports.metrics, '/readyz?caughtUp');
   const second = machineAt(await traffic.master(first.ip));
   await traffic.send(SEND_COUNT);
   // The whole machine fails, with its name server and its controller.

@@ -4,6 +4,7 @@ import { GantryError } from '../../../../common/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import { answerLater, type HandlerRegistry } from '../../../base/requests/handler-registry.ts';
 import type { Member } from '../role/member.ts';
+import { Departure } from './departure.ts';
 import { Forwarded } from './forwarded.ts';
 import { DEFAULT_HOLD_MS, HandOver, type HandOverDependencies, type HandOverParts } from './hand-over.ts';
 import { type PlanDependencies, planHandover, whyNeeded } from './plan.ts';
@@ -24,11 +25,12 @@ export function registerHandover(
   registry: HandlerRegistry,
   deps: Dependencies,
   parts: Omit<HandOverParts, 'forwarded'>,
-): void {
+): Departure {
   const { elector, registration, relay, server } = parts;
   const forwarded = new Forwarded(server);
   const handOver = new HandOver(deps, { ...parts, forwarded });
   const takeOver = new TakeOver(deps, relay, elector, registration);
+  const departure = new Departure(deps, { elector, handOver, relay });
   deps.role.addMasterDuty(new SlowMasterWatch(deps, elector, handOver));
 
   /**
@@ -45,6 +47,7 @@ export function registerHandover(
       const own = {
         disk: diskOf(deps),
         neededBecause,
+        ...(departure.hasBegun && { isStopping: true }),
         electedBy: elector.kind,
         attempt: handOver.attempt,
         forwarding: relay.forwarding,
@@ -71,6 +74,7 @@ export function registerHandover(
     request.respond(ResponseCode.SUCCESS, null, { isRelaying: relay.isRelaying }),
   );
   forwarded.register(registry);
+  return departure;
 }
 
 function stateOf({ brokerAddress, config, pop, role }: Dependencies): HandoverState {

@@ -72,8 +72,9 @@ async function obstacleOf(
     const peer = new PeerBroker(reach.invoke, address);
     const body = await peer.ifKnown('GANTRY_GET_HANDOVER', {}, PROBE_MS);
     if (body === undefined) return FOREIGN;
-    const { copiesPopRows, isFollowing } = parseJson(body) as unknown as HandoverState;
+    const { copiesPopRows, isFollowing, isStopping } = parseJson(body) as unknown as HandoverState;
     if (!copiesPopRows && (config.popConsumerKVServiceEnable || (await pop.openInRows(1)) > 0)) return NO_POP_ROWS;
+    if (isStopping) return 'it is about to stop';
     if (!isFollowing) return 'it does not follow yet';
     // With a bucket, a master reads from there what its disk lacks.
     if (allowsIncomplete || config.gantryBucket !== '') return undefined;

@@ -43,6 +43,8 @@ export interface HandoverState {
   readonly isMaster: boolean;
   /** Whether this slave copies the log and the tables of a master. */
   readonly isFollowing: boolean;
+  /** A broker that is about to stop is no successor. */
+  readonly isStopping?: boolean;
   /** An older Gantry doesn't, nor does a broker without kvStore. */
   readonly copiesPopRows?: boolean;
   /** The longest time that a write or sync has taken lately, and the end of the synced log. A faulty disk has none. */
