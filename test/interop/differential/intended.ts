@@ -77,7 +77,7 @@ export const INTENDED: readonly Intended[] = [
       return name === 'PULL_MESSAGE' && gantry.code === ResponseCode.PULL_OFFSET_MOVED && steps.some(isDeletion);
     },
   },
-  // Its commits are ignored until it has pulled from there, which shows when its offset is next used.
+  // Its commits are refused until it has pulled from there, which also shows when its offset is next used.
   {
     row: 'A group that has read a deleted topic is moved',
     diverges: true,
@@ -88,7 +88,8 @@ export const INTENDED: readonly Intended[] = [
       const isCommit = (step: Step): boolean =>
         step.name === 'UPDATE_CONSUMER_OFFSET' &&
         ['consumerGroup', 'queueId'].every((field) => step.fields[field] === fields[field]);
-      return name === 'QUERY_CONSUMER_OFFSET' && deletion >= 0 && ofTopic.slice(deletion).some(isCommit);
+      const isOfOffset = name === 'QUERY_CONSUMER_OFFSET' || name === 'UPDATE_CONSUMER_OFFSET';
+      return isOfOffset && deletion >= 0 && ofTopic.slice(deletion).some(isCommit);
     },
   },
 ];

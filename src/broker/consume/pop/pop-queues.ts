@@ -176,10 +176,8 @@ export class PopQueues {
     const sinceMs = held?.sinceMs;
     // A proxy renews over a connection of its own.
     const holder = held?.consumer.isOpen ? held.consumer : consumer;
-    // The renewal of a lease shows that its handler is within its time limit.
-    const heldSinceMs = ck.isLease ? ck.popTime : sinceMs;
     if (open !== undefined && ck.isLease) open.leasedUntilMs = ck.popTime + ck.invisibleTimeMs;
-    open?.add(ck.popTime, ck.startOffset, 1, ck.popTime + ck.invisibleTimeMs, holder, hasFailed, heldSinceMs);
+    open?.add(ck.popTime, ck.startOffset, 1, ck.popTime + ck.invisibleTimeMs, holder, hasFailed, sinceMs);
     if (hasFailed) this.#options.failing.popFailed(ck.topic, ck.group, popTime, 'reported');
     return sinceMs === popTime;
   }

@@ -5,6 +5,7 @@ import { forEachInTurns } from '../../base/in-turns.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { ClientChannelInfo } from '../../state/client/consumer-group-info.ts';
+import { ALL_TOPICS } from '../../state/owed/subscriptions.ts';
 import { MIN_REPEATS } from '../../state/progress/failing-groups.ts';
 import type { QueueFlow } from '../../state/progress/queue-flow.ts';
 import { isLiteQueue, liteParts } from '../../state/topic/lite-names.ts';
@@ -88,6 +89,9 @@ function heldByPop(context: Context, place: Place): Found | undefined {
   if (open === undefined || oldest === undefined || now - oldest.sinceMs < handlerMsOf(context, place))
     return undefined;
   if (!hasMembers(context, group)) return undefined;
+  // A lease shows that its handler is within the limit that its client keeps. An operator's time comes first.
+  if (open.leasedUntilMs > now && context.subscriptions.find(group, ALL_TOPICS)?.handlerMs === undefined)
+    return undefined;
   const isOvertaken = open.newestDoneSinceMs - oldest.sinceMs >= GONE_ON_MS;
   if (!isOvertaken && pop.queues.hasAcknowledged(topic, group, now - MIN_HANDLER_MS)) return undefined;
   const client = memberAt(context, group, oldest.consumer.remoteAddress);

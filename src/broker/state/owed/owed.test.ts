@@ -224,6 +224,19 @@ test('a few failures among successes raise no alarm, and a failing group is reso
   assert.deepEqual(await alarms(w), []);
 });
 
+for (const gantryLease of [true, false]) {
+  test(`a long job is ${gantryLease ? 'not reported under a lease' : 'reported if only a proxy renews it'}`, async () => {
+    const w = await open();
+    await join(w, 'one');
+    await w.send(['job']);
+    const [job] = (await w.pop({ gantryLease })).popped;
+    await w.pass(40_000, 10_000);
+    await w.change(job!, 60_000, { gantryLease, gantryFailed: false });
+    await w.pass(40_000, 10_000);
+    assert.deepEqual(await alarms(w), gantryLease ? [] : ['consumer-stuck']);
+  });
+}
+
 test('dead letters that keep coming are a warning, one burst is none, and their expiry is a loss', async () => {
   const w = await open();
   const topic = '%DLQ%G';
