@@ -273,12 +273,13 @@ async function workOffFailures(visit: Visit): Promise<void> {
     maxReconsumeTimes: 0,
     handler(message) {
       const { id } = message.json<{ id: number }>();
+      if (id >= 12) return;
       if (!isFixed) throw new Error(id % 3 === 0 ? 'the bank answers HTTP 503' : `<b>order ${id}</b> has no address`);
       handled++;
     },
   });
   visit.after(() => worker.close());
-  for (let id = 0; id < 12; id++) await mq.publish(topic, { json: { id } });
+  for (let id = 0; id < 60; id++) await mq.publish(topic, { json: { id } });
   await mq.publish(topic, { body: 'reminder', delaySeconds: 3600 });
   worker.subscribe(topic);
   await worker.start();

@@ -27,6 +27,7 @@ export function DeadLettersPage({ query }: { query: Query }) {
       {kind && <a href={link('dead-letters', { name, filter })}>{t('Show all errors')}</a>}
       <input
         type="search"
+        size={32}
         aria-label={t('Filter by error, key or body')}
         placeholder={t('Filter by error, key or body')}
         value={filter ?? ''}
