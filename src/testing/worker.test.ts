@@ -109,6 +109,31 @@ for (const order of [undefined, 'key', 'queue'] as const) {
   });
 }
 
+for (const order of [undefined, 'key'] as const) {
+  test(`with the order ${order}, jobs of two brokers run once through a failover`, async (t) => {
+    const cluster = await startCluster({ brokers: 2, topics: { T: { readQueueNums: 1, writeQueueNums: 1 } } });
+    const begun: ReceivedMessage[] = [];
+    let isOver = false;
+    const handler = async (message: ReceivedMessage): Promise<void> => {
+      begun.push(message);
+      await until(() => isOver, POLL);
+    };
+    const options = { namesrvAddr: cluster.namesrvAddress, group: 'G', logger: silentLogger };
+    const worker = new Worker({ ...options, order, handler, popInvisibleTime: 6000 });
+    t.after(() => worker.close().then(() => cluster.stop()));
+    for (const key of ['0', '1']) await cluster.publish('T', { body: key, shardingKey: key });
+    worker.subscribe('T');
+    await worker.start();
+    await until(() => begun.length === 2, POLL);
+    const firstExpiry = begun[1]!.visibleAt!;
+    await cluster.failover();
+    await until(() => begun.length > 2 || begun.every(({ visibleAt }) => visibleAt! > firstExpiry + 7000), POLL);
+    isOver = true;
+    await cluster.waitUntilConsumed('G', PATIENT);
+    assert.deepEqual(begun.map(({ queue }) => queue.brokerName).sort(), ['broker-a', 'broker-b']);
+  });
+}
+
 test('a time limit aborts the signal and frees the slot, but no successor starts beside the handler', async (t) => {
   const w = await jobs(t);
   await w.add('long x', 'second x', 'other y');

@@ -261,6 +261,16 @@ export class ClientInstance {
     await this.#unregister({ consumerGroup: group });
   }
 
+  /**
+   * Works like `removeConsumer`, and asks the brokers to answer the group's waiting pops. Returns the addresses of those
+   * that have shown that they can't. @internal
+   */
+  async removePoppingConsumer(group: string): Promise<string[]> {
+    this.#consumers.delete(group);
+    const answers = await this.#unregister({ consumerGroup: group, gantryEndsPops: true });
+    return answers.filter(({ response }) => response.ext['gantryEndsPops'] !== 'true').map(({ address }) => address);
+  }
+
   consumer(group: string): GroupConsumer | undefined {
     return this.#consumers.get(group);
   }
@@ -506,19 +516,21 @@ export class ClientInstance {
     this.#rebalanceTimer = this.clock.after(delay, () => void this.rebalanceNow());
   }
 
-  async #unregister(groups: { producerGroup?: string; consumerGroup?: string }): Promise<void> {
-    if (!this.isRunning) return;
-    const header = { clientID: this.clientId, ...groups };
+  async #unregister(fields: ExtFields): Promise<Answered[]> {
+    const answers: Answered[] = [];
+    if (!this.isRunning) return answers;
+    const header = { clientID: this.clientId, ...fields };
     const known = this.routes.brokerAddresses(false).filter((address) => this.connections.has(address));
     await Promise.all(
       known.map(async (address) => {
         try {
-          await this.invokeBroker(address, RequestCode.UNREGISTER_CLIENT, header);
+          answers.push({ address, response: await this.invokeBroker(address, RequestCode.UNREGISTER_CLIENT, header) });
         } catch (error) {
           this.logger.debug(`unregistering at ${address} failed: ${errorText(error)}`);
         }
       }),
     );
+    return answers;
   }
 }
 

@@ -280,6 +280,20 @@ test('close waits for the listeners that run, and for their acknowledgements', a
   assert.deepEqual(cluster.broker.pops.acked, ['G T 0 0']);
 });
 
+test('close gives back what a pop brings after the member has left its group', async (t) => {
+  const { cluster, consumer } = await rig(t, {});
+  const { broker } = cluster;
+  await cluster.until('a pop waits', () => broker.pops.waiting === 1);
+  broker.answer = ({ code }) =>
+    code === RequestCode.UNREGISTER_CLIENT ? { code: 0, ext: { gantryEndsPops: true } } : undefined;
+  const closing = consumer.close();
+  await cluster.until('it has left', () => broker.of(RequestCode.UNREGISTER_CLIENT).length === 1);
+  await broker.ask(RequestCode.GET_CONSUMER_RUNNING_INFO, { consumerGroup: 'G', clientId: 'x' });
+  broker.append('T', 0, 'late', { tags: 'A' });
+  await closing;
+  assert.deepEqual([broker.pops.changed, broker.pops.acked], [['G T 0 0: 1'], []]);
+});
+
 test('close waits until a message that went to the dead letter topic is acknowledged', async (t) => {
   let end: (() => void) | undefined;
   const { cluster, consumer } = await rig(t, {

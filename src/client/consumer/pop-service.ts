@@ -4,12 +4,12 @@
 //   PopSources -> Leases.hold -> CallPool -> handler -> Leases.ack, retry or deadLetter
 //                                        \-> Leases.giveBack, at a pause, at the close, or if no slot frees up soon
 
-import { endsWithin, nextTurn, type Timer, type Waiter } from '../../common/index.ts';
+import { endsWithin, type Timer, type Waiter } from '../../common/index.ts';
 import { MAX_POP_MESSAGES, PropertyName } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
 import { type Lease, Leases, START_WITHIN_MS } from '../fetch/leases.ts';
-import type { PopOrder, PopResult } from '../fetch/pop-kernel.ts';
+import type { PopKernel, PopOrder, PopResult } from '../fetch/pop-kernel.ts';
 import { type PopSource, PopSources } from '../fetch/pop-sources.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { queueKey } from '../message/queues.ts';
@@ -46,6 +46,7 @@ export interface PopLimits {
 export interface PopServiceOptions extends PopLimits, ListenerOptions {
   listener: MessageListener;
   popInvisibleTime: number;
+  kernel: PopKernel;
   initMode: 0 | 1;
   order: PopOrder | undefined;
   maxReconsumeTimes: number;
@@ -143,7 +144,6 @@ export class PopService {
     const { clock, settings } = this.#client;
     this.calls.stop();
     this.#leases.stop();
-    await nextTurn(clock);
     await endsWithin(clock, settings.requestTimeoutMs, this.#leases.settled());
   }
 

@@ -83,6 +83,7 @@ export class PushMember extends QueueMember {
         listener,
         initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
         waiter: this.waiter,
+        kernel: this.kernel,
         popInvisibleTime: options.popInvisibleTime ?? 60_000,
         order: undefined,
         subscription: (topic) => this.subscriptions.get(topic),

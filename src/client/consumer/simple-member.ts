@@ -1,13 +1,13 @@
 // Pops messages for a SimpleConsumer. A call of `receive` asks each broker of each subscribed topic in turn, until one
 // of them has messages or the time is over.
 
-import { type Clock, errorText, GantryError, nextTurn, RETRY_MS } from '../../common/index.ts';
+import { type Clock, errorText, GantryError, RETRY_MS } from '../../common/index.ts';
 import { abortable, throwIfAborted } from '../connection/abort.ts';
 import { BrokerError, isMasterAway, isTemporary } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
 import { Underway } from '../connection/underway.ts';
-import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopRequest, type PopResult } from '../fetch/pop-kernel.ts';
+import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, type PopRequest, type PopResult } from '../fetch/pop-kernel.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { Telemetry } from '../message/telemetry.ts';
@@ -29,7 +29,6 @@ export class SimpleMember extends PopMember {
   protected readonly consumeType = 'CONSUME_ACTIVELY';
   protected readonly from: ConsumeFromWhere;
   readonly #clock: Clock;
-  readonly #kernel: PopKernel;
   readonly #telemetry: Telemetry;
   readonly #awaitMs: number;
   readonly #invisibleMs: number;
@@ -51,7 +50,6 @@ export class SimpleMember extends PopMember {
     this.#fifo = options.fifo ?? false;
     this.#clock = client.clock;
     this.#telemetry = new Telemetry(client, options, this.group);
-    this.#kernel = new PopKernel(client, this.group);
   }
 
   async receive(options: ReceiveOptions, isLeased = false): Promise<ReceivedMessage[]> {
@@ -158,13 +156,13 @@ export class SimpleMember extends PopMember {
   }
 
   async ack(message: ReceivedMessage): Promise<void> {
-    await this.#settle(message, (own) => this.#telemetry.ack([own], () => this.#kernel.ack(own)));
+    await this.#settle(message, (own) => this.#telemetry.ack([own], () => this.kernel.ack(own)));
     this.#acknowledged(message);
   }
 
   async ackAll(messages: readonly ReceivedMessage[]): Promise<void> {
     const ackAll = (all: readonly ReceivedMessage[]): Promise<void> =>
-      this.#telemetry.ack(all, () => this.#kernel.ackAll(all));
+      this.#telemetry.ack(all, () => this.kernel.ackAll(all));
     const leased = messages.find((message) => this.#loopAt(message) !== undefined);
     if (leased !== undefined)
       await this.#settle(leased, (own) => ackAll(messages.map((one) => (one === leased ? own : one))));
@@ -185,7 +183,7 @@ export class SimpleMember extends PopMember {
   }
 
   changeInvisibleDuration(message: ReceivedMessage, invisibleDurationMs: number): Promise<void> {
-    return this.#settle(message, (own) => this.#kernel.changeInvisibleTime(own, invisibleDurationMs));
+    return this.#settle(message, (own) => this.kernel.changeInvisibleTime(own, invisibleDurationMs));
   }
 
   async rebalance(): Promise<boolean> {
@@ -196,7 +194,6 @@ export class SimpleMember extends PopMember {
     await Promise.all(Array.from(this.#loops, (loop) => loop.close(this.#closeTimeoutMs)));
     // Leaving the group ends the long polls.
     await this.leave();
-    await nextTurn(this.#clock);
     await this.#returns.ended();
   }
 
@@ -227,7 +224,7 @@ export class SimpleMember extends PopMember {
    * invisible time.
    */
   #giveBack(messages: readonly ReceivedMessage[]): void {
-    for (const message of messages) this.#returns.add(this.#kernel.giveBack(message).catch(() => {}));
+    for (const message of messages) this.#returns.add(this.kernel.giveBack(message).catch(() => {}));
   }
 
   #noRoute(): GantryError {
@@ -256,7 +253,7 @@ export class SimpleMember extends PopMember {
     if (subscription === undefined) return nothing;
     let result: PopResult;
     try {
-      const popped = this.#kernel.pop({
+      const popped = this.kernel.pop({
         ...request,
         subscription,
         initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
@@ -277,7 +274,7 @@ export class SimpleMember extends PopMember {
     }
     const { unwanted } = result;
     if (unwanted.length > 0) {
-      this.#kernel.ackAll(unwanted).catch((error) => {
+      this.kernel.ackAll(unwanted).catch((error) => {
         this.client.logger.warn(`${this.group}: ${unwanted.length} unwanted messages come again: ${errorText(error)}`);
       });
     }

@@ -37,6 +37,7 @@ export class WorkerMember extends PopMember {
       initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
       consumeTimeoutMs: Math.ceil((options.consumeTimeoutMinutes ?? Number.POSITIVE_INFINITY) * MINUTE_MS),
       waiter: this.waiter,
+      kernel: this.kernel,
       subscription: (topic) => this.subscriptions.get(topic),
       giveUp: (message, lastError) => this.#host.sendBack.giveUp(message, lastError),
     });

@@ -6,7 +6,7 @@
 //   startOffsetInfo   0 3 120;1 0 7          retry flag, queue id, first offset of the pop
 //   orderCountInfo    0 qo3%121 2;0 0 1      earlier deliveries, of one offset or a whole queue (only for ordered pops)
 
-import { GantryError, getOrCreate } from '../../common/index.ts';
+import { endsWithin, GantryError, getOrCreate, nextTurn } from '../../common/index.ts';
 import {
   type BatchAck,
   decodeMessages,
@@ -39,6 +39,7 @@ import { unwrap } from './pull-kernel.ts';
 const FIRST_POP_TIME = '1ST_POP_TIME';
 /** The answer may take this long after the broker has stopped waiting for messages. */
 const ANSWER_MS = 10_000;
+const LEASED_ANSWER_MS = 15_000;
 /**
  * No broker refuses a pop as too old if its `bornTime` is this far in the future. For a pop that doesn't wait for
  * messages, `bornTime` has no other effect.
@@ -99,6 +100,8 @@ const STATUS: ReadonlyMap<number, PopStatus> = new Map([
 export class PopKernel {
   readonly #client: ClientInstance;
   readonly #group: string;
+  /** Maps the unanswered pops to the addresses of their brokers. */
+  readonly #open = new Map<Promise<unknown>, string>();
 
   constructor(client: ClientInstance, group: string) {
     this.#client = client;
@@ -120,6 +123,19 @@ export class PopKernel {
     const status = STATUS.get(response.code);
     if (status === undefined) throw new BrokerError(`a pop from ${popText(queue)}`, address, response);
     return status === 'FOUND' ? this.#read(response, request) : { status, messages: [], unwanted: [] };
+  }
+
+  /**
+   * Leaves the group, and waits for the answers to open pops, so that their messages can be given back. A Gantry broker
+   * ends long polls at that point, but an answer may still wait for its disk or the network. Other brokers are not awaited.
+   */
+  async leaveGroup(): Promise<void> {
+    const { clock } = this.#client;
+    if (this.#open.size === 0) return await this.#client.removeConsumer(this.#group);
+    const others = await this.#client.removePoppingConsumer(this.#group);
+    const awaited = [...this.#open].filter(([, address]) => !others.includes(address)).map(([answer]) => answer);
+    await endsWithin(clock, ANSWER_MS, Promise.allSettled(awaited));
+    await nextTurn(clock);
   }
 
   /**
@@ -256,7 +272,11 @@ export class PopKernel {
       gantryOrder: request.order,
       gantryLease: request.isLeased || undefined,
     };
-    return this.#client.invokeBroker(address, RequestCode.POP_MESSAGE, header, null, request.pollMs + ANSWER_MS);
+    // A late answer is better than none, whose messages would lose an attempt, while their lease can still be renewed.
+    const answerMs = request.isLeased ? LEASED_ANSWER_MS : ANSWER_MS;
+    const answer = this.#client.invokeBroker(address, RequestCode.POP_MESSAGE, header, null, request.pollMs + answerMs);
+    this.#open.set(answer, address);
+    return answer.finally(() => this.#open.delete(answer));
   }
 
   #header({ topic, receiptHandle }: ReceivedMessage, handle: Handle): Record<string, string | number> {

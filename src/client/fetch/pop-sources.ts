@@ -10,7 +10,7 @@ import { isResponse, isTemporary } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { type MessageQueue, queueKey } from '../message/queues.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
-import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopOrder, type PopResult, popText } from './pop-kernel.ts';
+import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, type PopKernel, type PopOrder, type PopResult, popText } from './pop-kernel.ts';
 
 /** A broker may hold a pop for this long. RocketMQ calls this BROKER_SUSPEND_MAX_TIME_MILLIS. */
 const POLL_MS = 15_000;
@@ -40,6 +40,7 @@ export interface PopSource {
 
 export interface PopSourcesOptions {
   readonly group: string;
+  readonly kernel: PopKernel;
   readonly initMode: 0 | 1;
   readonly order: PopOrder | undefined;
   readonly invisibleMs: number;
@@ -57,7 +58,6 @@ export interface PopSourcesOptions {
 export class PopSources {
   readonly #client: ClientInstance;
   readonly #options: PopSourcesOptions;
-  readonly #kernel: PopKernel;
   #sources: PopSource[] = [];
   #turn = 0;
   #reserved = 0;
@@ -66,7 +66,6 @@ export class PopSources {
   constructor(client: ClientInstance, options: PopSourcesOptions) {
     this.#client = client;
     this.#options = options;
-    this.#kernel = new PopKernel(client, options.group);
   }
 
   list(): readonly PopSource[] {
@@ -171,7 +170,7 @@ export class PopSources {
     const inOrder = order !== undefined;
     const request = { queue, subscription, maxMessages, invisibleMs, pollMs, initMode, inOrder, order, isLeased: true };
     try {
-      const result = await this.#kernel.pop(request);
+      const result = await this.#options.kernel.pop(request);
       source.refusal = undefined;
       source.hasBacklog = result.messages.length + result.unwanted.length >= maxMessages;
       if (result.status === 'POLLING_FULL') return RETRY_MS;

@@ -168,7 +168,8 @@ class ClientManageProcessor {
       this.#context.members.unregistered(consumerGroup, request.header.get('clientID') ?? '');
       consumers.unregister(consumerGroup, request.channel, notify);
     }
-    request.respond(ResponseCode.SUCCESS);
+    const isAsked = request.header.bool('gantryEndsPops', false);
+    request.respond(ResponseCode.SUCCESS, undefined, isAsked ? { gantryEndsPops: true } : undefined);
   }
 
   checkClientConfig(request: Request): void {
