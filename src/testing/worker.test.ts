@@ -111,7 +111,11 @@ for (const order of [undefined, 'key', 'queue'] as const) {
 
 for (const order of [undefined, 'key'] as const) {
   test(`with the order ${order}, jobs of two brokers run once through a failover`, async (t) => {
-    const cluster = await startCluster({ brokers: 2, topics: { T: { readQueueNums: 1, writeQueueNums: 1 } } });
+    const cluster = await startCluster({
+      brokers: 2,
+      replicas: 3,
+      topics: { T: { readQueueNums: 1, writeQueueNums: 1 } },
+    });
     const begun: ReceivedMessage[] = [];
     let isOver = false;
     const handler = async (message: ReceivedMessage): Promise<void> => {
@@ -119,7 +123,7 @@ for (const order of [undefined, 'key'] as const) {
       await until(() => isOver, POLL);
     };
     const options = { namesrvAddr: cluster.namesrvAddress, group: 'G', logger: silentLogger };
-    const worker = new Worker({ ...options, order, handler, popInvisibleTime: 6000 });
+    const worker = new Worker({ ...options, order, handler, popInvisibleTime: 6000, closeTimeoutMs: 1000 });
     t.after(() => worker.close().then(() => cluster.stop()));
     for (const key of ['0', '1']) await cluster.publish('T', { body: key, shardingKey: key });
     worker.subscribe('T');

@@ -41,6 +41,8 @@ export class Leases {
   readonly #requests = new Underway();
   readonly #pauses: Waiter;
   #timer: Timer | undefined;
+  #stopListening: (() => void) | undefined;
+  #masterChanges = 0;
   /** No request is repeated after this monotonic time. */
   #repeatsUntil = Number.POSITIVE_INFINITY;
 
@@ -61,7 +63,7 @@ export class Leases {
     const expiresAt = now + this.#durationMs;
     const leases = messages.map((message) => ({ message, renewAt, expiresAt, renewal: undefined, isLost: false }));
     for (const lease of leases) this.#held.add(lease);
-    this.#timer ??= clock.every(Math.min(REPEAT_MS, Math.ceil(this.#durationMs / 10)), () => this.#renewDue());
+    if (this.#timer === undefined && leases.length > 0) this.#startTimer();
     return leases;
   }
 
@@ -135,13 +137,28 @@ export class Leases {
     this.#stopTimer();
   }
 
+  #startTimer(): void {
+    const { clock, events, masterChanges } = this.#client;
+    this.#timer = clock.every(Math.min(REPEAT_MS, Math.ceil(this.#durationMs / 10)), () => this.#renewDue());
+    this.#masterChanges = masterChanges;
+    this.#stopListening = events.on('disconnected', ({ server }) => server === 'broker' && this.#renewAllSoon());
+  }
+
+  /** After a crash or a failover, a broker may know of a lease only from a renewal within its grace period. */
+  #renewAllSoon(): void {
+    this.#masterChanges = this.#client.masterChanges;
+    for (const lease of this.#held) lease.renewAt = 0;
+  }
+
   #stopTimer(): void {
+    this.#stopListening?.();
     this.#timer?.cancel();
     this.#timer = undefined;
   }
 
   #renewDue(): void {
     if (this.#held.size === 0) this.#stopTimer();
+    if (this.#masterChanges !== this.#client.masterChanges) this.#renewAllSoon();
     const now = this.#client.clock.monotonic();
     for (const lease of this.#held) if (lease.renewAt <= now) lease.renewal ??= this.#renew(lease);
   }
