@@ -130,6 +130,8 @@ for (const order of [undefined, 'key'] as const) {
     await worker.start();
     await until(() => begun.length === 2, POLL);
     const firstExpiry = begun[1]!.visibleAt!;
+    // A failover may repeat the pops of its last second.
+    await until(() => begun[1]!.visibleAt! > firstExpiry, POLL);
     await cluster.failover();
     await until(() => begun.length > 2 || begun.every(({ visibleAt }) => visibleAt! > firstExpiry + 7000), POLL);
     isOver = true;
