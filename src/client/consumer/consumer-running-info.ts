@@ -15,6 +15,7 @@ export interface RunningState {
   /** The default is 1. */
   concurrency?: number;
   orderly: boolean;
+  isPaused?: boolean;
   queues?: readonly ProcessQueue[];
   popQueues?: readonly PopSource[];
   /** Holds the offsets of `queues`. */
@@ -51,6 +52,7 @@ function processQueueInfo(taken: ProcessQueue, input: RunningInfoInput): object 
     droped: taken.dropped,
     lastPullTimestamp: wallTimeOf(clock, taken.lastPullAt),
     lastConsumeTimestamp: taken.lastConsumeAt,
+    ...(input.isPaused && !taken.busy && { gantryPaused: true }),
   };
 }
 

@@ -208,6 +208,7 @@ export class PushMember extends QueueMember {
     return {
       concurrency: this.#host.shared.concurrency,
       orderly: this.#orderly !== undefined,
+      isPaused: this.#paused,
       queues: this.rebalancer.queues(),
       popQueues: this.#pop?.sources.list() ?? [],
       offsets: this.store,

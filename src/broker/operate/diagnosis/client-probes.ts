@@ -22,6 +22,8 @@ export interface QueueReport {
   readonly isCalling: boolean;
   /** Whether its listener has failed in the topic. */
   readonly hasFailed: boolean;
+  /** Whether it is paused, and no listener runs for the queue. Only Gantry's client says so. */
+  readonly isPaused: boolean;
 }
 
 export class ClientProbes {
@@ -89,6 +91,7 @@ function reportIn(info: JsonObject, queue: Record<string, string | number>): Que
     held: figure(own, 'cachedMsgCount') + figure(own, 'transactionMsgCount'),
     isOrderly: String(objectOf(info['properties'])['PROP_CONSUMEORDERLY']) === 'true',
     isCalling: nowMs - figure(own, 'lastConsumeTimestamp') <= MAX_PAUSE_MS,
+    isPaused: objectOf(own)['gantryPaused'] === true,
     hasFailed: figure(status, 'consumeFailedTPS') > 0 || figure(status, 'consumeFailedMsgs') > 0,
   };
 }

@@ -70,7 +70,7 @@ export function* hangingTransactions({ transactions: { oldest, open } }: BrokerS
 export function queuesNotRead(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
   return findingsOfFirst(worst(groups, isLeftAlone), MAX_GROUPS, ({ group, topic }): Finding => {
     const queues = topic.queues.filter(({ isNeglected }) => isNeglected);
-    const { lag, readyMs: ms } = totalLag(queues);
+    const { lag, lagMs: ms } = totalLag(queues);
     const ids = queues.slice(0, MAX_NAMED_QUEUES).map(({ queueId }) => queueId);
     const which = `${ids.length === 1 ? 'queue' : 'queues'} ${ids.join(', ')}${queues.length > ids.length ? ' and more' : ''}`;
     return {

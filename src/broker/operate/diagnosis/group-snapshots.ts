@@ -341,7 +341,7 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
     ...neglect,
     ...((lagMs ?? 0) >= NOT_READ_MS && isAwaited(context, place, held.first, readyMs) && { isAwaited: true }),
     ...stands,
-    ...(stuck && { stuck }),
+    ...(stuck === 'paused' ? { isNeglected: true } : stuck && { stuck }),
   };
 }
 

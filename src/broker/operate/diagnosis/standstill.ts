@@ -32,12 +32,14 @@ const GONE_ON_MS = 20_000;
 const MAX_EXAMINED = 1000;
 const MAX_NAMED = 10;
 
-export async function standstillOf(context: Context, place: Place): Promise<Standstill | undefined> {
+/** Returns `paused` if the messages only wait in a consumer that is paused. */
+export async function standstillOf(context: Context, place: Place): Promise<Standstill | 'paused' | undefined> {
   const { group, queueId, topic } = place;
   const { consumers, offsets, store, watch } = context;
   if (consumers.find(group)?.isBroadcasting) return undefined;
   const flow = offsets.find(group, topic)?.flows?.get(queueId);
   const found = heldByPop(context, place) ?? (flow?.isWaiting ? await heldAtHead(context, place, flow) : undefined);
+  if (found === 'paused') return found;
   if (found === undefined || found.offset < store.minOffsetInQueue(topic, queueId)) return undefined;
   const read = async () => messagesOf(store, await selectLater(store, topic, queueId, found.offset, 1, 1));
   const [message] = (await watch.learn(read, { topic, queueId, offset: found.offset })) ?? [];
@@ -57,7 +59,7 @@ export async function liteStandstills(context: Context, group: string): Promise<
   const found: LiteStandstill[] = [];
   for (const { queue } of waiting.sort((a, b) => a.sinceMs - b.sinceMs).slice(0, MAX_EXAMINED)) {
     const stuck = await standstillOf(context, { group, topic: queue, queueId: 0 });
-    if (stuck !== undefined) found.push({ liteTopic: liteParts(queue)?.lite ?? queue, stuck });
+    if (typeof stuck === 'object') found.push({ liteTopic: liteParts(queue)?.lite ?? queue, stuck });
     if (found.length === MAX_NAMED) break;
   }
   return found;
@@ -104,7 +106,7 @@ function heldByPop(context: Context, place: Place): Found | undefined {
   };
 }
 
-async function heldAtHead(context: Context, place: Place, flow: QueueFlow): Promise<Found | undefined> {
+async function heldAtHead(context: Context, place: Place, flow: QueueFlow): Promise<Found | 'paused' | undefined> {
   const now = context.clock.monotonic();
   const client = memberAt(context, place.group, flow.holder?.remoteAddress);
   const isHeld = flow.holder?.isOpen === true && (isLiteQueue(place.topic) || hasMembers(context, place.group));
@@ -125,7 +127,8 @@ async function heldAtHead(context: Context, place: Place, flow: QueueFlow): Prom
   if (flow.deliveries - flow.holders + 1 >= MIN_REPEATS)
     return { ...found, cause: 'redelivered', times: flow.deliveries };
   if (heldMs < handlerMsOf(context, place) || isLeasedOrBackedOff(context, place, flow.head)) return undefined;
-  return { ...found, cause: client === undefined ? 'unfinished' : await causeAt(context, place, flow, client) };
+  const cause = client === undefined ? 'unfinished' : await causeAt(context, place, flow, client);
+  return cause === 'paused' ? cause : { ...found, cause };
 }
 
 async function causeAt(
@@ -133,7 +136,7 @@ async function causeAt(
   { group, queueId, topic }: Place,
   flow: QueueFlow,
   client: ClientChannelInfo,
-): Promise<Standstill['cause']> {
+): Promise<Standstill['cause'] | 'paused'> {
   const { config, consumers, watch } = context;
   const isSilent = silenceOf(context, client) !== undefined;
   // A proxy would turn the question into a dump of the client's threads, which says nothing about a queue.
@@ -144,6 +147,7 @@ async function causeAt(
     if (report.held > 0) return 'not-polled';
     return flow.lastDeliveryMs - flow.heldSinceMs >= GONE_ON_MS ? 'not-committed' : 'unfinished';
   }
+  if (report.isPaused) return 'paused';
   if (report.held === 0) return 'not-committed';
   if (!report.isOrderly || !report.isCalling) return 'hangs';
   return report.hasFailed ? 'fails' : 'unfinished';
