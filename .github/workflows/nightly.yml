@@ -15,7 +15,7 @@ jobs:
       fail-fast: false
       matrix:
         # GitHub ends a job after six hours. Together these words choose every part of `.ci/nightly --list`.
-        parts: [promises tool-chains alerts image, interop, crash power-cuts chaos bench fuzz, scale, e2e-public, mutations, sim-]
+        parts: [promises tool-chains alerts image host-, interop, crash power-cuts chaos bench fuzz, scale, e2e-public, mutations, sim-]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
