@@ -148,7 +148,7 @@ function deleteUser({ changed, inner, isSuper, logger, request, store }: Call): 
   store.delete(username);
   changed(`deleted User:${username}`);
   if (username === inner?.accessKey) {
-    const advice = 'Create it again as a super user with the password of that setting; the next start does so too';
+    const advice = 'Create it again as a super user with the password of that setting';
     logger.warn(innerUserWarning(username, 'is deleted', advice));
   }
 }

@@ -142,7 +142,7 @@ test('a manager who is no super user learns no password and cannot become one', 
   assert.doesNotMatch(JSON.stringify(world.logger.lines), /-secret/);
 });
 
-test('the log warns when the inner user is deleted or made unusable, and a start creates it again', async (t) => {
+test('the log warns when the inner user is deleted or made unusable, and only a request creates it again', async (t) => {
   const inner = { accessKey: 'cluster', secretKey: 'cluster-secret' };
   const conf = {
     initAuthenticationUser: JSON.stringify({ username: ADMIN.accessKey, password: ADMIN.secretKey }),
@@ -171,6 +171,9 @@ test('the log warns when the inner user is deleted or made unusable, and a start
 
   await broker.stop();
   const restarted = await world.broker({ ...ACL_CONF, ...conf });
+  await refused(world.asker(restarted.address, inner)('GET_BROKER_CONFIG'), /is not found/);
+  const user = { password: inner.secretKey, userType: 'Super' };
+  await ok(world.asker(restarted.address, ADMIN)('AUTH_CREATE_USER', { username: 'cluster' }, user));
   await ok(world.asker(restarted.address, inner)('GET_BROKER_CONFIG'));
   assert.equal(warnings().length, 4);
 
