@@ -10,7 +10,7 @@ const footnotes = new Map(Array.from(page.matchAll(FOOTNOTE), ([, name, text]) =
 const body = page.replace(FOOTNOTE, '');
 
 /** These footnotes describe an open fault or a known limit, and say that no test reproduces them. */
-const UNTESTED = ['java', 'members'];
+const UNTESTED = ['java', 'members', 'open'];
 
 test('every item, every row, and every cell of the table of failures has a footnote', () => {
   const rows = matches(body, /^(\| .*)\n(?!\|-)/gm);
