@@ -7,7 +7,7 @@ import { attempt, errorText, GantryError, guarded, promised, reportBroken } from
 import { addressText, hostBytes, plainIp } from './address.ts';
 import type { AnswerBody, AnswerMemory } from './answer-memory.ts';
 import { ChannelOutput } from './channel-output.ts';
-import { FLAG_RESPONSE, LANGUAGE_NAMES, LanguageCode } from './codes.ts';
+import { FLAG_RESPONSE, LANGUAGE_NAMES, LanguageCode, ResponseCode } from './codes.ts';
 import { CHUNK_BYTES, type ConnectionHub, DEFAULT_LIMITS } from './connection-hub.ts';
 import { keepAlive } from './dial.ts';
 import type { Diversion, FrameHandler, ServedChannel } from './dispatcher.ts';
@@ -18,6 +18,7 @@ import { InputBacklog } from './input-backlog.ts';
 import { KeptBody } from './kept-body.ts';
 import type { Claim, Claimant } from './memory-budget.ts';
 import { OutgoingRequests, type RequestChannel, type RequestOptions } from './outgoing-requests.ts';
+import { FIRST_OPAQUE, LAST_READ_FIELD } from './pending-calls.ts';
 import type { Preamble } from './preamble.ts';
 import type { SlabPool } from './slab-pool.ts';
 import { peerCertificateOf, TLS_HELLO, type Tls } from './tls.ts';
@@ -83,6 +84,8 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   #endAfterFlush = false;
   /** Works like `#endAfterFlush`, but waits until all requests in flight have been answered. */
   #endWhenQuiet = false;
+  #isShuttingDown = false;
+  #lastOpaque = 0;
   #reading = true;
   readonly #backlog: InputBacklog;
   #inputQueued = false;
@@ -406,6 +409,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     } else {
       this.languageCode = header.languageCode;
       this.version = header.version;
+      this.#lastOpaque = header.opaque;
       this.#handler(this, header, buffer, bodyStart, end);
     }
     header.release();
@@ -531,7 +535,23 @@ export class SocketChannel implements ServedChannel, RequestChannel {
       this.destroy();
     }
     const isQuiet = this.inFlight === 0 && this.#backlog.bytes === undefined && !this.#held;
-    if (this.#open && (this.#endAfterFlush || (this.#endWhenQuiet && isQuiet))) this.#endSocket();
+    if (!this.#open || !(this.#endAfterFlush || (this.#endWhenQuiet && isQuiet))) return;
+    if (this.#isShuttingDown && this.#lastOpaque > FIRST_OPAQUE) this.#endWithLastRead();
+    else this.#endSocket();
+  }
+
+  /** Like HTTP/2's GOAWAY, this lets our own client repeat the requests that cross the end of the connection. */
+  #endWithLastRead(): void {
+    this.#isShuttingDown = false;
+    this.writeFrame(
+      ResponseCode.GO_AWAY,
+      FIRST_OPAQUE,
+      FLAG_RESPONSE,
+      null,
+      { [LAST_READ_FIELD]: this.#lastOpaque },
+      null,
+    );
+    this.flush();
   }
 
   /** Ends our side. Further input is discarded until the peer ends its side too. */
@@ -627,7 +647,8 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   }
 
   /** Keeps serving until no request is in flight, then ends the connection. That loses the fewest requests. */
-  endWhenQuiet(): void {
+  endWhenQuiet(isShuttingDown = false): void {
+    this.#isShuttingDown = isShuttingDown;
     this.#endWhenQuiet = true;
     this.#queueOutput();
   }

@@ -8,7 +8,9 @@ import type { RemotingResponse, ResponseCallback } from './types.ts';
  * Our request numbers (`opaque`) start far from those of clients, because some clients tell responses from requests by
  * `opaque` alone.
  */
-const FIRST_OPAQUE = 0x4000_0000;
+export const FIRST_OPAQUE = 0x4000_0000;
+/** A server that shuts down ends with a response to FIRST_OPAQUE, which has the opaque of the last request that it has read. */
+export const LAST_READ_FIELD = 'gantryLastRead';
 
 interface PendingCall {
   code: number;
@@ -16,7 +18,7 @@ interface PendingCall {
   timer: Timer;
 }
 
-/** Ends a request on a silent connection that is harmless to repeat on another. */
+/** Ends a request that is harmless to repeat on another connection. */
 export class WithdrawnError extends GantryError {}
 
 export class PendingCalls {
@@ -28,6 +30,7 @@ export class PendingCalls {
   /** The newest opaque that was answered. The peer has read all requests up to that one. */
   #answered: number = FIRST_OPAQUE;
   #closeCause = '';
+  #lastRead: number | undefined;
 
   constructor(clock: Clock, peer: () => string) {
     this.#clock = clock;
@@ -59,6 +62,10 @@ export class PendingCalls {
 
   /** Hands a response frame to its call. A response that comes too late is dropped. */
   answer(header: HeaderView, buffer: Buffer, bodyStart: number, end: number): void {
+    if (header.opaque === FIRST_OPAQUE && header.get(LAST_READ_FIELD) !== undefined) {
+      this.#lastRead = Number(header.get(LAST_READ_FIELD));
+      return;
+    }
     if (!this.hasArrived(header.opaque)) this.#answered = header.opaque;
     if (!this.#calls.has(header.opaque)) return;
     this.settle(header.opaque, {
@@ -103,11 +110,13 @@ export class PendingCalls {
   /** Fails all open calls: the connection has gone. `cause` says why, if that is known. */
   fail(cause?: string): void {
     if (cause !== undefined) this.#closeCause = `: ${cause}`;
-    const calls = [...this.#calls.values()];
+    const calls = [...this.#calls];
     this.#calls.clear();
-    for (const call of calls) {
+    for (const [opaque, call] of calls) {
       call.timer.cancel();
-      call.done(this.closedError(call.code), undefined);
+      const error = this.closedError(call.code);
+      const isUnread = this.#lastRead !== undefined && ((opaque - this.#lastRead) | 0) > 0;
+      call.done(isUnread ? new WithdrawnError(error.code, error.message) : error, undefined);
     }
   }
 

@@ -257,7 +257,7 @@ export class RemotingServer {
       while (open.at(-1)?.isOpen === false) open.pop();
       return open.length === 0;
     };
-    await Promise.all([this.#each((channel) => channel.endWhenQuiet()), this.#until(graceMs, areAllEnded)]);
+    await Promise.all([this.#each((channel) => channel.endWhenQuiet(true)), this.#until(graceMs, areAllEnded)]);
     await Promise.all([
       this.#each((channel) => channel.end()),
       this.#until(LINGER_MS, () => this.#channels.size === 0),

@@ -274,3 +274,54 @@ test('sends with a sendTimeoutMs wait for a broker that is down, and keep their 
     ['1', '2', '3'],
   );
 });
+
+test('no ordered send fails or is stored twice when the broker restarts under load', async (t) => {
+  const w = await jobs(t);
+  const producer = await w.started(new Producer({ ...w.options, sendTimeoutMs: 60_000 }));
+  let [sent, isOver] = [0, false];
+  const senders = Promise.all(
+    ['a', 'b', 'c'].map(async (shardingKey) => {
+      while (!isOver) await producer.send({ topic: 'T', body: String(sent++), shardingKey });
+    }),
+  );
+  for (let round = 0; round < 3; round++) {
+    const before = sent;
+    await Promise.race([senders, until(() => sent > before + 10, POLL).then(() => w.broker.restart())]);
+  }
+  isOver = true;
+  await senders;
+  assert.equal((await w.broker.messages('T')).length, sent);
+});
+
+test('last attempts after a crash do not run side by side, and waiting costs them nothing', async (t) => {
+  const w = await jobs(t);
+  await w.add('a', 'b', 'c');
+  const crashed = new SimpleConsumer({ ...w.options, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' });
+  await crashed.subscribe('T');
+  assert.equal((await (await w.started(crashed)).receive()).length, 3);
+  await crashed.close();
+  await w.broker.advance('2m');
+  const events: string[] = [];
+  await w.worker({
+    maxReconsumeTimes: 1,
+    async handler({ reconsumeTimes }) {
+      events.push(`begin ${reconsumeTimes}`);
+      await w.broker.messages('T');
+      events.push('end');
+    },
+  });
+  await until(() => events.length === 6, POLL);
+  assert.deepEqual(events, Array(3).fill(['begin 1', 'end']).flat());
+});
+
+test('a Worker without an order warns in an ordered group', async (t) => {
+  const w = await jobs(t);
+  await w.add('a');
+  const first = await w.worker({ order: 'key' });
+  await w.count(1);
+  await first.close();
+  await w.worker();
+  await w.add('b');
+  await w.count(2);
+  assert.match(w.warnings().join(), /G is an ordered group/);
+});

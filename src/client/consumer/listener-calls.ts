@@ -106,7 +106,7 @@ export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends
     } catch (error) {
       thrown = { error };
       logger[call.reason === undefined ? 'warn' : 'info'](
-        `${group}: the listener failed on ${messages[0]!.msgId} of ${queueText(context.queue)}: ${errorWithStack(error)}`,
+        `${group}: the listener failed on ${messages[0]!.msgId} of ${queueText(messages[0]!.queue)}: ${errorWithStack(error)}`,
       );
     }
     running.delete(call);

@@ -4,7 +4,7 @@
 //   PopSources -> Leases.hold -> CallPool -> handler -> Leases.ack, retry or deadLetter
 //                                        \-> Leases.giveBack, at a pause, at the close, or if no slot frees up soon
 
-import { endsWithin, type Timer, type Waiter } from '../../common/index.ts';
+import { endsWithin, RETRY_MS, type Timer, type Waiter } from '../../common/index.ts';
 import { MAX_POP_MESSAGES, PropertyName } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
@@ -45,6 +45,8 @@ export interface PopLimits {
 /** @internal */
 export interface PopServiceOptions extends PopLimits, ListenerOptions {
   listener: MessageListener;
+  /** False for a listener, which may fail by returning a status. */
+  failsWithErrors: boolean;
   popInvisibleTime: number;
   kernel: PopKernel;
   initMode: 0 | 1;
@@ -70,6 +72,8 @@ const MAX_PREFETCH = 128;
 const MIN_RETRIES_TO_PREFETCH = 3;
 /** The close waits this long for ordered handlers that have passed their time limit, and may never return. */
 const OVERDUE_WAIT_MS = 10_000;
+/** A last attempt after a crash has this long to crash again, before another such attempt may begin. */
+const PROBATION_MS = 10_000;
 
 interface Task {
   readonly from: PopSource;
@@ -94,6 +98,7 @@ export class PopService {
   readonly #overdue = new Underway();
   readonly #maxPrefetch: number;
   #prefetch = 0;
+  #suspect: Task | undefined;
   #surplusTimer: Timer | undefined;
 
   constructor(client: ClientInstance, options: PopServiceOptions) {
@@ -147,21 +152,47 @@ export class PopService {
     await endsWithin(clock, settings.requestTimeoutMs, this.#leases.settled());
   }
 
-  #submit(from: PopSource, { messages, unwanted }: PopResult): void {
+  #submit(from: PopSource, { messages, unwanted, isGroupOrderly }: PopResult): void {
     const { batchSize, maxReconsumeTimes, clock } = this.#options;
     for (const lease of this.#leases.hold(unwanted)) this.#leases.ack(lease);
     const fresh: Lease[] = [];
+    const suspects: Lease[] = [];
     for (const lease of this.#leases.hold(messages)) {
+      const { reconsumeTimes, lastError } = lease.message;
+      // A broker that knows leases keeps the error of a failure, so without one the last attempt has ended in a crash.
+      const hasCrashed = isGroupOrderly !== undefined && reconsumeTimes > 0 && lastError === undefined;
       // Messages without tries left become dead letters. RocketMQ's client acknowledges them instead, which loses them.
-      if (lease.message.reconsumeTimes <= maxReconsumeTimes) fresh.push(lease);
-      else this.#giveUp(lease, lease.message.lastError ?? 'the lease expired, as it does when a consumer is killed');
+      if (reconsumeTimes > maxReconsumeTimes)
+        this.#giveUp(lease, lastError ?? 'the lease expired, as it does when a consumer is killed');
+      else if (hasCrashed && reconsumeTimes === maxReconsumeTimes && this.#options.failsWithErrors)
+        suspects.push(lease);
+      else fresh.push(lease);
     }
+    if (suspects.length > 0) this.#admitOneOf(from, suspects);
     const poppedAt = clock.monotonic();
     from.waiting += fresh.length;
     for (let at = 0; at < fresh.length; at += batchSize) {
       this.#schedule({ from, leases: fresh.slice(at, at + batchSize), call: new HandlerCall(from.queue), poppedAt });
     }
     this.#watchSurplus();
+  }
+
+  /**
+   * A message that crashes its process costs an attempt of each one that runs beside it. So their last attempts are
+   * staggered, and only the culprit becomes a dead letter. The others are back at the broker before one begins.
+   */
+  #admitOneOf(from: PopSource, leases: Lease[]): void {
+    const poppedAt = this.#options.clock.monotonic();
+    const isFree = this.#suspect === undefined || poppedAt - this.#suspect.poppedAt >= PROBATION_MS;
+    for (const lease of leases.splice(isFree ? 1 : 0)) this.#leases.giveBack(lease, RETRY_MS);
+    if (!isFree) return;
+    const task = { from, leases, call: new HandlerCall(from.queue), poppedAt };
+    this.#suspect = task;
+    from.waiting++;
+    this.#leases.afterRequests(() => {
+      this.#schedule(task);
+      this.#watchSurplus();
+    });
   }
 
   #schedule(task: Task): void {
@@ -203,6 +234,7 @@ export class PopService {
       this.#running.add(task);
       const failure = await this.calls.call(messages, context, call);
       this.#running.delete(task);
+      if (this.#suspect === task) this.#suspect = undefined;
       const isQuick = clock.monotonic() - call.beganAt < QUICK_CALL_MS;
       this.#prefetch = isQuick ? Math.min(this.#prefetch + 1, this.#maxPrefetch) : this.#prefetch >> 1;
       // An ordered message keeps its lease for as long as its handler runs, which holds back its successors.

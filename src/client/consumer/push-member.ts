@@ -85,6 +85,7 @@ export class PushMember extends QueueMember {
         waiter: this.waiter,
         kernel: this.kernel,
         popInvisibleTime: options.popInvisibleTime ?? 60_000,
+        failsWithErrors: false,
         order: undefined,
         subscription: (topic) => this.subscriptions.get(topic),
         giveUp: (message, lastError) => sendBack.giveUp(message, lastError),

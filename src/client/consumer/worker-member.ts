@@ -33,6 +33,7 @@ export class WorkerMember extends PopMember {
       ...this.#host.shared,
       listener,
       popInvisibleTime: options.popInvisibleTime ?? 30_000,
+      failsWithErrors: true,
       order: options.order,
       initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
       consumeTimeoutMs: Math.ceil((options.consumeTimeoutMinutes ?? Number.POSITIVE_INFINITY) * MINUTE_MS),

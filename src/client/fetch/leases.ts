@@ -91,8 +91,10 @@ export class Leases {
   }
 
   /** Returns a message to the group. That does not count as an attempt. */
-  giveBack(lease: Lease): void {
-    this.#settle(lease, 'could not be given back', (timeoutMs) => this.#kernel.giveBack(lease.message, timeoutMs));
+  giveBack(lease: Lease, afterMs?: number): void {
+    this.#settle(lease, 'could not be given back', (timeoutMs) =>
+      this.#kernel.giveBack(lease.message, timeoutMs, afterMs),
+    );
   }
 
   /** Acknowledges a message after `storeCopy` has put it into the dead letter topic. */
@@ -121,6 +123,11 @@ export class Leases {
         await this.#pauses.sleep(REPEAT_MS);
       }
     }
+  }
+
+  /** Runs `next` when the requests that are under way now have ended. `settled` waits for it. */
+  afterRequests(next: () => void): void {
+    this.#requests.add(this.#requests.ended().then(next));
   }
 
   /** Resolves when all requests have ended. A broker that is down is awaited for the length of one lease. */
@@ -172,7 +179,8 @@ export class Leases {
         sentAt = clock.monotonic();
         return this.#kernel.renew(lease.message, this.#durationMs, timeoutMs);
       });
-      if (isLost ?? sentAt > lease.expiresAt) this.#lose(lease, 'it had expired before it was renewed');
+      if (isLost ?? sentAt > lease.expiresAt)
+        this.#lose(lease, 'it has expired, or an operator has moved the message or its group');
       lease.renewAt = sentAt + this.#durationMs / 3;
       lease.expiresAt = sentAt + this.#durationMs;
     } catch (error) {
@@ -187,7 +195,7 @@ export class Leases {
     lease.isLost = true;
     if (!this.#held.delete(lease)) return;
     const reason = `the lease of message ${lease.message.msgId} was lost: ${why}`;
-    this.#client.logger.warn(`${this.#group}: ${reason}; the message comes again`);
+    this.#client.logger.warn(`${this.#group}: ${reason}; the result of its handler is ignored`);
     this.#lost(lease, reason);
   }
 

@@ -69,6 +69,8 @@ export interface PopResult {
   unwanted: ReceivedMessage[];
   /** The order that a Gantry broker keeps, if the request has named one. */
   order?: PopOrder | undefined;
+  /** Whether the group is set to be ordered. It is undefined unless the broker knows leases. */
+  isGroupOrderly?: boolean | undefined;
 }
 
 export interface PopRequest {
@@ -219,12 +221,12 @@ export class PopKernel {
   }
 
   /**
-   * Makes a message visible again immediately. The request's field `suspend` tells the broker that this does not count
+   * Makes a message visible again. The request's field `suspend` tells the broker that this does not count
    * as a try.
    * @throws as `ack`
    */
-  async giveBack(message: ReceivedMessage, timeoutMs?: number): Promise<void> {
-    await this.#change(message, 1, { gantryLease: true, suspend: true }, timeoutMs);
+  async giveBack(message: ReceivedMessage, timeoutMs?: number, afterMs = 1): Promise<void> {
+    await this.#change(message, afterMs, { gantryLease: true, suspend: true }, timeoutMs);
   }
 
   async #change(
@@ -292,7 +294,9 @@ export class PopKernel {
 
   #read(response: RemotingResponse, request: PopRequest): PopResult {
     const order = response.ext['gantryOrder'] as PopOrder | undefined;
-    const result: PopResult = { status: 'FOUND', messages: [], unwanted: [], order };
+    const orderly = response.ext['gantryOrderly'];
+    const isGroupOrderly = orderly === undefined ? undefined : orderly === 'true';
+    const result: PopResult = { status: 'FOUND', messages: [], unwanted: [], order, isGroupOrderly };
     const reader = new PopAnswer(response, request);
     let bytes = 0;
     for (const record of decodeMessages(response.body)) {

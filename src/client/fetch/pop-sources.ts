@@ -176,7 +176,7 @@ export class PopSources {
       if (result.status === 'POLLING_FULL') return RETRY_MS;
       if (result.status === 'NOTHING')
         return pollMs > 0 && clock.monotonic() - began < AT_ONCE_MS ? AT_ONCE_PAUSE_MS : 0;
-      this.#noteOrder(source, result.order);
+      this.#noteOrder(source, result);
       popped(source, result);
       return 0;
     } finally {
@@ -201,9 +201,13 @@ export class PopSources {
     return unreserve;
   }
 
-  #noteOrder(source: PopSource, confirmed: PopOrder | undefined): void {
+  #noteOrder(source: PopSource, { order: confirmed, isGroupOrderly }: PopResult): void {
     const { group, order } = this.#options;
     source.order = confirmed;
+    if (order === undefined && isGroupOrderly)
+      this.#client.warn(
+        `${group} is an ordered group, but this consumer keeps no order; use a Worker with the option order`,
+      );
     if (order !== 'key' || confirmed === 'key') return;
     const text = `${group}: ${popText(source.queue)} is ordered by queue, so a slow key holds up the others in its queue`;
     this.#client.repeated.once(text, text);

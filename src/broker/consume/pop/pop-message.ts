@@ -155,6 +155,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const { clock, config, delivery, offsets, random, unordered } = this.context;
     const { group, topic } = delivery.permissions;
     const { isOrder } = pop.wants;
+    if (pop.wants.isLease) pop.isGroupOrderly = this.context.groups.find(pop.group)?.consumeMessageOrderly;
     pop.isByKey = isOrder && isOrderedByKey(this.context.groups.find(pop.group));
     pop.maxRetries = group.retryMaxTimes;
     if (!delivery.admits(pop)) return;
@@ -473,6 +474,7 @@ function fieldsOf(pop: Pop): ExtFields {
     msgOffsetInfo: pop.offsets,
     orderCountInfo: pop.wants.isOrder ? pop.orderCounts : undefined,
     gantryOrder: orderOf(pop),
+    gantryOrderly: pop.isGroupOrderly,
   };
 }
 

@@ -78,6 +78,8 @@ export class Pop extends ReadRequest implements WaitingPop {
   serial = 0;
   /** These two come from the group's settings. */
   isByKey = false;
+  /** It is known only for a lease. */
+  isGroupOrderly: boolean | undefined = undefined;
   maxRetries = 0;
 
   // A run is one pass over the queues. The following fields hold the progress and the results of the current run.
