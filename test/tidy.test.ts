@@ -31,6 +31,7 @@ const LAYERS = [
   'discovery',
   'auth',
   'client',
+  'definitions',
   'replication/ha',
   'replication/dledger',
   'replication',

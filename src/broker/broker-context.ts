@@ -48,6 +48,7 @@ import { ConsumerManager } from './state/client/consumer-manager.ts';
 import { ProducerManager } from './state/client/producer-manager.ts';
 import { RebalanceLockManager } from './state/client/rebalance-lock-manager.ts';
 import { SavedClients } from './state/client/saved-clients.ts';
+import { ClusterDefinitions } from './state/definitions/cluster-definitions.ts';
 import type { ConsumptionTables } from './state/dependencies.ts';
 import { ConsumerFilterManager } from './state/filter/consumer-filter-manager.ts';
 import { EventHistory } from './state/history/event-history.ts';
@@ -99,6 +100,8 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   readonly backup: BrokerBackup | undefined;
   /** Requests to name servers and other brokers. */
   readonly reach: NameServers;
+  /** Asks the other masters before a group or topic is created on demand. */
+  readonly definitions: ClusterDefinitions;
   /** Hides messages that are older than their topic's own retention time. */
   readonly keeping: TopicKeeping;
   readonly mappings: TopicQueueMappingManager;
@@ -215,7 +218,11 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     enableLmq,
     nameRules: store.names.rules,
   };
-  const topics = new TopicConfigManager(deps, config, options.registerTopics, options.spreadTopic);
+  const topicsSaved: TopicsChanged = (saved) => {
+    options.registerTopics(saved);
+    definitions.topicsSaved(saved);
+  };
+  const topics = new TopicConfigManager(deps, config, topicsSaved, options.spreadTopic);
   const mappings = new TopicQueueMappingManager(deps, config.brokerName, () => topics.version++);
   const peers = new BrokerPeers({ clock, ...reach });
   const groups = new SubscriptionGroupManager(deps, config);
@@ -259,6 +266,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const brokerAddress = isIP(config.brokerIP1) === 0 ? `${config.brokerIP1}:${config.listenPort}` : hostText(storeHost);
   const transactions = new TransactionService(deps, { ...shared, producers, brokerAddress });
   const subscriptions = new Subscriptions(deps, { consumers, groups, store });
+  const definitions = new ClusterDefinitions({ ...shared, subscriptions });
   const replayed = new ReplayedLetters(deps, shared);
   const owed: OwedMessages = new OwedMessages({
     ...shared,
@@ -298,6 +306,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const context = {
     ...shared,
     fs,
+    definitions,
     keeping: new TopicKeeping(shared),
     mappings,
     peers,
@@ -341,6 +350,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       ...shared,
       beginnings,
       consumers,
+      definitions,
       limits,
       moves,
       pop,

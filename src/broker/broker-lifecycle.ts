@@ -148,6 +148,7 @@ export class BrokerLifecycle {
     for (const timer of this.#timers) timer.cancel();
     this.#parts.tier?.close();
     this.#parts.spread.stop();
+    this.#parts.context.definitions.stop();
     this.#parts.routes.stop();
     for (const service of this.#services.toReversed()) {
       await service.stop();

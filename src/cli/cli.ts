@@ -14,6 +14,7 @@ import { addConfig } from './commands/config.ts';
 import { addConsume } from './commands/consume.ts';
 import { addControllers } from './commands/controllers.ts';
 import { addDeadLetters, addReplay } from './commands/dead-letters.ts';
+import { addDefinitions } from './commands/definitions.ts';
 import { addDoctor } from './commands/doctor.ts';
 import { addEvents } from './commands/events.ts';
 import { addFigures } from './commands/figures.ts';
@@ -63,7 +64,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
   'Servers:': [addServers, addProxy],
   'Messages:': [addTrace, addCancel, addReplay, addTransactions],
   'Access:': [addUsers, addAcl, addQuotas],
-  'Cluster:': [addCluster, addReplicas, addControllers, addWrites, addKv],
+  'Cluster:': [addCluster, addDefinitions, addReplicas, addControllers, addWrites, addKv],
   'Monitoring:': [addEvents, addTop, addFigures, addProfile, addCapacity, addBench],
   'Stores and backups:': [addStore, addBackup, addRestore, addMaintain, addMigrate],
   'Other:': [addCompletion, addMqadminNames, addHelp],

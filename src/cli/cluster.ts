@@ -132,7 +132,13 @@ export class Cluster extends AdminRequests {
     const broker = this.onlyAddress;
     const start = broker === undefined ? { nameServers: await this.nameServers() } : { broker };
     const covers = (place: BrokerPlace): boolean => this.#covers(place);
-    const survey = await surveyCluster({ requests: this, clock: systemClock, start, covers });
+    const survey = await surveyCluster({
+      requests: this,
+      clock: systemClock,
+      start,
+      covers,
+      comparesDefinitions: true,
+    });
     if (survey.members.length === 0) {
       const advice = 'a broker that waits for an election is not registered, so ask it with -b HOST:PORT';
       throw new CommandFailure(`${this.noneKnown('broker').message}; ${advice}`);

@@ -18,7 +18,7 @@ export const RUNBOOKS: Readonly<Record<string, string>> = {
   'replica-behind': `replica-behind not-in-sync replica-incomplete snapshot-not-copied table-not-copied
     member-copies-less master-lacks-state-feed failover-may-lose`,
   'replicas-diverged': `replica-stopped master-behind-slave queues-differ users-differ settings-differ live-settings-differ
-    setting-not-copied journal-record-set-aside unclean-election`,
+    definitions-differ setting-not-copied journal-record-set-aside unclean-election`,
   'clients-cannot-connect': `wrong-address wrong-route master-not-routed not-registered name-servers-not-found
     master-withdrawn no-name-server proxy-lacks-credentials proxy-reports`,
   'consumer-lag': `consumers-behind queues-not-read queues-not-readable messages-not-acknowledged send-back-refused

@@ -53,7 +53,20 @@ export class ServerRequests {
     const body = more.body === undefined ? null : Buffer.from(more.body);
     const answer = await this.invoke(address, RequestCode[request], fields ?? {}, body, this.timeoutMs);
     if (answer.code === ResponseCode.SUCCESS || more.allowed?.includes(answer.code)) return answer;
-    throw new BrokerError(more.what ?? request, address, answer);
+    const isUnknown =
+      answer.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED && / request type \d+ not/.test(answer.remark ?? '');
+    const needed = request.startsWith('GANTRY_') ? 'a current Gantry' : 'Gantry or a current RocketMQ 5';
+    throw new BrokerError(more.what ?? request, address, answer, isUnknown ? ` (this needs ${needed})` : '');
+  }
+
+  /** Returns a topic's settings, or undefined if the broker lacks it. RocketMQ 4 can only send its whole table. */
+  async topicConfig<T = JsonObject>(address: string, topic: string): Promise<T | undefined> {
+    const allowed = [ResponseCode.TOPIC_NOT_EXIST, ResponseCode.REQUEST_CODE_NOT_SUPPORTED];
+    const { body, code } = await this.ask(address, 'GET_TOPIC_CONFIG', { topic, lo: true }, { allowed });
+    if (code === ResponseCode.SUCCESS) return parseJson(body) as T;
+    if (code === ResponseCode.TOPIC_NOT_EXIST) return undefined;
+    const { topicConfigTable } = await this.table(address, TOPIC_PAGES);
+    return (topicConfigTable as JsonObject)[topic] as T | undefined;
   }
 
   /** Reads a table in pages, since a large one exceeds a frame. A broker that has no pages sends it whole. */

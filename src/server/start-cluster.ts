@@ -32,6 +32,7 @@ import { run } from './run-server.ts';
 import type { Running } from './running.ts';
 import { brokerOverrides, type EnvironmentVariables } from './server-settings.ts';
 import { openClusterDashboard } from './start-dashboard.ts';
+import { planDefinitions } from './start-definitions.ts';
 import { type Front, openNames, planFront, type StartOptions } from './start-front.ts';
 import { openProxyOfMembers } from './start-proxy.ts';
 
@@ -54,6 +55,7 @@ export async function startCluster(wish: ClusterSpec): Promise<number> {
   const count = groups.length * layout.replicas;
   checkMemory(count);
   checkStoreDirectory(store, options.store === undefined ? 'storePathRootDir' : '--store');
+  const define = await planDefinitions(options.definitions, settings, environment);
   const front = await planFront(options, environment, host, store);
   const { replicas } = layout;
   const plan = replicas > 1 ? await planReplicas(groups, { ...front, replicas, settings, store }) : undefined;
@@ -96,6 +98,7 @@ export async function startCluster(wish: ClusterSpec): Promise<number> {
       },
     );
 
+    await define?.(names.namesrv, layout.brokers, logger);
     // The name server of this process is used only if namesrvAddr names no other, as with a single broker.
     const namesrvAddr = settings.text('namesrvAddr') ?? names.namesrv;
     const grpc = await openProxyOfMembers(front.proxy, host, namesrvAddr, settings, running, logger, failStop);

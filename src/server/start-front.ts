@@ -15,6 +15,7 @@ import { openController } from './start-controller.ts';
 export interface StartOptions extends BrokerOptions {
   brokers?: number | 'auto';
   replicas?: number;
+  definitions?: string;
   namesrvPort?: string;
   namesrvConfig?: string;
   proxyPort?: string;

@@ -25,6 +25,7 @@ import {
 } from './server-settings.ts';
 import { type ControllerCommandOptions, controllerSettings, openController } from './start-controller.ts';
 import { openDashboard } from './start-dashboard.ts';
+import { planDefinitions } from './start-definitions.ts';
 import { openNames, planFront, type StartOptions } from './start-front.ts';
 import { monitorProxy } from './start-monitoring.ts';
 import { openClusterProxy, openLocalProxy } from './start-proxy.ts';
@@ -47,6 +48,7 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
     return startCluster({ settings, options, environment, host, store, layout });
   }
   const plan = await planBroker(settings, host, options, name);
+  const define = await planDefinitions(options.definitions, settings, environment);
   const front = await planFront(options, environment, plan.host, plan.store);
   return run(options, [settings, front.namesrv, front.proxy], async (running, logger, failStop) => {
     const undoStore = takeStoreOf(plan, running, logger);
@@ -54,6 +56,7 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
     if (isEmptyMaster(settings, plan.store)) await delay(SLAVES_REGISTER_MS);
     const { broker, facts } = await openBroker(plan, names.namesrv, environment, running, logger, failStop);
     undoStore.keep();
+    await define?.(names.namesrv, [name], logger);
     const grpc = await openLocalProxy(front.proxy, plan.host, broker, settings, running, logger, failStop);
     const dashboard = await openDashboard({ settings, options, environment }, { broker }, running, logger, failStop);
     return { ...names, broker: facts, grpc, dashboard };

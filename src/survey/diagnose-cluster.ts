@@ -41,6 +41,7 @@ export function diagnoseCluster(survey: Survey): Diagnosis[] {
       findings: [...nameServerFindings(survey), ...unsigned(survey, 'name server', survey.nameServers)],
     },
     { subject: 'topics', findings: missingTopics(survey) },
+    { subject: 'definitions', findings: survey.definitions ?? [] },
     { subject: 'names and addresses of brokers', findings: identityFindings(survey) },
     { subject: 'stopped brokers', findings: [...stoppedGroups(survey)] },
     { subject: 'consumer groups', findings: firstFindings(untouchedTopics(survey), MAX_UNREAD_FINDINGS) },

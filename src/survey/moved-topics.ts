@@ -13,8 +13,10 @@ export async function movedTopics(
   address: string,
   only?: string,
 ): Promise<Map<string, number[]>> {
-  const name = only === undefined ? 'GET_ALL_TOPIC_CONFIG' : 'GET_TOPIC_CONFIG';
-  const answer = await requests.json<Answer>(address, name, { topic: only, lo: true, gantryOnlyStatic: true });
+  const answer =
+    only === undefined
+      ? await requests.json<Answer>(address, 'GET_ALL_TOPIC_CONFIG', { lo: true, gantryOnlyStatic: true })
+      : await requests.topicConfig<Answer>(address, only);
   const all = answer?.mappingDetail ? { [only!]: answer.mappingDetail } : answer?.topicQueueMappingDetailMap;
   const moved = new Map<string, number[]>();
   for (const [topic, { bname, hostedQueues = {} }] of Object.entries(all ?? {})) {

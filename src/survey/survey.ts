@@ -2,12 +2,14 @@
 // controllers that those brokers name, and last the replicas that only the controllers know. Only RocketMQ's own
 // requests are needed, so any of the servers may be a Java one.
 
+import type { Finding } from '../broker/index.ts';
 import type { AdminRequests } from '../client/index.ts';
 import { type Clock, errorText, pause } from '../common/index.ts';
 import type { Rival } from '../controller/index.ts';
 import { type LogExtent, lacksOldLog, logExtentOf } from '../protocol/index.ts';
 import { parseJson } from '../remoting/index.ts';
 import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
+import { definitionFindings } from './definition-checks.ts';
 import { PROMPT_MS, promptReport, type Reported, reportOf } from './reports.ts';
 import { type BrokerPlace, possiblyWaiting, type Routes, routesAt } from './routes.ts';
 
@@ -16,6 +18,8 @@ export interface SurveyOptions {
   readonly clock: Clock;
   /** The survey begins at these name servers, or at one broker. In the second case it covers that broker's group. */
   readonly start: { nameServers: readonly string[] } | { broker: string };
+  /** Reads all tables of all masters, which costs too much for a survey that is repeated. */
+  readonly comparesDefinitions?: boolean;
   /** Limits the survey to some broker groups. */
   readonly covers?: (broker: BrokerPlace) => boolean;
 }
@@ -90,6 +94,8 @@ export interface Survey {
   readonly lag: readonly BrokerGroups[];
   /** Why `lag` is empty although brokers have answered. */
   readonly lagError?: string;
+  /** Where the masters differ in topics, groups, users or quotas. */
+  readonly definitions?: readonly Finding[];
 }
 
 /** A server that does not answer a simple question in this time counts as silent. */
@@ -164,11 +170,13 @@ export async function surveyCluster(options: SurveyOptions): Promise<Survey> {
 
   const current = [...members.values()].filter((member) => !isFormerAddress(member, controllers, nameServers));
   const groups = byKey(current, ({ brokerName }) => brokerName);
-  const [compared, lag] = await Promise.all([
+  const masters = groups.flatMap((group) => group.find(({ isMaster }) => isMaster) ?? []);
+  const [compared, lag, definitions] = await Promise.all([
     Promise.all(groups.map((group) => compareLogs(quick, clock, group, ends))),
     lagOf(requests, groups, clock.now()),
+    options.comparesDefinitions ? definitionFindings(quick, masters) : [],
   ]);
-  return { nameServers, controllers, members: compared.flat(), ...lag };
+  return { nameServers, controllers, members: compared.flat(), definitions, ...lag };
 }
 
 /** Returns the masters that slaves follow under a controller, in the groups in which none was found. */

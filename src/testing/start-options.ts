@@ -57,6 +57,11 @@ export interface StartBrokerOptions {
    */
   groups?: readonly string[] | Readonly<Record<string, TestGroup>>;
   /**
+   * The path of a file for `gantry definitions apply`. Its topics, groups and quotas are created on every broker, before
+   * `topics` and `groups`. Its users are left out, since a test broker checks none.
+   */
+  definitions?: string;
+  /**
    * All files go into this folder. It is created if needed, and left as it is at the end. By default, the disk is in
    * memory.
    */
@@ -120,6 +125,7 @@ const RULES: Rules<StartBrokerOptions> = {
   namesrvAddress: is.text,
   topics: NAMES,
   groups: NAMES,
+  definitions: is.text,
   dir: { allowed: 'the path of a folder', passes: (value) => typeof value === 'string' && value !== '' },
   disk: is.having('a MemoryFileSystem', 'open', 'kill', 'powerCut'),
   clock: is.having('a clock', 'now', 'monotonic', 'after', 'every', 'soon'),

@@ -1,11 +1,13 @@
 // Holds the steps that the starts of a test broker and of a test cluster share.
 
 import type { Broker } from '../broker/index.ts';
-import { AdminClient, stderrLogger } from '../client/index.ts';
-import { type Clock, type Logger, type Random, silentLogger } from '../common/index.ts';
-import type { FileSystem } from '../io/index.ts';
+import { AdminClient, AdminRequests, stderrLogger } from '../client/index.ts';
+import { type Clock, type Logger, type Random, silentLogger, systemClock } from '../common/index.ts';
+import { applyFile, loadDefinitions } from '../definitions/index.ts';
+import { type FileSystem, nodeFileSystem } from '../io/index.ts';
 import { NameServer } from '../namesrv/index.ts';
 import { GrpcProxy, type ProxyOptions } from '../proxy/index.ts';
+import { RemotingClient } from '../remoting/index.ts';
 import type { MessageStoreConfig } from '../store/index.ts';
 import type { StartBrokerOptions } from './start-options.ts';
 
@@ -61,9 +63,10 @@ export function startProxy(
 export async function createTopicsAndGroups(
   broker: Broker,
   namesrvAddr: string,
-  options: Pick<StartBrokerOptions, 'topics' | 'groups'>,
+  options: Pick<StartBrokerOptions, 'topics' | 'groups' | 'definitions'>,
   logger: Logger,
 ): Promise<void> {
+  if (options.definitions !== undefined) await define(broker, options.definitions, logger);
   const topics = settingsByName(options.topics);
   const groups = settingsByName(options.groups);
   if (topics.length + groups.length === 0) return;
@@ -76,6 +79,19 @@ export async function createTopicsAndGroups(
     if (topics.length > 0) await broker.registration.registerTopics(topics.map(([name]) => name));
   } finally {
     await admin.close();
+  }
+}
+
+async function define(broker: Broker, path: string, logger: Logger): Promise<void> {
+  const all = await loadDefinitions(path, { fs: nodeFileSystem, environment: {} });
+  const entries = all.filter(({ kind }) => kind !== 'users').map((entry) => ({ ...entry, brokers: undefined }));
+  const client = new RemotingClient({ clock: systemClock, logger });
+  const master = { address: broker.address, brokerName: broker.internals.config.brokerName };
+  try {
+    await applyFile(new AdminRequests((...request) => client.invoke(...request)), entries, [master]);
+    await broker.registration.registerTopics(entries.filter(({ kind }) => kind === 'topics').map(({ name }) => name));
+  } finally {
+    await client.close();
   }
 }
 

@@ -1,6 +1,6 @@
 import { Argument, type Command, InvalidArgumentError } from 'commander';
 import { countOf, durationText, nearestName } from '../../common/index.ts';
-import { BUILT_IN_GROUP, isRetryTopic } from '../../protocol/index.ts';
+import { BUILT_IN_GROUP, isRetryTopic, ORDER_ATTRIBUTE } from '../../protocol/index.ts';
 import { CommandFailure, facts, print, printJson, table } from '../../terminal/index.ts';
 import { warn } from '../client-side.ts';
 import {
@@ -176,9 +176,7 @@ async function set(cluster: Cluster, group: string, options: Record<string, unkn
   const changes = String(options['attributes'] ?? '')
     .split(',')
     .filter((change) => change !== '');
-  const attributes = Object.fromEntries(
-    changes.map((change) => [change.split('=')[0], change.replace(/^[^=]*=?/, '')]),
-  );
+  const { existingDefinition, withInherited } = await import('../existing-definitions.ts');
   const createdAt = new Set<string>();
   const names = new Set<string>();
   const done = (address: string): string => `group ${group} is ${createdAt.has(address) ? 'created' : 'saved'}`;
@@ -186,16 +184,18 @@ async function set(cluster: Cluster, group: string, options: Record<string, unkn
     const known = await cluster.groups(brokerAddr);
     for (const name of known.keys()) names.add(name);
     if (!known.has(group)) createdAt.add(brokerAddr);
+    const existing = known.has(group) ? undefined : await existingDefinition(cluster, brokerAddr, 'groups', group);
+    const dropsOrder = 'orderly' in options && existing?.attributes[ORDER_ATTRIBUTE] !== undefined;
+    const all = withInherited(existing, dropsOrder ? [`-${ORDER_ATTRIBUTE}`, ...changes] : changes);
+    const attributes = Object.fromEntries(all.map((change) => [change.split('=')[0], change.replace(/^[^=]*=?/, '')]));
     // The attributes in a request are read as changes, so an empty set keeps the present ones.
-    const settings: Record<string, unknown> = { ...known.get(group), attributes };
+    const settings: Record<string, unknown> = { ...existing?.settings, ...known.get(group), attributes };
     for (const [option, field] of Object.entries(FIELDS)) if (option in options) settings[field] = options[option];
     if (options['orderly']) Object.assign(settings, { [FIELDS.orderly]: true, order: options['orderly'] });
     await cluster.admin.createSubscriptionGroup(group, settings, { brokerAddr });
-    if ('handlerMinutes' in options)
-      await cluster.ask(brokerAddr, 'GANTRY_SET_HANDLER_TIME', {
-        group,
-        handlerMs: Number(options['handlerMinutes']) * 60_000,
-      });
+    const handlerMs =
+      'handlerMinutes' in options ? Number(options['handlerMinutes']) * 60_000 : existing?.handlerMs || undefined;
+    if (handlerMs !== undefined) await cluster.ask(brokerAddr, 'GANTRY_SET_HANDLER_TIME', { group, handlerMs });
   });
   if (names.has(group) || called.parent?.args[0] === 'create') return;
   // Scripts create groups with `set`, so a name that may be misspelt can't be refused.

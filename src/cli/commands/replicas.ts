@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { BrokerError, ResponseCode } from '../../remoting/index.ts';
 import type { HARuntimeInfo } from '../../replication/ha/index.ts';
 import type { ReplicaSet } from '../../survey/index.ts';
 import { CommandFailure, print, printJson, safeText, usage } from '../../terminal/index.ts';
@@ -123,10 +124,40 @@ function yesOrNo(value: boolean | undefined): string {
   return value ? 'yes' : 'no';
 }
 
+interface HaStatus {
+  master: boolean;
+  haConnectionInfo?: Array<Pick<SlaveConnection, 'addr' | 'diff' | 'slaveAckOffset'> & { inSync?: boolean }>;
+}
+
+/** RocketMQ 4 doesn't list its connections, so each registered slave is asked where its log ends. */
+async function statusByLogEnds(cluster: Cluster, master: string): Promise<HaStatus> {
+  const { routesAt } = await import('../../survey/index.ts');
+  const settings = await cluster.settings(master);
+  if (settings.get('brokerRole') === 'SLAVE') return { master: false };
+  const { brokers } = await Promise.any((await cluster.nameServers()).map((one) => routesAt(cluster, one))).catch(
+    () => {
+      throw new CommandFailure(`${master} is RocketMQ 4, whose slaves only a name server knows; name one with -n`);
+    },
+  );
+  const endOf = async (address: string): Promise<number> =>
+    Number((await cluster.admin.brokerRuntimeInfo(address))['commitLogMaxOffset']);
+  const end = await endOf(master);
+  const slaves = brokers.filter(
+    ({ brokerId, brokerName }) => brokerId > 0 && brokerName === settings.get('brokerName'),
+  );
+  const connections = slaves.map(async ({ address }) => {
+    const slaveAckOffset = await endOf(address);
+    return { addr: address, slaveAckOffset, diff: Math.max(0, end - slaveAckOffset) };
+  });
+  return { master: true, haConnectionInfo: await Promise.all(connections) };
+}
+
 async function progress(cluster: Cluster): Promise<void> {
-  type Status = { master: boolean; haConnectionInfo?: SlaveConnection[] };
   const found = await askAll(cluster, await cluster.addresses(), async (master) => {
-    const status = await cluster.json<Status>(master, 'GET_BROKER_HA_STATUS');
+    const status = await cluster.json<HaStatus>(master, 'GET_BROKER_HA_STATUS').catch((error: unknown) => {
+      const isUnknown = error instanceof BrokerError && error.responseCode === ResponseCode.REQUEST_CODE_NOT_SUPPORTED;
+      return isUnknown ? statusByLogEnds(cluster, master) : Promise.reject(error);
+    });
     if (status?.master === false) throw new CommandFailure(`${master} is a slave; ask its master`);
     return (status?.haConnectionInfo ?? []).map(({ addr, diff, inSync, slaveAckOffset }) => ({
       master,

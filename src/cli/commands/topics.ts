@@ -142,7 +142,7 @@ async function show(cluster: Cluster, topic: string): Promise<void> {
   const queues = await cluster.queues(topic);
   const keeps = new Map<string, string | undefined>();
   for (const address of new Set(queues.map((queue) => queue.address))) {
-    const config = await cluster.json<TopicAnswer>(address, 'GET_TOPIC_CONFIG', { topic });
+    const config = await cluster.topicConfig<TopicAnswer>(address, topic);
     keeps.set(address, config?.attributes?.[KEEP_ATTRIBUTE]);
   }
   const rows = queues.map((queue) => ({ ...queue, keep: keeps.get(queue.address) }));
@@ -175,12 +175,19 @@ async function route(cluster: Cluster, topic: string): Promise<void> {
 
 async function set(cluster: Cluster, topic: string, options: SetOptions): Promise<void> {
   const { topicFields } = await import('../../client/index.ts');
+  const { existingDefinition, withInherited } = await import('../existing-definitions.ts');
   const createdAt = new Set<string>();
   const done = (address: string): string => `topic ${topic} is ${createdAt.has(address) ? 'created' : 'saved'}`;
   await changeEach(cluster, await cluster.addresses(), done, async (address) => {
-    const found = await cluster.json<TopicAnswer>(address, 'GET_TOPIC_CONFIG', { topic });
+    const found = await cluster.topicConfig<TopicAnswer>(address, topic);
     if (found === undefined) createdAt.add(address);
-    const old = topicFields(topic, found);
+    const existing = found === undefined ? await existingDefinition(cluster, address, 'topics', topic) : undefined;
+    // Another broker's permission may only say that the topic has moved away from there.
+    const old = topicFields(topic, found ?? { ...existing?.settings, perm: 6 });
+    const changes = [
+      ...(options.attributes?.split(',') ?? []),
+      keepChange(options.keep, (found ?? existing)?.attributes) ?? '',
+    ];
     const readQueueNums = options.readQueues ?? options.queues ?? old.readQueueNums;
     const isLowered = found !== undefined && readQueueNums < old.readQueueNums;
     // Afterwards the broker no longer tells a group's progress in the queues that are taken away.
@@ -196,7 +203,7 @@ async function set(cluster: Cluster, topic: string, options: SetOptions): Promis
       writeQueueNums: options.writeQueues ?? options.queues ?? old.writeQueueNums,
       perm: options.perm ?? old.perm,
       order: options.order ?? old.order,
-      attributes: [options.attributes, keepChange(options.keep, found?.attributes)].filter(Boolean).join(','),
+      attributes: withInherited(existing, changes.filter(Boolean)).join(','),
     });
     if (stranded.length === 0) return;
     const set = `gantry topics set ${topic}`;
@@ -237,7 +244,7 @@ function keepTime(text: string): string {
 }
 
 /** A broker refuses to remove an attribute that the topic does not have. */
-function keepChange(keep: string | undefined, attributes: Record<string, string> | undefined): string | undefined {
+function keepChange(keep: string | undefined, attributes: Record<string, unknown> | undefined): string | undefined {
   if (keep === 'default') return attributes?.[KEEP_ATTRIBUTE] === undefined ? undefined : `-${KEEP_ATTRIBUTE}`;
   return keep && `+${KEEP_ATTRIBUTE}=${keep}`;
 }

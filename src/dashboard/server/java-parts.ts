@@ -43,9 +43,7 @@ async function topic({ address, requests }: JavaBroker, name: string, visitor: V
   visitor.requireVisible('Topic', name);
   const queues = await requests.queuesAt(address, name);
   if (queues.length === 0) throw new Refusal(404, 'There is no such topic.');
-  const config = await requests.json<{ attributes?: Record<string, string> }>(address, 'GET_TOPIC_CONFIG', {
-    topic: name,
-  });
+  const config = await requests.topicConfig<{ attributes?: Record<string, string> }>(address, name);
   const rows = queues.map(({ queueId: queue, minOffset: min, maxOffset: max, lastMs: lastAt }) => ({
     queue,
     min,

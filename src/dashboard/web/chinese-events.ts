@@ -122,6 +122,7 @@ export const CHINESE_FINDINGS: Readonly<Record<string, string>> = {
   'queues-differ': '主从节点的队列位点不一致',
   'users-differ': '主从节点的用户不一致',
   'settings-differ': '各成员的配置文件不一致',
+  'definitions-differ': '各主节点的定义不一致',
   'live-settings-differ': '各成员的动态配置不一致',
   'setting-not-copied': '从节点拒绝了主节点的配置',
   'journal-record-set-aside': '新主节点未能重放一项变更',

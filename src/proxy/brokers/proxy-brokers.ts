@@ -178,6 +178,8 @@ export class ProxyBrokers implements Brokers {
   async group(name: string, fresh = false): Promise<GroupInfo | undefined> {
     const { own } = this.#deps;
     const groups = this.#groups;
+    const lookup = own?.broker.internals.definitions.ofGroup(name);
+    if (lookup !== undefined) await lookup;
     const here = own?.group(name);
     if (groups === undefined || (here !== undefined && own?.isMaster)) return here;
     try {

@@ -15,6 +15,7 @@ import type { BrokerStats } from '../../base/broker-stats.ts';
 import type { Rights } from '../../base/rights.ts';
 import type { TrafficStats } from '../../base/traffic-stats.ts';
 import type { ConsumerManager } from '../../state/client/consumer-manager.ts';
+import type { ClusterDefinitions } from '../../state/definitions/cluster-definitions.ts';
 import type { GroupOffsets } from '../../state/offset/consumer-offset-manager.ts';
 import type { Subscriptions } from '../../state/owed/subscriptions.ts';
 import type { Quotas } from '../../state/quota/quotas.ts';
@@ -25,6 +26,7 @@ import type { ReadRequest } from './read-request.ts';
 export interface DeliveryDependencies extends OffsetDependencies, PermissionDependencies {
   readonly clock: Clock;
   readonly rights: Rights;
+  readonly definitions: ClusterDefinitions;
   readonly consumers: ConsumerManager;
   readonly subscriptions: Subscriptions;
   readonly quotas: Quotas;
@@ -51,6 +53,7 @@ export class Delivery {
 
   /** Checks the permissions of a request that has just arrived. */
   permits(request: Request, way: ReadWay, asked: AskedRead): boolean {
+    if (way.unknownGroup === 'create' && this.#deps.definitions.holdsForGroup(request, asked.group)) return false;
     const refusal = this.permissions.refusalOf(way, asked);
     if (refusal === undefined) return true;
     request.respond(refusal.code, refusal.remark, refusal.fields ?? way.noFields);

@@ -7,6 +7,7 @@ import { readText } from '../../base/json-fields.ts';
 import { answerJson, answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { bodyObject, objectsOf } from '../../state/client/heartbeat-data.ts';
+import { ALL_TOPICS } from '../../state/owed/subscriptions.ts';
 import {
   groupFields,
   readGroupConfig,
@@ -21,7 +22,7 @@ import { refuseIfInvalid } from './topic-admin.ts';
 
 export function registerSubscriptionAdmin(
   registry: HandlerRegistry,
-  context: Context & Pick<BrokerContext, 'state'>,
+  context: Context & Pick<BrokerContext, 'definitions' | 'state' | 'subscriptions'>,
 ): void {
   const lists = new CreationLists(context, listRules(context));
   registry.register(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, (request) => {
@@ -46,6 +47,7 @@ export function registerSubscriptionAdmin(
     });
   });
   registry.register(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, (request) => {
+    if (context.definitions.holdsForGroup(request, request.header.required('group'))) return;
     // An unknown group gets the defaults, which Java's proxy needs. Unlike Gantry, RocketMQ also creates the group,
     // even if its name is just a typo.
     const group = context.groups.findOrDefault(request.header.required('group'));
@@ -82,8 +84,14 @@ function listRules({ groups }: Context): ListRules<SubscriptionGroupConfig> {
   };
 }
 
-function getAllGroups({ clock, groups }: Context, pages: TablePages, request: Request): void {
-  const page = pages.namesFor(request);
+/** The field `gantryGroup` asks for that group alone. Each page has the handler times of all groups that have one. */
+function getAllGroups(
+  { clock, groups, subscriptions }: Context & Pick<BrokerContext, 'subscriptions'>,
+  pages: TablePages,
+  request: Request,
+): void {
+  const only = request.header.get('gantryGroup');
+  const page = only === undefined ? pages.namesFor(request) : [only];
   const dataVersion = groups.dataVersion.fields();
   const totalGroupNum = groups.size;
   answerLater(request, async (responder) => {
@@ -96,7 +104,12 @@ function getAllGroups({ clock, groups }: Context, pages: TablePages, request: Re
     function* pieces(): Generator<string> {
       yield `${head.slice(0, -1)},"subscriptionGroupTable":`;
       yield* mapPieces(entries());
-      yield '}';
+      const times = new Map<string, number>();
+      for (const group of only === undefined ? groups.names() : [only]) {
+        const handlerMs = subscriptions.find(group, ALL_TOPICS)?.handlerMs;
+        if (handlerMs !== undefined) times.set(group, handlerMs);
+      }
+      yield times.size === 0 ? '}' : `,"gantryHandlerMs":${toJson(times)}}`;
     }
     responder.respond(ResponseCode.SUCCESS, null, { totalGroupNum }, await bytesInTurns(clock, pieces()));
   });

@@ -1,7 +1,7 @@
 // These admin requests create, change, delete and show topics. RocketMQ has them in AdminBrokerProcessor.
 
 import { GantryError } from '../../../common/index.ts';
-import { KEEP_ATTRIBUTE, topicNameFault } from '../../../protocol/index.ts';
+import { KEEP_ATTRIBUTE, parseAttributes, topicNameFault } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson } from '../../../remoting/index.ts';
 import { bytesInTurns, mapPieces } from '../../base/in-turns.ts';
 import { readText } from '../../base/json-fields.ts';
@@ -15,7 +15,6 @@ import {
 import type { BrokerContext } from '../../broker-context.ts';
 import { bodyObject, objectsOf } from '../../state/client/heartbeat-data.ts';
 import { detailFields, type TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
-import { parseAttributes } from '../../state/topic/attributes.ts';
 import { queueNumsFault, TopicConfig, type TopicConfigFields } from '../../state/topic/topic-config.ts';
 import type { TopicSpec } from '../../state/topic/topic-config-manager.ts';
 import { readTopicConfig, topicFields } from '../../state/topic/topic-json.ts';

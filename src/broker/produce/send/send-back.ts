@@ -27,6 +27,7 @@ type Context = RetryDelayContext &
     | 'schedule'
     | 'stats'
     | 'store'
+    | 'definitions'
     | 'storeHost'
     | 'topics'
     | 'traffic'
@@ -61,6 +62,7 @@ function sendBack(context: Context, request: Request): void {
   const delayLevel = header.int('delayLevel');
   const ownMax = header.intOr('maxReconsumeTimes', Number.NaN);
   const originId = header.get('originMsgId')?.toUpperCase() ?? '';
+  if (context.definitions.holdsForGroup(request, name)) return;
   const group = context.groups.findOrCreate(name);
   if (group === undefined) {
     refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, byMissingGroup(`subscription group not exist, ${name}`, name));

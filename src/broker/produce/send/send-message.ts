@@ -380,6 +380,11 @@ export class SendMessageProcessor {
     if (topic.fault !== undefined) {
       return this.#refuse(request, topic.fault.code, topic.fault.remark);
     }
+    if (
+      topic.config === undefined &&
+      this.#context.definitions.holdsForTopic(request, topic.name, header.defaultTopic, header.queueId)
+    )
+      return false;
     if (topic.config === undefined && this.#topics.create(request, header, topic) !== undefined) {
       this.#unsaved.hold(topic.name, request);
       return false;

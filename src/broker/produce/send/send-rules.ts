@@ -47,6 +47,7 @@ export type SendRulesContext = Pick<
   | 'clock'
   | 'config'
   | 'failing'
+  | 'definitions'
   | 'groups'
   | 'locks'
   | 'offsets'
@@ -241,6 +242,7 @@ export class SendRules {
     // that shares the retry topic.
     const named = table.get(ORIGIN_GROUP);
     if (named !== undefined && popsIt(named)) return true;
+    if (this.#context.definitions.holdsForGroup(request, groupName)) return false;
     const group = groups.findOrCreate(groupName);
     if (group === undefined) {
       const remark = byMissingGroup(`subscription group not exist, ${groupName}`, groupName);

@@ -25,7 +25,7 @@ import type { TopicRoutes } from './topic-routes.ts';
 
 type Context = Pick<
   BrokerContext,
-  'config' | 'consumers' | 'groups' | 'members' | 'requestModes' | 'revive' | 'topics'
+  'config' | 'consumers' | 'definitions' | 'groups' | 'members' | 'requestModes' | 'revive' | 'topics'
 >;
 
 /** RocketMQ calls this QueryAssignmentRequestBody. */
@@ -123,11 +123,12 @@ function assigned(
     : strategy(clientId, queues, clientIds);
 }
 
-function setMessageRequestMode({ topics, groups, requestModes }: Context, request: Request): void {
+function setMessageRequestMode({ definitions, topics, groups, requestModes }: Context, request: Request): void {
   const setting = readRequestMode(bodyObject(request.bodyCopy()));
   const { topic, consumerGroup } = setting;
   if (isRetryTopic(topic)) refuse(ResponseCode.NO_PERMISSION, 'retry topic is not allowed to set mode');
   if (!topics.has(topic)) refuse(ResponseCode.TOPIC_NOT_EXIST, `topic[${topic}] not exist`);
+  if (definitions.holdsForGroup(request, consumerGroup)) return;
   if (groups.findOrCreate(consumerGroup) === undefined) {
     refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, 'subscription group does not exist');
   }

@@ -22,6 +22,7 @@ type Context = Pick<
   | 'config'
   | 'consumers'
   | 'filters'
+  | 'definitions'
   | 'groups'
   | 'history'
   | 'logger'
@@ -67,6 +68,8 @@ class ClientManageProcessor {
     const { clock, filters, peerClock } = this.#context;
     const { channel } = request;
     const heartbeat = readHeartbeat(request.bodyCopy());
+    const groups = heartbeat.consumers.map(({ groupName }) => groupName);
+    if (this.#context.definitions.holdsForGroups(request, groups)) return;
     const client: ClientChannelInfo = {
       channel,
       clientId: heartbeat.clientId,

@@ -16,6 +16,8 @@ import {
 } from '../../../common/index.ts';
 import { ANY_NAME, holdsAnyName, nameFault } from '../../../io/index.ts';
 import {
+  alterAttributes,
+  GROUP_ATTRIBUTES,
   groupNameFault,
   isLightQueue,
   isSystemGroup,
@@ -31,7 +33,6 @@ import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { DataVersion } from '../../base/data-version.ts';
 import { KeyedManager, MAX_LOGGED_ENTRIES } from '../../base/entry-table.ts';
 import { readDataVersion, readInteger, readTable } from '../../base/json-fields.ts';
-import { alterAttributes, GROUP_ATTRIBUTES } from '../topic/attributes.ts';
 import {
   defaultGroupConfig,
   groupFields,

@@ -21,7 +21,15 @@ import {
   toJson,
 } from '../../../common/index.ts';
 import { ANY_NAME, nameFault } from '../../../io/index.ts';
-import { isLightQueue, isRetryTopic, topicNames as names, replyTopic, SystemTopics } from '../../../protocol/index.ts';
+import {
+  alterAttributes,
+  isLightQueue,
+  isRetryTopic,
+  topicNames as names,
+  replyTopic,
+  SystemTopics,
+  TOPIC_ATTRIBUTES,
+} from '../../../protocol/index.ts';
 import { tableFileName } from '../../../tables/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
@@ -29,7 +37,6 @@ import { DataVersion } from '../../base/data-version.ts';
 import { KeyedManager, MAX_LOGGED_ENTRIES } from '../../base/entry-table.ts';
 import { readDataVersion, readTable } from '../../base/json-fields.ts';
 import { asIoError } from '../../base/sliced-save.ts';
-import { alterAttributes, TOPIC_ATTRIBUTES } from './attributes.ts';
 import { isInherited, Perm, TopicConfig } from './topic-config.ts';
 import { readTopicConfig, topicFields } from './topic-json.ts';
 

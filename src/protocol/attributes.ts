@@ -2,14 +2,9 @@
 // them (`+name=value` sets one, `-name` removes one). RocketMQ has this in AttributeUtil. Error texts are RocketMQ's,
 // since mqadmin shows them.
 
-import { GantryError, javaStringHash } from '../../../common/index.ts';
-import {
-  KEEP_ATTRIBUTE,
-  KEEP_FORMS,
-  ORDER_ATTRIBUTE,
-  parseKeep,
-  RESERVE_TIME_ATTRIBUTE,
-} from '../../../protocol/index.ts';
+import { GantryError, javaStringHash } from '../common/index.ts';
+import { ORDER_ATTRIBUTE } from './group-order.ts';
+import { KEEP_ATTRIBUTE, KEEP_FORMS, parseKeep, RESERVE_TIME_ATTRIBUTE } from './topic-keep.ts';
 
 export interface Attribute {
   /** Whether it may still be set after the topic or group was created. */

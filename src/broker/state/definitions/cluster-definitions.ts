@@ -1,0 +1,267 @@
+// Before a broker creates a group or topic by itself, it asks the cluster's other masters how they define it. Otherwise
+// an added broker would make an orderly group unordered, as RocketMQ's does. The requests that need the definition are
+// held meanwhile, and handled again in their order of arrival.
+
+import { isDeepStrictEqual } from 'node:util';
+import {
+  type Clock,
+  errorText,
+  isJsonObject,
+  type JsonObject,
+  type Logger,
+  parseJson,
+  SeldomWarning,
+  within,
+} from '../../../common/index.ts';
+import {
+  type Attribute,
+  BUILT_IN_GROUP,
+  GROUP_ATTRIBUTES,
+  isRetryOrDeadLetterTopic,
+  Perm,
+  TOPIC_ATTRIBUTES,
+} from '../../../protocol/index.ts';
+import {
+  MASTER_ID,
+  parseClusterInfo,
+  type Request,
+  RequestCode,
+  ResponseCode,
+  ServerRequests,
+} from '../../../remoting/index.ts';
+import type { MessageStore } from '../../../store/index.ts';
+import type { BrokerConfig } from '../../base/broker-config.ts';
+import { askNameServers, type NameServers } from '../../base/name-servers.ts';
+import { ALL_TOPICS, type Subscriptions } from '../owed/subscriptions.ts';
+import { defaultGroupConfig, readGroupConfig } from '../subscription/subscription-group-config.ts';
+import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
+import { isInherited, MAX_QUEUES, type TopicConfig } from '../topic/topic-config.ts';
+import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
+import { readTopicConfig } from '../topic/topic-json.ts';
+
+export interface ClusterDefinitionsDependencies {
+  readonly peerClock: Clock;
+  readonly logger: Logger;
+  readonly config: BrokerConfig;
+  readonly store: Pick<MessageStore, 'config'>;
+  readonly reach: NameServers;
+  readonly topics: TopicConfigManager;
+  readonly groups: SubscriptionGroupManager;
+  readonly subscriptions: Subscriptions;
+}
+
+/** These functions are called when a look-up ends. */
+type Lookup = Array<() => void>;
+
+/** Clients give up after three seconds. */
+const MAX_WAIT_MS = 1000;
+/** A slow master's answer about a group is still taken after the wait, up to this time. */
+const MAX_ANSWER_MS = 30_000;
+const MASTERS_VALID_MS = 1000;
+/** Beyond either limit, a connection is paused until its held request is handled. */
+const MAX_HELD_BYTES = 16 * 1024 * 1024;
+const MAX_REQUEST_BYTES = 256 * 1024;
+
+export class ClusterDefinitions {
+  readonly #deps: ClusterDefinitionsDependencies;
+  readonly #requests: ServerRequests;
+  readonly #warnings: SeldomWarning;
+  readonly #groups = new Map<string, Lookup>();
+  readonly #topics = new Map<string, Lookup>();
+  #masters: readonly string[] = [];
+  #mastersAtMs = Number.NEGATIVE_INFINITY;
+  #listing: Promise<void> | undefined;
+  #heldBytes = 0;
+  #isReplaying = false;
+  #isStopped = false;
+
+  constructor(deps: ClusterDefinitionsDependencies) {
+    this.#deps = deps;
+    this.#requests = new ServerRequests((...request) => deps.reach.invoke(...request), MAX_ANSWER_MS);
+    this.#warnings = new SeldomWarning(deps.peerClock, deps.logger);
+  }
+
+  /** Returns true if it has taken the request over. It allocates nothing for a group that exists. */
+  holdsForGroup(request: Request, group: string): boolean {
+    return !this.#deps.groups.has(group) && this.holdsForGroups(request, [group]);
+  }
+
+  holdsForGroups(request: Request, groups: readonly string[]): boolean {
+    const lookups = groups.map((group) => this.#lookUpGroup(group)).filter((lookup) => lookup !== undefined);
+    if (lookups.length > 0) this.#hold(request, lookups);
+    return lookups.length > 0;
+  }
+
+  /** Returns a promise if the caller must wait before it creates the group. */
+  ofGroup(group: string): Promise<void> | undefined {
+    const lookup = this.#lookUpGroup(group);
+    return lookup && new Promise((resolve) => lookup.push(resolve));
+  }
+
+  /** Returns true if it has taken over a send that would create its topic from `template`. */
+  holdsForTopic(request: Request, topic: string, template: string, queueId: number): boolean {
+    const { config, topics } = this.#deps;
+    let lookup = this.#topics.get(topic);
+    if (lookup === undefined) {
+      const mayCreate = config.autoCreateTopicEnable && isInherited(topics.select(template)?.perm ?? 0);
+      if (!mayCreate || topics.has(topic) || isRetryOrDeadLetterTopic(topic) || !this.#shouldAsk()) return false;
+      const needed = Math.min(queueId + 1, topics.select(template)!.writeQueueNums);
+      lookup = this.#begin(this.#topics, topic, (address) => this.#takeTopic(address, topic, needed));
+    }
+    this.#hold(request, [lookup]);
+    return true;
+  }
+
+  /** Somebody else may create a topic during its look-up. New sends to it must not overtake those that are held. */
+  topicsSaved(topics: readonly TopicConfig[]): void {
+    for (const { topicName } of topics) this.#end(this.#topics, topicName);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const lookups of [this.#groups, this.#topics]) for (const name of lookups.keys()) this.#end(lookups, name);
+  }
+
+  get #mayChange(): boolean {
+    return !this.#isStopped && this.#deps.store.config.brokerRole !== 'SLAVE';
+  }
+
+  get #knowsMasters(): boolean {
+    return this.#deps.peerClock.monotonic() - this.#mastersAtMs < MASTERS_VALID_MS;
+  }
+
+  #shouldAsk(): boolean {
+    if (this.#isReplaying || !this.#mayChange) return false;
+    return this.#masters.length > 0 || (!this.#knowsMasters && this.#deps.reach.nameServers().length > 0);
+  }
+
+  #lookUpGroup(group: string): Lookup | undefined {
+    const { groups } = this.#deps;
+    if (groups.has(group) || BUILT_IN_GROUP.test(group) || !this.#shouldAsk()) return undefined;
+    if (groups.findOrDefault(group) === undefined) return undefined;
+    return this.#groups.get(group) ?? this.#begin(this.#groups, group, (address) => this.#takeGroup(address, group));
+  }
+
+  /** `take` resolves with true if the master at that address has settled the question. */
+  #begin(lookups: Map<string, Lookup>, name: string, take: (address: string) => Promise<boolean>): Lookup {
+    const lookup: Lookup = [];
+    lookups.set(name, lookup);
+    const timer = this.#deps.peerClock.after(MAX_WAIT_MS, () => end());
+    lookup.push(() => timer.cancel());
+    const end = (): void => {
+      if (lookups.get(name) === lookup) this.#end(lookups, name);
+    };
+    const ask = async (address: string): Promise<void> => {
+      try {
+        if (await take(address)) end();
+      } catch (error) {
+        if (this.#mayChange)
+          this.#warnings.warn(address, `${address} does not say how it defines ${name}: ${errorText(error)}`);
+      }
+    };
+    void this.#otherMasters()
+      .then((masters) => Promise.all(masters.map(ask)))
+      .then(end);
+    return lookup;
+  }
+
+  #end(lookups: Map<string, Lookup>, name: string): void {
+    const lookup = lookups.get(name);
+    lookups.delete(name);
+    for (const done of lookup ?? []) done();
+  }
+
+  #hold(request: Request, lookups: readonly Lookup[]): void {
+    const held = request.hold();
+    const { bytes, channel } = held;
+    // A heartbeat of a closed connection would register a member that never leaves.
+    const needsConnection = request.code === RequestCode.HEART_BEAT;
+    this.#heldBytes += bytes;
+    const pauses = this.#heldBytes > MAX_HELD_BYTES || bytes > MAX_REQUEST_BYTES;
+    if (pauses) channel.holdInput();
+    let open = lookups.length;
+    const done = (): void => {
+      if (--open > 0) return;
+      this.#heldBytes -= bytes;
+      if (pauses) channel.resumeInput();
+      if (needsConnection && !channel.isOpen)
+        return held.respond(ResponseCode.SYSTEM_ERROR, 'the connection is closed');
+      this.#isReplaying = true;
+      try {
+        held.again();
+      } finally {
+        this.#isReplaying = false;
+      }
+    };
+    for (const lookup of lookups) lookup.push(done);
+  }
+
+  /** While the name servers are silent, the last list is used. */
+  async #otherMasters(): Promise<readonly string[]> {
+    if (this.#knowsMasters) return this.#masters;
+    this.#listing ??= this.#listMasters().finally(() => {
+      this.#listing = undefined;
+    });
+    if (this.#masters.length === 0) await this.#listing;
+    else await within(this.#deps.peerClock, MAX_WAIT_MS / 2, this.#listing, undefined);
+    return this.#masters;
+  }
+
+  /** All name servers are asked, because that of the broker's own process may know no other broker. */
+  async #listMasters(): Promise<void> {
+    const { config, peerClock, reach } = this.#deps;
+    let hasAnswer = false;
+    const listed = reach.nameServers().map(async (address) => {
+      const one = { invoke: reach.invoke, nameServers: () => [address] };
+      const info = await askNameServers(one, RequestCode.GET_BROKER_CLUSTER_INFO, {}, 3 * MAX_WAIT_MS);
+      const masters = Object.values(parseClusterInfo(info ?? {}).brokers)
+        .filter(({ brokerName, cluster }) => cluster === config.brokerClusterName && brokerName !== config.brokerName)
+        .flatMap(({ brokerAddrs }) => brokerAddrs[MASTER_ID] ?? []);
+      hasAnswer = true;
+      return masters.length > 0 ? masters : Promise.reject(new Error('no other master'));
+    });
+    this.#masters = await Promise.any(listed).catch(() => (hasAnswer ? [] : this.#masters));
+    this.#mastersAtMs = peerClock.monotonic();
+  }
+
+  /** RocketMQ ignores `gantryGroup` and sends all groups. Asking it for a single one would create that group there. */
+  async #takeGroup(address: string, name: string): Promise<boolean> {
+    const { groups, logger, subscriptions } = this.#deps;
+    const { body } = await this.#requests.ask(address, 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG', { gantryGroup: name });
+    const answer = parseJson(body) as Record<string, JsonObject | undefined>;
+    const json = answer['subscriptionGroupTable']?.[name];
+    if (!isJsonObject(json)) return false;
+    const [group, usual] = [readGroupConfig(json, name), defaultGroupConfig(name)];
+    const handlerMs = Number(answer['gantryHandlerMs']?.[name]) || undefined;
+    // That master may have invented its defaults too, so another one's answer may still count.
+    if (isDeepStrictEqual(group, usual) && handlerMs === undefined) return false;
+    const present = this.#groups.has(name) ? groups.findOrDefault(name) : groups.find(name);
+    if (!this.#mayChange || !isDeepStrictEqual(present, usual)) return true;
+    groups.update([{ ...group, attributes: additions(group.attributes, GROUP_ATTRIBUTES) }]);
+    if (handlerMs !== undefined) subscriptions.change(name, ALL_TOPICS, { handlerMs });
+    logger.info(`subscription group ${name} has taken its settings from ${address}`);
+    return true;
+  }
+
+  async #takeTopic(address: string, name: string, minQueues: number): Promise<boolean> {
+    const { logger, topics } = this.#deps;
+    const json = await this.#requests.topicConfig(address, name);
+    if (json === undefined || isJsonObject(json['mappingDetail'])) return false;
+    if (!this.#mayChange || !this.#topics.has(name) || topics.has(name) || topics.creationFault(name)) return true;
+    const found = readTopicConfig(json, name);
+    const queues = Math.min(MAX_QUEUES, Math.max(1, minQueues, found.writeQueueNums));
+    // The permission says whether a topic is moving to or from that broker, and so is not copied.
+    const topic = found.with({ perm: Perm.READ | Perm.WRITE, readQueueNums: queues, writeQueueNums: queues });
+    // The sends wait for the save, and are told if it fails.
+    topics.update([{ topic, attributes: additions(found.attributes, TOPIC_ATTRIBUTES) }]).catch(() => {});
+    logger.info(`topic ${name} has taken its settings from ${address}`);
+    return true;
+  }
+}
+
+function additions(
+  attributes: ReadonlyMap<string, string>,
+  known: ReadonlyMap<string, Attribute>,
+): Map<string, string> {
+  return new Map([...attributes].filter(([name]) => known.has(name)).map(([name, value]) => [`+${name}`, value]));
+}

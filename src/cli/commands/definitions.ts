@@ -1,0 +1,65 @@
+import type { Command } from 'commander';
+import { countOf } from '../../common/index.ts';
+import type { BrokerDefinitions } from '../../definitions/index.ts';
+import { CommandFailure, failureLine, print, printJson, safeText } from '../../terminal/index.ts';
+import { warn } from '../client-side.ts';
+import { type Cluster, clusterCommand, onCluster } from './cluster-command.ts';
+import { command } from './frame.ts';
+
+export function addDefinitions(program: Command): void {
+  const definitions = command(program, 'definitions', 'Keep topics, groups, users and quotas in a YAML file.');
+  clusterCommand(definitions, 'export', 'Print the topics, groups, users and quotas of the masters as YAML.', {
+    notes: 'Passwords become references to variables. A warning names each difference between the masters.',
+    examples: ['gantry definitions export > definitions.yaml'],
+  }).action(onCluster(exportAll));
+  clusterCommand(definitions, 'apply <file>', 'Create and change what a file defines, on every master.', {
+    notes: 'It never deletes, and what the file does not name stays as it is.',
+    failsIf: 'the file has a mistake, or a server refused or did not answer',
+    examples: ['gantry definitions apply definitions.yaml', 'gantry definitions apply definitions.yaml --yes'],
+  })
+    .option('--yes', 'make the changes; without it this is a preview')
+    .action(onCluster(apply));
+}
+
+async function readMasters(cluster: Cluster): Promise<BrokerDefinitions[]> {
+  const { readDefinitions } = await import('../../definitions/index.ts');
+  return cluster.fromMasters(async (address) => [await readDefinitions(cluster, { address, brokerName: address })]);
+}
+
+async function exportAll(cluster: Cluster): Promise<void> {
+  const { exportOf, yamlOf } = await import('../../definitions/index.ts');
+  const { content, warnings } = exportOf(await readMasters(cluster));
+  for (const warning of warnings) warn(warning);
+  if (cluster.options.json) printJson(content);
+  else print(await yamlOf(content));
+}
+
+async function apply(cluster: Cluster, file: string, { yes = false }: { yes?: boolean }): Promise<void> {
+  const { changeText, loadDefinitions, makeChange, planFile } = await import('../../definitions/index.ts');
+  const { nodeFileSystem } = await import('../../io/index.ts');
+  const { options } = cluster;
+  const entries = await loadDefinitions(file, { fs: nodeFileSystem, environment: process.env });
+  const masters = await readMasters(cluster);
+  for (const { brokers, place } of (options.broker ?? options.cluster) === undefined ? entries : []) {
+    const unknown = brokers?.find((name) => !masters.some(({ brokerName }) => brokerName === name));
+    if (unknown !== undefined) throw new CommandFailure(`${place}: the name server knows no master named ${unknown}`);
+  }
+  const { changes, warnings } = planFile(entries, masters, process.env['ROCKETMQ_ACCESS_KEY']);
+  if (!options.json) for (const change of changes) print(safeText(changeText(change)));
+  for (const warning of warnings) warn(warning);
+  for (const [made, change] of yes ? changes.entries() : []) {
+    await makeChange(cluster, change).catch((error: unknown) => {
+      const { place } = entries.find(({ kind, name }) => kind === change.kind && name === change.name)!;
+      throw new CommandFailure(`${place}: ${failureLine(error)}; ${made} of ${changes.length} changes were made`);
+    });
+  }
+  if (options.json) {
+    const rows = changes.map((change) => {
+      const { before, broker, kind, name } = change;
+      return { brokerName: broker.brokerName, kind, name, isNew: before === undefined, text: changeText(change) };
+    });
+    printJson({ isApplied: yes, changes: rows, warnings });
+  } else if (changes.length === 0) print('Nothing to change.');
+  else if (yes) print(`Made ${countOf(changes.length, 'change')}.`);
+  else print(`Nothing was changed. Add --yes to make ${countOf(changes.length, 'change')}.`);
+}
