@@ -1,17 +1,13 @@
 // Does the work of `gantry cluster drain`. The broker itself records that it is being drained, and counts what it has
 // yet to deliver (src/broker/operate/drain). This command only begins the drain and polls its state.
 
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { DrainState, Remainder } from '../broker/index.ts';
-import { countOf, countText, durationText, GantryError, systemClock } from '../common/index.ts';
+import type { DrainState } from '../broker/index.ts';
+import { countOf, countText, durationText } from '../common/index.ts';
 import { type ExtFields, MASTER_ID, ResponseCode } from '../remoting/index.ts';
-import { CommandFailure, failureLine, print, printJson, StatusLines, safeText, table } from '../terminal/index.ts';
+import { CommandFailure, print, printJson, safeText } from '../terminal/index.ts';
 import type { Cluster } from './cluster.ts';
-import { figure } from './commands/cluster-command.ts';
 import type { DrainOptions } from './commands/cluster-drain.ts';
-
-const LOOK_MS = 500;
-const MAX_NAMED = 10;
+import { awaited, deadlineOf, named, poll, printRemains, remainsText } from './waiting.ts';
 
 export async function drain(cluster: Cluster, broker: string, options: DrainOptions): Promise<void> {
   const before = await stateOf(cluster, broker, !options.undo);
@@ -53,30 +49,15 @@ export async function drain(cluster: Cluster, broker: string, options: DrainOpti
   say(`${brokerName} is drained, and may go.${ignored.length > 0 ? ` It still holds ${named(ignored)}.` : ''}`);
 }
 
-/**
- * Polls until the broker may be removed or `--timeout` has passed, and returns the last state. A failed request does
- * not end the wait, because the broker may be in a restart or a failover.
- */
-async function awaitEnd(cluster: Cluster, broker: string, first: DrainState, options: DrainOptions) {
-  const endMs = systemClock.monotonic() + (options.timeout ?? Number.POSITIVE_INFINITY);
-  const status = new StatusLines();
-  let state = first;
-  while (!mayGo(state, options) && systemClock.monotonic() < endMs) {
-    await sleep(LOOK_MS);
-    try {
-      state = await stateOf(cluster, broker);
-    } catch (error) {
-      if (!(error instanceof GantryError || error instanceof CommandFailure)) throw error;
-      status.show('away', `waiting for the broker: ${failureLine(error)}`);
-      continue;
-    }
+function awaitEnd(cluster: Cluster, broker: string, first: DrainState, options: DrainOptions): Promise<DrainState> {
+  const waitsFor = (state: DrainState): string | undefined => {
     if (!state.isDraining) throw new CommandFailure(`the drain of ${state.brokerName} was undone`);
-    if (!mayGo(state, options)) status.show('left', `waiting for: ${waitText(state, options)}`);
-  }
-  return state;
+    return mayGo(state, options) ? undefined : waitText(state, options);
+  };
+  return poll(first, () => stateOf(cluster, broker), waitsFor, deadlineOf(options));
 }
 
-async function masterOf(cluster: Cluster, broker: string): Promise<string> {
+export async function masterOf(cluster: Cluster, broker: string): Promise<string> {
   if (broker.includes(':')) return broker;
   const { brokers } = await cluster.routes();
   const master = brokers.find(({ brokerId, brokerName }) => brokerName === broker && brokerId === MASTER_ID);
@@ -100,19 +81,12 @@ async function stateOf(cluster: Cluster, broker: string, routes = false): Promis
   return state;
 }
 
-function awaited({ remains }: DrainState, { ignore = [] }: DrainOptions): Remainder[] {
-  return remains.filter(({ name }) => !ignore.includes(name));
-}
-
 function mayGo(state: DrainState, options: DrainOptions): boolean {
-  return state.closesInMs === 0 && state.isSteady && awaited(state, options).length === 0;
+  return state.closesInMs === 0 && state.isSteady && awaited(state.remains, options).length === 0;
 }
 
 function waitText(state: DrainState, options: DrainOptions): string {
-  const { closesInMs = 0 } = state;
-  const parts = awaited(state, options).map(({ count, name, text }) => `${name} (${countText(count)} ${text})`);
-  if (closesInMs > 0) parts.unshift(`the routes of clients (${durationText(closesInMs)})`);
-  return parts.length > 0 ? named(parts) : 'the last writes to the log';
+  return remainsText(state.remains, state.closesInMs ?? 0, options) ?? 'the last writes to the log';
 }
 
 function preview(state: DrainState, options: DrainOptions): void {
@@ -121,24 +95,8 @@ function preview(state: DrainState, options: DrainOptions): void {
   if (closesInMs !== undefined)
     stage = `is being drained, and takes ${closesInMs > 0 ? `sends for ${durationText(closesInMs)} more` : 'no sends'}`;
   print(safeText(`${brokerName} at ${address} ${stage}.`));
-  const waitsFor = awaited(state, options);
-  const stuck = waitsFor.filter(({ isStuck }) => isStuck).map(({ name }) => name);
   if (remains.length === 0) print('It holds nothing that is still to be delivered.');
-  else {
-    const rows = table(remains, [
-      { title: 'KIND', text: (row) => row.kind },
-      { title: 'NAME', text: (row) => row.name },
-      figure('COUNT', (row) => row.count),
-      { title: 'WHAT', text: (row) => `${row.text}${waitsFor.includes(row) ? '' : ' (ignored)'}` },
-    ]);
-    print(`\n${rows}\n`);
-  }
-  if (stuck.length > 0) print(safeText(`Waiting will not end ${named(stuck)}. --ignore NAME gives a row up.`));
+  else printRemains(remains, options);
   if (onlyHere.length > 0)
     print(safeText(`No other broker takes sends for ${countOf(onlyHere.length, 'topic')}: ${named(onlyHere)}.`));
-}
-
-function named(names: readonly string[]): string {
-  const more = names.length > MAX_NAMED ? ` and ${countText(names.length - MAX_NAMED)} more` : '';
-  return `${names.slice(0, MAX_NAMED).join(', ')}${more}`;
 }

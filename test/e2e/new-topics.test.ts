@@ -122,12 +122,12 @@ test('a broker that creates no topics on its own gets none, as it was started or
   );
 });
 
-test('a topic that another broker has keeps its queues there', async (t) => {
+test('a topic that another broker has keeps its queues there, and gets as many here', async (t) => {
   const cluster = await Cluster.start(t, { 'broker-a': {}, 'broker-b': {} });
   await cluster.createAtB('Mine', 7);
   await cluster.send('Mine');
   await cluster.settled();
-  assert.deepEqual(await cluster.routeOf('Mine', 2), ['broker-a:4', 'broker-b:7']);
+  assert.deepEqual(await cluster.routeOf('Mine', 2), ['broker-a:7', 'broker-b:7']);
   // It comes into being between the question and the request.
   await cluster.createAtB('Mine', 3, { gantryOnlyIfAbsent: 'true' });
   assert.equal(cluster.queues('broker-b', 'Mine'), 7);

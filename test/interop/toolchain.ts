@@ -216,6 +216,11 @@ export function withJavaProxy(tools: JavaTools, log: (line: string) => void): Ja
   return { ...tools, proxyClassPath: `${prepareJars(log, 'grpc/proxy')}/*:${tools.classPath}` };
 }
 
+/** The broker and name server of RocketMQ 4.9. */
+export function prepareOldServers(log: (line: string) => void): JavaTools {
+  return { java: 'java', classPath: `${prepareJars(log, 'java-4/servers')}/*` };
+}
+
 /** Returns the class path of Kafka's broker and tools, which the benchmarks measure beside Gantry. */
 export function prepareKafka(log: (line: string) => void): string {
   return `${prepareJars(log, 'peers/kafka')}/*`;

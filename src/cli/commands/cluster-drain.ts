@@ -12,6 +12,11 @@ export interface DrainOptions {
   ignore?: string[];
 }
 
+export function ignoreOption(): Option {
+  const option = new Option('--ignore <name>', 'do not wait for this row; may be repeated');
+  return option.argParser((one, all: string[] = []) => [...all, one]);
+}
+
 export function addDrain(cluster: Command): void {
   const drain = clientCommand(cluster, 'drain', 'Move producers off a broker, and wait until it may go.', {
     notes: 'The broker keeps the drain, also over a restart or a failover. Ctrl-C only ends the waiting.',
@@ -28,7 +33,7 @@ export function addDrain(cluster: Command): void {
     .addOption(new Option('--undo', 'end the drain, so that producers come back').conflicts('yes'))
     .option('--force', 'also if no other broker takes sends for some of its topics')
     .addOption(durationOption('--grace', 'take sends for this long, while clients have old routes', '60s'))
-    .option('--ignore <name>', 'do not wait for this row; may be repeated', (one, all: string[] = []) => [...all, one])
+    .addOption(ignoreOption())
     .option('--timeout <duration>', 'wait at most this long; the drain continues', timeSpan)
     .option('--no-wait', 'return as soon as the drain has begun')
     .action(async (released: string | undefined, { broker, ...options }: DrainOptions & ClusterOptions) => {

@@ -24,6 +24,7 @@ import {
   trueOrFalse,
 } from './cluster-command.ts';
 import { command, wholeNumber } from './frame.ts';
+import { addMove } from './topics-move.ts';
 
 interface SetOptions {
   queues?: number;
@@ -72,6 +73,7 @@ export function addTopics(program: Command): void {
     .option('--keep <duration>', 'how long its messages are kept, as in 12h or 30d; or default', keepTime)
     .option('--attributes <changes>', 'as in +name=value,-name')
     .action(onCluster(set));
+  addMove(topics);
   clusterCommand(topics, 'static <topic>', 'Create a static topic, add queues to it, or move its queues.', {
     notes: `The queues are spread evenly, with the fewest moves. A queue refuses sends for the moment in which it moves.
 Before a move, let the topic's delayed messages fall due and its transactions end, or running groups miss them.

@@ -59,6 +59,7 @@ import { exfat, node24, windows } from './systems.ts';
 import { tableRows } from './table-rows.ts';
 import { timers } from './timers.ts';
 import { topicKinds } from './topic-kinds.ts';
+import { topicMove } from './topic-move.ts';
 import { transactions } from './transactions.ts';
 import { troubles } from './troubles.ts';
 import { wire } from './wire.ts';
@@ -88,6 +89,7 @@ export const SMOKE: readonly string[] = [
 export const suites: readonly Suite[] = [
   rocketMqTests,
   ...troubles,
+  ...topicMove,
   roundTrip,
   migration,
   severalFolders,

@@ -1,0 +1,135 @@
+// Definitions hold on every master: when a broker creates something, in a file, and when a topic moves.
+
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { base, startServer } from '../src/cli/run.test.support.ts';
+import { until } from '../src/common/until.test.support.ts';
+import { loadDefinitions } from '../src/definitions/index.ts';
+import { nodeFileSystem } from '../src/io/index.ts';
+import { RequestCode, type Responder, ResponseCode } from '../src/remoting/index.ts';
+import { startBroker } from '../src/testing/index.ts';
+import { Gantry } from './monitoring/gantry.ts';
+import { ACL_CONF, ADMIN, ok, SHOP, sendFields, World } from './security/world.ts';
+
+const FILE = `topics:
+  orders: { queues: 2, keep: 2h }
+groups:
+  shop: { orderly: key, retries: 3, handlerMinutes: 20, retryDelaysMs: [1000, 5000] }
+users:
+  shop:
+    password: { env: SHOP }
+    acl:
+      - { resource: "Topic:orders", allow: [Sub, Pub] }
+quotas:
+  User:shop: { sendMessages: 50 }
+`;
+
+function fileWith(text: string): string {
+  writeFileSync(`${base}/definitions.yaml`, text);
+  return `${base}/definitions.yaml`;
+}
+
+/** Only the first broker has the definitions. */
+async function twoBrokers(world: World) {
+  const [a, b] = [await world.broker(ACL_CONF), await world.broker({ ...ACL_CONF, brokerName: 'b' }, '/b')];
+  const keys = { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.secretKey, SHOP: SHOP.secretKey };
+  const gantry = new Gantry(world.namesrvAddr, keys);
+  await gantry.run(`definitions apply ${fileWith(FILE)} -b a --yes`);
+  return { a, b, gantry, askA: world.asker(a.address, ADMIN), askB: world.asker(b.address, ADMIN) };
+}
+
+function heartbeat(groupName: string): object {
+  const consumer = { groupName, consumeType: 'CONSUME_PASSIVELY', messageModel: 'CLUSTERING', subscriptionDataSet: [] };
+  return { clientID: 'c', consumerDataSet: [consumer], producerDataSet: [] };
+}
+
+test('an added broker takes groups and topics from the others, doctor names the rest, and apply adds it', async (t) => {
+  const { a, askB, b, gantry } = await twoBrokers(new World(t));
+  await ok(askB('HEART_BEAT', {}, heartbeat('shop')));
+  assert.deepEqual(b.internals.groups.find('shop'), a.internals.groups.find('shop'));
+  const sends = await Promise.all([0, 1, 2].map(() => ok(askB('SEND_MESSAGE_V2', sendFields('orders'), 'x'))));
+  assert.deepEqual(
+    sends.map(({ ext }) => ext['queueOffset']),
+    ['0', '1', '2'],
+  );
+  assert.deepEqual(b.internals.topics.select('orders'), a.internals.topics.select('orders'));
+
+  const all: Array<{ findings: Array<{ id: string; text: string }> }> = await gantry.json('doctor --timeout 30s', 1);
+  assert.deepEqual(
+    all
+      .flatMap(({ findings }) => findings)
+      .filter(({ id }) => id === 'definitions-differ')
+      .map(({ text }) => text),
+    ['The user shop exists on a, but not on b.', 'The quota User:shop exists on a, but not on b.'],
+  );
+  assert.doesNotMatch(await gantry.run(`definitions apply ${fileWith(FILE)}`), /shop-secret/);
+  assert.match(await gantry.run(`definitions apply ${fileWith(FILE)} --yes`), /Made 2 changes/);
+  const exported = await gantry.run('definitions export');
+  assert.equal(gantry.stderr, '');
+  assert.doesNotMatch(exported, /-secret/);
+  assert.match(await gantry.run(`definitions apply ${fileWith(exported)}`), /^Nothing to change/);
+});
+
+test('a silent master does not keep a group from being created, and its late answer still counts', async (t) => {
+  const world = new World(t);
+  const [a, b] = [await world.broker({}), await world.broker({ brokerName: 'b' }, '/b')];
+  const asked: Responder[] = [];
+  a.server.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => void asked.push(request.defer()));
+  await ok(world.asker(b.address)('HEART_BEAT', {}, heartbeat('shop')));
+  assert.equal(b.internals.groups.find('shop')?.consumeMessageOrderly, false);
+  const body = JSON.stringify({ subscriptionGroupTable: { shop: { consumeMessageOrderly: true } } });
+  (await until(() => asked[0])).respond(ResponseCode.SUCCESS, null, null, Buffer.from(body));
+  await until(() => b.internals.groups.find('shop')?.consumeMessageOrderly);
+});
+
+test('a mistake in a file names its line', async () => {
+  for (const [right, wrong, message] of [
+    ['queues', 'queus', /line 2: .*did you mean queues/],
+    ['2h', 'long', /line 2: keep/],
+    ['retries: 3', 'retries: 3, retries: 4', /line 4: retries appears twice/],
+    ['{ env: SHOP }', 'hunter2', /line 7: a password is a reference/],
+    ['Pub]', 'Publish]', /line 9: allow must be one of/],
+    ['User:shop', 'Group:shop', /line 11: a group has no limit sendMessages/],
+  ] as const) {
+    await assert.rejects(
+      loadDefinitions(fileWith(FILE.replace(right, wrong)), { fs: nodeFileSystem, environment: {} }),
+      message,
+    );
+  }
+});
+
+test('gantry start and the test broker get the same from one file', async (t) => {
+  const definitions = fileWith(FILE);
+  const broker = await startBroker({ definitions });
+  t.after(() => broker.stop());
+  const { namesrv, run } = await startServer(`${base}/store`, '--proxy-port', '0', '--definitions', definitions);
+  t.after(() => run.stop());
+  const exported = await new Gantry(namesrv).json('definitions export');
+  assert.deepEqual(exported.topics, { orders: { queues: 2, keep: '2h' } });
+  assert.deepEqual(await new Gantry(broker.namesrvAddress).json('definitions export'), exported);
+});
+
+test('a move keeps the target write-only until an offline group has finished, and a second run continues', async (t) => {
+  const world = new World(t);
+  const { a, askA, b, gantry } = await twoBrokers(world);
+  const perms = (): unknown[] => [a, b].map(({ internals }) => internals.topics.select('orders')?.perm);
+  const commit = (commitOffset: number) =>
+    ok(askA('UPDATE_CONSUMER_OFFSET', { consumerGroup: 'shop', topic: 'orders', queueId: 0, commitOffset }));
+  await ok(askA('SEND_MESSAGE_V2', sendFields('orders'), 'old'));
+  await commit(0);
+  await gantry.run('topics move orders --to b --yes --grace 0 --timeout 0', 1);
+  assert.match(gantry.stderr, /shop \(1 not consumed on a; no consumer is connected\)/);
+  assert.deepEqual(perms(), [4, 2]);
+  assert.deepEqual(b.internals.groups.find('shop'), a.internals.groups.find('shop'));
+  assert.equal(b.internals.offsets.query('shop', 'orders', 1), 0);
+  await ok(world.asker(b.address, SHOP)('SEND_MESSAGE_V2', sendFields('orders'), 'new'));
+  assert.match(await gantry.run('topics move orders --to a --yes', 1), /finish that move first/);
+  await commit(1);
+  assert.equal((await gantry.json('topics move orders --to b --yes --grace 0')).stage, 'done');
+  assert.deepEqual(perms(), [4, 6]);
+  await gantry.run('topics move orders --to a --yes --grace 0 --ignore shop');
+  assert.deepEqual(perms(), [6, 4]);
+  await gantry.run('topics create prices --attributes +cleanup.policy=COMPACTION -b a');
+  assert.match(await gantry.run('topics move prices --to b', 1), /is compacted/);
+});

@@ -1,0 +1,179 @@
+// A Gantry broker joins a Java cluster, takes over one topic under load, and gives it back.
+
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { Gantry, PROGRAM } from '../../monitoring/gantry.ts';
+import { ACL_CONF, ADMIN, SHOP } from '../../security/world.ts';
+import { Child } from '../child.ts';
+import { JavaSystem } from '../java-system.ts';
+import type { Env, Scenario, Suite } from '../runner.ts';
+import type { BrokerOptions, RunningBroker } from '../system.ts';
+import { prepareJava, prepareOldServers } from '../toolchain.ts';
+import { until } from '../wait.ts';
+
+const BACKLOG = 1000;
+/** With these, retries, timers and transactions are open on the source when it is closed. */
+const LATE = {
+  messageDelayLevel: '3s 3s 3s 3s',
+  transactionTimeOut: 2000,
+  transactionCheckInterval: 1000,
+  transactionCheckMax: 1000,
+};
+const DEFINITIONS = `
+topics:
+  orders: { queues: 4, brokers: [java] }
+users:
+  shop:
+    password: { env: SHOP }
+    acl:
+      - { resource: "Topic:orders", allow: [Pub, Sub, Get] }
+      # The Java client names this topic when it answers the check of a transaction.
+      - { resource: "Topic:RMQ_SYS_TRANS_HALF_TOPIC", allow: [Pub] }
+      - { resource: "Group:shop*", allow: [Sub] }
+`;
+
+function startOld(env: Env, conf: BrokerOptions['conf'] = {}): Promise<RunningBroker> {
+  const system = new JavaSystem(
+    prepareOldServers(() => {}),
+    { take: () => env.freePort() },
+    join(env.dir, 'old'),
+  );
+  return system.startBroker({ storeDir: join(env.dir, 'old-store'), brokerName: 'java', conf });
+}
+
+/** Kills the command as soon as it has reported a step. */
+async function killAt(step: number, words: string, env: Record<string, string>): Promise<void> {
+  const child = spawn(process.execPath, [PROGRAM, ...words.split(' ')], { env, stdio: ['ignore', 'pipe', 'inherit'] });
+  createInterface({ input: child.stdout }).on(
+    'line',
+    (line) => line.startsWith(`Step ${step}:`) && child.kill('SIGKILL'),
+  );
+  assert.deepEqual(await once(child, 'exit'), [null, 'SIGKILL']);
+}
+
+async function thereAndBack(env: Env, isOld: boolean): Promise<void> {
+  const conf = isOld ? LATE : { ...LATE, ...ACL_CONF };
+  const { namesrvAddr } = await (isOld ? startOld(env, conf) : env.startBroker('java', { brokerName: 'java', conf }));
+  await env.startBroker('gantry', {
+    namesrvAddr,
+    brokerName: 'trial',
+    conf: { ...conf, autoCreateTopicEnable: false },
+  });
+  const keys = isOld ? {} : { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.secretKey };
+  const variables = { ...keys, NAMESRV_ADDR: namesrvAddr, SHOP: SHOP.secretKey } as Record<string, string>;
+  const gantry = new Gantry(namesrvAddr, variables);
+  const file = join(env.dir, 'definitions.yaml');
+  writeFileSync(file, DEFINITIONS);
+  await gantry.run(`definitions apply ${file} -b java --yes`);
+  assert.match(await gantry.run(`definitions apply ${file} -b java`), /Nothing to change/);
+
+  const old = prepareJava(() => {}, 'java-4').classPath;
+  const classPath = isOld ? old : `${env.javaClassPath}:${old.split(':').at(-1)}`;
+  const jvm = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', `-Duser.home=${env.dir}`, '-cp', classPath];
+  const user = isOld ? [] : [SHOP.accessKey, SHOP.secretKey];
+  const load = Child.client('the load', 'java', [...jvm, 'gantry.interop.MovingLoad', namesrvAddr, ...user], {
+    logFile: join(env.dir, 'load.log'),
+  });
+  const bodies = (what: string): string[] => load.rows.flatMap((row) => (row[what] as string | undefined) ?? []);
+  const allArrive = async (): Promise<void> => {
+    const sent = bodies('sent');
+    for (const group of ['ordered', 'plain']) {
+      await load.until(`${group} has all that was sent`, () => {
+        const got = new Set(bodies(group));
+        return sent.every((body) => got.has(body));
+      });
+    }
+  };
+  await load.until('both groups read', () => bodies('ordered').length > 10 && bodies('plain').length > 10);
+  for (const to of ['trial', 'java']) {
+    load.write('hold');
+    await load.until('a backlog', () => bodies('sent').length - new Set(bodies('ordered')).size > BACKLOG);
+    const move = `topics move orders --to ${to} --grace 4s`;
+    const plan = await gantry.json(move);
+    assert.ok(plan.orderReasons.includes('shop-ordered consumes in order'), JSON.stringify(plan));
+    assert.doesNotMatch(plan.caveats.join(), /TBW102/);
+    for (const step of [1, 2, 3]) await killAt(step, `${move} --yes`, variables);
+    await gantry.run(`${move} --yes --timeout 2s`, 1);
+    assert.match(gantry.stderr, /waits for: .*shop-ordered/);
+    load.write('go');
+    assert.match(await gantry.run(`${move} --yes --timeout 2m`), /has moved/);
+    for (const { brokerName, perm } of await gantry.json('topics route orders'))
+      assert.equal(perm, brokerName === to ? 6 : 4);
+    await allArrive();
+  }
+  load.write('stop');
+  await load.until('the last send', (rows) => rows.some((row) => row['stopped']));
+  await allArrive();
+  for (let key = 0; key < 10; key++) {
+    const ofKey = (what: string): string[] =>
+      [...new Set(bodies(what))].filter((body) => body.startsWith(`key${key} `));
+    assert.deepEqual(ofKey('ordered'), ofKey('sent'));
+  }
+}
+
+async function withGrpcClients(env: Env): Promise<void> {
+  const java = await env.startBroker('java', { brokerName: 'java' });
+  await env.startBroker('gantry', { namesrvAddr: java.namesrvAddr, brokerName: 'trial' });
+  const gantry = new Gantry(java.namesrvAddr);
+  await gantry.run('topics create orders --queues 2 --attributes +message.type=NORMAL -b java');
+  const common = { endpoints: (await env.startProxy('gantry', java)).grpcAddr!, topic: 'orders' };
+  const consumer = env.grpc('node').start('simple', common);
+  await consumer.until('its start', (rows) => rows.some((row) => row['ready']));
+  const producer = env.grpc('node').start('steady', common);
+  await consumer.until('a message', (rows) => rows.some((row) => row['received']));
+  assert.match(await gantry.run('topics move orders --to trial --yes --grace 10s --timeout 3m'), /offers TBW102/);
+  await gantry.run('topics move orders --to java --yes --grace 10s --timeout 3m');
+  await producer.kill();
+  assert.deepEqual(
+    producer.rows.filter((row) => row['failed']),
+    [],
+  );
+  assert.ok((await gantry.json('topics -b trial'))[0].messages > 0);
+  await consumer.until(
+    'every message',
+    (rows) => {
+      const got = new Set(rows.map((row) => row['msgId']));
+      return producer.rows.every((row) => got.has(row['msgId']));
+    },
+    180_000,
+  );
+}
+
+async function besideOldMaster(env: Env): Promise<void> {
+  const { brokerAddr, namesrvAddr } = await startOld(env);
+  const conf = { brokerId: 1, brokerRole: 'SLAVE' };
+  const slave = await env.startBroker('gantry', { namesrvAddr, brokerName: 'java', conf });
+  const gantry = new Gantry(namesrvAddr);
+  for (const words of ['topics create orders --queues 2', 'groups create billing', 'produce orders hello'])
+    await gantry.run(words);
+  await until('the slave has the log', async () => (await gantry.json('replicas progress'))[0]?.behindBytes === 0);
+  await until(
+    'the slave has the topic',
+    async () => (await gantry.json(`topics -b ${slave.brokerAddr}`))[0]?.messages === 1,
+  );
+  assert.match(await gantry.run('definitions export'), /orders:\n +queues: 2.*billing:/s);
+  for (const words of ['topics', 'topics show orders', 'groups', 'groups show billing', 'lag', 'status', 'stats'])
+    await gantry.run(words);
+  for (const words of ['quotas', 'users']) assert.match(await gantry.run(`${words} -b ${brokerAddr}`, 1), /this needs/);
+}
+
+const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  'move-4': { name: 'from 4.9.7 and back, killed at each step', run: (env) => thereAndBack(env, true) },
+  'move-5': { name: 'from 5.5.0 with ACL and back, killed at each step', run: (env) => thereAndBack(env, false) },
+  'move-grpc': { name: 'from 5.5.0 and back, with gRPC clients', run: withGrpcClients },
+  'java-4': { name: 'commands work on a master of 4.9.7, and a Gantry slave follows it', run: besideOldMaster },
+};
+
+/** Each is a suite of its own, so that they wait side by side. */
+export const topicMove: readonly Suite[] = Object.entries(SCENARIOS).map(([name, scenario]) => ({
+  name,
+  needs: ['java'],
+  shared: 'none',
+  long: true,
+  prepare: (log) => [prepareJava(log, 'java-4'), prepareOldServers(log)],
+  scenarios: [scenario],
+}));
