@@ -15,6 +15,7 @@ import {
   prefixed,
   subjectText,
   TOPIC_FIELDS,
+  unkept,
   unmet,
   valueText,
 } from './model.ts';
@@ -38,7 +39,7 @@ export function changesFor(
   wanted: Definition,
   model?: BrokerDefinitions,
 ): Change[] {
-  if (broker.lacks.includes(kind)) return [];
+  if (unkept(broker, kind, name) !== undefined) return [];
   const before = broker[kind].get(name);
   const fields = unmet(fitted(wanted, broker.product), before);
   return before !== undefined && Object.keys(fields).length === 0
@@ -48,8 +49,9 @@ export function changesFor(
 
 /** Says what the broker can't keep of a definition, if there is anything. */
 export function lossesAt(broker: BrokerDefinitions, kind: Kind, name: string, wanted: Definition): string[] {
-  const { brokerName, lacks, product } = broker;
-  if (lacks.includes(kind)) return [`${brokerName} keeps no ${kind}, so they are left out there.`];
+  const { brokerName, product } = broker;
+  const lacking = unkept(broker, kind, name);
+  if (lacking !== undefined) return [`${brokerName} keeps no ${lacking}, so they are left out there.`];
   const lost = Object.entries(unmet(wanted, fitted(wanted, product)))
     .filter(([field, value]) => value && value !== 'default' && field !== 'consumeTimeoutMinutes')
     .map(([field, value]) => `${field} ${valueText(field, value)}`);

@@ -10,6 +10,7 @@ import {
   type Kind,
   PLACEMENT,
   subjectText,
+  unkept,
   unmet,
   valueText,
 } from './model.ts';
@@ -56,7 +57,7 @@ export function* differences(brokers: readonly BrokerDefinitions[]): Iterable<Di
 
 /** A topic need not be on every broker, and a group reaches a broker with its first consumer. */
 function needs(broker: BrokerDefinitions, kind: Kind, name: string): boolean {
-  if (kind === 'topics' || kind === 'groups' || broker.lacks.includes(kind)) return false;
+  if (kind === 'topics' || kind === 'groups' || unkept(broker, kind, name) !== undefined) return false;
   const topic = kind === 'quotas' ? /^Topic:([^*]+)$/.exec(name)?.[1] : undefined;
   return topic === undefined || broker.stored.topics.has(topic);
 }

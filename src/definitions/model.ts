@@ -83,6 +83,16 @@ export function aclField({ actions, decision, policyType, resource, sourceIps }:
   return [`${ACL}${resource}${policyType === 'Default' ? ' (default)' : ''}`, entry];
 }
 
+export function checksUsers(settings: ReadonlyMap<string, string>): boolean {
+  return ['authenticationEnabled', 'aclEnable'].some((key) => settings.get(key) === 'true');
+}
+
+/** If a broker can't keep a definition at all, this returns what it lacks. */
+export function unkept({ lacks, settings }: BrokerDefinitions, kind: Kind, name: string): string | undefined {
+  if (lacks.includes(kind)) return kind;
+  return kind === 'quotas' && name.startsWith('User:') && !checksUsers(settings) ? 'quotas of users' : undefined;
+}
+
 /** Returns as much of a definition as a product can keep. */
 export function fitted(definition: Definition, product: Product): Definition {
   if (product === 'Gantry') return definition;

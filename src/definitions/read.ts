@@ -83,10 +83,6 @@ export function productOf(settings: Settings): Product {
   return settings.has('enableSlaveActingMaster') ? 'RocketMQ 5' : 'RocketMQ 4';
 }
 
-export function checksUsers(settings: Settings): boolean {
-  return ['authenticationEnabled', 'aclEnable'].some((key) => settings.get(key) === 'true');
-}
-
 function tableOf(json: unknown): Table {
   return new Map(Object.entries(isRecord(json) ? json : {})) as Table;
 }
