@@ -90,7 +90,8 @@ export function checksUsers(settings: ReadonlyMap<string, string>): boolean {
 /** If a broker can't keep a definition at all, this returns what it lacks. */
 export function unkept({ lacks, settings }: BrokerDefinitions, kind: Kind, name: string): string | undefined {
   if (lacks.includes(kind)) return kind;
-  return kind === 'quotas' && name.startsWith('User:') && !checksUsers(settings) ? 'quotas of users' : undefined;
+  const knowsUsers = checksUsers(settings) || !lacks.includes('users');
+  return kind === 'quotas' && name.startsWith('User:') && !knowsUsers ? 'quotas of users' : undefined;
 }
 
 /** Returns as much of a definition as a product can keep. */

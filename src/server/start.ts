@@ -56,7 +56,7 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
     if (isEmptyMaster(settings, plan.store)) await delay(SLAVES_REGISTER_MS);
     const { broker, facts } = await openBroker(plan, names.namesrv, environment, running, logger, failStop);
     undoStore.keep();
-    await define?.(names.namesrv, [name], logger);
+    await define?.(names.namesrv, [broker.internals.config.brokerName], logger);
     const grpc = await openLocalProxy(front.proxy, plan.host, broker, settings, running, logger, failStop);
     const dashboard = await openDashboard({ settings, options, environment }, { broker }, running, logger, failStop);
     return { ...names, broker: facts, grpc, dashboard };

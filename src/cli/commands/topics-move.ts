@@ -1,17 +1,8 @@
 import type { Command } from 'commander';
-import type { WaitOptions } from '../waiting.ts';
+import type { MoveOptions } from '../move/plan.ts';
 import { type Cluster, durationOption, onCluster, timeSpan } from './cluster-command.ts';
 import { ignoreOption } from './cluster-drain.ts';
 import { clientCommand } from './frame.ts';
-
-export interface MoveOptions extends WaitOptions {
-  to: string;
-  from?: string[];
-  yes?: boolean;
-  force?: boolean;
-  unordered?: boolean;
-  grace: number;
-}
 
 export function addMove(topics: Command): void {
   clientCommand(topics, 'move <topic>', 'Move the producers and consumers of a topic to another broker.', {

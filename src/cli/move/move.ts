@@ -10,11 +10,10 @@ import { parseTopicRoute } from '../../remoting/index.ts';
 import { ANSWER_MS } from '../../survey/index.ts';
 import { CommandFailure, print, printJson, safeText } from '../../terminal/index.ts';
 import type { Cluster } from '../cluster.ts';
-import type { MoveOptions } from '../commands/topics-move.ts';
 import { masterOf } from '../drain.ts';
 import { deadlineOf, named, poll, printRemains, remainsText } from '../waiting.ts';
 import { prepareTarget } from './copy.ts';
-import { type MovePlan, permAt, planMove } from './plan.ts';
+import { type MoveOptions, type MovePlan, permAt, planMove } from './plan.ts';
 import { readersAt, remainsOf } from './readers.ts';
 
 const OPEN = Perm.READ | Perm.WRITE;

@@ -24,8 +24,17 @@ import { MASTER_ID } from '../../remoting/index.ts';
 import { withoutMaster } from '../../survey/index.ts';
 import { CommandFailure } from '../../terminal/index.ts';
 import type { Cluster } from '../cluster.ts';
-import type { MoveOptions } from '../commands/topics-move.ts';
+import type { WaitOptions } from '../waiting.ts';
 import { orderReason, type Reader, readersAt } from './readers.ts';
+
+export interface MoveOptions extends WaitOptions {
+  to: string;
+  from?: string[];
+  yes?: boolean;
+  force?: boolean;
+  unordered?: boolean;
+  grace: number;
+}
 
 interface Parties {
   readonly topic: string;

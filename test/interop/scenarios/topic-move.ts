@@ -145,7 +145,7 @@ async function withGrpcClients(env: Env): Promise<void> {
 
 async function besideOldMaster(env: Env): Promise<void> {
   const { brokerAddr, namesrvAddr } = await startOld(env);
-  const conf = { brokerId: 1, brokerRole: 'SLAVE' };
+  const conf = { brokerId: 1, brokerRole: 'SLAVE', gantryDashboardPort: await env.freePort() };
   const slave = await env.startBroker('gantry', { namesrvAddr, brokerName: 'java', conf });
   const gantry = new Gantry(namesrvAddr);
   for (const words of ['topics create orders --queues 2', 'groups create billing', 'produce orders hello'])
@@ -158,6 +158,10 @@ async function besideOldMaster(env: Env): Promise<void> {
   assert.match(await gantry.run('definitions export'), /orders:\n +queues: 2.*billing:/s);
   for (const words of ['topics', 'topics show orders', 'groups', 'groups show billing', 'lag', 'status', 'stats'])
     await gantry.run(words);
+  for (const path of ['overview', 'cluster', 'topics', 'topic?name=orders', 'groups', 'messages?topic=orders']) {
+    const answer = await fetch(`http://127.0.0.1:${conf.gantryDashboardPort}/api/${path}`);
+    assert.equal(answer.status, 200, `${path}: ${await answer.text()}`);
+  }
   for (const words of ['quotas', 'users']) assert.match(await gantry.run(`${words} -b ${brokerAddr}`, 1), /this needs/);
 }
 
