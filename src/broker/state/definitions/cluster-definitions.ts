@@ -174,18 +174,17 @@ export class ClusterDefinitions {
   #hold(request: Request, lookups: readonly Lookup[]): void {
     const held = request.hold();
     const { bytes, channel } = held;
-    // A heartbeat of a closed connection would register a member that never leaves.
-    const needsConnection = request.code === RequestCode.HEART_BEAT;
+    // The next requests of a connection depend on its heartbeat. That of a closed one would leave a member behind.
+    const isHeartbeat = request.code === RequestCode.HEART_BEAT;
     this.#heldBytes += bytes;
-    const pauses = this.#heldBytes > MAX_HELD_BYTES || bytes > MAX_REQUEST_BYTES;
+    const pauses = isHeartbeat || this.#heldBytes > MAX_HELD_BYTES || bytes > MAX_REQUEST_BYTES;
     if (pauses) channel.holdInput();
     let open = lookups.length;
     const done = (): void => {
       if (--open > 0) return;
       this.#heldBytes -= bytes;
       if (pauses) channel.resumeInput();
-      if (needsConnection && !channel.isOpen)
-        return held.respond(ResponseCode.SYSTEM_ERROR, 'the connection is closed');
+      if (isHeartbeat && !channel.isOpen) return held.respond(ResponseCode.SYSTEM_ERROR, 'the connection is closed');
       this.#isReplaying = true;
       try {
         held.again();
