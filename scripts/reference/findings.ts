@@ -149,6 +149,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'open-to-all': 'other machines can connect without a key (a note)',
   'replica-port-open': 'ACL is on, but other machines can read the log from the HA or DLedger port',
   'unsigned-changes': 'ACL is on, but a name server or controller takes changes from any machine',
+  'certificate-expires': 'a TLS certificate of a broker, name server or controller expires within 30 days',
   'password-lags': 'a name server, controller or broker has another password of a super user than the masters',
   'damaged-file': '`gantry doctor DIRECTORY` finds a corrupt file',
   'half-restored': '`gantry doctor DIRECTORY` finds that `gantry restore` has not finished',

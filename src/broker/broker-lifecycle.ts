@@ -6,7 +6,7 @@
 
 import type { Timer } from '../common/index.ts';
 import { requireSaved } from '../common/index.ts';
-import { waitForClientsToLeave } from '../remoting/index.ts';
+import { waitForClientsToLeave, watchCertificates } from '../remoting/index.ts';
 import type { BrokerParts } from './assemble-broker.ts';
 import { type ConfigManager, saveInTurn } from './base/config-manager.ts';
 
@@ -124,11 +124,12 @@ export class BrokerLifecycle {
   }
 
   startServices(): void {
-    const { clock, config, filters, limits, orders, schedule, state } = this.#parts.context;
+    const { clock, config, filters, findings, limits, orders, peerClock, schedule, state } = this.#parts.context;
     const savedElsewhere: ConfigManager[] = [filters, orders, orders.byKey, schedule.offsets];
     const tables = state.tables.filter((table) => !savedElsewhere.includes(table));
     for (const service of this.#services) service.start();
     this.#timers.push(
+      ...watchCertificates(this.#parts.server.tls, peerClock, findings),
       clock.every(config.flushConsumerOffsetInterval, () => {
         limits.tidy();
         // Only the consumer offsets depend on this timer. The other tables are saved when they change, and are listed

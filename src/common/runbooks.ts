@@ -34,7 +34,8 @@ export const RUNBOOKS: Readonly<Record<string, string>> = {
     half-restored`,
   'cold-tier-failing': `cold-read-failed cold-tier-failing topic-not-kept java-tier
     java-tier-unreadable java-tier-damaged`,
-  'unprotected-access': 'open-to-all replica-port-open unsigned-changes password-lags store-readable-by-others',
+  'unprotected-access': `certificate-expires
+    open-to-all replica-port-open unsigned-changes password-lags store-readable-by-others`,
 };
 
 /** Adds the runbook's path within the package. A finding of a newer version gets the whole page. */

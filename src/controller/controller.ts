@@ -23,6 +23,7 @@ import {
   type Channel,
   clientOptionsOf,
   confirmExit,
+  expiryFields,
   type Network,
   RemotingClient,
   RemotingServer,
@@ -281,7 +282,12 @@ export class Controller {
     const settings = new NamesrvSettings(this.#options.settings, fs, logger);
     const isReachable = (address: string) => this.#client.connect(address).then(Boolean, () => false);
     this.#serveAtOnce(RequestCode.GET_CONTROLLER_CONFIG, (request) => {
-      request.respond(ResponseCode.SUCCESS, null, null, Buffer.from(listConfig(settings, this.#member)));
+      request.respond(
+        ResponseCode.SUCCESS,
+        null,
+        expiryFields(this.tls, this.#options.deps.clock),
+        Buffer.from(listConfig(settings, this.#member)),
+      );
     });
     this.#serve(RequestCode.UPDATE_CONTROLLER_CONFIG, (request) =>
       updateConfig(Buffer.from(request.bodyCopy()).toString(), settings, this.#member, isReachable),

@@ -123,7 +123,7 @@ export class NameServer {
     const hasPeers = splitEntries(given.text('controllerDLegerPeers') ?? '').length > 1;
     const electionMs = ELECTION_TIMEOUTS * given.number('jRaftElectionTimeoutMs');
     const cutOff = new CutOff({ server, routes, hasPeers, hasQuorum, electionMs, clock, logger });
-    const parts = { routes, kvConfig, productRoutes, settings, cutOff };
+    const parts = { routes, kvConfig, productRoutes, settings, cutOff, tls };
     const processor = new NamesrvProcessor({ ...parts, clock, logger, notifyBroker });
     const users = { fs, folder: dirname(kvConfigPath) };
     guardChanges(server, { settings: given, host: options.host, clock, logger, users });

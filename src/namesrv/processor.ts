@@ -12,12 +12,14 @@ import { ZONE_MODE, ZONE_NAME } from '../protocol/index.ts';
 import {
   type Channel,
   type ExtFields,
+  expiryFields,
   type Request,
   RequestCode,
   ResponseCode,
   refuseBody,
   requestName,
   requestRow,
+  type Tls,
   toJsonBytes,
 } from '../remoting/index.ts';
 import type { MinBrokerChange } from './broker-group.ts';
@@ -47,6 +49,7 @@ export interface ProcessorDependencies extends BaseDependencies {
   /** Present only with clusterTest. It is closed together with the processor. */
   readonly productRoutes?: ProductRoutes | undefined;
   readonly settings: NamesrvSettings;
+  readonly tls?: Tls;
   readonly cutOff?: { readonly hasDoubt: boolean };
   /** Sends NOTIFY_MIN_BROKER_ID_CHANGE to a broker, one-way. It must not throw. */
   readonly notifyBroker: (address: string, ext: ExtFields) => void;
@@ -366,7 +369,12 @@ export class NamesrvProcessor {
   #namesrvConfig(request: Request): void {
     const { settings, logger } = this.#deps;
     if (request.code === RequestCode.GET_NAMESRV_CONFIG) {
-      return request.respond(ResponseCode.SUCCESS, null, null, Buffer.from(settings.list(), 'utf8'));
+      return request.respond(
+        ResponseCode.SUCCESS,
+        null,
+        expiryFields(this.#deps.tls, this.#deps.clock),
+        Buffer.from(settings.list(), 'utf8'),
+      );
     }
     const text = Buffer.from(request.bodyCopy()).toString('utf8');
     if (text !== '') {

@@ -24,6 +24,7 @@ export { decodeBinaryHeader, encodeBinaryHeader } from './binary-header.ts';
 export { refuseBody, withBodyLimit } from './body-limit.ts';
 export { BrokerError } from './broker-error.ts';
 export { selfSignedCertificate } from './certificate.ts';
+export { expiryFields, expiryFinding, watchCertificates } from './certificate-expiry.ts';
 export { COPY_LIMIT } from './channel-output.ts';
 export {
   FLAG_ONEWAY,

@@ -28,7 +28,7 @@ export interface LoadedTls {
   readonly context: SecureContext;
 }
 
-/** @internal When the certificates of a file stop working. */
+/** When the certificates of a file stop working. */
 export interface Expiry {
   readonly path: string;
   readonly atMs: number;

@@ -2,13 +2,21 @@
 
 import type { Finding } from '../broker/index.ts';
 import { type Build, bytesText, countOf, durationText, firstFindings, NOT_READ_MS } from '../common/index.ts';
-import { silenceOf } from '../remoting/index.ts';
+import { expiryFinding, silenceOf } from '../remoting/index.ts';
 import { byKey, mergeGroups } from './cluster-lag.ts';
 import { groupFindings, pairOfVoters, spareText } from './group-checks.ts';
 import { identityFindings } from './identity-checks.ts';
 import { missingTopics } from './missing-topics.ts';
 import { adviceFor } from './silence.ts';
-import { advertised, CATCH_UP_MS, type ControllerGroup, isRefused, type MemberState, type Survey } from './survey.ts';
+import {
+  advertised,
+  CATCH_UP_MS,
+  type CertificateState,
+  type ControllerGroup,
+  isRefused,
+  type MemberState,
+  type Survey,
+} from './survey.ts';
 
 /** What is wrong with one server, or with a group of them. */
 export interface Diagnosis {
@@ -34,11 +42,19 @@ export function diagnoseCluster(survey: Survey): Diagnosis[] {
     })),
     ...survey.controllers.map((group) => ({
       subject: `controllers of ${group.brokerNames.join(', ')}`,
-      findings: [...controllerFindings(group), ...unsigned(survey, 'controller', group.members)],
+      findings: [
+        ...controllerFindings(group),
+        ...unsigned(survey, 'controller', group.members),
+        ...expiring('controller', group.members),
+      ],
     })),
     {
       subject: 'name servers',
-      findings: [...nameServerFindings(survey), ...unsigned(survey, 'name server', survey.nameServers)],
+      findings: [
+        ...nameServerFindings(survey),
+        ...unsigned(survey, 'name server', survey.nameServers),
+        ...expiring('name server', survey.nameServers),
+      ],
     },
     { subject: 'topics', findings: missingTopics(survey) },
     { subject: 'definitions', findings: survey.definitions ?? [] },
@@ -251,6 +267,16 @@ function* unsigned(
       text: `The brokers check their users, but the ${kind} ${address} takes changes from anybody.`,
       advice: 'Set gantrySignatureRequired=true there, as docs/operate/security.md says.',
     };
+  }
+}
+
+function* expiring(
+  kind: string,
+  servers: ReadonlyArray<{ address: string; certificate?: CertificateState }>,
+): Iterable<Finding> {
+  for (const { address, certificate } of servers) {
+    const finding = certificate && expiryFinding(certificate, `the ${kind} ${address}`, certificate.nowMs);
+    if (finding !== undefined) yield { ...finding, figures: { address, atMs: certificate?.atMs } };
   }
 }
 

@@ -24,12 +24,20 @@ export interface SurveyOptions {
   readonly covers?: (broker: BrokerPlace) => boolean;
 }
 
+/** The first certificate of a server to expire, and that server's time. */
+export interface CertificateState {
+  readonly path: string;
+  readonly atMs: number;
+  readonly nowMs: number;
+}
+
 export interface NameServerState {
   readonly address: string;
   /** False if only a broker has named the server. Its address may then mean nothing outside that broker's network. */
   readonly isGiven: boolean;
   readonly routes?: Routes;
   readonly settings?: ReadonlyMap<string, string> | undefined;
+  readonly certificate?: CertificateState;
   readonly error?: string;
 }
 
@@ -58,6 +66,7 @@ export interface ControllerState {
   readonly isLeader: boolean;
   readonly knowsLeader: boolean;
   readonly settings?: ReadonlyMap<string, string> | undefined;
+  readonly certificate?: CertificateState;
   readonly error?: string;
 }
 
@@ -221,12 +230,27 @@ async function askNameServer(
 ): Promise<NameServerState> {
   try {
     const routes = await routesAt(requests, address);
-    const settings = await requests.settings(address, 'GET_NAMESRV_CONFIG').catch(() => undefined);
-    return { address, isGiven, routes, settings };
+    const config = await configOf(requests, address, 'GET_NAMESRV_CONFIG');
+    return { address, isGiven, routes, ...config };
   } catch (error) {
     failures.push(error);
     return { address, isGiven, error: errorText(error) };
   }
+}
+
+async function configOf(
+  requests: AdminRequests,
+  address: string,
+  request: 'GET_NAMESRV_CONFIG' | 'GET_CONTROLLER_CONFIG',
+): Promise<Pick<NameServerState, 'certificate' | 'settings'>> {
+  const answer = await requests.ask(address, request, null).catch(() => undefined);
+  if (answer === undefined) return { settings: undefined };
+  const { gantryCertificate: path, gantryCertificateExpiry: atMs, gantryNow: nowMs } = answer.ext;
+  const lines = Buffer.from(answer.body)
+    .toString()
+    .matchAll(/^([^=\n]+)=(.*)$/gm);
+  const settings = new Map(Array.from(lines, ([, key, value]) => [key!, value!]));
+  return { settings, ...(path !== undefined && { certificate: { path, atMs: Number(atMs), nowMs: Number(nowMs) } }) };
 }
 
 function placesIn(nameServers: readonly NameServerState[]): BrokerPlace[] {
@@ -326,9 +350,9 @@ async function askController(requests: AdminRequests, address: string): Promise<
     const { ext } = await requests.ask(address, 'CONTROLLER_GET_METADATA_INFO', null);
     // The list has the form n0:host:port;n1:host:port.
     const peers = listed(ext['peers']).map((peer) => seenFromHere(peer.replace(/^[^:[]+:(?=.+:)/, ''), address));
-    const settings = await requests.settings(address, 'GET_CONTROLLER_CONFIG').catch(() => undefined);
+    const config = await configOf(requests, address, 'GET_CONTROLLER_CONFIG');
     const [isLeader, knowsLeader] = [ext['isLeader'] === 'true', Boolean(ext['controllerLeaderAddress'])];
-    return { address, group: ext['group'], peers, isLeader, knowsLeader, settings };
+    return { address, group: ext['group'], peers, isLeader, knowsLeader, ...config };
   } catch (error) {
     return { address, peers: [], isLeader: false, knowsLeader: false, error: errorText(error) };
   }
