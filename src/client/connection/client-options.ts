@@ -2,6 +2,7 @@
 
 import { homedir, networkInterfaces } from 'node:os';
 import {
+  attempt,
   type Clock,
   checkFields,
   type FailStop,
@@ -202,7 +203,7 @@ export function clientSettings(given: ClientOptions, hasList = false): ClientSet
     pollNameServerIntervalMs: options.pollNameServerIntervalMs ?? 30_000,
     heartbeatBrokerIntervalMs: options.heartbeatBrokerIntervalMs ?? 30_000,
     persistConsumerOffsetIntervalMs: options.persistConsumerOffsetIntervalMs ?? 5000,
-    localOffsetStoreDir: options.localOffsetStoreDir ?? `${homedir()}/.rocketmq_offsets`,
+    localOffsetStoreDir: options.localOffsetStoreDir ?? `${attempt(homedir) ?? '.'}/.rocketmq_offsets`,
     logger,
     findings,
     failStop,

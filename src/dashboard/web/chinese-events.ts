@@ -182,6 +182,7 @@ export const CHINESE_FINDINGS: Readonly<Record<string, string>> = {
   'open-to-all': 'Broker 对外开放，且没有访问控制',
   'replica-port-open': '复制端口没有保护',
   'unsigned-changes': 'NameServer 或 Controller 接受未签名的变更',
+  'certificate-expires': '证书即将过期或已过期',
   'password-lags': '有服务器仍在使用旧密码',
   'store-readable-by-others': '本机的其他用户可以读取存储',
 };
