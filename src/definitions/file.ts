@@ -5,9 +5,7 @@ import { isAddressRange, parseResource, resourceKey } from '../auth/index.ts';
 import { attempt, GantryError } from '../common/index.ts';
 import { type FileSystem, readWhole } from '../io/index.ts';
 import {
-  type Attribute,
   BUILT_IN_GROUP,
-  GROUP_ATTRIBUTES,
   groupNameFault,
   isLightQueue,
   isRetryOrDeadLetterTopic,
@@ -15,10 +13,10 @@ import {
   KEEP_ATTRIBUTE,
   ORDER_ATTRIBUTE,
   QUOTA_LIMITS,
-  TOPIC_ATTRIBUTES,
   topicNameFault,
 } from '../protocol/index.ts';
 import { changedQuota, quotaResource } from '../quotas/index.ts';
+import { type Attribute, GROUP_ATTRIBUTES, TOPIC_ATTRIBUTES } from './attributes.ts';
 import { type AclEntry, ATTRIBUTE, aclField, type Definition, KINDS, type Kind } from './model.ts';
 import { YamlValue } from './yaml-value.ts';
 

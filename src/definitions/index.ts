@@ -16,3 +16,4 @@ export async function loadDefinitions(path: string, deps: FileDependencies): Pro
 export async function yamlOf(content: object): Promise<string> {
   return (await import('./yaml-value.ts')).yamlText(content);
 }
+export * from './attributes.ts';

@@ -2,7 +2,8 @@
 
 import type { AdminRequests } from '../client/index.ts';
 import { GantryError } from '../common/index.ts';
-import { KEEP_ATTRIBUTE, Perm, parseKeep, TOPIC_ATTRIBUTES } from '../protocol/index.ts';
+import { KEEP_ATTRIBUTE, Perm, parseKeep } from '../protocol/index.ts';
+import { TOPIC_ATTRIBUTES } from './attributes.ts';
 import { type Change, changesFor, lossesAt, makeChange } from './change.ts';
 import { holdersOf } from './compare.ts';
 import type { FileEntry } from './file.ts';

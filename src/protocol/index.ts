@@ -1,4 +1,3 @@
-export * from './attributes.ts';
 export * from './group-order.ts';
 export type * from './message-trace.ts';
 export { type LogExtent, lacksOldLog, logExtentOf } from './missing-log.ts';

@@ -14,6 +14,9 @@ import {
   type Random,
   type Reporters,
   type SharedReporters,
+  silentLogger,
+  systemClock,
+  systemRandom,
 } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import {
@@ -97,10 +100,13 @@ export class GrpcProxy {
   }
 
   /**
-   * Opens the gRPC port.
+   * Opens the gRPC port, by default with the real clock.
    * @throws GantryError PORT_TAKEN or ADDRESS; CONFIG_FILE when the certificate cannot be read
    */
-  static async start(options: ProxyOptions): Promise<GrpcProxy> {
+  static async start(
+    wanted: Omit<ProxyOptions, 'clock' | 'logger' | 'random'> & Partial<ProxyOptions>,
+  ): Promise<GrpcProxy> {
+    const options = { clock: systemClock, logger: silentLogger, random: systemRandom, ...wanted };
     const config = { ...defaultProxyConfig(), ...options.config };
     const tls = withOwnCertificate(options.tls ?? tlsOf(undefined, { ...options, fs: nodeFileSystem }), config);
     const server = newServer(options);

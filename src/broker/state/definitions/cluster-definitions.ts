@@ -13,14 +13,8 @@ import {
   SeldomWarning,
   within,
 } from '../../../common/index.ts';
-import {
-  type Attribute,
-  BUILT_IN_GROUP,
-  GROUP_ATTRIBUTES,
-  isRetryOrDeadLetterTopic,
-  Perm,
-  TOPIC_ATTRIBUTES,
-} from '../../../protocol/index.ts';
+import { type Attribute, GROUP_ATTRIBUTES, TOPIC_ATTRIBUTES } from '../../../definitions/index.ts';
+import { BUILT_IN_GROUP, isRetryOrDeadLetterTopic, Perm } from '../../../protocol/index.ts';
 import {
   MASTER_ID,
   parseClusterInfo,

@@ -14,10 +14,9 @@ import {
   removeInner,
   toJson,
 } from '../../../common/index.ts';
+import { alterAttributes, GROUP_ATTRIBUTES } from '../../../definitions/index.ts';
 import { ANY_NAME, holdsAnyName, nameFault } from '../../../io/index.ts';
 import {
-  alterAttributes,
-  GROUP_ATTRIBUTES,
   groupNameFault,
   isLightQueue,
   isSystemGroup,

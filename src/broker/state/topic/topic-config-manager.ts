@@ -20,16 +20,9 @@ import {
   promised,
   toJson,
 } from '../../../common/index.ts';
+import { alterAttributes, TOPIC_ATTRIBUTES } from '../../../definitions/index.ts';
 import { ANY_NAME, nameFault } from '../../../io/index.ts';
-import {
-  alterAttributes,
-  isLightQueue,
-  isRetryTopic,
-  topicNames as names,
-  replyTopic,
-  SystemTopics,
-  TOPIC_ATTRIBUTES,
-} from '../../../protocol/index.ts';
+import { isLightQueue, isRetryTopic, topicNames as names, replyTopic, SystemTopics } from '../../../protocol/index.ts';
 import { tableFileName } from '../../../tables/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';

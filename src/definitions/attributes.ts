@@ -3,8 +3,7 @@
 // since mqadmin shows them.
 
 import { GantryError, javaStringHash } from '../common/index.ts';
-import { ORDER_ATTRIBUTE } from './group-order.ts';
-import { KEEP_ATTRIBUTE, KEEP_FORMS, parseKeep, RESERVE_TIME_ATTRIBUTE } from './topic-keep.ts';
+import { KEEP_ATTRIBUTE, KEEP_FORMS, ORDER_ATTRIBUTE, parseKeep, RESERVE_TIME_ATTRIBUTE } from '../protocol/index.ts';
 
 export interface Attribute {
   /** Whether it may still be set after the topic or group was created. */
