@@ -242,6 +242,7 @@ export class Controller {
       const late = clock.monotonic() - last - tickMs;
       last = clock.monotonic();
       if (late > tickMs) this.#core.liveness.paused(late);
+      this.#core.liveness.noteLeader(this.#member.leader !== undefined);
       this.#core.liveness.forgetDead();
       this.#member.tick();
       this.#queue.decideOverdue();

@@ -9,6 +9,9 @@ import type { BrokerHeartbeat } from './protocol.ts';
  * heartbeat.
  */
 export const HEARTBEAT_TIMEOUT_MS = 10_000;
+/** A controller that has known no leader for this long may itself have been cut off. Brokers then get time to reconnect. */
+const CUT_OFF_MS = 6000;
+const RECONNECT_MS = 3000;
 
 interface Heard {
   heartbeat: BrokerHeartbeat;
@@ -35,6 +38,8 @@ export class Liveness {
   /** Brokers that an operator has removed while they ran. Their heartbeats must not bring them back. */
   readonly #dismissed = new Set<string>();
   #patientUntil: number;
+  #leaderlessSince: number | undefined;
+  #doubtsUntil = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Pick<Clock, 'monotonic'>) {
     this.#clock = clock;
@@ -129,6 +134,13 @@ export class Liveness {
     for (const heard of this.#all()) if (heard.aliveUntil > pausedAt) heard.aliveUntil += ms;
   }
 
+  /** Is called at each tick. After a long time without a leader, silence says nothing about a broker. */
+  noteLeader(isKnown: boolean): void {
+    const now = this.#clock.monotonic();
+    this.#leaderlessSince = isKnown ? undefined : (this.#leaderlessSince ?? now);
+    if (now - (this.#leaderlessSince ?? now) >= CUT_OFF_MS) this.#doubtsUntil = now + RECONNECT_MS;
+  }
+
   forgetDead(): void {
     const now = this.#clock.monotonic();
     if (now < this.#patientUntil) return;
@@ -150,6 +162,7 @@ export class Liveness {
 
   /** Shortly after the controller's start, a broker that has not been heard yet is neither alive nor dead. */
   isDead(brokerName: string, id: number): boolean {
+    if (this.#clock.monotonic() < this.#doubtsUntil) return false;
     return (this.#heard.get(brokerName)?.get(id)?.aliveUntil ?? this.#patientUntil) < this.#clock.monotonic();
   }
 

@@ -37,3 +37,21 @@ test('a master whose disk hangs yields only if enough others are far faster', ()
   };
   assert.deepEqual([masterWith(4900, 4900), masterWith(5, 4900), masterWith(5, 5)], [1, 1, 2]);
 });
+
+test('a controller that was long without a leader gives a silent master time to reconnect', () => {
+  for (const [leaderlessMs, master] of [
+    [5000, 2],
+    [12_000, 1],
+  ] as const) {
+    const scene = new Scene([1, 2, 3]);
+    const { liveness } = scene.core;
+    scene.beat(1, { heartbeatTimeoutMills: 4000 });
+    liveness.noteLeader(false);
+    scene.clock.advance(leaderlessMs);
+    liveness.noteLeader(false);
+    liveness.noteLeader(true);
+    assert.equal(scene.master, master);
+    scene.clock.advance(3001);
+    assert.equal(scene.master, 2);
+  }
+});
