@@ -25,7 +25,7 @@ quotas:
   User:shop: { sendMessages: 50 }
 `;
 
-function fileWith(text: string): string {
+function fileWith(text: string | Buffer): string {
   writeFileSync(`${base}/definitions.yaml`, text);
   return `${base}/definitions.yaml`;
 }
@@ -88,6 +88,8 @@ test('a mistake in a file names its line', async () => {
     ['queues', 'queus', /line 2: .*did you mean queues/],
     ['2h', 'long', /line 2: keep/],
     ['retries: 3', 'retries: 3, retries: 4', /line 4: retries appears twice/],
+    ['5000]', '5,000]', /line 4: .*without separators/],
+    ['[1000, 5000]', '{ initial: 50, max: 10, multiplier: 2 }', /line 4: max must be .* from 50/],
     ['{ env: SHOP }', 'hunter2', /line 7: a password is a reference/],
     ['Pub]', 'Publish]', /line 9: allow must be one of/],
     ['User:shop', 'Group:shop', /line 11: a group has no limit sendMessages/],
@@ -97,6 +99,17 @@ test('a mistake in a file names its line', async () => {
       message,
     );
   }
+});
+
+test('a file means the same with other line ends, non-breaking spaces, a last separator, or in UTF-16', async () => {
+  const load = (text: string | Buffer) => loadDefinitions(fileWith(text), { fs: nodeFileSystem, environment: {} });
+  const forms = [
+    FILE.replaceAll('\n', '\r'),
+    FILE.replaceAll(' ', '\u00a0'),
+    `${FILE}\n---\n`,
+    Buffer.from(`\ufeff${FILE}`, 'utf16le'),
+  ];
+  for (const form of forms) assert.deepEqual(await load(form), await load(FILE));
 });
 
 test('gantry start and the test broker get the same from one file', async (t) => {
@@ -121,6 +134,7 @@ test('a move keeps the target write-only until an offline group has finished, an
   await gantry.run('topics move orders --to b --yes --grace 0 --timeout 0', 1);
   assert.match(gantry.stderr, /shop \(1 not consumed on a; no consumer is connected\)/);
   assert.deepEqual(perms(), [4, 2]);
+  assert.match(await gantry.run('doctor --timeout 30s', 1), /orders is write-only on b/);
   assert.deepEqual(b.internals.groups.find('shop'), a.internals.groups.find('shop'));
   assert.equal(b.internals.offsets.query('shop', 'orders', 1), 0);
   await ok(world.asker(b.address, SHOP)('SEND_MESSAGE_V2', sendFields('orders'), 'new'));

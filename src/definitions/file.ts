@@ -96,7 +96,9 @@ export function readFile(path: string, deps: FileDependencies): FileEntry[] {
 }
 
 function textOf(fs: FileSystem, path: string): string {
-  return new TextDecoder().decode(readWhole(fs, path));
+  const bytes = readWhole(fs, path);
+  // Windows PowerShell redirects output as UTF-16.
+  return new TextDecoder(bytes?.[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8').decode(bytes);
 }
 
 function entryOf(kind: Kind, value: YamlValue, readers: Readers): FileEntry {
@@ -158,6 +160,7 @@ function retryDelays(value: YamlValue): unknown {
     return value.text() === 'default' ? 'default' : value.refuse('retryDelaysMs must be a list, a mapping or default');
   const names = ['initial', 'max', 'multiplier'];
   const fields = value.fields(names);
+  fields.get('max')?.whole(fields.get('initial')?.whole(1) ?? 1);
   return Object.fromEntries(
     names.map((name) => [name, fields.get(name)?.whole(1) ?? value.refuse(`${name} is missing`)]),
   );

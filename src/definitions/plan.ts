@@ -88,6 +88,9 @@ function* risksOf({ before, fields, kind, model, name }: Change): Iterable<strin
   if (kind !== 'topics') return;
   if (model !== undefined || (before !== undefined && 'writeQueues' in fields))
     yield `The number of queues of ${name} changes, so ordered messages may overtake those that wait.`;
+  const { readQueues, writeQueues } = { ...before, ...fields };
+  if (Number(writeQueues) > Number(readQueues))
+    yield `${name} has more write queues than read queues, so nobody will read some of its messages.`;
   if (before === undefined) return;
   if (Number(fields['readQueues']) < Number(before['readQueues']))
     yield `Nobody will read what waits in the queues of ${name} from ${fields['readQueues']} on.`;

@@ -19,7 +19,7 @@ export class YamlValue {
   static parse(text: string, path: string): YamlValue {
     const lines = new LineCounter();
     // All scalars are text, so that the name 007 stays as it is. The library's own check of keys takes quadratic time.
-    const document = parseDocument(text, {
+    const document = parseDocument(normalized(text), {
       schema: 'failsafe',
       lineCounter: lines,
       prettyErrors: false,
@@ -27,6 +27,7 @@ export class YamlValue {
     });
     const [error] = document.errors;
     const root = new YamlValue({ path, document, lines }, 'the file', document.contents, error?.pos[0] ?? 0);
+    if (error?.code === 'MULTIPLE_DOCS') root.refuse('a second document begins here; remove the line ---');
     return error === undefined ? root : root.refuse(error.message);
   }
 
@@ -71,6 +72,7 @@ export class YamlValue {
     for (const { key, value } of node.items) {
       const name = this.#child('a key', key, key).text();
       const field = this.#child(name, value, key);
+      if (name === '<<') field.refuse('merge keys are not supported; use a plain alias, or repeat the fields');
       if (fields.has(name)) field.refuse(`${name} appears twice`);
       if (known !== undefined && !known.includes(name)) {
         const near = nearestName(name, [...known]);
@@ -105,6 +107,8 @@ export class YamlValue {
   }
 
   whole(min: number, max: number = 2 ** 31 - 1): number {
+    if (/^0\d/.test(this.text()))
+      this.refuse(`${this.name} has ${this.text()}; write numbers without separators and leading zeros`);
     const value = /^-?\d+$/.test(this.text()) ? Number(this.text()) : Number.NaN;
     return value >= min && value <= max
       ? value
@@ -114,6 +118,15 @@ export class YamlValue {
   #child(name: string, node: unknown, at: unknown): YamlValue {
     return new YamlValue(this.#source, name, node, (isNode(at) ? at.range?.[0] : undefined) ?? this.#offset);
   }
+}
+
+/** Undoes what editors and pasting add: other line ends, non-breaking spaces, and a last `---`. Lines keep their numbers. */
+function normalized(text: string): string {
+  return text
+    .replace(/\r\n?/g, '\n')
+    .replaceAll('\u00a0', ' ')
+    .trimEnd()
+    .replace(/\n---$/, '');
 }
 
 export function yamlText(content: object): string {

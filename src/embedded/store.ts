@@ -60,7 +60,8 @@ const DEFAULTS: Partial<MessageStoreConfig> = {
 const QUEUE_ID = is.whole(0, MAX_QUEUE_ID);
 const READ_RULES: Rules<ReadOptions> = {
   queueId: QUEUE_ID,
-  from: is.whole(0),
+  // A Date must not be taken for an offset.
+  from: { ...is.whole(0), correct: () => undefined },
   signal: is.having('an AbortSignal', 'addEventListener'),
 };
 const PAGE = { maxMessages: 256, maxBytes: 1 << 20, filter: MATCH_ALL };

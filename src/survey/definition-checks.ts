@@ -4,6 +4,7 @@ import type { Finding } from '../broker/index.ts';
 import type { AdminRequests } from '../client/index.ts';
 import { errorText, firstFindings } from '../common/index.ts';
 import { type BrokerDefinitions, differences, readDefinitions } from '../definitions/index.ts';
+import { Perm } from '../protocol/index.ts';
 import { byKey } from './cluster-lag.ts';
 import type { BrokerPlace } from './routes.ts';
 
@@ -26,6 +27,7 @@ export async function definitionFindings(requests: AdminRequests, masters: reado
     });
   for (const group of byKey(masters, ({ cluster }) => cluster).filter(({ length }) => length > 1)) {
     const brokers = (await Promise.all(group.map(read))).flat();
+    findings.push(...firstFindings([...unfinishedMoves(brokers)], MAX_FINDINGS_OF_A_KIND));
     for (const ofKind of byKey(differences(brokers), ({ isMissing, kind }) => `${kind} ${isMissing}`)) {
       const all = ofKind.map(
         ({ address, isMissing, kind, name, text }): Finding => ({
@@ -44,4 +46,21 @@ export async function definitionFindings(requests: AdminRequests, masters: reado
     }
   }
   return findings;
+}
+
+/** A move that still runs looks the same as one that was interrupted. In both cases, new messages wait. */
+function* unfinishedMoves(brokers: readonly BrokerDefinitions[]): Iterable<Finding> {
+  const permAt = ({ stored }: BrokerDefinitions, name: string): number => Number(stored.topics.get(name)?.['perm']);
+  for (const target of brokers) {
+    for (const name of target.topics.keys()) {
+      if (permAt(target, name) !== Perm.WRITE || !brokers.some((one) => permAt(one, name) & Perm.READ)) continue;
+      yield {
+        id: 'definitions-differ',
+        severity: 'warning',
+        figures: { kind: 'topics', name },
+        text: `${name} is write-only on ${target.brokerName}, as during a move, so nobody can read its messages there.`,
+        advice: `Unless that command still runs, finish it: "gantry topics move ${name} --to ${target.brokerName} --yes".`,
+      };
+    }
+  }
 }

@@ -51,7 +51,9 @@ export function contentOf(given: StoreDirectory): { queues: string[]; tables: un
 export async function assertStarts(store: StoreDirectory, settings: object): Promise<string[]> {
   const { queues } = contentOf(store);
   const logger = new CollectingLogger();
-  const config = { ...store.given, ...settings, storePathRootDir: store.root };
+  // The first two are settings of the broker, of which a store would warn.
+  const { configManagerVersion, useSingleRocksDBForAllConfigs, ...ofStore } = { ...store.given, ...settings };
+  const config = { ...ofStore, storePathRootDir: store.root };
   const open = await MessageStore.open(config, { fs: store.writableFs, logger, clock: new FakeClock() });
   const found = rangesOf(
     [...open.queues()].map(({ topic, queueId }) => ({
