@@ -30,7 +30,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'master-lacks-state-feed':
     'the master is RocketMQ or an older Gantry, which sends only some of the state that is not in the log (a note)',
   'definitions-differ':
-    'the masters of a cluster differ in the settings of a topic, group, user or quota, or one lacks a user or quota. Different limits of a quota are a note. Only the command `doctor` compares them',
+    'the masters of a cluster differ in the settings of a topic, group, user or quota, one lacks a user or quota, or the move of a topic is unfinished. Different limits of a quota are a note. Only the command `doctor` compares them',
   'live-settings-differ':
     'the members of a group differ in a live setting, or a slave has one of which its master has no record. It is a warning for `fileReservedTime` and the other times of retention, and otherwise a note',
   'users-differ': 'a user differs between a slave and its master, and neither version is overwritten',

@@ -9,7 +9,7 @@ import type { BrokerHeartbeat } from './protocol.ts';
  * heartbeat.
  */
 export const HEARTBEAT_TIMEOUT_MS = 10_000;
-/** A controller that has known no leader for this long may itself have been cut off. Brokers then get time to reconnect. */
+/** A controller that has known no leader for this long may itself have been isolated. Brokers then get time to reconnect. */
 const CUT_OFF_MS = 6000;
 const RECONNECT_MS = 3000;
 
