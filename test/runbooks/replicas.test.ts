@@ -69,12 +69,18 @@ follow('Sends refused', 'a read-only broker, and one that is drained by mistake'
 
 follow('Slow broker', 'a master whose disk is slow, and one whose disk hangs', async (book, t) => {
   const storeConfig = { flushDiskType: 'ASYNC_FLUSH', gantryDiskStallMillis: 120_000 } as const;
+  // The cluster can't stop while a sync is held, so this hook comes first.
+  let release = (): void => {};
+  t.after(() => release());
   const cluster = await clusterFor(book, t, { replicas: 3, storeConfig });
   const holdSyncs = async (ms: number) => {
+    await cluster.waitUntilReady({ timeoutMs: 60_000 });
     const master = cluster.master();
     const hold = master.disk.hold('sync', 'commitlog');
-    t.after(() => hold.end());
-    await book.gantry('produce orders waits');
+    release = () => hold.end();
+    await book.gantry('produce orders waits --timeout 30s');
+    // A slave's sync must not span the jump of the clock, or its disk would look slow too.
+    for (const member of cluster.members) if (member !== master) await member.broker.internals.store.flushLog();
     void master.broker.internals.store.flushLog();
     await cluster.advance(ms);
     return { hold, master };
@@ -83,7 +89,7 @@ follow('Slow broker', 'a master whose disk is slow, and one whose disk hangs', a
   slow.hold.end();
   await book.sees('slow-sync');
   assert.match(await book.run('gantry top', { exitCode: ANY }), /flushed/);
-  await book.run('gantry cluster handover -b BROKER --yes', { more: '--linger 1s' });
+  await book.run('gantry cluster handover -b BROKER --yes', { more: '--linger 1s --hold 10s' });
   assert.notEqual(cluster.master(), slow.master);
   // The finding is about the last minute, unless the former master is restarted.
   await cluster.restart(slow.master);
