@@ -65,6 +65,8 @@ export type OpenRelay = (deps: RelayDependencies) => Promise<RemotingService>;
 
 /** A finding about credentials stays valid for this long after the last refusal. */
 const DENIED_MS = 300_000;
+/** Findings are sent this often while there are any. Brokers keep them for three intervals. */
+const FINDINGS_MS = 5000;
 
 export class ProxyBrokers implements Brokers {
   readonly access: AccessControl;
@@ -129,7 +131,7 @@ export class ProxyBrokers implements Brokers {
     };
     const topic = config.heartbeatSyncerTopicName;
     this.#presence = alone && announceProxy({ ...alone, tables: others!.tables, topic, heartbeatMs });
-    this.#findingsTimer = own === undefined ? clock.every(heartbeatMs, () => this.#sendFindings()) : undefined;
+    this.#findingsTimer = own === undefined ? clock.every(FINDINGS_MS, () => this.#sendFindings()) : undefined;
   }
 
   async hasBroker(): Promise<boolean> {
@@ -239,7 +241,9 @@ export class ProxyBrokers implements Brokers {
     const findings = this.#findings.list();
     if (findings.length === 0) return;
     const { client } = this.#deps.cluster!;
-    const ext = { gantryFindings: JSON.stringify(findings) };
+    const ext = {
+      gantryFindings: JSON.stringify(findings.map((finding) => ({ ...finding, keptMs: 3 * FINDINGS_MS }))),
+    };
     const body = heartbeatBody(client.clientId, { producers: [], consumer: undefined });
     for (const address of client.routes.brokerAddresses(true))
       client.invokeBroker(address, RequestCode.HEART_BEAT, ext, body).catch(() => {});

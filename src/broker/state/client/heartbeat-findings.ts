@@ -3,7 +3,7 @@
 import { attempt, type Findings } from '../../../common/index.ts';
 import type { Request } from '../../../remoting/index.ts';
 
-/** A finding is kept for three heartbeat intervals. */
+/** A finding is kept for three heartbeat intervals, unless a proxy that renews it more often asks for less. */
 const KEPT_MS = 90_000;
 const MAX_FINDINGS = 20;
 const MAX_TEXT_LENGTH = 1000;
@@ -38,7 +38,7 @@ function reportNamespace(findings: Findings, namespace: string): void {
 function takeProxyFindings(findings: Findings, list: string, remoteAddress: string): void {
   const host = remoteAddress.slice(0, remoteAddress.lastIndexOf(':'));
   for (const item of itemsOf(list).slice(0, MAX_FINDINGS)) {
-    const { id, subject = '', severity, text, advice } = (item ?? {}) as Record<string, unknown>;
+    const { id, subject = '', severity, text, advice, keptMs } = (item ?? {}) as Record<string, unknown>;
     if (![id, subject, text, advice].every((part) => typeof part === 'string')) continue;
     findings.raise({
       id: 'proxy-reports',
@@ -46,7 +46,7 @@ function takeProxyFindings(findings: Findings, list: string, remoteAddress: stri
       severity: severity === 'note' ? 'note' : 'warning',
       text: `The proxy at ${host} reports: ${short(`${text}`)}`,
       advice: short(`${advice}`),
-      forMs: KEPT_MS,
+      forMs: typeof keptMs === 'number' && keptMs > 0 ? Math.min(keptMs, KEPT_MS) : KEPT_MS,
     });
   }
 }
