@@ -82,5 +82,5 @@ export const KEY_DIMENSIONS: readonly Dimension[] = [
     ),
     maxGrowthBytes: MAX_GROWTH_BYTES,
   },
-  stuck('open-keys', 100_000, (i) => i),
+  { ...stuck('open-keys', 100_000, (i) => i), maxGrowthBytes: MAX_GROWTH_BYTES },
 ];
