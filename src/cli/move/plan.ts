@@ -85,9 +85,9 @@ export async function planMove(cluster: Cluster, topic: string, options: MoveOpt
   };
   const target = await read(options.to);
   const others = route.queueDatas.map(({ brokerName }) => brokerName).filter((name) => name !== target.brokerName);
-  const stranger = options.from?.find((name) => !others.includes(name));
-  if (stranger !== undefined)
-    throw new CommandFailure(`${topic} cannot move from ${stranger}; see "gantry topics route ${topic}"`);
+  const unknownSource = options.from?.find((name) => !others.includes(name));
+  if (unknownSource !== undefined)
+    throw new CommandFailure(`${topic} cannot move from ${unknownSource}; see "gantry topics route ${topic}"`);
   const isOpen = (broker: BrokerDefinitions): boolean => (permAt(broker, topic) & Perm.WRITE) !== 0;
   const sources = await Promise.all([...new Set(options.from ?? others.sort())].map(read));
   sources.sort((a, b) => Number(isOpen(b)) - Number(isOpen(a)));
