@@ -8,6 +8,12 @@ export const VERSION_PLACES: Readonly<Record<string, RegExp>> = {
 
 const UNRELEASED = /^## Unreleased\n([\s\S]*?)(?=^## |(?![\s\S]))/m;
 
+/** Returns whether the first two sections of a release are "Security" and "You must act", and neither is empty. */
+export function beginsWithUpgradeNotes(release: string): boolean {
+  const [, first = '', second = ''] = release.split(/^### /m);
+  return /^Security\n+\S/.test(first) && /^You must act\n+\S/.test(second);
+}
+
 /** Returns the changelog in which the unreleased changes belong to `version`. @throws if it is not ready for that. */
 export function releasedChangelog(changelog: string, version: string, date: string): string {
   if (!/^\d+\.\d+\.\d+$/.test(version)) throw new Error(`${version} is not a version like 1.2.3`);
@@ -17,8 +23,10 @@ export function releasedChangelog(changelog: string, version: string, date: stri
   }
   const changes = UNRELEASED.exec(changelog)?.[1] ?? '';
   if (!/^- /m.test(changes)) throw new Error('CHANGELOG.md lists no change under "## Unreleased"');
-  if (!/^### Before you upgrade$/m.test(changes)) {
-    throw new Error('CHANGELOG.md lacks "### Before you upgrade" under "## Unreleased"; if there is nothing, say that');
+  if (!beginsWithUpgradeNotes(changes)) {
+    throw new Error(
+      '"## Unreleased" in CHANGELOG.md must begin with "### Security" and "### You must act"; if there is nothing, say that',
+    );
   }
   return changelog.replace(/^## Unreleased$/m, `$&\n\n## ${version} (${date})`);
 }

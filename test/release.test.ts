@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { parse } from 'yaml';
-import { releasedChangelog, VERSION_PLACES } from '../scripts/release-files.ts';
+import { beginsWithUpgradeNotes, releasedChangelog, VERSION_PLACES } from '../scripts/release-files.ts';
 import { Run, startServer, succeed } from '../src/cli/run.test.support.ts';
 import { BUILD } from '../src/common/index.ts';
 import { RELEASES } from './promises/releases.ts';
@@ -32,16 +32,26 @@ test('--version, the start and doctor show version, commit and store format', as
 });
 
 test('a release takes over the unreleased changes, and refuses a changelog that is not ready', () => {
-  const changes = '\n### Before you upgrade\n\n- Nothing.\n\n';
-  const older = '## 0.9.0 (2026-01-01)\n\n### Before you upgrade\n\n- Older.\n';
+  const security = '### Security\n\nNothing.\n\n';
+  const act = '### You must act\n\n- A step.\n\n';
+  const fixed = '### Fixed\n\n- A fault.\n\n';
+  const changes = `\n${security}${act}${fixed}`;
+  const older = '## 0.9.0 (2026-01-01)\n\n### Security\n\n- Older.\n\n### You must act\n\n- Older.\n';
   const release = (section: string, version = '0.10.0'): string =>
     releasedChangelog(`# Changelog\n\n## Unreleased\n${section}${older}`, version, '2026-02-02');
   const released = release(changes);
   assert.equal(released, `# Changelog\n\n## Unreleased\n\n## 0.10.0 (2026-02-02)\n${changes}${older}`);
   assert.throws(() => releasedChangelog(released, '0.11.0', ''), /lists no change/);
-  assert.throws(() => release('\n- A change.\n\n'), /lacks "### Before you upgrade"/);
+  const unready = [fixed, security + fixed, act + security, fixed + security + act, `### Security\n\n${act}`];
+  for (const sections of unready) assert.throws(() => release(`\n${sections}`), /must begin with "### Security"/);
   for (const version of ['0.9.0', '0.8.9']) assert.throws(() => release(changes, version), /is released already/);
   assert.throws(() => release(changes, 'v1'), /is not a version/);
+});
+
+test('every release in the changelog begins with "Security" and "You must act"', () => {
+  const [, ...releases] = read('CHANGELOG.md').split(/^## (?=\d)/m);
+  assert.ok(releases.length > 3);
+  for (const release of releases) assert.ok(beginsWithUpgradeNotes(release), release.split('\n')[0]);
 });
 
 test('the nightly workflow runs every part once', { skip: process.platform !== 'linux' }, () => {
