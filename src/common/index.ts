@@ -30,6 +30,7 @@ export {
   setNewest,
   sumBy,
 } from './collections.ts';
+export { coreLimit } from './core-limit.ts';
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
 export type { BaseDependencies } from './dependencies.ts';
 export { attempt, ErrorCode, errorText, GantryError, unlessFailing } from './errors.ts';

@@ -1,4 +1,4 @@
-// Reads from a file only what the system has in memory, so that the event loop never waits for a disk. That is Linux's
+// Reads from a file only what the system has in memory, so that the reader never waits for a disk. That is Linux's
 // preadv2 with RWF_NOWAIT, called by FFI (koffi, optional).
 
 import { assert, attempt, lazy, loadKoffi } from '../common/index.ts';
@@ -10,7 +10,7 @@ const TWO_32 = 2 ** 32;
 
 type Preadv2 = (fd: number, vector: number, count: number, position: number, flags: number) => number;
 
-class CachedReader {
+export class CachedReader {
   readonly #koffi = loadKoffi();
   readonly #preadv2 = this.#koffi
     .load(null)
@@ -18,12 +18,16 @@ class CachedReader {
   readonly #vector = new Uint32Array(new ArrayBuffer(16));
   /** An array's memory no longer moves once its address has been taken, so the address can be cached. */
   readonly #addresses = new WeakMap<ArrayBufferView, number>();
-  readonly #vectorAddress = this.#addressOf(this.#vector);
+  readonly #vectorAddress = this.#startOf(this.#vector);
 
-  read(fd: number, target: Uint8Array, at: number, length: number, position: number): number {
+  /** Returns the address of `target[at]`, for a read of `length` bytes. It is valid in every thread. */
+  addressOf(target: Uint8Array, at: number, length: number): number {
     // The bounds must be checked here, since the system would write outside of the array unnoticed.
     assert(at >= 0 && length >= 0 && at + length <= target.length, 'a read runs over its target');
-    const address = (this.#addresses.get(target) ?? this.#addressOf(target)) + at;
+    return (this.#addresses.get(target) ?? this.#startOf(target)) + at;
+  }
+
+  read(fd: number, address: number, length: number, position: number): number {
     if (address > Number.MAX_SAFE_INTEGER) return 0;
     this.#vector[0] = address % TWO_32;
     this.#vector[1] = address / TWO_32;
@@ -31,19 +35,21 @@ class CachedReader {
     return Math.max(0, this.#preadv2(fd, this.#vectorAddress, 1, position, RWF_NOWAIT));
   }
 
-  #addressOf(array: ArrayBufferView): number {
+  #startOf(array: ArrayBufferView): number {
     const address = Number(this.#koffi.address(array));
     this.#addresses.set(array, address);
     return address;
   }
 }
 
-const reader = lazy(() => {
+/** Returns this thread's reader, or undefined if the system has no such reads. */
+export const cachedReader: () => CachedReader | undefined = lazy(() => {
   if (process.platform !== 'linux' || !ARCHITECTURES.includes(process.arch)) return undefined;
   return attempt(() => new CachedReader());
 });
 
 /** Implements `FileHandle.readCached`. */
 export function readCached(fd: number, target: Uint8Array, at: number, length: number, position: number): number {
-  return reader()?.read(fd, target, at, length, position) ?? 0;
+  const reader = cachedReader();
+  return reader?.read(fd, reader.addressOf(target, at, length), length, position) ?? 0;
 }

@@ -64,6 +64,20 @@ export interface SyncLane {
   close(): Promise<void>;
 }
 
+/** @internal Reads from the page cache on another core. */
+export interface CopyLane {
+  /** Returns whether a job of this size should leave the event loop now. Only then may `gather` be called. */
+  takes(bytes: number, ranges: number): boolean;
+  /**
+   * Works like `FileHandle.readCached` for several ranges, which follow each other in `target`. `ranges` holds a position
+   * and a positive length for each. The first short read ends the job. The handle must stay open, and the target unused,
+   * until `done`, which gets an error only if the lane itself has failed.
+   */
+  gather(file: FileHandle, ranges: readonly number[], target: Uint8Array, at: number, done: DoneBytes): void;
+  /** Closes the lane once the pending jobs have finished. */
+  close(): Promise<void>;
+}
+
 export interface Permissions {
   /** The bits that chmod sets. */
   readonly mode: number;
@@ -133,6 +147,8 @@ export interface FileSystem {
    * Opens a lane for the calls that senders wait for. If the lane can't get a thread of its own, one line is logged.
    */
   openSyncLane(logger: Logger): SyncLane;
+  /** @internal Returns undefined if this process has no second core. A lane costs nothing until it takes a job. */
+  openCopyLane?(logger: Logger): CopyLane | undefined;
   /** Returns the used fraction of the partition, from 0 to 1, or -1 if it is unknown. */
   usedFraction(path: string): number;
   /** Returns the bytes of the whole partition, or -1 if the size is unknown. */

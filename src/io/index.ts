@@ -1,6 +1,15 @@
 export { syncFile, syncFolder, writeAt } from './async-file.ts';
 export type { FileMapper, Mapping } from './file-mapper.ts';
-export type { DiskDependencies, Done, DoneBytes, FileHandle, FileStat, FileSystem, SyncLane } from './file-system.ts';
+export type {
+  CopyLane,
+  DiskDependencies,
+  Done,
+  DoneBytes,
+  FileHandle,
+  FileStat,
+  FileSystem,
+  SyncLane,
+} from './file-system.ts';
 export { withHomeFolder } from './home-path.ts';
 export { findSaved, loadSaved } from './json-file.ts';
 export { lockStore } from './lock/store-lock.ts';

@@ -2,13 +2,14 @@
 // start; everything that can wait for a disk has a callback form that runs in libuv's pool.
 
 import * as fs from 'node:fs';
-import { attempt, openFileLimit } from '../common/index.ts';
+import { attempt, coreLimit, openFileLimit } from '../common/index.ts';
 import { readCached } from './cached-read.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode } from './file-system.ts';
 import { ioError } from './io-error.ts';
 import { lockStore } from './lock/store-lock.ts';
 import { loadFileMapper } from './mmap.ts';
+import { NodeCopyLane } from './node-copy-lane.ts';
 import { probeNameRules } from './node-name-rules.ts';
 import { openOrCreate, permissionsOf, setPermissions } from './node-permissions.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
@@ -242,6 +243,10 @@ export const nodeFileSystem: FileSystem = {
 
   openSyncLane(logger) {
     return new NodeSyncLane(logger);
+  },
+
+  openCopyLane(logger) {
+    return process.platform === 'linux' && coreLimit() >= 2 ? new NodeCopyLane(logger) : undefined;
   },
 
   usedFraction(path) {

@@ -5,14 +5,12 @@
 //
 // Until the thread runs, and after it has died, calls go through the pool: that is slower and no less durable.
 
-import { SHARE_ENV, Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import { GantryError, type Logger } from '../common/index.ts';
 import type { Done, FileHandle, SyncLane } from './file-system.ts';
 import { ioError } from './io-error.ts';
+import { startLaneThread } from './lane-thread.ts';
 import { BYTES_AT, LANE_WORDS, LaneState, LaneWord, MAX_WRITE_BYTES, POSITION_AT } from './sync-lane-words.ts';
-
-/** The thread's program is tiny, so it needs only a fraction of the usual heap. */
-const RESOURCE_LIMITS = { maxOldGenerationSizeMb: 8, maxYoungGenerationSizeMb: 1, stackSizeMb: 1 };
 
 interface Waiting {
   file: FileHandle;
@@ -44,30 +42,17 @@ export class NodeSyncLane implements SyncLane {
   }
 
   #start(script: URL): void {
-    const worker = new Worker(script, {
-      workerData: this.#words,
-      name: 'gantry-sync',
-      execArgv: [],
-      env: SHARE_ENV,
-      trackUnmanagedFds: false,
-      resourceLimits: RESOURCE_LIMITS,
+    this.#worker = startLaneThread(script, 'gantry-sync', this.#words, {
+      onMessage: (failure: string | null) => this.#ended(failure),
+      onExit: (cause) => {
+        this.#worker = undefined;
+        this.#online = false;
+        if (!this.#closing) this.#lost(cause);
+        for (const fn of this.#whenEnded.splice(0)) fn();
+      },
     });
-    this.#worker = worker;
-    // The thread keeps the process alive only while a call is under way.
-    worker.unref();
-    let cause: unknown;
-    worker.on('online', () => {
+    this.#worker.on('online', () => {
       this.#online = true;
-    });
-    worker.on('message', (failure: string | null) => this.#ended(failure));
-    worker.on('error', (error) => {
-      cause = error;
-    });
-    worker.on('exit', () => {
-      this.#worker = undefined;
-      this.#online = false;
-      if (!this.#closing) this.#lost(cause ?? 'it ended');
-      for (const fn of this.#whenEnded.splice(0)) fn();
     });
   }
 

@@ -5,7 +5,7 @@
 // function that looks the later one up. No such function is called before the constructor has ended.
 
 import { errorText, GantryError } from '../common/index.ts';
-import type { SyncLane } from '../io/index.ts';
+import type { CopyLane, SyncLane } from '../io/index.ts';
 import { CommitLog } from './commit-log/commit-log.ts';
 import { ReplicaState } from './commit-log/replica-state.ts';
 import { type CompactionStore, dropCompactionLogs, openCompaction } from './compaction/index.ts';
@@ -97,6 +97,7 @@ export class Engine {
   readonly #lane: SyncLane | undefined;
   /** It is opened when the disk is first slow, since its thread takes memory. */
   #writeLane: SyncLane | undefined;
+  readonly #copyLane: CopyLane | undefined;
   readonly #survey: TimeSurvey;
   readonly #repair: SelfRepair | undefined;
   #rows: MessageRows | undefined;
@@ -107,6 +108,7 @@ export class Engine {
     this.#deps = deps;
     this.lostEnd = new LostEnd(fs, logger, root);
     this.#lane = config.flushDiskType === 'SYNC_FLUSH' ? fs.openSyncLane(logger) : undefined;
+    this.#copyLane = fs.openCopyLane?.(logger);
     const log = this.#openLog(deps);
     // In a DLedger group an answer waits for one "replica", which stands for the offset that a majority has reached. If
     // the wait times out, the status must not be FLUSH_SLAVE_TIMEOUT, which clients treat as a success.
@@ -136,7 +138,8 @@ export class Engine {
     this.guard = new PutGuard(writing);
     this.turns = new Turns(writing);
     this.#survey = new TimeSurvey(dispatcher.times, log, deps);
-    this.reader = new MessageReader({ ...base, survey: this.#survey });
+    this.reader = new MessageReader({ ...base, survey: this.#survey, copyLane: this.#copyLane });
+    deps.logCache.recentFrom = () => this.reader.hotFrom;
     this.older = new OlderReads({ ...base, reader: this.reader });
     this.retention = new Retention({ ...writing, older: this.older });
     const all = { ...writing, guard: this.guard, turns: this.turns, reader: this.reader };
@@ -311,8 +314,9 @@ export class Engine {
     await this.#survey.stop();
   }
 
-  #closeLog(): Promise<GantryError | undefined> {
-    return new Promise((resolve) => this.log.close(resolve));
+  async #closeLog(): Promise<GantryError | undefined> {
+    if (this.#copyLane !== undefined) await this.#copyLane.close();
+    return await new Promise((resolve) => this.log.close(resolve));
   }
 
   async #closeFiles(): Promise<void> {

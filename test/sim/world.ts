@@ -3,6 +3,7 @@
 
 import { setImmediate as turn } from 'node:timers/promises';
 import { type Clock, FakeClock, GantryError, type Random, SeededRandom } from '../../src/common/index.ts';
+import { simulatedCopyLane } from '../../src/io/copy-lane.test.support.ts';
 import { type FileSystem, MemoryFileSystem, type Operation } from '../../src/io/index.ts';
 
 /** Thrown to unwind whatever was going on when the power went. */
@@ -43,6 +44,8 @@ export class World {
       schedule: (task) => this.#tasks.push(task),
       directories: ['/store'],
     });
+    const cores = new SeededRandom(disk);
+    (this.fs as FileSystem).openCopyLane = () => simulatedCopyLane(() => cores.int(2) === 0);
     this.fs.onOperation = (operation, path) => {
       this.#stall?.(operation, path);
       this.watch?.(operation, path);

@@ -1,11 +1,10 @@
 // Turns the settings of one broker into those of several, for `gantry start --brokers`.
 
 import * as fs from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
 import { authConfigOf, credentialsIn, innerCredentials } from '../../auth/index.ts';
 import type { Override, Settings } from '../../common/config/index.ts';
-import { attempt, GantryError, memoryLimit } from '../../common/index.ts';
+import { coreLimit, GantryError, memoryLimit } from '../../common/index.ts';
 import { makeDirectoryDurably, nodeFileSystem } from '../../io/index.ts';
 import { resolveFolders } from '../log-folders.ts';
 import { brokerNames, folderOf, type Layout, readLayout } from './layout.ts';
@@ -46,18 +45,8 @@ export function planLayout(
  */
 function automaticCount(stored: number, replicas: number): number {
   const fit = Math.floor(memoryLimit() / MIN_PROCESS_BYTES) - 1;
-  const processes = Math.min(availableParallelism(), coresOfControlGroup(), fit);
+  const processes = Math.min(Math.ceil(coreLimit()), fit);
   return Math.max(1, stored, Math.min(Math.floor(processes / replicas), MAX_BROKERS));
-}
-
-/**
- * Node 20 ignores a container's CPU limit, so it is read here. Linux states the limit as "QUOTA PERIOD" or "max
- * PERIOD".
- */
-function coresOfControlGroup(): number {
-  const limit = attempt(() => fs.readFileSync('/sys/fs/cgroup/cpu.max', 'utf8')) ?? '';
-  const [quota, period] = limit.split(' ').map(Number);
-  return Math.ceil(quota! / period!) || Number.POSITIVE_INFINITY;
 }
 
 /**

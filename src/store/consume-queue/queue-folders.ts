@@ -153,6 +153,8 @@ export class QueueFolders {
 
   /** Notes that a file is in use. If too many are open, the least recently used one is closed. */
   opened(file: SegmentFile): void {
+    // The order of use matters only near the limit, and keeping it makes the set rebuild itself again and again.
+    if (2 * this.#open.size < this.#maxOpen && this.#open.has(file)) return;
     this.#open.delete(file);
     this.#open.add(file);
     if (this.#open.size <= this.#maxOpen) return;

@@ -98,6 +98,8 @@ export class TopicFolders implements FileSystem {
   bootId: FileSystem['bootId'] = () => this.#fs.bootId();
   openLimit: FileSystem['openLimit'] = () => this.#fs.openLimit?.() ?? Infinity;
   openSyncLane: FileSystem['openSyncLane'] = (logger) => this.#fs.openSyncLane(logger);
+  /** @internal */
+  openCopyLane: NonNullable<FileSystem['openCopyLane']> = (logger) => this.#fs.openCopyLane?.(logger);
   usedFraction: FileSystem['usedFraction'] = (path) => this.#fs.usedFraction(path);
   partitionBytes: FileSystem['partitionBytes'] = (path) => this.#fs.partitionBytes(path);
 

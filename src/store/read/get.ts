@@ -95,6 +95,11 @@ export class GetResult {
   /** The progress of `copyRecords`, which may be called again: copied records, and copied bytes of the next one. */
   copied = 0;
   copiedPart = 0;
+  /**
+   * @internal Set after `select`, this lets a thread write to the target of the next `copyRecords`. The caller must then
+   * not move or reuse the target before `ready`.
+   */
+  lendsTarget = false;
   /** The plain queue that was read, or undefined for a batch queue. */
   topic: string | undefined = undefined;
   queueId = 0;

@@ -5,6 +5,7 @@
 // the response (record-copy.ts). If a step needs the disk, it returns false and the caller repeats it later.
 
 import { type FailStop, peekI64, promised, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
+import type { CopyLane } from '../../io/index.ts';
 import {
   BLANK_BYTES,
   MAGIC_BLANK,
@@ -67,6 +68,8 @@ export interface MessageReaderOptions extends LogParts {
   index: IndexService | undefined;
   memoryBytes: number;
   survey: TimeSurvey;
+  /** @internal */
+  copyLane?: CopyLane | undefined;
 }
 
 export class MessageReader {
@@ -88,7 +91,8 @@ export class MessageReader {
   readonly #survey: TimeSurvey;
   readonly #coldPages: ColdPages | undefined;
 
-  constructor({ logger, failStop, clock, log, kinds, index, config, memoryBytes, survey }: MessageReaderOptions) {
+  constructor(options: MessageReaderOptions) {
+    const { logger, failStop, clock, log, kinds, index, config, memoryBytes, survey, copyLane } = options;
     this.#survey = survey;
     this.#coldPages = config.coldDataScanEnable ? new ColdPages({ log, clock, logger }) : undefined;
     this.#log = log;
@@ -112,7 +116,7 @@ export class MessageReader {
     };
     this.#notes = notes;
     this.#scan = new QueueScan(parts);
-    this.#copy = new RecordCopy(log, notes, inMemoryBytes);
+    this.#copy = new RecordCopy({ ...parts, copyLane });
     this.#batch = new BatchReader(parts);
   }
 
@@ -173,6 +177,11 @@ export class MessageReader {
 
   get #coldBelow(): number {
     return this.#log.committed - (this.#memoryBytes * this.#config.accessMessageInMemoryHotRatio) / 100;
+  }
+
+  /** @internal See `RecordCopy.hotFrom`. */
+  get hotFrom(): number {
+    return this.#copy.hotFrom;
   }
 
   copyRecords(result: GetResult, target: Uint8Array, at: number, ready: Ready): boolean {

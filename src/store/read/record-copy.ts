@@ -1,10 +1,11 @@
 // Copies the records that a pull has chosen straight into its answer.
 //
-// The newest records come from the log's memory. Recent long ones come straight from the system's page cache. All
-// others come through the read cache, and the CRC of old ones is checked. The cache is filled by a thread, which reads
-// whole blocks, or single records if the records of the pull are far apart.
+// The newest records come from the log's memory. Recent long ones come straight from the system's page cache, on the
+// loop or through the copy lane. All others come through the read cache, and the CRC of old ones is checked. The cache
+// holds whole blocks, or single records if the records of the pull are far apart.
 
-import { peekI64, setBytes, viewOf } from '../../common/index.ts';
+import { type FailStop, guarded, peekI64, setBytes, viewOf } from '../../common/index.ts';
+import type { CopyLane, DoneBytes } from '../../io/index.ts';
 import {
   PHYSICAL_OFFSET_AT,
   PropertyName,
@@ -16,7 +17,7 @@ import {
   Verify,
 } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import type { Chunk, Piece, Ready } from '../segment/index.ts';
+import { type Chunk, type Piece, type Ready, segmentAt } from '../segment/index.ts';
 import { type DamageNotes, NOT_NAMED } from './damage-notes.ts';
 import { GetMessageStatus, type GetResult } from './get.ts';
 import { Look } from './record-look.ts';
@@ -29,14 +30,28 @@ const MIN_DIRECT_BYTES = 2048;
 /** Records are read singly if on average at least this many other bytes separate them. */
 const MIN_GAP_BYTES = 32 * 1024;
 
+export interface RecordCopyDependencies {
+  readonly failStop: FailStop;
+  readonly log: CommitLog;
+  readonly notes: DamageNotes;
+  readonly copyLane: CopyLane | undefined;
+  /** The distance from the log's end within which a record counts as "in memory". */
+  readonly inMemoryBytes: () => number;
+}
+
 export class RecordCopy {
+  readonly #failStop: FailStop;
   readonly #log: CommitLog;
   readonly #notes: DamageNotes;
-  /** The distance from the log's end within which a record counts as "in memory". */
+  readonly #lane: CopyLane | undefined;
   readonly #inMemoryBytes: () => number;
   readonly #record = new RecordView();
+  /** Targets are pooled, and a look-up costs less than a new view. */
+  readonly #views = new WeakMap<Uint8Array, DataView>();
 
-  constructor(log: CommitLog, notes: DamageNotes, inMemoryBytes: () => number) {
+  constructor({ failStop, log, notes, copyLane, inMemoryBytes }: RecordCopyDependencies) {
+    this.#failStop = failStop;
+    this.#lane = copyLane;
     this.#log = log;
     this.#notes = notes;
     this.#inMemoryBytes = inMemoryBytes;
@@ -46,11 +61,11 @@ export class RecordCopy {
   run(result: GetResult, target: Uint8Array, at: number, ready: Ready): boolean {
     const { positions, sizes } = result;
     const recentFrom = this.#recentFrom;
-    const hotFrom = Math.max(recentFrom, this.#log.pages.droppedTo);
+    const hotFrom = this.hotFrom;
     if (result.count > 0) this.#log.pages.noteConsumed(positions[0]!);
+    if (result.lendsTarget && this.#handOver(result, target, at, ready)) return false;
     let to = at;
     for (let i = 0; i < result.copied; i++) to += sizes[i]!;
-    let view: DataView | undefined;
     for (let i = result.copied; i < result.count; ) {
       const position = positions[i]!;
       const size = sizes[i]!;
@@ -60,8 +75,7 @@ export class RecordCopy {
           ? this.#copyCached(result, i, hotFrom, target, to)
           : this.#copyFromChunk(result, i, chunk, target, to);
       if (chunk === undefined && next === i && position >= recentFrom && result.copiedPart === 0) {
-        view ??= viewOf(target);
-        next = this.#copyFromSystem(result, i, target, view, to, position < hotFrom);
+        next = this.#copyFromSystem(result, i, target, to, position < hotFrom);
       }
       if (chunk !== undefined || next > i) {
         while (i < next) to += sizes[i++]!;
@@ -71,7 +85,7 @@ export class RecordCopy {
       if (fetched === Look.WAIT) return false;
       if (fetched === Look.FAILS) continue;
       result.copiedPart = 0;
-      view ??= viewOf(target);
+      const view = this.#viewOf(target);
       const isHot = position >= hotFrom;
       const verify = isHot ? Verify.STRUCTURE : Verify.BODY_CRC;
       const isPlain = isHot && isRecordOf(view, to, size, position, result.queueId);
@@ -87,6 +101,54 @@ export class RecordCopy {
       } else removeRecord(result, i);
     }
     if (result.count === 0) result.status = GetMessageStatus.MESSAGE_WAS_REMOVING;
+    return true;
+  }
+
+  /**
+   * Offers the copy lane the first records, as far as they are recent and in one file. Returns whether it has taken them.
+   * The next `run` continues after the last one that has arrived intact, so misses and corruption need no code here.
+   */
+  #handOver(result: GetResult, target: Uint8Array, at: number, ready: Ready): boolean {
+    result.lendsTarget = false;
+    const log = this.#log;
+    const { positions, sizes, count, queueId } = result;
+    const first = positions[0]!;
+    if (this.#lane === undefined || first < this.hotFrom || log.chunkAt(first) !== undefined) return false;
+    const file = segmentAt(log.files, first);
+    const handle = file?.openHandle;
+    if (file === undefined || handle === undefined) return false;
+    const limit = Math.min(file.end, log.committed);
+    const ranges: number[] = [];
+    let bytes = 0;
+    for (let i = 0, end = first; i < count; i++) {
+      const position = positions[i]!;
+      const size = sizes[i]!;
+      if (position < end || size < MIN_RECORD_BYTES || position + size > limit) break;
+      if (i > 0 && position === end) ranges[ranges.length - 1]! += size;
+      else ranges.push(position - file.base, size);
+      end = position + size;
+      bytes += size;
+    }
+    if (bytes === 0 || !this.#lane.takes(bytes, ranges.length / 2)) return false;
+    const { cuts } = log;
+    const gathered: DoneBytes = (error, got) => {
+      file.unpin();
+      // After a truncation, the bytes may be those of removed records, or a mix of old and new ones.
+      if (log.cuts !== cuts) {
+        removed(first, ready);
+        return;
+      }
+      const view = this.#viewOf(target);
+      const end = first < this.hotFrom ? at : at + got;
+      let next = 0;
+      for (let to = at; next < count && to + sizes[next]! <= end; to += sizes[next++]!) {
+        if (!isRecordOf(view, to, sizes[next]!, positions[next]!, queueId)) break;
+      }
+      result.copied = next;
+      ready(error);
+    };
+    file.pin();
+    this.#lane.gather(handle, ranges, target, at, guarded(this.#failStop, gathered));
     return true;
   }
 
@@ -118,14 +180,7 @@ export class RecordCopy {
    * long enough. Returns the index after the last record that was copied whole and is intact. With `checksCrc`, the
    * pages may have come back from the disk.
    */
-  #copyFromSystem(
-    result: GetResult,
-    index: number,
-    target: Uint8Array,
-    view: DataView,
-    at: number,
-    checksCrc: boolean,
-  ): number {
+  #copyFromSystem(result: GetResult, index: number, target: Uint8Array, at: number, checksCrc: boolean): number {
     const { positions, sizes, count, queueId } = result;
     const log = this.#log;
     const position = positions[index]!;
@@ -135,6 +190,7 @@ export class RecordCopy {
     if (length < MIN_DIRECT_BYTES || position < log.minimum || position + length > log.committed) return index;
     if (!log.isInOneFile(position, length)) return index;
     const limit = at + log.reads.copyFromSystem(position, length, target, at);
+    const view = this.#viewOf(target);
     let next = index;
     for (let to = at; next < end; to += sizes[next++]!) {
       if (to + sizes[next]! > limit || !isRecordOf(view, to, sizes[next]!, positions[next]!, queueId)) break;
@@ -209,6 +265,20 @@ export class RecordCopy {
    */
   get #recentFrom(): number {
     return Math.max(this.#log.ownFrom, this.#log.committed - this.#inMemoryBytes());
+  }
+
+  /** From this offset on, records are recent, and their pages were not recycled. */
+  get hotFrom(): number {
+    return Math.max(this.#recentFrom, this.#log.pages.droppedTo);
+  }
+
+  #viewOf(target: Uint8Array): DataView {
+    let view = this.#views.get(target);
+    if (view === undefined) {
+      view = viewOf(target);
+      this.#views.set(target, view);
+    }
+    return view;
   }
 
   /** Returns why the bytes are not the record that the unit points to. RocketMQ sends the bytes without this check. */

@@ -10,6 +10,7 @@ export function emptyResult(result: GetResult): void {
   result.totalBytes = 0;
   result.copied = 0;
   result.copiedPart = 0;
+  result.lendsTarget = false;
   result.suggestPullingFromSlave = false;
   result.firstPosition = -1;
   result.coldBytes = 0;

@@ -45,7 +45,6 @@ const KEY_BLOCKS = 2 ** 24;
 /** A reader that is NEAR_BLOCKS to FAR_BLOCKS behind another one can still catch up and share its blocks. */
 const NEAR_BLOCKS = 4;
 const FAR_BLOCKS = 64;
-const CACHE_LINE_BYTES = 64;
 
 export class ReadCache {
   /** A block has this many bytes. */
@@ -65,8 +64,8 @@ export class ReadCache {
   readonly #free: Uint8Array[] = [];
   readonly #readsAhead: () => boolean;
   #visits = 0;
-  /** This field exists only so that the compiler keeps the reads of `#warm`. */
-  warmed = 0;
+  /** Returns the offset from which the page cache probably has the bytes. */
+  recentFrom: () => number = () => Number.POSITIVE_INFINITY;
   /**
    * Sees each block that comes from the disk. If it returns a promise, the block's readers wait for that. It may repair
    * the file and call `forget` meanwhile, so that they read the block again.
@@ -187,7 +186,6 @@ export class ReadCache {
           this.#lastStart = index * this.blockBytes;
           block.lastVisit = ++this.#visits;
           if (++block.visits === 1) block.firstVisit = this.#visits;
-          else if (block.visits === 2) this.#warm(block);
           if (isDense && (this.#lane.isSlow || (block.visits === 1 && this.#leads(key))))
             this.#fetch(file, key + 1, index + 1, limit);
         }
@@ -213,16 +211,6 @@ export class ReadCache {
     for (let back = NEAR_BLOCKS; back < FAR_BLOCKS; back++)
       if ((this.#blocks.get(key - back)?.lastVisit ?? 0) > since) return false;
     return true;
-  }
-
-  /**
-   * Loads a block that several queues share into the CPU's cache. Another thread has filled the block, so it is not
-   * there yet, and one sequential pass is quicker than a cache miss for each record.
-   */
-  #warm({ bytes, valid }: Block): void {
-    let bits = 0;
-    for (let at = 0; at < valid; at += CACHE_LINE_BYTES) bits |= bytes[at]!;
-    this.warmed = bits;
   }
 
   #fetch(file: SegmentFile, key: number, index: number, limit: number): void {
@@ -260,11 +248,13 @@ export class ReadCache {
       block.waiters = [];
       for (const { needed, ready } of waiters) ready(needed <= got ? undefined : failure);
     };
-    this.#lane.read(file, bytes, valid, start, (error, got) => {
+    const check = (error: GantryError | undefined, got: number): void => {
       const repair = this.onLoaded?.(file, start, bytes.subarray(0, got));
       if (repair === undefined) loaded(error, got);
       else this.#lane.after(repair, () => loaded(error, got));
-    });
+    };
+    if (file.base + start >= this.recentFrom()) this.#lane.readRecent(file, bytes, valid, start, check);
+    else this.#lane.read(file, bytes, valid, start, check);
     return block;
   }
 

@@ -94,16 +94,30 @@ export class ReadLane {
     done: DoneBytes,
     cost: number = length,
   ): void {
-    const failStop = this.#failStop;
-    const ended = failStop === undefined ? done : guarded(failStop, done);
     file.pin();
-    this.#waiting.push({ file, target, length, position, done: ended, cost });
+    this.#waiting.push({ file, target, length, position, done: this.#guarded(done), cost });
     this.#pump();
+  }
+
+  /**
+   * Works like `read`, for bytes that the page cache probably has. If it does, they are copied on the loop and outside
+   * the budget, since the disk is not involved. Waking a thread would cost more than the copy.
+   */
+  readRecent(file: SegmentFile, target: Uint8Array, length: number, position: number, done: DoneBytes): void {
+    if (file.openHandle?.readCached?.(target, 0, length, position) !== length) {
+      return this.read(file, target, length, position, done);
+    }
+    const ended = this.#guarded(done);
+    this.#clock.soon(() => ended(undefined, length));
   }
 
   /** Calls `done` when `work`, which must not reject, has ended. It is guarded like the callback of a read. */
   after(work: Promise<unknown>, done: () => void): void {
-    void work.then(this.#failStop === undefined ? done : guarded(this.#failStop, done));
+    void work.then(this.#guarded(done));
+  }
+
+  #guarded<A extends unknown[]>(done: (...values: A) => void): (...values: A) => void {
+    return this.#failStop === undefined ? done : guarded(this.#failStop, done);
   }
 
   /** Sets whether senders are waiting for a sync. If so, reads run one at a time. */

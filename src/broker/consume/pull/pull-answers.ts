@@ -95,6 +95,7 @@ export class PullAnswers {
     let writer = output ?? new FrameWriter(channel.slabs);
     let at = this.#begin(writer, pull, result);
     let reserved = 0;
+    result.lendsTarget = output === undefined;
     const copy = (error?: GantryError): void => {
       if (reserved > 0) channel.reserveOutput?.(-reserved);
       if (error !== undefined) {
@@ -149,6 +150,7 @@ export class PullAnswers {
     }
     const copy = this.#copies.begin(memory, result);
     const { body } = copy;
+    result.lendsTarget = true;
     const read = (error?: GantryError): void => {
       let isWhole = false;
       try {
