@@ -2,7 +2,7 @@
 // as they are stored in the log, without fillers. Any method may throw a GantryError if the disk fails.
 
 import { errorText, GantryError, promised, saveFailed, saveSucceeded, type Timer, viewOf } from '../../common/index.ts';
-import { makeDirectoryDurably } from '../../io/index.ts';
+import { makeDirectoryDurably, StateFile } from '../../io/index.ts';
 import {
   BLANK_BYTES,
   ENTRY_HEAD_BYTES,
@@ -53,11 +53,15 @@ export class Ledger {
   readonly #record = new RecordView();
   /** The start of the log when `index.begin` was last adjusted to it. */
   #minimum = 0;
+  /** Holds where the plain log ended, once it has expired. The log alone looks like one that never had it. */
+  readonly #expiryFile: StateFile;
+  #plainExpiredTo = 0;
   #isCutting = false;
   #timer: Timer | undefined;
 
   constructor(deps: LedgerDependencies) {
     this.folder = ledgerFolderOf(deps.config);
+    this.#expiryFile = new StateFile(deps.fs, `${this.folder}/gantry-plain-expired`, 'never');
     this.#deps = deps;
     this.#log = deps.log;
     this.#index = deps.writer.index;
@@ -74,6 +78,7 @@ export class Ledger {
     makeDirectoryDurably(fs, `${this.folder}/index`);
     const log = this.#log;
     log.entriesFrom = log.files.findLast((file) => folders.list.older.includes(file.folder))?.end ?? 0;
+    this.#plainExpiredTo = this.#expiryFile.load(Number, (problem) => logger.warn(problem)) ?? 0;
     if (log.wrote < log.entriesFrom) {
       log.endFile();
       await this.#deps.replication.settle();
@@ -131,14 +136,14 @@ export class Ledger {
 
   /**
    * Tells whether this member has the plain log from before an upgrade in place, which DLedger does not replicate. It is
-   * undefined if there was none, or if it has expired. After a restart, an expired one counts as missing until the first
-   * entry expires too.
+   * undefined if there was none, or if it has expired.
    * @internal
    */
   get plainLog(): 'present' | 'missing' | undefined {
     const { minimum, entriesFrom } = this.#log;
     if (minimum < entriesFrom) return 'present';
-    return entriesFrom === 0 && minimum > 0 && this.beginIndex === 0 ? 'missing' : undefined;
+    const hasExpired = entriesFrom > 0 || minimum === this.#plainExpiredTo;
+    return !hasExpired && minimum > 0 && this.beginIndex === 0 ? 'missing' : undefined;
   }
 
   /** Returns the last entry that can be read. */
@@ -313,6 +318,10 @@ export class Ledger {
     if (this.#isCutting) return;
     this.#forgetExpired();
     await this.#checkpoint.save(this.#index.lastBelow(this.#log.flushed), this.committedIndex);
+    const { entriesFrom, minimum } = this.#log;
+    if (entriesFrom === 0 || minimum < entriesFrom || entriesFrom === this.#plainExpiredTo) return;
+    this.#expiryFile.save(`${entriesFrom}\n`);
+    this.#plainExpiredTo = entriesFrom;
   }
 }
 

@@ -177,3 +177,18 @@ test('after early deletion on a full disk, a handover is refused only while the 
   assert.equal((await group.pull(master, 0)).code, ResponseCode.SUCCESS);
   assert.equal((await planAfterDeletion(master)).obstacle, undefined);
 });
+
+test('a member whose old CommitLog has expired does not count as lacking it after a restart', async (t) => {
+  const { group, complete, others } = await upgraded(t);
+  const { store } = complete.internals;
+  group.aheadMs = 100 * HOUR_MS;
+  await group.until(() => {
+    store.retention.request();
+    return store.ledger!.plainLog === undefined;
+  });
+  const afterRestart = async (member: Broker) => {
+    await member.stop();
+    return (await group.start({}, member.internals.store.config, member)).internals.store.ledger!.plainLog;
+  };
+  assert.deepEqual([await afterRestart(complete), await afterRestart(others[0]!)], [undefined, 'missing']);
+});
