@@ -3,6 +3,7 @@
 import type { AccessControl, AccountStore } from '../../../../auth/index.ts';
 import { toJson } from '../../../../common/index.ts';
 import type { Request } from '../../../../remoting/index.ts';
+import { isConfirmedByOthers } from '../../../../store/index.ts';
 import type { ConfigDependencies } from '../../../base/config-manager.ts';
 import { EntryTable } from '../../../base/entry-table.ts';
 import type { RuntimeConfig } from '../../../base/runtime-config.ts';
@@ -51,6 +52,11 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     table,
     isMaster,
     copyId: () => store.replication.standing.copyId,
+    folderId() {
+      const stat = fs.stat(root);
+      return `${stat?.id}-${stat?.bornMs ?? 0}`;
+    },
+    isMember: () => !isMaster() || isConfirmedByOthers(store.config),
     hasReplicas: () => state.hasReplicas(),
   });
   const backupOnly = (name: string, list: NonNullable<StateKind['files']>): StateKind => {

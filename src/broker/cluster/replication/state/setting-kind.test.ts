@@ -5,8 +5,17 @@ import { type SettingDependencies, SettingKind } from './setting-kind.ts';
 
 const KEY = 'timerMaxDelaySec';
 
-/** Starts a broker whose file has `inFile`, makes the given changes, and returns the value in force. */
 function start(saved: Map<string, JsonObject>, copyId: string | undefined, inFile: string, ...changes: string[]) {
+  return startWith(saved, { copyId: () => copyId }, inFile, ...changes);
+}
+
+/** Starts a broker whose file has `inFile`, makes the given changes, and returns the value in force. */
+function startWith(
+  saved: Map<string, JsonObject>,
+  given: Partial<SettingDependencies>,
+  inFile: string,
+  ...changes: string[]
+) {
   let value = inFile;
   let listener = (_key: string, _value: string): void => {};
   const set = (next: string): void => {
@@ -29,9 +38,12 @@ function start(saved: Map<string, JsonObject>, copyId: string | undefined, inFil
     clock: new FakeClock(),
     ...onlyLogging(silentLogger),
     isMaster: () => true,
+    isMember: () => false,
+    copyId: () => undefined,
+    folderId: () => 'original',
     hasReplicas: () => true,
   };
-  new SettingKind({ ...around, settings, table, copyId: () => copyId } as unknown as SettingDependencies).restore();
+  new SettingKind({ ...around, settings, table, ...given } as unknown as SettingDependencies).restore();
   for (const change of changes) set(change);
   return value;
 }
@@ -74,4 +86,22 @@ test('a former master saves an adopted value that a failed request has already p
   values.inForce = '2';
   kind.adopt({ entries: { [KEY]: { value: '2', atMs: around.clock.now() + 1 } }, fields: undefined, isWhole: false });
   assert.equal(values.inFile, '2');
+});
+
+const memberIn = (folder: string): Partial<SettingDependencies> => ({ isMember: () => true, folderId: () => folder });
+
+test("a member on a copy of a single broker's store gets its live settings, once", () => {
+  const saved = new Map<string, JsonObject>();
+  start(saved, undefined, '1', '2');
+  start(saved, undefined, '2');
+  assert.equal(startWith(saved, memberIn('copy'), '1'), '2');
+  assert.equal(startWith(saved, memberIn('copy'), '1'), '1');
+});
+
+test('a change that an edit of the file has undone does not come back when a single broker becomes a group', () => {
+  const saved = new Map<string, JsonObject>();
+  start(saved, undefined, '1', '2');
+  assert.equal(startWith(new Map(saved), memberIn('original'), '1'), '1');
+  start(saved, undefined, '1');
+  assert.equal(startWith(saved, memberIn('copy'), '1'), '1');
 });

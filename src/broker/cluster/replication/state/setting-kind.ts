@@ -16,6 +16,10 @@ export interface SettingDependencies extends BaseDependencies {
   isMaster(): boolean;
   /** Identifies a store that was restored or copied. */
   copyId(): string | undefined;
+  /** Differs between a store's folder and a copy of it. A single broker's store has no `copyId`. */
+  folderId(): string;
+  /** Whether this broker is a slave, or takes part in elections. */
+  isMember(): boolean;
   /** Whether this broker is a master that has, or should have, replicas. */
   hasReplicas(): boolean;
 }
@@ -58,12 +62,13 @@ export class SettingKind implements StateKind {
    * group without a file of its own. A setting that has another value than at the last start stays as it is.
    */
   restore(): void {
-    const { logger, settings, table } = this.#deps;
-    const copyId = this.#deps.copyId();
+    const { isMember, logger, settings, table } = this.#deps;
+    const [copyId, folderId] = [this.#deps.copyId(), this.#deps.folderId()];
     for (const key of [...table.keys()]) {
       const entry = table.entry(key)!;
       // Each copy makes a change only once, because its file keeps it. A copy of that copy may have another file.
-      const isRestored = copyId !== undefined && (entry['restoredIn'] !== copyId || !settings.hasOwnFile);
+      const isNewCopy = copyId !== undefined && (entry['restoredIn'] !== copyId || !settings.hasOwnFile);
+      const isRestored = isNewCopy || (isMember() && (entry['savedFor'] ?? folderId) !== folderId);
       const isLost = isRestored || (!settings.hasOwnFile && entry['inGroup'] === true);
       // The file of a restored broker may be the original one, which has none of the saved changes.
       const bases = [readText(entry, 'atStart'), isRestored ? readText(entry, 'original') : undefined];
@@ -75,8 +80,23 @@ export class SettingKind implements StateKind {
         continue;
       }
       this.#change(key, saved);
-      table.adoptEntry(key, isRestored ? { ...entry, restoredIn: copyId } : entry);
+      table.adoptEntry(key, {
+        ...entry,
+        ...(isNewCopy && { restoredIn: copyId }),
+        ...(isMember() && { inGroup: true }),
+      });
     }
+    for (const key of [...table.keys()]) {
+      const { savedFor, ...entry } = table.entry(key)!;
+      const mark = entry['value'] === this.#valueOf(key) ? this.#markOfSingle : undefined;
+      if (savedFor !== mark?.savedFor) table.adoptEntry(key, { ...entry, ...mark });
+    }
+  }
+
+  /** Marks a change that a single broker's file keeps. A member that starts on a copy of the store may lack that file. */
+  get #markOfSingle(): { savedFor: string } | undefined {
+    const { folderId, isMember, settings } = this.#deps;
+    return settings.hasOwnFile && !isMember() ? { savedFor: folderId() } : undefined;
   }
 
   adopt({ entries, isWhole }: Part): void {
@@ -115,7 +135,14 @@ export class SettingKind implements StateKind {
     const atStart = this.#atStart.get(key) ?? this.#valueOf(key);
     const original = theirs ?? readText(table.entry(key) ?? {}, 'original') ?? atStart;
     // The change of a single broker is noted too, for its backup and for replicas that may join it.
-    table.adoptEntry(key, { value, atMs, atStart, original, inGroup: !isMaster() || hasReplicas() });
+    table.adoptEntry(key, {
+      value,
+      atMs,
+      atStart,
+      original,
+      inGroup: !isMaster() || hasReplicas(),
+      ...this.#markOfSingle,
+    });
   }
 
   /** A setting that this member refuses holds up nothing else. @throws GantryError DISK_FULL if `isRetried` */
