@@ -8,6 +8,7 @@
 import { isFarSlower } from '../common/index.ts';
 import { electable, yieldAfterMs } from './eligible.ts';
 import type { Liveness } from './liveness.ts';
+import { lacksMasterLog } from './old-log.ts';
 import type { BrokerHeartbeat } from './protocol.ts';
 import { eligibleOf, isReplaced, type ReplicaSet } from './replica-set.ts';
 
@@ -19,6 +20,8 @@ export class Candidates {
   readonly #inSync: BrokerHeartbeat[];
   /** The least `gantryLacksBefore` among the living. */
   readonly #oldest: number;
+  /** The living replicas that lack old messages of the last master. */
+  readonly #partial: ReadonlySet<BrokerHeartbeat>;
 
   constructor(set: ReplicaSet, liveness: Liveness) {
     const isInSync = ({ brokerId }: BrokerHeartbeat): boolean => this.#electable.includes(brokerId);
@@ -30,6 +33,7 @@ export class Candidates {
       return heartbeat?.brokerAddr === address ? heartbeat : [];
     });
     this.#oldest = Math.min(...heard.map(({ gantryLacksBefore }) => gantryLacksBefore ?? Number.POSITIVE_INFINITY));
+    this.#partial = new Set(heard.filter(({ brokerId }) => lacksMasterLog(set, liveness, brokerId)));
     this.#alive = heard.sort(
       (a, b) =>
         b.epoch - a.epoch ||
@@ -48,7 +52,7 @@ export class Candidates {
    * is known yet.
    */
   get clean(): number | undefined {
-    return this.incomplete === undefined ? this.#best?.brokerId : undefined;
+    return (this.incomplete ?? this.partial) === undefined ? this.#best?.brokerId : undefined;
   }
 
   /** Returns the replica that would be elected for its log, if it lacks its snapshot. */
@@ -57,7 +61,22 @@ export class Candidates {
     return best !== undefined && isIncomplete(best) ? best.brokerId : undefined;
   }
 
+  /** Returns the replica that would be elected for its log, if it lacks old messages of the last master. */
+  get partial(): number | undefined {
+    const best = this.#best;
+    return best !== undefined && this.#partial.has(best) ? best.brokerId : undefined;
+  }
+
+  /** A replica with the old messages takes the place of one without, if its log is as new. It may have restarted. */
   get #best(): BrokerHeartbeat | undefined {
+    const newest = this.#newest;
+    if (newest === undefined || !this.#partial.has(newest)) return newest;
+    const isAsNew = ({ epoch, maxOffset }: BrokerHeartbeat): boolean =>
+      (epoch - newest.epoch || maxOffset - newest.maxOffset) >= 0;
+    return this.#inSync.find((one) => isAsNew(one) && !this.#partial.has(one) && !isIncomplete(one)) ?? newest;
+  }
+
+  get #newest(): BrokerHeartbeat | undefined {
     const current = this.#inSync.filter(isCurrent);
     if (current.length > 0) return this.#firstOf(current);
     if (this.#set.isRelearned) {
@@ -133,7 +152,8 @@ export class Candidates {
     if (this.#alive.filter(isBetterOff).length < gantryMinInSync) return undefined;
     // While syncs hang, the log still grows by messages that are never acknowledged.
     const needed = gantryStalledMs === undefined ? maxOffset : confirmOffset;
-    return this.#inSync.find((one) => isCurrent(one) && isBetterOff(one) && one.maxOffset >= needed)?.brokerId;
+    const hasAll = (one: BrokerHeartbeat): boolean => one.maxOffset >= needed && !this.#partial.has(one);
+    return this.#inSync.find((one) => isCurrent(one) && isBetterOff(one) && hasAll(one))?.brokerId;
   }
 
   /**
@@ -149,7 +169,8 @@ export class Candidates {
     const hasFollowers = ({ brokerId, gantryMinInSync = 1 }: BrokerHeartbeat): boolean =>
       1 + cutOff.filter(({ gantryReaches }) => gantryReaches!.includes(brokerId)).length >= gantryMinInSync;
     const eligible = eligibleOf(set).flatMap((id) => cutOff.filter(({ brokerId }) => brokerId === id));
-    return this.#firstOf(eligible.filter((one) => isCurrent(one) && hasFollowers(one)))?.brokerId;
+    return this.#firstOf(eligible.filter((one) => isCurrent(one) && hasFollowers(one) && !this.#partial.has(one)))
+      ?.brokerId;
   }
 }
 

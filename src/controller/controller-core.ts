@@ -8,6 +8,7 @@ import { Candidates } from './candidates.ts';
 import { losesTo, Rivals } from './claims.ts';
 import { afterYield, electable, withEligible } from './eligible.ts';
 import { Liveness } from './liveness.ts';
+import { lacksMasterLog, withMasterLog } from './old-log.ts';
 import type {
   AlterSyncStateSetRequest,
   ApplyBrokerIdRequest,
@@ -194,9 +195,11 @@ export class ControllerCore {
   whyNoMaster(set: ReplicaSet): string {
     const force = '"gantry replicas elect" ends the wait, and may lose messages';
     if (set.isRelearned) return `the controller has forgotten who is in sync, and waits for more replicas (${force})`;
-    const { absent, incomplete } = new Candidates(set, this.liveness);
+    const { absent, incomplete, partial } = new Candidates(set, this.liveness);
     if (incomplete !== undefined)
       return `broker ${incomplete} has the newest log, but has not copied the rest of its master's state (${force})`;
+    if (partial !== undefined)
+      return `broker ${partial} has the newest log, but lacks old messages that broker ${set.masterLog?.id} has (${force})`;
     const inSync = electable(set).filter((id) => this.liveness.isAlive(set.brokerName, id));
     if (inSync.length === 0)
       return `no replica is both alive and in sync; one of the brokers [${electable(set)}] must come back. ${IF_LOST}`;
@@ -229,7 +232,9 @@ export class ControllerCore {
     }
     const { relief, successor } = new Candidates(set, this.liveness);
     if (relief !== undefined) return this.#changeTo(this.#elected(set, relief));
-    return successor === undefined ? undefined : this.#changeTo(afterYield(this.#elected(set, successor)));
+    const next =
+      successor === undefined ? withMasterLog(set, this.liveness) : afterYield(this.#elected(set, successor));
+    return next && this.#changeTo(next);
   }
 
   alterSyncStateSet(request: AlterSyncStateSetRequest, wanted: SyncStateSet): Decision {
@@ -326,8 +331,10 @@ export class ControllerCore {
     if (set.isRelearned) return withMaster(beyondForgotten(set), winner);
     const next = withMaster(set, winner);
     if (winner === undefined || set.masterEpoch === 0) return next;
-    if (!electable(set).includes(winner)) return { ...next, uncleanAtMs: set.uncleanAtMs ?? this.#clock.now() };
-    return withEligible(set, next, this.liveness.latest(set.brokerName, winner)?.gantryMinInSync);
+    const unclean = { ...next, uncleanAtMs: set.uncleanAtMs ?? this.#clock.now() };
+    if (!electable(set).includes(winner)) return unclean;
+    const elected = lacksMasterLog(set, this.liveness, winner) ? unclean : next;
+    return withEligible(set, elected, this.liveness.latest(set.brokerName, winner)?.gantryMinInSync);
   }
 
   #changeTo(set: ReplicaSet): Change {

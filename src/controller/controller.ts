@@ -415,6 +415,10 @@ export class Controller {
       logger.warn(
         `${brokerName}: broker ${masterBrokerId} is elected from outside the sync state set [${inSync}]. What only those brokers had is lost: see "gantry doctor"`,
       );
+    } else if (set.uncleanAtMs !== before?.uncleanAtMs) {
+      logger.warn(
+        `${brokerName}: broker ${masterBrokerId} is elected although it lacks old messages: see "gantry doctor"`,
+      );
     } else if ((set.eligible?.yields ?? 0) > (before?.eligible?.yields ?? 0)) {
       logger.warn(
         `${brokerName}: broker ${before?.masterBrokerId} yields, because its slaves reach each other but not it`,

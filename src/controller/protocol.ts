@@ -84,6 +84,8 @@ export type BrokerHeartbeat = {
   gantryReaches?: readonly number[] | undefined;
   /** Where its log begins, if messages before that would not have expired yet. Otherwise it is 0. */
   gantryLacksBefore?: number | undefined;
+  /** Where its log begins. A broker with a bucket doesn't say. */
+  gantryLogBegin?: number | undefined;
   /** Its disk is full, has failed, or hangs. */
   gantryUnfit?: boolean | undefined;
   /** If its disk hangs: for how long it has stored nothing. */

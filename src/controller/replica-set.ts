@@ -1,6 +1,7 @@
 // The controller's durable state is one immutable value for each broker name. A change replaces the whole value.
 
 import { assert } from '../common/index.ts';
+import type { LogStart } from '../protocol/index.ts';
 import type { ElectionHeader, MasterHeader, SyncStateSet } from './protocol.ts';
 
 export interface Replica {
@@ -23,8 +24,10 @@ export interface ReplicaSet {
   readonly eligible?: Eligible | undefined;
   /** The controller had forgotten this set, and no master has told it who is in sync. The next election clears this. */
   readonly isRelearned?: true | undefined;
-  /** When a master was first elected from outside the sync state set. It stays until an operator acknowledges it. */
+  /** When a master was first elected that may lack messages. It stays until an operator acknowledges it. */
   readonly uncleanAtMs?: number | undefined;
+  /** Where the log of the last master began, if it has said so. */
+  readonly masterLog?: (LogStart & { readonly id: number }) | undefined;
 }
 
 /** The replicas outside the sync state set that have every acknowledged message. eligible.ts has the rules. */

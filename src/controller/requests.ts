@@ -86,6 +86,7 @@ export function readHeartbeat(header: HeaderView): BrokerHeartbeat {
     gantryMinInSync: numberOf(header, 'gantryMinInSync'),
     gantryShortMs: numberOf(header, 'gantryShortMs'),
     gantryReaches: idsOf(header, 'gantryReaches'),
+    gantryLogBegin: numberOf(header, 'gantryLogBegin'),
     gantryLacksBefore: numberOf(header, 'gantryLacksBefore'),
     gantryUnfit: header.bool('gantryUnfit', false),
     gantryStalledMs: numberOf(header, 'gantryStalledMs'),

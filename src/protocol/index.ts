@@ -1,6 +1,6 @@
 export * from './group-order.ts';
 export type * from './message-trace.ts';
-export { type LogExtent, lacksOldLog, logExtentOf } from './missing-log.ts';
+export { type LogExtent, type LogStart, lacksOldLog, logExtentOf, losesOldLog } from './missing-log.ts';
 export * from './names.ts';
 export * as topicNames from './names.ts';
 export type * from './one-message.ts';

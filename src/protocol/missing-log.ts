@@ -30,3 +30,20 @@ export function lacksOldLog(log: LogExtent, begin: number, hours: number, bytes:
   const holdsEnough = bytes > 0 && log.end - log.begin >= bytes;
   return begin >= 0 && log.begin > begin && !hasExpired && !holdsEnough;
 }
+
+/** Where the log of a member begins. Elections compare a candidate's with the last master's. */
+export interface LogStart {
+  readonly begin: number;
+  /** Whether the messages before `begin` would not have expired yet. */
+  readonly isPartial: boolean;
+}
+
+/**
+ * Tells whether the election of a member whose log ends at `end` would lose old messages that the last master had.
+ * Members with full disks all delete early, each at its own moments, and must still fail over. So if the master's log was
+ * partial too, only a member with less than half of it counts.
+ */
+export function losesOldLog(member: LogStart, end: number, master: LogStart): boolean {
+  const lacking = member.begin - master.begin;
+  return member.isPartial && lacking > 0 && (!master.isPartial || lacking > end - member.begin);
+}

@@ -223,7 +223,7 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
       id: 'unclean-election',
       severity: 'warning',
       figures: { atMs },
-      text: `At ${timeText(atMs)} a master was elected from outside the sync state set. What only the former master had is lost. This version moves back the consumers that had read it.`,
+      text: `At ${timeText(atMs)} a master was elected from outside the sync state set, or without the oldest part of the log. What only the former master had is lost. This version moves back the consumers that had read it.`,
       advice: `If the new master is RocketMQ or an earlier version, move each group back with "gantry reset GROUP TOPIC -b ${name} --to ${timeText(atMs - CLOCK_SKEW_MS)}". If the preview skips messages, choose an earlier time. Then run "gantry replicas acknowledge -b ${name}".`,
     };
   }

@@ -49,7 +49,7 @@ const CONTROLLER = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'If no replica in sync is alive, elect one that is not in sync. This loses acknowledged messages.',
+    text: 'If no replica in sync is alive, elect one that is not in sync. Also elect one that lacks old messages of the last master. This loses acknowledged messages.',
   },
   notifyBrokerRoleChanged: {
     type: 'bool',

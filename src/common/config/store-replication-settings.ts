@@ -83,7 +83,7 @@ export const REPLICATION = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Whether this replica takes part in elections without waiting for absent members, and truncates confirmed messages that its master lacks. This can lose acknowledged messages: turn it on only until the group works again.',
+    text: 'Whether this replica takes part in elections without waiting for absent members, leads a DLedger group although it lacks old messages, and truncates confirmed messages that its master lacks. This can lose acknowledged messages: turn it on only until the group works again.',
   },
   haMaxTimeSlaveNotCatchup: {
     type: 'long',

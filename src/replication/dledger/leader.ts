@@ -28,6 +28,10 @@ export interface LeaderOptions {
   readonly preferred: readonly string[];
   /** This member lacks the plain log, and leads only until a member that has it can. */
   readonly isInterim: boolean;
+  /** Whether this member lacks old messages of the last leader. It then passes the lead to a member that has them. */
+  lacksOld(): boolean;
+  /** Whether it may serve clients all the same, if it finds no such member. */
+  acceptsLoss(): boolean;
   readonly send: Send;
   /** The first entry of the term is committed, and with it the whole log. Clients may be served. */
   established(): void;
@@ -53,7 +57,7 @@ export class Leader {
     const { ledger, term, send, warn } = options;
     this.#options = options;
     this.#ledger = ledger;
-    this.#searchTicks = options.isInterim ? SEARCH_TICKS : 0;
+    this.#searchTicks = options.isInterim || options.lacksOld() ? SEARCH_TICKS : 0;
     ledger.beginTerm(term);
     this.#firstIndex = ledger.endIndex;
     for (const id of options.followers) {
@@ -75,6 +79,12 @@ export class Leader {
     return steady.map(([id, { matched, isFit }]) => ({ id, isFit, behindBytes: this.#ledger.bytesAfter(matched) }));
   }
 
+  /** Whether this leader serves no clients because a member that is away has messages that they would skip. */
+  get awaitsOldLog(): boolean {
+    if (this.isEstablished || this.#searchTicks > 0 || !this.#options.lacksOld()) return false;
+    return !this.#options.acceptsLoss() && [...this.#pushers.values()].some(({ lacksOld }) => !lacksOld);
+  }
+
   /** Called when more of the log has been written or synced. */
   written(): void {
     for (const pusher of this.#pushers.values()) pusher.pump();
@@ -84,7 +94,10 @@ export class Leader {
 
   tick(): void {
     for (const pusher of this.#pushers.values()) pusher.tick();
-    if (this.#transfer === undefined && this.#searchTicks > 0 && --this.#searchTicks === 0) this.#advance();
+    if (this.#transfer === undefined && !this.isEstablished) {
+      this.#searchTicks = Math.max(0, this.#searchTicks - 1);
+      this.#advance();
+    }
     if (this.#transfer === undefined) this.#offerToPreferred();
     else if (--this.#transfer.ticksLeft <= 0) this.#endTransfer(LedgerCode.TAKE_LEADERSHIP_FAILED);
   }
@@ -115,6 +128,7 @@ export class Leader {
   resign(stalledMs: number = Number.POSITIVE_INFINITY): void {
     const fit = [...this.#pushers].filter(([, { diskMs, isFit }]) => isFit && isFarSlower(stalledMs, diskMs));
     if (this.#transfer !== undefined || 2 * fit.length <= this.#pushers.size + 1) return;
+    if (fit.every(([, { lacksOld }]) => lacksOld)) return;
     // A transfer is quicker than an election after a silence. But it needs all entries committed, and so may fail.
     const { endIndex, committedIndex } = this.#ledger;
     const successor = fit.find(([id, pusher]) => pusher.matched === endIndex && this.#isComplete(id))?.[0];
@@ -148,6 +162,7 @@ export class Leader {
     ledger.commit(index);
     this.#handOver();
     if (this.isEstablished || ledger.committedIndex < this.#firstIndex || this.#searchTicks > 0) return;
+    if (this.awaitsOldLog || this.#transfer !== undefined) return;
     this.isEstablished = true;
     ledger.refusal = undefined;
     this.#options.established();
@@ -161,18 +176,25 @@ export class Leader {
   }
 
   #offerToPreferred(): void {
-    const { followers, isInterim, preferred, selfId } = this.#options;
+    const { followers, preferred, selfId } = this.#options;
     if (--this.#ticksToPreferred > 0) return;
-    const holders = isInterim ? followers.filter((id) => this.#pushers.get(id)!.plainLog === 'present') : [];
+    const holders = followers.filter((id) => this.#hasMore(this.#pushers.get(id)!));
     const wanted = preferred.includes(selfId) ? [] : preferred.filter((id) => this.#isComplete(id));
     // Before this leader has served clients, it has no offsets of its own that a successor must copy.
-    const ticks = this.#searchTicks > 0 && holders.length > 0 ? 1 : PREFERRED_TICKS;
+    const ticks = !this.isEstablished && holders.length > 0 ? 1 : PREFERRED_TICKS;
     const to = (holders.length > 0 ? holders : wanted).find((id) => (this.#pushers.get(id)?.steadyTicks ?? 0) >= ticks);
     if (to !== undefined) this.transfer(to, () => {});
   }
 
-  /** Returns false if the follower lacks a plain log that this member has, or is waiting for. */
+  /** Tells whether a follower has old messages that this member lacks, and could take the lead. */
+  #hasMore({ isFit, isOnProbation, lacksOld, plainLog }: Pusher): boolean {
+    if (this.#options.isInterim && plainLog === 'present') return true;
+    return this.#options.lacksOld() && isFit && !isOnProbation && !lacksOld;
+  }
+
+  /** Returns false if the follower lacks old messages that this member has, or is waiting for. */
   #isComplete(id: string): boolean {
+    if (this.#pushers.get(id)?.lacksOld) return false;
     const isNeeded = this.#options.isInterim || this.#ledger.plainLog === 'present';
     return !isNeeded || this.#pushers.get(id)?.plainLog !== 'missing';
   }

@@ -11,11 +11,13 @@ import {
   type Timer,
 } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
+import type { LogStart } from '../../protocol/index.ts';
 import { Election, type Members, type VoteRequest } from '../../raft/index.ts';
 import type { Ledger, MessageStore, Standing } from '../../store/index.ts';
 import { BallotFile } from './ballot-file.ts';
 import { Follower } from './follower.ts';
 import { Leader } from './leader.ts';
+import { OldLog } from './old-log.ts';
 import { Probation } from './probation.ts';
 import {
   LedgerCode,
@@ -35,6 +37,8 @@ export interface MemberOptions extends DiskDependencies {
   readonly random: Random;
   /** With a bucket, a leader reads from there what its disk lacks. */
   readonly hasBucket?: boolean;
+  /** Without an answer, this member is never taken to lack old messages. */
+  logStart?(): LogStart | undefined;
   /** `isMaster` or `leaderId` may have changed. */
   changed(): void;
 }
@@ -61,6 +65,7 @@ export class LedgerMember {
   readonly #follower: Follower;
   readonly #standing: Standing;
   readonly #probation: Probation;
+  readonly #oldLog: OldLog;
   readonly #seldom: SeldomWarning;
   #leader: Leader | undefined;
   #patience: number = Patience.START;
@@ -81,6 +86,12 @@ export class LedgerMember {
     this.#seldom = new SeldomWarning(clock, logger);
     this.#ballots = new BallotFile(fs, ledger.folder, ledger.endTerm);
     this.#follower = new Follower(store, ledger, (text) => this.#warn('follow', text));
+    this.#oldLog = new OldLog({
+      fs,
+      store,
+      ownStart: () => options.logStart?.(),
+      warn: (text) => this.#warn('old log', text),
+    });
     this.#standing = store.replication.standing;
     this.#probation = new Probation({
       standing: this.#standing,
@@ -227,16 +238,23 @@ export class LedgerMember {
     this.#leaderConnection = connection;
     this.#ballots.save(election.ballot);
     if (!this.#probation.mayAcknowledge) return reply({ code: LedgerCode.TERM_NOT_READY });
-    if (code !== LedgerRequest.PUSH)
-      return reply(
-        this.#isFit && !this.#standing.hasDiskFault
-          ? { gantryPlainLog: this.#plainLog, gantryDiskMs: this.#options.store.replication.disk.peakMs }
-          : { gantryUnfit: true },
-      );
+    if (code !== LedgerRequest.PUSH) return reply(this.#answerHeartbeat(packet));
     assert(this.#leader === undefined, 'a DLedger leader never takes entries or truncations from another member');
     this.#follower.push(packet, connection, reply);
     const { commitIndex = -1 } = packet;
     if (this.#follower.isFollowing && commitIndex >= 0) this.#probation.followed(term, commitIndex);
+  }
+
+  #answerHeartbeat(packet: Packet): Packet {
+    this.#oldLog.heard(packet);
+    const gantryLacksOld = this.#oldLog.isMissing;
+    if (!this.#isFit || this.#standing.hasDiskFault) return { gantryUnfit: true, gantryLacksOld };
+    return {
+      gantryLacksOld,
+      gantryOnProbation: !this.#probation.isOver,
+      gantryPlainLog: this.#plainLog,
+      gantryDiskMs: this.#options.store.replication.disk.peakMs,
+    };
   }
 
   #vote(candidate: string, packet: Packet, reply: Reply): void {
@@ -268,6 +286,7 @@ export class LedgerMember {
     this.#probation.tick();
     this.#election.tick();
     this.#leader?.tick();
+    this.#standing.sayAwaitsOldLog(this.#leader?.awaitsOldLog === true);
     if (this.#standing.isUnfit) this.#leader?.resign(this.#standing.stalledMs);
     const takeOver = this.#takeOver;
     if (takeOver === undefined) return;
@@ -328,6 +347,8 @@ export class LedgerMember {
     assert(this.#follower.work === undefined, 'a DLedger member never leads while its log is being truncated');
     this.#patience = this.#timeoutSeconds;
     this.#follower.lostEntries();
+    // A member that was handed the lead keeps it. Its predecessor had a reason, and might hand it over again.
+    const isChosen = this.#takeOver !== undefined;
     this.#leader = new Leader({
       selfId: this.#id,
       term: this.term,
@@ -335,11 +356,21 @@ export class LedgerMember {
       logger: this.#options.logger,
       failStop: this.#options.failStop,
       followers: this.#others,
-      // A member that was handed the lead keeps it. Its predecessor had a reason, and might hand it over again.
-      isInterim: this.#plainLog === 'missing' && this.#takeOver === undefined,
+      isInterim: this.#plainLog === 'missing' && !isChosen,
+      lacksOld: () => !isChosen && this.#oldLog.isMissing,
+      acceptsLoss: () => this.#options.store.config.gantryUncleanElections,
       preferred: this.#options.store.config.preferredLeaderId?.split(';').map((id) => id.trim()) ?? [],
-      send: (to, code, request, done) => this.#send(to, code, request, done),
+      send: (to, code, request, done) =>
+        this.#send(
+          to,
+          code,
+          code === LedgerRequest.HEART_BEAT ? { ...request, ...this.#oldLog.fields } : request,
+          done,
+        ),
       established: () => {
+        if (this.#oldLog.isMissing)
+          this.#warn('unclean', 'this member leads although it lacks old messages of the last leader');
+        this.#oldLog.forget();
         this.#standing.becomeCurrent();
         this.#standing.resume();
         this.#options.changed();

@@ -74,6 +74,13 @@ export interface Packet {
   readonly gantryDiskMs?: number;
   /** In the answer to a heartbeat, this is the member's `Ledger.plainLog`. */
   readonly gantryPlainLog?: 'present' | 'missing' | undefined;
+  /** In a heartbeat, these are the leader's `LogStart`. */
+  readonly gantryLogBegin?: number;
+  readonly gantryLogPartial?: boolean;
+  /** In the answer to a heartbeat, this says that the member lacks old messages of that log. */
+  readonly gantryLacksOld?: boolean;
+  /** In the answer to a heartbeat, this says that the member could not take the lead yet. */
+  readonly gantryOnProbation?: boolean;
 }
 
 export type Reply = (answer: Packet) => void;

@@ -35,6 +35,8 @@ export class Pusher {
   isFit = false;
   /** What the follower has said in its answer to the last heartbeat. */
   plainLog: Packet['gantryPlainLog'];
+  lacksOld = false;
+  isOnProbation = false;
   diskMs = 0;
   readonly #host: PusherHost;
   #stream: Stream | undefined;
@@ -86,7 +88,10 @@ export class Pusher {
   /** A Java member leaves pushes unanswered until a heartbeat has made it a follower. */
   #heartbeat(): void {
     this.#awaitsHeartbeat = true;
-    this.#host.send(LedgerRequest.HEART_BEAT, {}, ({ code, gantryDiskMs = 0, gantryPlainLog, gantryUnfit }) => {
+    this.#host.send(LedgerRequest.HEART_BEAT, {}, (answer) => {
+      const { code, gantryDiskMs = 0, gantryPlainLog, gantryUnfit } = answer;
+      this.lacksOld = answer.gantryLacksOld === true;
+      this.isOnProbation = answer.gantryOnProbation === true;
       this.diskMs = gantryDiskMs;
       this.plainLog = gantryPlainLog;
       this.isFit = code === LedgerCode.SUCCESS && gantryUnfit !== true;

@@ -18,6 +18,7 @@ const NUMBERS = [
   'takeLeadershipLedgerIndex',
   'gantryPreVoteTerm',
   'gantryDiskMs',
+  'gantryLogBegin',
 ] as const;
 const TEXTS = ['group', 'localId', 'remoteId', 'leaderId', 'type', 'transferId', 'transfereeId'] as const;
 

@@ -53,6 +53,7 @@ export class Standing {
   #isCurrent = false;
   #saidWaiting = false;
   #saidIncomplete = false;
+  #saidAwaitsOldLog = false;
   #measuredAt = Number.NEGATIVE_INFINITY;
   #faultSince: number | undefined;
   #isUnfit = false;
@@ -190,6 +191,21 @@ export class Standing {
       text: "The group has no master. This replica does not stand for election, because it had not copied all of its master's state.",
       advice:
         'Start the last master. If it is lost for good, set gantryUncleanElections=true here until there is a master.',
+    });
+  }
+
+  /** Call this regularly on a DLedger member. @internal */
+  sayAwaitsOldLog(isWaiting: boolean): void {
+    if (isWaiting === this.#saidAwaitsOldLog) return;
+    this.#saidAwaitsOldLog = isWaiting;
+    if (!isWaiting) return this.#deps.findings.clear('election-waits', 'old log');
+    this.#deps.findings.raise({
+      id: 'election-waits',
+      subject: 'old log',
+      severity: 'warning',
+      text: 'The group has no master. This replica has won the election, but lacks old messages of the last master.',
+      advice:
+        'Start the last master. If it is lost for good, set gantryUncleanElections=true here until there is a master, which gives up those messages.',
     });
   }
 

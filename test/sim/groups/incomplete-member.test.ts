@@ -60,10 +60,10 @@ test('a member without the old CommitLog takes over only once it has a copy of t
 });
 
 /** Upgrades a broker with a message and a timer in place. Only the leader keeps its disk, and so the old CommitLog. */
-async function upgraded(t: TestContext) {
+async function upgraded(t: TestContext, messages: Array<Record<string, string>> = [{}, { TIMER_DELAY_SEC: '3600' }]) {
   const group = new Group(t);
   const plain = await group.start();
-  for (const properties of [{}, { TIMER_DELAY_SEC: '3600' }]) await group.send(plain, properties);
+  for (const properties of messages) await group.send(plain, properties);
   await plain.stop();
   const members = await ledgerGroup(
     t,
@@ -87,10 +87,20 @@ function isMaster({ internals }: Broker): boolean {
   return internals.role.isActive;
 }
 
+/** Waits until the winner of the election refuses to serve, and then lets it. */
+async function electUnclean(group: Group, members: readonly Broker[]): Promise<void> {
+  const isWaiting = ({ internals }: Broker) => internals.findings.list().some(({ subject }) => subject === 'old log');
+  await group.until(() => members.some(isWaiting));
+  const { config } = members.find(isWaiting)!.internals.store;
+  Object.assign(config, { gantryUncleanElections: true });
+  await group.until(() => members.some(isMaster));
+  Object.assign(config, { gantryUncleanElections: false });
+}
+
 test('a complete member that returns gets the lead, and delivers the old timed messages that fell due', async (t) => {
   const { group, complete, others } = await upgraded(t);
   await complete.stop();
-  await group.until(() => others.some(isMaster));
+  await electUnclean(group, others);
   const leader = others.find(isMaster)!;
   await group.send(leader, { TIMER_DELAY_SEC: '3700' }, 'Later');
   group.aheadMs = 2 * HOUR_MS;
@@ -104,7 +114,7 @@ test('a complete member that returns gets the lead, and delivers the old timed m
 test('an incomplete member that wins an election passes the lead on before it serves clients', async (t) => {
   const { group, complete, others } = await upgraded(t);
   await complete.stop();
-  await group.until(() => others.some(isMaster));
+  await electUnclean(group, others);
   // The others now have newer logs, so one of them must win.
   await Promise.all(others.map((one) => one.stop()));
   const back = await group.start({}, complete.internals.store.config, complete);
@@ -179,9 +189,9 @@ test('after early deletion on a full disk, a handover is refused only while the 
 });
 
 test('a member whose old CommitLog has expired does not count as lacking it after a restart', async (t) => {
-  const { group, complete, others } = await upgraded(t);
+  const { group, complete, others } = await upgraded(t, [{}]);
   const { store } = complete.internals;
-  group.aheadMs = 100 * HOUR_MS;
+  Object.assign(store.config, { fileReservedTime: 0 });
   await group.until(() => {
     store.retention.request();
     return store.ledger!.plainLog === undefined;

@@ -2,11 +2,10 @@
 // for these fields are in controller/candidates.ts.
 
 import { Rounds } from '../../../../common/index.ts';
-import { lacksOldLog } from '../../../../protocol/index.ts';
 import type { ExtFields } from '../../../../remoting/index.ts';
-import { messageAt } from '../../../base/store-reads.ts';
 import type { Replica } from './elector.ts';
 import type { Member } from './member.ts';
+import { OwnLogStart } from './own-log-start.ts';
 import { PeerBroker } from './peer-broker.ts';
 
 export type CandidacyDependencies = Pick<Member, 'config' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach'>;
@@ -27,27 +26,29 @@ export class Candidacy {
   /** The other slaves that have answered in the last round, while this one is cut off from its master. */
   #reached: number[] = [];
   #short: { epoch: number; since: number } | undefined;
-  /** The store time of the record at `begin`, the start of the log. */
-  #first = { begin: 0, firstMs: -1 };
+  readonly #logStart: OwnLogStart;
 
   constructor(deps: CandidacyDependencies, group: GroupView) {
     this.#deps = deps;
     this.#group = group;
+    this.#logStart = new OwnLogStart(deps);
     this.#looks = new Rounds({
       clock: deps.peerClock,
       logger: deps.logger,
-      failure: 'cannot read the first record of the log',
-      work: () => this.#probePeers().then(() => this.#readFirst()),
+      failure: 'cannot probe the other slaves',
+      work: () => this.#probePeers(),
       pauseMs: () => LOOK_MS,
     });
   }
 
   start(): void {
     this.#looks.start();
+    this.#logStart.start();
   }
 
   stop(): void {
     this.#looks.stop();
+    this.#logStart.stop();
   }
 
   /** Returns the fields for the next heartbeat. `isShort` says that the sync state set is below its minimum. */
@@ -57,30 +58,14 @@ export class Candidacy {
     const now = peerClock.monotonic();
     if (!isShort || role.isSlave) this.#short = undefined;
     else if (this.#short?.epoch !== role.epoch) this.#short = { epoch: role.epoch, since: now };
+    const start = this.#logStart.value;
     return {
       ...(allAckInSyncStateSet && { gantryMinInSync: minInSyncReplicas }),
       ...(this.#short && { gantryShortMs: Math.floor(now - this.#short.since) }),
       ...(this.#reached.length > 0 && this.#group.isCutOff() && { gantryReaches: this.#reached.join() }),
-      gantryLacksBefore: this.#lacksBefore,
+      gantryLacksBefore: start?.isPartial ? start.begin : 0,
+      gantryLogBegin: start?.begin,
     };
-  }
-
-  get #lacksBefore(): number {
-    const { config, peerClock, store } = this.#deps;
-    // With a bucket, a master reads from there what its disk lacks.
-    if (config.gantryBucket !== '') return 0;
-    const { minimum: begin, wrote: end } = store.watermarks;
-    const firstMs = this.#first.begin === begin ? this.#first.firstMs : -1;
-    const { fileReservedTime: hours, gantryLocalReservedBytes: bytes } = store.config;
-    return lacksOldLog({ begin, end, firstMs }, 0, hours, bytes, peerClock.now()) ? begin : 0;
-  }
-
-  async #readFirst(): Promise<void> {
-    const { store } = this.#deps;
-    const { minimum: begin, wrote } = store.watermarks;
-    if (this.#looks.stopped || begin === this.#first.begin || begin === wrote) return;
-    const record = await messageAt(store, begin);
-    if (record !== undefined) this.#first = { begin, firstMs: record.storeTimestamp };
   }
 
   async #probePeers(): Promise<void> {

@@ -6,6 +6,7 @@ import { MASTER_ID } from '../../../../remoting/index.ts';
 import { LedgerCode, LedgerServer, type LedgerServerOptions } from '../../../../replication/dledger/index.ts';
 import type { Elector, Replica } from './elector.ts';
 import type { Member, Registration } from './member.ts';
+import { OwnLogStart } from './own-log-start.ts';
 import { registeredMembers } from './registered-members.ts';
 import { type RouteWatchDependencies, watchRoute } from './route-watch.ts';
 
@@ -29,6 +30,7 @@ export class LedgerRole implements Elector {
   readonly #registration: Registration;
   readonly #search: Rounds;
   readonly #seldom: SeldomWarning;
+  readonly #logStart: OwnLogStart;
   #endRouteWatch: (() => void) | undefined;
   /** The term in which this broker is master, or is becoming master. */
   #masterTerm: number | undefined;
@@ -47,6 +49,7 @@ export class LedgerRole implements Elector {
     this.#deps = deps;
     this.#registration = registration;
     this.#seldom = new SeldomWarning(clock, logger);
+    this.#logStart = new OwnLogStart(deps);
     const options = {
       fs,
       clock,
@@ -56,6 +59,7 @@ export class LedgerRole implements Elector {
       random,
       store,
       hasBucket: deps.config.gantryBucket !== '',
+      logStart: () => this.#logStart.value,
     };
     this.#server = new LedgerServer({ ...options, ...port, changed: () => this.#changed() });
     role.awaitRoleFrom('election');
@@ -88,6 +92,7 @@ export class LedgerRole implements Elector {
   async start(host: string): Promise<void> {
     await this.#server.listen(host);
     await this.#become(undefined);
+    this.#logStart.start();
     this.#server.member.start();
     this.#endRouteWatch = watchRoute(this.#deps, this.#registration, true);
     void this.#search.run();
@@ -96,6 +101,7 @@ export class LedgerRole implements Elector {
   /** Stops reacting to elections. The log is still replicated, because the answers to the last sends wait for that. */
   stop(): void {
     this.#search.stop();
+    this.#logStart.stop();
     this.#endRouteWatch?.();
   }
 

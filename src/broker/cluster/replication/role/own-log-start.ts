@@ -1,0 +1,54 @@
+// Knows where this member's log begins, and whether ordinary retention explains that.
+
+import { Rounds } from '../../../../common/index.ts';
+import { type LogStart, lacksOldLog } from '../../../../protocol/index.ts';
+import { messageAt } from '../../../base/store-reads.ts';
+import type { Member } from './member.ts';
+
+type Dependencies = Pick<Member, 'config' | 'peerClock' | 'logger' | 'store'>;
+
+const LOOK_MS = 1000;
+
+export class OwnLogStart {
+  readonly #deps: Dependencies;
+  readonly #looks: Rounds;
+  /** The store time of the first record. After a deletion, it stays in use until the new first record has been read. */
+  #first = { begin: -1, firstMs: -1 };
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    this.#looks = new Rounds({
+      clock: deps.peerClock,
+      logger: deps.logger,
+      failure: 'cannot read the first record of the log',
+      work: () => this.#readFirst(),
+      pauseMs: () => LOOK_MS,
+    });
+  }
+
+  start(): void {
+    void this.#looks.run();
+  }
+
+  stop(): void {
+    this.#looks.stop();
+  }
+
+  /** It is undefined with a bucket, from which a master reads what its disk lacks. */
+  get value(): LogStart | undefined {
+    const { config, peerClock, store } = this.#deps;
+    if (config.gantryBucket !== '') return undefined;
+    const { minimum: begin, wrote: end } = store.watermarks;
+    const { fileReservedTime: hours, gantryLocalReservedBytes: bytes } = store.config;
+    const log = { begin, end, firstMs: this.#first.firstMs };
+    return { begin, isPartial: lacksOldLog(log, 0, hours, bytes, peerClock.now()) };
+  }
+
+  async #readFirst(): Promise<void> {
+    const { config, store } = this.#deps;
+    const { minimum: begin, wrote } = store.watermarks;
+    if (config.gantryBucket !== '' || begin === this.#first.begin || begin === wrote) return;
+    const record = await messageAt(store, store.ledger?.firstRecord ?? begin);
+    if (record !== undefined) this.#first = { begin, firstMs: record.storeTimestamp };
+  }
+}
