@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Producer, PushConsumer, SimpleConsumer, TransactionProducer } from '../client/index.ts';
 import { FakeClock, silentLogger, systemClock } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
+import { MemoryFileSystem } from '../io/index.ts';
 import { createOffsetMessageId } from '../message/index.ts';
 import { RemotingClient, RequestCode } from '../remoting/index.ts';
 import type { TestBroker } from '../testing/index.ts';
@@ -150,6 +152,28 @@ test('a preview changes nothing, and its reset does not skip later messages', as
   assert.equal(mq.committedOffset(group, topic, 0), 3);
   await assert.rejects(api.post('reset', { group, topic, queue: 0, offset: 99, apply: true }), /409.*range/);
   await assert.rejects(api.post('reset', { group, topic, offset: 0, apply: true }), /400 queue is missing/);
+});
+
+test('the reset of a broadcasting group counts from its slowest member, and names the absent ones', async (t) => {
+  const { mq, api } = await world(t);
+  await api.logIn();
+  const own = { fs: new MemoryFileSystem(), localOffsetStoreDir: '/own', handler() {} };
+  const member = new PushConsumer({
+    ...clientOptions(mq),
+    ...own,
+    messageModel: 'BROADCASTING',
+    consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+  });
+  member.subscribe(topic);
+  await member.start();
+  t.after(() => member.close());
+  for (const body of 'abc') await api.post('send', { topic, body, queue: 0 });
+  await until(() => [...member.client.consumer(group)!.offsets(topic)].some(([, offset]) => offset === 3));
+  const { config, offsets } = mq.broker.internals;
+  offsets.starts.noteMember(group, topic, 'away');
+  const { broadcasts, moves } = await api.post('reset', { group, topic, queue: 0, time: 0, apply: true });
+  assert.deepEqual(moves, [{ queue: 0, from: 3, to: 0 }]);
+  assert.deepEqual(broadcasts, [{ broker: config.brokerName, moved: 'connected', unmoved: ['away'] }]);
 });
 
 test('a dead letter reaches its push consumer again, or its topic', async (t) => {

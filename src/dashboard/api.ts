@@ -372,4 +372,9 @@ export interface Reset {
   time: number;
   /** `broker` is absent for the queues of this broker. */
   moves: Array<{ broker?: string; queue: number; from?: Maybe<number>; to: number }>;
+  /**
+   * If the group broadcasts, `from` is the offset of its slowest member, and this says for each broker which members are
+   * moved. `unmoved` has the client ids of those that are known not to hear of the reset.
+   */
+  broadcasts?: Array<{ broker: string; moved: 'connected' | 'first' | 'none'; unmoved: string[] }>;
 }

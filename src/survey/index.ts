@@ -1,3 +1,4 @@
+export { type BroadcastReset, reviewBroadcast, slowestIn } from './broadcast-reset.ts';
 export { type BrokerGroups, byKey, clusterLag, mergeGroups } from './cluster-lag.ts';
 export { diagnoseCluster, memberSubject } from './diagnose-cluster.ts';
 export { gatherEvents, type History, joinHistories } from './events.ts';

@@ -159,6 +159,14 @@ test("the reset of a broadcasting group counts from its members' own offsets", a
   assert.deepEqual(await counts('--to end'), [3, 0, 0]);
   assert.deepEqual(await counts('--to start'), [3, 0, 3]);
   assert.deepEqual(await counts('--offset 1 --yes'), [3, 0, 2]);
+  const { broadcasts, offsets } = broker.broker.internals;
+  await until(() => {
+    broadcasts.scan();
+    return offsets.query('screens@broadcast', 'news', 0) === 3;
+  });
+  for (const member of members) await member.close();
+  assert.deepEqual(await counts('--to start'), [3, 0, 3]);
+  assert.match((await gantry('reset screens news --to end')).stderr, /does not reach \S+@one.*@two/);
 });
 
 test('a reset says that it does not move the Java pull consumers of a broadcasting group', async () => {

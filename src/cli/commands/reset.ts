@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { countOf, countText, type JsonObject, sumBy, timeText } from '../../common/index.ts';
+import { countOf, countText, listText, sumBy, timeText } from '../../common/index.ts';
 import type { Move, ResetSpec } from '../../survey/index.ts';
 import { CommandFailure, failureLine, print, printJson, table, usage } from '../../terminal/index.ts';
 import { quietLogger, warn } from '../client-side.ts';
@@ -72,38 +72,27 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   print(options.yes ? done : 'Nothing was changed. Add --yes to do it.');
 }
 
-/**
- * Returns one broker's moves as a broadcasting group sees them, followed by warnings of members that are not moved.
- * Each broker is asked, because a new master may not know the members until their next heartbeat.
- */
+/** Returns one broker's moves as a broadcasting group sees them, followed by warnings of members that are not moved. */
 async function review(cluster: Cluster, moves: Move[], group: string, yes = false): Promise<[Move[], ...string[]]> {
-  const { address, brokerName, topic, queueId } = moves[0]!;
+  const { reviewBroadcast, slowestIn } = await import('../../survey/index.ts');
+  const { address, brokerName, topic } = moves[0]!;
+  const place = { address, brokerName, queueIds: moves.map(({ queueId }) => queueId) };
+  // Most groups without offsets are new, so a preview does not warn of them.
+  const broadcast = await reviewBroadcast(cluster, place, { group, topic }, yes);
+  if (broadcast === undefined) return [moves];
+  const { moved, offsets, unmoved } = broadcast;
+  const counts = `FROM and the counts ${offsets.size > 0 ? 'are those of the slowest in each queue, as last known' : "don't apply, as no member's offsets are known"}`;
   const again = `To move them all, reset when "gantry groups show ${group} -b ${brokerName}" lists all members, which can take 30 s after a change of master`;
-  const members = await cluster.json<JsonObject>(address, 'GET_CONSUMER_CONNECTION_LIST', { consumerGroup: group });
-  if (members === undefined) {
-    const { BROADCAST_SUFFIX } = await import('../../tables/index.ts');
-    const queue = { topic, queueId, setZeroIfNotFound: false, lo: false };
-    const ask = (consumerGroup: string) => cluster.find(address, 'QUERY_CONSUMER_OFFSET', { ...queue, consumerGroup });
-    const text = `no member of ${group} is connected to ${brokerName}. If the group broadcasts, only the first member to pull is moved, and FROM and the counts don't apply. ${again}`;
-    // Broadcasting pull consumers leave no offsets under either name, so their group looks like a new one.
-    // Most such groups are new, so a preview does not warn of them.
-    return (await ask(group + BROADCAST_SUFFIX)) || (yes && !(await ask(group))) ? [moves, text] : [moves];
-  }
-  if (members['messageModel'] !== 'BROADCASTING') return [moves];
-  const offsets = await cluster.memberOffsets(address, group, topic).catch(() => []);
-  const basis =
-    offsets.length > 0 ? 'are those of the slowest in each queue' : "don't apply, as none tells its offsets";
   const seek = 'Java pull consumers are not moved at all: call seek() in each, with the offsets under TO';
-  const text = `${group} broadcasts: only its connected members are moved, and FROM and the counts ${basis}. ${members['consumeType'] === 'CONSUME_ACTIVELY' ? seek : again}`;
-  return [moves.map((move) => fromSlowest(move, offsets)), text];
-}
-
-/** Each member of a broadcasting group keeps its own offsets, and the broker has none for the group. */
-function fromSlowest(move: Move, offsets: Awaited<ReturnType<Cluster['memberOffsets']>>): Move {
-  const rows = offsets.filter(
-    ([{ brokerName, queueId }]) => brokerName === move.brokerName && queueId === move.queueId,
-  );
-  return rows.length === 0 ? move : { ...move, from: Math.max(move.minOffset, Math.min(...rows.map(([, at]) => at))) };
+  const who =
+    moved === 'first'
+      ? `no member of ${group} is connected to ${brokerName}. If the group broadcasts, only the first member to pull is moved`
+      : `${group} broadcasts: only its connected members are moved`;
+  const names = unmoved.length > 0 ? ` The reset does not reach ${listText(unmoved)}.` : '';
+  return [
+    moves.map((move) => ({ ...move, from: slowestIn(broadcast, move.queueId, move.minOffset) ?? move.from })),
+    `${who}, and ${counts}.${names} ${moved === 'none' ? seek : again}`,
+  ];
 }
 
 /** Plans the moves on each master that has the topic. */

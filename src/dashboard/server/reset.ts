@@ -7,7 +7,16 @@ import type { Broker } from '../../broker/index.ts';
 import { AdminRequests } from '../../client/index.ts';
 import { errorText, GantryError } from '../../common/index.ts';
 import { type Invoke, MASTER_ID, parseJson, RemotingClient, RequestCode } from '../../remoting/index.ts';
-import { applyReset, expectMasters, type Move, planReset, type ResetSpec, routesAt } from '../../survey/index.ts';
+import {
+  applyReset,
+  expectMasters,
+  type Move,
+  planReset,
+  type ResetSpec,
+  reviewBroadcast,
+  routesAt,
+  slowestIn,
+} from '../../survey/index.ts';
 import type { Reset } from '../api.ts';
 import { silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';
@@ -46,7 +55,7 @@ export async function reset(call: SiteCall): Promise<Reset> {
   try {
     const invoke: Invoke = (...request) => client.invoke(...request);
     const requests = new AdminRequests(broker === undefined ? invoke : withLoopback(broker, invoke));
-    return { time, moves: await moveAll(call, requests, { group, topic, to: time, queue, offset }, only) };
+    return { time, ...(await moveAll(call, requests, { group, topic, to: time, queue, offset }, only)) };
   } catch (error) {
     throw error instanceof GantryError ? new Refusal(409, `${errorText(error)}.`) : error;
   } finally {
@@ -59,7 +68,7 @@ async function moveAll(
   requests: AdminRequests,
   spec: ResetSpec,
   only?: string,
-): Promise<Reset['moves']> {
+): Promise<Omit<Reset, 'time'>> {
   const own = call.deployment.broker;
   const knowsGroup = own?.internals.groups.has(spec.group) === true;
   const masters = await mastersOf(call, requests, spec.topic, only);
@@ -83,12 +92,39 @@ async function moveAll(
   const home = isHere || knowsGroup ? own!.address : knowing.flat()[0];
   if (home === undefined) throw new Refusal(404, 'There is no such group.');
   const apply = call.input.flag('apply');
-  const moves = isHere ? await moveHere(call, own, spec, apply) : [];
-  for (const plan of plans) {
-    const done = apply ? await applyThere(call, requests, plan, spec, home) : plan;
-    moves.push(...done.map(({ brokerName: broker, queueId: queue, from, to }) => ({ broker, queue, from, to })));
+  const moves: Reset['moves'] = [];
+  const broadcasts: NonNullable<Reset['broadcasts']> = [];
+  // The members are asked for their offsets before any of them is moved.
+  const review = async (address: string, brokerName: string, queueIds: number[]) => {
+    const found = await reviewBroadcast(requests, { address, brokerName, queueIds }, spec);
+    if (found !== undefined) broadcasts.push({ broker: brokerName, moved: found.moved, unmoved: found.unmoved });
+    return found;
+  };
+  const reviews = await Promise.all(
+    plans.map((plan) =>
+      review(
+        plan[0]!.address,
+        plan[0]!.brokerName,
+        plan.map(({ queueId }) => queueId),
+      ),
+    ),
+  );
+  if (isHere) {
+    const { config, store, topics } = own.internals;
+    const queueIds = Array.from({ length: topics.select(spec.topic)?.readQueueNums ?? 0 }, (_, queueId) => queueId);
+    const broadcast = await review(own.address, config.brokerName, queueIds);
+    for (const { queue, from, to } of await moveHere(call, own, spec, apply)) {
+      const minOffset = store.minOffsetInQueue(spec.topic, queue);
+      moves.push({ queue, from: broadcast ? slowestIn(broadcast, queue, minOffset) : from, to });
+    }
   }
-  return moves;
+  for (const [at, plan] of plans.entries()) {
+    const broadcast = reviews[at];
+    const done = apply ? await applyThere(call, requests, plan, spec, home) : plan;
+    for (const { brokerName: broker, queueId: queue, minOffset, from, to } of done)
+      moves.push({ broker, queue, from: broadcast ? slowestIn(broadcast, queue, minOffset) : from, to });
+  }
+  return { moves, ...(broadcasts.length > 0 && { broadcasts }) };
 }
 
 /**

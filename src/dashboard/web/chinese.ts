@@ -142,6 +142,14 @@ export const CHINESE = {
     '副本保留 ID、Tag、Keys 和属性。原死信不会被删除。',
   'Stored as': '已存储为',
   'That time is in the future.': '该时间晚于当前时间。',
+  'The group broadcasts, so only the members that are connected to {0} are moved.':
+    '该消费组为广播模式，只有已连接到 {0} 的成员会被重置。',
+  'No member is connected to {0}. If the group still broadcasts, only the first member to pull is moved.':
+    '没有成员连接到 {0}。如果该消费组仍为广播模式，只有最先拉取的成员会被重置。',
+  'The group broadcasts, so {0} cannot move its Java pull consumers. Call seek() in each.':
+    '该消费组为广播模式，{0} 无法重置其 Java 拉取消费者。请在每个消费者中调用 seek()。',
+  'The figures are those of the slowest member, where it is known.': '数字以已知的最慢成员为准。',
+  'The reset does not reach {0}.': '重置不会通知到 {0}。',
   'The offsets are reset.': '消费位点已重置。',
   Apply: '执行',
   Preview: '预览',

@@ -221,7 +221,10 @@ function refuseOldClients(clients: readonly ClientChannelInfo[]): void {
   refuse(ResponseCode.SYSTEM_ERROR, remark);
 }
 
-/** Asks a group's clients for their offsets. RocketMQ calls this Broker2Client#getConsumeStatus. */
+/**
+ * Asks a group's clients for their offsets. RocketMQ calls this Broker2Client#getConsumeStatus. With the field
+ * `gantryAbsent`, the answer only lists the broadcasting members that have read the topic and are not connected.
+ */
 function consumerStatus(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
@@ -229,6 +232,11 @@ function consumerStatus(context: Context, request: Request): void {
   const wanted = header.get('clientAddr') ?? '';
   // Unlike Gantry, RocketMQ throws a NullPointerException if the group is not online.
   const all = [...(context.consumers.find(group)?.channels.values() ?? [])];
+  if (header.bool('gantryAbsent', false)) {
+    const connected = new Set(all.map(({ clientId }) => clientId));
+    const known = context.offsets.starts.members(broadcastGroup(group), topic);
+    return answerJson(request, { gantryAbsent: known.filter((clientId) => !connected.has(clientId)) });
+  }
   if (all.length === 0) {
     const remark = `No Any Consumer online in the consumer group: [${group}]`;
     refuse(ResponseCode.SYSTEM_ERROR, remark);

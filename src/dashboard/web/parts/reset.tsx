@@ -35,6 +35,7 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
           {t('The offsets are reset.')}
         </p>
         <Moves reset={done} />
+        <Broadcasts reset={done} />
       </>
     );
   return (
@@ -97,10 +98,33 @@ function Preview({ reset }: { reset: Reset }) {
   return (
     <>
       <Moves reset={reset} />
+      <Broadcasts reset={reset} />
       {(reset.time ?? 0) > Date.now() + 60_000 && <p class="notice warn">{t('That time is in the future.')}</p>}
       <p class="notice warn" role="status">
         {t('Messages to skip: {0}. To deliver again: {1}. Nothing has changed yet.', total(1), total(-1))}
       </p>
+    </>
+  );
+}
+
+function Broadcasts({ reset }: { reset: Reset }) {
+  return (
+    <>
+      {reset.broadcasts?.map(({ broker, moved, unmoved }) => (
+        <p key={broker} class="notice warn">
+          {moved === 'connected' &&
+            t('The group broadcasts, so only the members that are connected to {0} are moved.', broker)}
+          {moved === 'first' &&
+            t(
+              'No member is connected to {0}. If the group still broadcasts, only the first member to pull is moved.',
+              broker,
+            )}
+          {moved === 'none' &&
+            t('The group broadcasts, so {0} cannot move its Java pull consumers. Call seek() in each.', broker)}{' '}
+          {t('The figures are those of the slowest member, where it is known.')}{' '}
+          {unmoved.length > 0 && t('The reset does not reach {0}.', unmoved.join(', '))}
+        </p>
+      ))}
     </>
   );
 }
