@@ -24,6 +24,7 @@ import { PutMessageStatus } from '../../../store/index.ts';
 import { ConnectionAnswersPool, lacksOnlyReplicas } from '../../base/requests/connection-answers.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
+import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { ChangeReason } from '../../state/offset/order-info.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
@@ -161,27 +162,54 @@ export class ChangeInvisibleTimeProcessor {
       request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, remark, NO_FIELDS);
       return;
     }
-    if (isLease) this.#changeLease(request, change);
-    else this.#change(request, change);
+    if (offsets.starts.isBeforeFirstPop({ group, topic, popTime: handle.popTime }, store.deletedBelow(topic)))
+      answerLater(request, (responder) => this.#changeIfSameMessage(responder, change));
+    else if (!isLease) this.#change(request, change);
+    else {
+      const key = leaseKey(change);
+      const latest = this.#latest(change, key);
+      if (this.#isOverdue(latest)) answerLater(request, (responder) => this.#changeLease(responder, change));
+      else this.#change(request, latest, key);
+    }
   }
 
-  #changeLease(request: Request, asked: Change): void {
-    const { clock, pop, revive } = this.#context;
+  /**
+   * Handles a pop that may be from a deleted topic of this name. A message that was stored after it is not the popped
+   * one, and a check point would deliver it once more. message-reviver.ts has the same rule.
+   */
+  async #changeIfSameMessage(responder: Responder, change: Change): Promise<void> {
+    const { store } = this.#context;
+    const { handle, isLease, offset, queueId, topic } = change;
+    const [message] = await messagesOf(store, await selectLater(store, topic, queueId, offset, 1, 1));
+    if (message === undefined || message.storeTimestamp > handle.popTime) {
+      if (isLease) responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
+      else responder.respond(ResponseCode.NO_MESSAGE, NO_REMARK_SET, NO_FIELDS);
+    } else if (isLease) await this.#changeLease(responder, change);
+    else this.#answerWhenSafe(responder, this.#store(change, undefined));
+  }
+
+  /** Returns the change of a lease with the handle that has replaced its own, if one has. */
+  #latest(asked: Change, key: string): Change {
+    return { ...asked, handle: this.#replaced.get(key) ?? asked.handle };
+  }
+
+  #isOverdue({ handle }: Change): boolean {
+    return this.#context.clock.now() >= handle.popTime + handle.invisibleTimeMs;
+  }
+
+  /** In the grace period, an overdue lease holds unless the former master has already made its retry. */
+  async #changeLease(responder: Responder, asked: Change): Promise<void> {
+    const { pop, revive } = this.#context;
     const key = leaseKey(asked);
-    const handle = this.#replaced.get(key) ?? asked.handle;
-    const change = { ...asked, handle };
-    if (clock.now() < handle.popTime + handle.invisibleTimeMs) {
-      this.#change(request, change, key);
-      return;
+    const change = this.#latest(asked, key);
+    if (this.#isOverdue(change)) {
+      const { invisibleTimeMs, popTime } = change.handle;
+      const ck = checkPointOf(change, popTime, invisibleTimeMs);
+      const holds = pop.leases.protects(popTime) && !(await revive.wasRevived(ck));
+      if (!holds || !pop.leases.protects(popTime))
+        return responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
     }
-    // In the grace period, an overdue lease holds unless the former master has already made its retry.
-    answerLater(request, async (responder) => {
-      const ck = checkPointOf(change, handle.popTime, handle.invisibleTimeMs);
-      const holds = pop.leases.protects(handle.popTime) && !(await revive.wasRevived(ck));
-      if (!holds || !pop.leases.protects(handle.popTime))
-        responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
-      else this.#answerWhenSafe(responder, this.#store({ ...asked, handle: this.#replaced.get(key) ?? handle }, key));
-    });
+    this.#answerWhenSafe(responder, this.#store(this.#latest(change, key), key));
   }
 
   #change(request: Request, change: Change, leaseKey?: string): void {

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { PopWorld } from './pop-world.test.support.ts';
 
@@ -47,6 +48,34 @@ for (const popConsumerKVServiceEnable of [false, true]) {
       assert.deepEqual(await revived(w), ['new']);
     });
   }
+
+  for (const gantryLease of [false, true]) {
+    test(`a changed ${gantryLease ? 'lease' : 'pop'} of a deleted topic repeats nothing of the new one, in ${where}`, async () => {
+      const w = await opened({ popConsumerKVServiceEnable });
+      await w.send(['old']);
+      const [old] = (await w.pop({ invisibleTime: 10_000 })).popped;
+      await recreate(w);
+      await w.pass(100);
+      await w.send(['new']);
+      await w.ack((await w.pop(SHORT)).popped[0]!);
+      await w.pass(100);
+      const { code, ext } = await w.change(old!, 2000, { gantryLease });
+      assert.deepEqual(await revived(w), []);
+      if (gantryLease) assert.equal(ext['gantryLeaseLost'], 'true');
+      else assert.equal(code, ResponseCode.NO_MESSAGE);
+    });
+  }
+
+  test(`a pop of a recreated topic can be changed on a master that has no note of it, in ${where}`, async () => {
+    const w = await opened({ popConsumerKVServiceEnable });
+    await w.send(['old']);
+    await recreate(w);
+    await w.send(['new']);
+    const [popped] = (await w.pop({ invisibleTime: 600_000 })).popped;
+    w.context.offsets.starts.forgetStarts('G');
+    assert.equal((await w.change(popped!, 2000)).code, ResponseCode.SUCCESS);
+    assert.deepEqual(await revived(w), ['new']);
+  });
 
   test(`pops of two deleted topics bring back nothing of the third of that name, in ${where}`, async () => {
     const w = await opened({ popConsumerKVServiceEnable });

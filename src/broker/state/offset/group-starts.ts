@@ -95,7 +95,10 @@ export class GroupStarts extends KeyedManager {
   }
 
   /** Returns whether the topic was deleted, and no pop that was noted since has a time as early as this one. */
-  isBeforeFirstPop({ group, popTime, topic }: PopCheckPoint, deletedBelow: number): boolean {
+  isBeforeFirstPop(
+    { group, popTime, topic }: Pick<PopCheckPoint, 'group' | 'popTime' | 'topic'>,
+    deletedBelow: number,
+  ): boolean {
     const first = this.#table.get(group)?.topics.get(topic)?.firstPop;
     return deletedBelow > 0 && (first?.deletedBelow !== deletedBelow || popTime < first.ms);
   }
