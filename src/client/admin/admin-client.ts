@@ -10,6 +10,7 @@ import {
   type Rule,
   type Rules,
   timeText,
+  within,
 } from '../../common/index.ts';
 import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
 import {
@@ -51,6 +52,7 @@ import {
   parseTopicStats,
   type QueueStats,
 } from './admin-types.ts';
+import { downGroups } from './down-groups.ts';
 import { withOrder } from './group-order.ts';
 import { traceInCluster } from './message-trace.ts';
 
@@ -145,9 +147,12 @@ const NO_END = '9223372036854775807';
 const QUERY_LIMIT = 64;
 const MAX_CLOCK_SKEW_MS = 1000;
 const REQUEST_TIMEOUT_MS = 5000;
+/** A call waits this long to learn which broker groups are down. It needs that only for a warning. */
+const MAX_DOWN_GROUPS_MS = 1000;
 
 /**
- * Reads and changes topics, groups, offsets and messages of a cluster.
+ * Reads and changes topics, groups, offsets and messages of a cluster. A call that leaves out a broker group because
+ * it is down logs a warning.
  *
  * @example
  * const admin = new AdminClient({ namesrvAddr: '127.0.0.1:9876' });
@@ -487,8 +492,7 @@ export class AdminClient extends Closable {
   async traceMessage(key: string, topic?: string): Promise<MessageTrace> {
     checkArgument('key', key, is.text);
     if (topic !== undefined) checkArgument('topic', topic, is.text);
-    const cluster = await this.#nameServer('the cluster', RequestCode.GET_BROKER_CLUSTER_INFO, { gantryLost: true });
-    return traceInCluster(this.#requests, json(cluster), key, topic);
+    return traceInCluster(this.#requests, await this.#clusterWithLost(), key, topic);
   }
 
   /**
@@ -537,10 +541,10 @@ export class AdminClient extends Closable {
       ...(options.lastKey === undefined ? {} : { lastKey: options.lastKey }),
       _UNIQUE_KEY_QUERY: unique,
     };
-    const route = await this.#route(topic);
+    const brokers = await this.#brokersOf(topic);
     const messages: ReceivedMessage[] = [];
     const more = { what: `messages of ${topic} by key`, allowed: [ResponseCode.QUERY_NOT_FOUND] };
-    for (const broker of route.brokerDatas) {
+    for (const broker of brokers) {
       const [{ brokerName }, address] = [broker, servingAddress(broker)];
       if (address === undefined) continue;
       const response = await this.#requests.ask(address, 'QUERY_MESSAGE', header, more);
@@ -565,14 +569,37 @@ export class AdminClient extends Closable {
     throw new GantryError('NO_ROUTE', `the name server ${this.client.nameServers.current} knows no topic ${topic}`);
   }
 
+  /** Returns the broker groups in a topic's route. One that is down may have been retired, so it causes only a warning. */
+  async #brokersOf(topic: string): Promise<TopicRoute['brokerDatas']> {
+    const { brokerDatas } = await this.#route(topic);
+    for (const name of await this.#downGroups()) {
+      if (!brokerDatas.some(({ brokerName }) => brokerName === name))
+        this.client.warn(
+          `${name} is not running and is left out; if it has ${topic}, repeat this call when it is back`,
+        );
+    }
+    return brokerDatas;
+  }
+
+  #downGroups(cluster?: string): Promise<string[]> {
+    const names = this.#clusterWithLost()
+      .then((info) => downGroups(info, cluster))
+      .catch(() => []);
+    return within(this.client.clock, MAX_DOWN_GROUPS_MS, names, []);
+  }
+
+  async #clusterWithLost(): Promise<JsonValue> {
+    return json(await this.#nameServer('the cluster', RequestCode.GET_BROKER_CLUSTER_INFO, { gantryLost: true }));
+  }
+
   /** Returns the master of each broker that has a topic, or else a slave. */
   async #serving(topic: string): Promise<string[]> {
-    return (await this.#route(topic)).brokerDatas.flatMap((broker) => servingAddress(broker) ?? []);
+    return (await this.#brokersOf(topic)).flatMap((broker) => servingAddress(broker) ?? []);
   }
 
   /** @throws GantryError NO_ROUTE if a broker has only slaves, because a reset without it would look complete. */
   async #masters(topic: string): Promise<string[]> {
-    const { brokerDatas } = await this.#route(topic);
+    const brokerDatas = await this.#brokersOf(topic);
     return Promise.all(
       brokerDatas.map(({ brokerName }) => this.client.masterAddress({ topic, brokerName, queueId: 0 })),
     );
@@ -583,7 +610,8 @@ export class AdminClient extends Closable {
     const { clusters, brokers } = await this.clusterInfo();
     const names = target.cluster === undefined ? Object.keys(brokers) : (clusters[target.cluster] ?? []);
     const addresses = names.flatMap((name) => brokers[name]?.brokerAddrs[MASTER_ID] ?? []);
-    for (const name of names.filter((one) => brokers[one]?.brokerAddrs[MASTER_ID] === undefined))
+    const onlySlaves = names.filter((name) => brokers[name]?.brokerAddrs[MASTER_ID] === undefined);
+    for (const name of [...onlySlaves, ...(await this.#downGroups(target.cluster))])
       this.client.logger.warn(`${name} has no master and is left out; repeat this change when it is back`);
     if (addresses.length > 0) return addresses;
     const which = target.cluster === undefined ? 'no cluster' : `no cluster ${target.cluster}`;

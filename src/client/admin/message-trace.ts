@@ -18,8 +18,8 @@ import {
   ResponseCode,
   servingAddress,
 } from '../../remoting/index.ts';
-import { jsonField } from '../message/queue-json.ts';
 import type { AdminRequests } from './admin-requests.ts';
+import { downGroups } from './down-groups.ts';
 
 /** One broker, and the way to ask it. */
 type Asked = { readonly requests: AdminRequests; readonly name: string; readonly address: string };
@@ -38,14 +38,13 @@ export function traceInCluster(
   topic?: string,
 ): Promise<MessageTrace> {
   const { brokers } = parseClusterInfo(cluster);
-  const gone = ['gantryLostBrokers', 'gantryStoppedBrokers'].flatMap((field) => jsonField(cluster, field) ?? []);
-  const names = new Set([...Object.keys(brokers), ...gone.map((one) => String(jsonField(one, 'brokerName')))]);
+  const names = [...Object.keys(brokers), ...downGroups(cluster)].sort();
   const ask = async (brokerName: string, wanted: string): Promise<BrokerTrace> => {
     const address = servingAddress(brokers[brokerName]);
     if (address === undefined) return { brokerName, messages: [], notes: ['This broker is not running.'] };
     return askForTrace({ requests, name: brokerName, address }, wanted, topic);
   };
-  return traceWith(key, (wanted) => Promise.all([...names].sort().map((name) => ask(name, wanted))));
+  return traceWith(key, (wanted) => Promise.all(names.map((name) => ask(name, wanted))));
 }
 
 /** @param ask returns the answers of all brokers for a key or id */
