@@ -13,6 +13,11 @@ export interface Lag {
    * are not part of the lag. The field is absent if there are none.
    */
   readonly retrying?: number;
+  /**
+   * The age of the oldest of them. That of a pulled one counts from its failure. The field is absent if no age is known,
+   * as for retries that wait in the timer.
+   */
+  readonly retryingMs?: number;
   /** The age of the oldest message that is ready or with a consumer, or 0 if there is none. */
   readonly lagMs: number | undefined;
   /** The age of the oldest ready message, or 0 if there is none. */
@@ -29,12 +34,17 @@ export function totalLag(parts: readonly Lag[]): Lag {
   const ready = parts.reduce((sum, part) => sum + part.ready, 0);
   const inFlight = parts.reduce((sum, part) => sum + part.inFlight, 0);
   const retrying = parts.reduce((sum, part) => sum + (part.retrying ?? 0), 0);
-  const ages = { lagMs: oldest(parts, 'lagMs'), readyMs: oldest(parts, 'readyMs') };
+  const retryingMs = oldest(parts, 'retryingMs') ?? 0;
+  const ages = {
+    lagMs: oldest(parts, 'lagMs'),
+    readyMs: oldest(parts, 'readyMs'),
+    ...(retryingMs > 0 && { retryingMs }),
+  };
   return { lag: ready + inFlight, ready, inFlight, ...(retrying > 0 && { retrying }), ...ages };
 }
 
 /** Returns the highest age. If all known ages are 0 and some age is unknown, the result is unknown rather than 0. */
-function oldest(parts: readonly Lag[], age: 'lagMs' | 'readyMs'): number | undefined {
+function oldest(parts: readonly Lag[], age: 'lagMs' | 'readyMs' | 'retryingMs'): number | undefined {
   const max = parts.reduce((ms, part) => Math.max(ms, part[age] ?? 0), 0);
   return max === 0 && parts.some((part) => part[age] === undefined) ? undefined : max;
 }

@@ -16,6 +16,7 @@ export interface LagRow {
   readonly inFlight: number;
   readonly retrying: number;
   readonly lagMs: number | undefined;
+  readonly retryingMs?: number | undefined;
   /** Names the quota that is slowing the group. */
   readonly quota?: string | undefined;
 }
@@ -106,8 +107,8 @@ export function lagRows(
   return groups
     .filter(({ isSystem }) => !isSystem)
     .flatMap(({ group, topics }) =>
-      topics.flatMap(({ topic, queues, lag, inFlight, retrying = 0, lagMs, quota }) => {
-        const parts = byQueue && queues.length > 0 ? queues : [{ lag, inFlight, retrying, lagMs }];
+      topics.flatMap(({ topic, queues, lag, inFlight, retrying = 0, lagMs, retryingMs, quota }) => {
+        const parts = byQueue && queues.length > 0 ? queues : [{ lag, inFlight, retrying, lagMs, retryingMs }];
         return parts.map((part) => ({
           group,
           topic,
@@ -123,6 +124,7 @@ export function lagRows(
 function total(rows: [LagRow, ...LagRow[]]): LagRow {
   const [{ group, topic }] = rows;
   const ages = rows.flatMap(({ lagMs }) => lagMs ?? []);
+  const retryAges = rows.flatMap(({ retryingMs }) => retryingMs ?? []);
   const quota = rows.find((row) => row.quota !== undefined)?.quota;
   return {
     group,
@@ -131,8 +133,15 @@ function total(rows: [LagRow, ...LagRow[]]): LagRow {
     inFlight: sumBy(rows, (row) => row.inFlight),
     retrying: sumBy(rows, (row) => row.retrying),
     lagMs: ages.length === 0 ? undefined : Math.max(...ages),
+    ...(retryAges.length > 0 && { retryingMs: Math.max(...retryAges) }),
     ...(quota && { quota }),
   };
+}
+
+/** Returns the age of the oldest unfinished message. `lagMs` leaves out retries, since they don't make a group late. */
+function oldestMs({ lagMs, retrying, retryingMs }: LagRow): number | undefined {
+  if (retrying === 0 || lagMs === undefined) return lagMs;
+  return lagMs === 0 ? retryingMs : Math.max(lagMs, retryingMs ?? 0);
 }
 
 export function lagColumns(byQueue: boolean, rows: readonly LagRow[] = []): Column<LagRow>[] {
@@ -149,7 +158,7 @@ export function lagColumns(byQueue: boolean, rows: readonly LagRow[] = []): Colu
     figure('IN FLIGHT', (row) => row.inFlight),
     figure('RETRYING', (row) => row.retrying),
     {
-      ...figure('AGE', (row) => row.lagMs, durationText),
+      ...figure('AGE', oldestMs, durationText),
       style: ({ lagMs = 0 }) => (lagMs >= LATE_MS ? 'yellow' : undefined),
     },
     ...(rows.some((row) => row.quota !== undefined) ? [quota] : []),

@@ -92,12 +92,21 @@ export class OpenPops {
 
   /** The lowest offset that a consumer may still have, or undefined if none has a message. */
   get firstHeld(): number | undefined {
-    let first: number | undefined;
-    for (const { offset } of this.#held.values()) first = Math.min(offset, first ?? offset);
-    return first;
+    return lowestOffset(this.#held);
+  }
+
+  /** The lowest offset that may wait for its retry. */
+  get firstFailed(): number | undefined {
+    return lowestOffset(this.#failed);
   }
 
   get retrying(): number {
     return sumBy(this.#failed.values(), ({ count }) => count);
   }
+}
+
+function lowestOffset(pops: ReadonlyMap<number, OpenPop>): number | undefined {
+  let first: number | undefined;
+  for (const { offset } of pops.values()) first = Math.min(offset, first ?? offset);
+  return first;
 }

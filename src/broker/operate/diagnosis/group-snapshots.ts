@@ -16,6 +16,7 @@ import {
   popRetryTopicV2,
   REPLAY_GROUP_PREFIX,
   retryTopic,
+  SCHEDULE_TOPIC,
 } from '../../../protocol/index.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { BrokerContext } from '../../broker-context.ts';
@@ -185,7 +186,8 @@ async function topicLag(context: GroupSource, group: string, topic: string, retr
   for (let queueId = 0; queueId < readQueueNums; queueId++) {
     const retrying = topic === retry ? retries.byQueue.get(retryKey(topic, queueId)) : undefined;
     const queue = await queueLag(context, group, topic, queueId);
-    queues.push(retrying ? { ...queue, retrying } : queue);
+    const retryingMs = retrying ? await oldestRetryMs(context, retries, retryKey(topic, queueId)) : 0;
+    queues.push(retrying ? { ...queue, retrying, ...(retryingMs > 0 && { retryingMs }) } : queue);
   }
   let unreadable = 0;
   for (const queueId of unreadableQueues(context, group, topic)) {
@@ -215,6 +217,14 @@ async function topicLag(context: GroupSource, group: string, topic: string, retr
     difference && { difference },
     isInHandlerTime(context, group, lag) && { isInHandlerTime: true },
   );
+}
+
+/** Returns 0 if no age is known. */
+async function oldestRetryMs(context: GroupSource, { heads }: RetryCounts, key: string): Promise<number> {
+  let oldest = 0;
+  for (const { queueId, offset } of heads.get(key) ?? [])
+    oldest = Math.max(oldest, (await ageOf(context, SCHEDULE_TOPIC, queueId, offset)) ?? 0);
+  return oldest;
 }
 
 /** Messages may also wait behind a long job. But handlers that take one after the other have an ordinary backlog. */
@@ -324,6 +334,7 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const isHeld = (popped?.inFlight ?? held.count) > 0 && firstHeld !== undefined;
   const lagMs = isHeld ? await ageOf(context, topic, queueId, Math.min(held.first, firstHeld)) : readyMs;
   const retrying = Math.min(inFlight, popped?.open.retrying ?? 0);
+  const retryingMs = retrying > 0 ? await ageOf(context, topic, queueId, popped!.open.firstFailed!) : undefined;
   const consumerOffset = committed < 0 ? undefined : committed;
   // A slow consumer that pulls always has messages in flight. One that pops may have none, but has asked lately.
   const isAsked = inFlight > 0 || (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
@@ -338,6 +349,7 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
     ...counts,
     lagMs,
     readyMs,
+    ...(retryingMs !== undefined && { retryingMs }),
     ...neglect,
     ...((lagMs ?? 0) >= NOT_READ_MS && isAwaited(context, place, held.first, readyMs) && { isAwaited: true }),
     ...stands,

@@ -41,6 +41,8 @@ interface TimedCounts {
 export interface RetryCounts {
   /** The counts by `retryKey`. */
   readonly byQueue: ReadonlyMap<string, number>;
+  /** Where the first of them waits in each delay level, by `retryKey`. */
+  readonly heads: ReadonlyMap<string, ReadonlyArray<{ queueId: number; offset: number }>>;
   /** False if some delayed messages have not been read yet, so that the counts may be too low. */
   readonly isComplete: boolean;
 }
@@ -77,6 +79,7 @@ export class WaitingRetries {
       false,
     );
     const byQueue = new Map<string, number>();
+    const heads = new Map<string, Array<{ queueId: number; offset: number }>>();
     for (const topic of timed?.topics ?? []) {
       if (isRetryTopic(topic) && timed!.count(topic) > 0) byQueue.set(retryKey(topic, 0), timed!.count(topic));
     }
@@ -86,12 +89,16 @@ export class WaitingRetries {
       const next = progress.of(id + 1);
       for (const [key, offsets] of level.offsets) {
         const delivered = offsets.findIndex((offset) => offset >= next);
-        if (delivered < 0) level.offsets.delete(key);
-        else byQueue.set(key, (byQueue.get(key) ?? 0) + offsets.length - delivered);
-        if (delivered > 0) offsets.splice(0, delivered);
+        if (delivered < 0) {
+          level.offsets.delete(key);
+          continue;
+        }
+        offsets.splice(0, delivered);
+        byQueue.set(key, (byQueue.get(key) ?? 0) + offsets.length);
+        innerList(heads, key).push({ queueId: id, offset: offsets[0]! });
       }
     }
-    return { byQueue, isComplete };
+    return { byQueue, heads, isComplete };
   }
 
   async #readLevels(progress: { of(level: number): number }): Promise<boolean> {
