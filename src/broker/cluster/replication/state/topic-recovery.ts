@@ -1,12 +1,12 @@
 // Reconciles the table of topics with the queues, where neither the change feed nor the journal has the facts: for
 // topics that a send has created just before a failover, and for deletions by a master that doesn't tell them.
 
-import { type Clock, errorText, type Logger } from '../../../../common/index.ts';
+import { type Clock, errorText, type Logger, nextTurn } from '../../../../common/index.ts';
 import { PropertyName, type StoredMessage, SysFlag } from '../../../../message/index.ts';
 import { isRetryOrDeadLetterTopic, isWaitingTopic } from '../../../../protocol/index.ts';
 import { isLightQueue, type MessageStore } from '../../../../store/index.ts';
 import { forEachInTurns } from '../../../base/in-turns.ts';
-import { messagesOf, selectLater } from '../../../base/store-reads.ts';
+import { messageAt, messagesOf, selectLater } from '../../../base/store-reads.ts';
 import type { ConsumerOffsetManager } from '../../../state/offset/consumer-offset-manager.ts';
 import { TopicConfig } from '../../../state/topic/topic-config.ts';
 import type { TopicConfigManager } from '../../../state/topic/topic-config-manager.ts';
@@ -32,8 +32,8 @@ interface Unlisted {
 
 /** While the table doesn't change, the position is saved at most this often. */
 const NOTE_MS = 5000;
-/** A new master reads at most this many messages to learn whether a deleted topic was created again. */
-const MAX_READS = 20_000;
+const READ_MESSAGES = 256;
+const READ_BYTES = 1024 * 1024;
 /** A waiting message has one of these properties once the broker has stored it again. */
 const RENEWED = ['TIMER_ROLL_TIMES', 'TIMER_ROLL_LABEL', 'TRANSACTION_CHECK_TIMES', 'TRAN_PREPARED_QUEUE_OFFSET'];
 
@@ -97,19 +97,59 @@ export class TopicRecovery {
   async #staysDeleted(name: string, knownTo: number): Promise<boolean> {
     const { store } = this.#deps;
     // Retries and dead letters keep the properties of their originals, so they can look like deliveries.
-    if (store.deletedBelow(name) === 0 || isRetryOrDeadLetterTopic(name)) return false;
-    if (store.replication.queues.awaitingDispatch(name).length > 0) return false;
-    let reads = 0;
-    for (const { topic, queueId } of [...store.queues()].filter(
-      ({ topic }) => topic === name || isWaitingTopic(topic),
-    )) {
-      for (let at = store.maxOffsetInQueue(topic, queueId) - 1; at >= store.minOffsetInQueue(topic, queueId); at--) {
-        const [message] = await messagesOf(store, await selectLater(store, topic, queueId, at, 1, 1));
-        if (message !== undefined && message.physicalOffset < Math.max(knownTo, store.deletedBelow(name))) break;
-        if (message === undefined || isSendTo(name, message) || ++reads > MAX_READS) return false;
-      }
-    }
+    if (isRetryOrDeadLetterTopic(name) || store.replication.queues.awaitingDispatch(name).length > 0) return false;
+    const bornBefore = await this.#latestBirth(name);
+    const isSend = (message: StoredMessage): boolean =>
+      isSendTo(name, message) || (message.topic === name && message.bornTimestamp >= bornBefore);
+    const queues = [...store.queues()];
+    const from = Math.max(knownTo, store.deletedBelow(name));
+    // A send to the topic itself is the likeliest, and the quickest to find.
+    const own = queues.filter(({ topic }) => topic === name);
+    for (const { topic, queueId } of [...own, ...queues.filter(({ topic }) => isWaitingTopic(topic))])
+      if (await this.#mayHave(topic, queueId, from, isSend)) return false;
     return true;
+  }
+
+  /**
+   * Returns the time before which a message must have been born to count as a delivery. A client can send the properties
+   * of a delivery again, so they are not enough without a deletion on record. The store forgets a deletion only when it
+   * is older than the log, and so is every message that has waited since.
+   */
+  async #latestBirth(name: string): Promise<number> {
+    const { store } = this.#deps;
+    if (store.deletedBelow(name) > 0) return Number.POSITIVE_INFINITY;
+    const { minimum } = store.watermarks;
+    const first = minimum > 0 ? await messageAt(store, store.ledger?.firstRecord ?? minimum) : undefined;
+    return first?.storeTimestamp ?? Number.NEGATIVE_INFINITY;
+  }
+
+  /** Searches a queue from its end back to the physical offset `from`. A message that can't be read counts as a match. */
+  async #mayHave(
+    topic: string,
+    queueId: number,
+    from: number,
+    matches: (message: StoredMessage) => boolean,
+  ): Promise<boolean> {
+    const { clock, store } = this.#deps;
+    const min = store.replication.queues.minOffsetOf(topic, queueId);
+    let end: number = store.maxOffsetInQueue(topic, queueId);
+    // Most queues have nothing that new, so the search begins with a single message.
+    for (let count = 1; end > min; count = Math.min(2 * count, READ_MESSAGES)) {
+      const start = Math.max(min, end - count);
+      let isDone = false;
+      for (let at = start; at < end; ) {
+        const result = await selectLater(store, topic, queueId, at, end - at, READ_BYTES);
+        const messages = await messagesOf(store, result);
+        const newer = messages.filter(({ physicalOffset }) => physicalOffset >= from);
+        if (messages.length === 0 || newer.some(matches)) return true;
+        isDone ||= newer.length < messages.length;
+        at = result.nextBeginOffset;
+      }
+      if (isDone) break;
+      end = start;
+      await nextTurn(clock);
+    }
+    return false;
   }
 
   /**
