@@ -6,12 +6,11 @@ import { crc32, groupBy, listText, timeText } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import { type CancelledMessage, isWaitingTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
-import { isLost, PutMessageStatus } from '../../../store/index.ts';
-import { putInternal } from '../../base/internal-put.ts';
+import { PutMessageStatus } from '../../../store/index.ts';
 import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { orderOf } from '../../produce/send/recall-message.ts';
+import { orderOf, storeOrder } from '../../produce/send/recall-message.ts';
 import { deleteKey } from '../../produce/timer/timer-put.ts';
 import { type Copy, isRecall, Search, type SearchContext } from '../trace/copies.ts';
 
@@ -128,17 +127,15 @@ async function cancelAll(context: CancelContext, copies: readonly Copy[]): Promi
 }
 
 async function recall(context: CancelContext, copy: Copy): Promise<void> {
-  const { config, store, storeHost, timer } = context;
+  const { config, storeHost, timer } = context;
   const [slotMs, { messageId, sentTo: topic }] = [slotOf(copy), copy];
   const key = deleteKey(config, topic, messageId);
-  if (!timer.cancel(slotMs, key)) fail('the timer is off, or is delivering the message');
+  if (!timer.mayRecall(slotMs)) fail('the timer is off, or is delivering the message');
   const handle = { topic, brokerName: config.brokerName, timestamp: String(slotMs + 1), messageId };
   const failure = await new Promise<string | undefined>((resolve) => {
-    putInternal(store, orderOf(context, handle, key, slotMs, '', storeHost), storeHost, (status, result, reason) => {
-      if (isLost(status, result)) timer.uncancel(slotMs, key);
-      resolve(status === PutMessageStatus.PUT_OK ? undefined : reason);
-    });
-    timer.noted();
+    storeOrder(context, orderOf(context, handle, key, slotMs, '', storeHost), slotMs, (status, reason) =>
+      resolve(status === PutMessageStatus.PUT_OK ? undefined : reason),
+    );
   });
   if (failure !== undefined) fail(`the cancellation is not stored safely: ${failure}`);
 }

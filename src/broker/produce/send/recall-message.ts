@@ -17,7 +17,7 @@ import {
 } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { isLost, PutMessageStatus } from '../../../store/index.ts';
+import { PutMessageStatus } from '../../../store/index.ts';
 import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import { recordsWithId } from '../../base/store-reads.ts';
@@ -73,20 +73,30 @@ function recall(context: Context, request: Request): void {
       responder.respond(ResponseCode.SUCCESS, remark, { ...common, msgId: handle.messageId });
     };
     const key = deleteKey(context.config, handle.topic, handle.messageId);
-    const isInTime = context.timer.cancel(slotMs, key);
-    // The order of an earlier try may not be durable yet.
-    if (fate === 'cancelled') return context.store.whenDurable(context.store.watermarks.wrote, true, answer);
-    if (!isInTime) {
+    if (fate === 'cancelled') {
+      context.timer.recalled(slotMs, key);
+      // The order of an earlier try may not be durable yet.
+      return context.store.whenDurable(context.store.watermarks.wrote, true, answer);
+    }
+    if (!context.timer.mayRecall(slotMs)) {
       const why = fate === 'unknown' ? 'its time has passed' : 'the message is already delivered';
       return responder.respond(ResponseCode.ILLEGAL_OPERATION, `recall failed, timestamp invalid (${why})`, common);
     }
     const order = orderOf(context, handle, key, slotMs, producerGroup, bornHost);
-    putInternal(context.store, order, context.storeHost, (status, result, reason) => {
-      if (isLost(status, result)) context.timer.uncancel(slotMs, key);
-      answer(status, reason);
-    });
-    context.timer.noted();
+    storeOrder(context, order, slotMs, answer);
   });
+}
+
+/** Appends a delete order, which is in force from then on unless it is truncated. `done` learns whether it is durable. */
+export function storeOrder(
+  { store, storeHost, timer }: Pick<Context, 'store' | 'storeHost' | 'timer'>,
+  order: InternalMessage,
+  slotMs: number,
+  done: (status: PutMessageStatus, reason: string) => void,
+): void {
+  const put = putInternal(store, order, storeHost, (status, _, reason) => done(status, reason));
+  if (put.status === PutMessageStatus.PUT_OK)
+    timer.recalled(slotMs, order.properties.get(PropertyName.TIMER_DEL_UNIQKEY)!);
 }
 
 /** Makes RocketMQ's checks, in its order. */

@@ -1,7 +1,8 @@
-// Keeps track of recalls. A client recalls a timed message to delete it before it is due. The recall is noted here in
-// memory, so that it takes effect immediately. It is also stored as a "delete order": a message in the timer's topic
-// that names the recalled message and goes into the same slot. The delete order makes the recall survive a restart.
+// Keeps track of recalls. A client recalls a timed message to delete it before it is due. The recall is first stored
+// as a "delete order": a message in the timer's topic that names the recalled message and goes into the same slot. It is
+// then noted here in memory, so that it takes effect before the timer has read that order.
 
+import { innerMap } from '../../../common/index.ts';
 import { nameBytes, PropertyName } from '../../../message/index.ts';
 import { TimerMagic } from '../../../store/index.ts';
 import type { DueUnits } from './due-units.ts';
@@ -27,28 +28,27 @@ export interface SlotOrders {
 export class RecallOrders {
   readonly #state: TimerState;
   readonly #fetch: RecordFetch;
-  /** The keys of recalled messages that are not due yet, by slot. */
-  readonly #cancelled = new Map<number, Set<string>>();
+  /** The keys of recalled messages that are not due yet, by slot, each with the end of its delete order. */
+  readonly #cancelled = new Map<number, Map<string, number>>();
 
   constructor(state: TimerState, fetch: RecordFetch) {
     this.#state = state;
     this.#fetch = fetch;
   }
 
-  /** Notes a recall. Returns false if the slot is being delivered or already done. */
-  cancel(slotMs: number, key: string): boolean {
-    if (slotMs < this.#state.openFrom) return false;
-    const keys = this.#cancelled.get(slotMs) ?? new Set();
-    this.#cancelled.set(slotMs, keys.add(key));
-    return true;
+  /** Notes a recall whose delete order is in the log below the physical offset `logEnd`. */
+  note(slotMs: number, key: string, logEnd: number): void {
+    const keys = innerMap(this.#cancelled, slotMs);
+    if (!keys.has(key)) keys.set(key, logEnd);
   }
 
-  uncancel(slotMs: number, key: string): void {
-    this.#cancelled.get(slotMs)?.delete(key);
+  /** Forgets the recalls whose delete orders were truncated. */
+  logCut(logEnd: number): void {
+    for (const keys of this.#cancelled.values()) for (const [key, end] of keys) if (end > logEnd) keys.delete(key);
   }
 
   /** Returns the keys in a slot that were recalled by handle. */
-  cancelledIn(slotMs: number): ReadonlySet<string> | undefined {
+  cancelledIn(slotMs: number): ReadonlyMap<string, number> | undefined {
     return this.#cancelled.get(slotMs);
   }
 

@@ -141,7 +141,7 @@ export class SlotDelivery {
     i: number,
     missing: Missing | undefined,
     deletes: ReadonlySet<string> | undefined,
-    cancelled: ReadonlySet<string> | undefined,
+    cancelled: ReadonlyMap<string, number> | undefined,
     lateFrom: number,
   ): number {
     const { state, queue, delivery } = this.#deps;

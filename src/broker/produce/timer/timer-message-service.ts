@@ -453,17 +453,20 @@ export class TimerMessageService implements RetentionFloor {
     this.#work?.queue.noted();
   }
 
-  /**
-   * Recalls a message by the slot and key in its handle, with immediate effect. The caller stores the delete order that
-   * makes it permanent. Returns false if the slot is being delivered or already done.
-   */
-  cancel(slotMs: number, key: string): boolean {
-    return this.#work?.orders.cancel(slotMs, key) ?? false;
+  /** Returns false if the slot is being delivered or already done. @internal */
+  mayRecall(slotMs: number): boolean {
+    return this.#work !== undefined && slotMs >= this.#work.state.openFrom;
   }
 
-  /** Undoes `cancel`, if its delete order could not be stored. */
-  uncancel(slotMs: number, key: string): void {
-    this.#work?.orders.uncancel(slotMs, key);
+  /** Gives immediate effect to a delete order that is in the log. @internal */
+  recalled(slotMs: number, key: string): void {
+    if (this.mayRecall(slotMs)) this.#work!.orders.note(slotMs, key, this.#deps.store.watermarks.wrote);
+    this.noted();
+  }
+
+  /** Call this after every truncation of the log. @internal */
+  forgetRecallsAbove(logEnd: number): void {
+    this.#work?.orders.logCut(logEnd);
   }
 
   /** Counts in advance, between other work, what `needed` will return. */

@@ -90,6 +90,7 @@ export class Duties implements RoleDuties {
 
   logTruncated(logEnd: number): (() => Promise<void>) | undefined {
     const { offsets, revive, schedule, store, timer, transactions } = this.#deps;
+    timer.forgetRecallsAbove(logEnd);
     // On a master, a truncation at or past the dispatched offset is the result of a failed write. Nobody has read those
     // records, and their writers send them again, so no progress needs to change.
     if (this.#set === 'master' && logEnd >= store.watermarks.dispatched) return undefined;
