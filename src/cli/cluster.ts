@@ -162,6 +162,28 @@ export class Cluster extends AdminRequests {
     return (await Promise.all((await this.addresses()).map(ask))).flat();
   }
 
+  /**
+   * Runs the look-up of a command that removes something. If that finds nothing, an earlier attempt may have removed it
+   * just as the replicas went away, so the failure names the masters that lack replicas.
+   */
+  async findToRemove<T>(find: () => Promise<T>): Promise<T> {
+    try {
+      return await find();
+    } catch (error) {
+      if (!(error instanceof CommandFailure)) throw error;
+      const short = (await this.reports().catch(() => [])).filter(({ report }) => {
+        const { needed = 0, replicas = [] } = report?.broker.replication ?? {};
+        return replicas.filter(({ inSync }) => inSync).length < needed;
+      });
+      if (short.length === 0) throw error;
+      const addresses = short.map(({ address }) => address).join(', ');
+      throw new CommandFailure(
+        `${error.message}. Replicas of ${addresses} are missing: if an earlier attempt has failed for that reason, it is still unconfirmed, and ${NOT_REPLICATED}`,
+        error.exitCode,
+      );
+    }
+  }
+
   /** Returns the masters that know a consumer group. @throws CommandFailure if there is none. */
   async mastersOf(group: string): Promise<string[]> {
     const masters = await this.fromMasters(async (address) =>

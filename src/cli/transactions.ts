@@ -55,10 +55,12 @@ async function act(
   id: string,
   found: readonly Found[],
 ): Promise<void> {
-  // A checked message may have several copies. The last one is the newest.
-  const one = found.findLast(({ message }) => message.messageId === id || message.offsetMessageId === id);
-  if (one === undefined) throw new CommandFailure(`no open transaction ${id}; "gantry transactions list" shows them`);
-  const { broker, message } = one;
+  const { broker, message } = await cluster.findToRemove(async () => {
+    // A checked message may have several copies. The last one is the newest.
+    const one = found.findLast((half) => half.message.messageId === id || half.message.offsetMessageId === id);
+    if (one === undefined) throw new CommandFailure(`no open transaction ${id}; "gantry transactions list" shows them`);
+    return one;
+  });
   if (action === 'recheck') {
     await cluster.ask(broker, 'RESUME_CHECK_HALF_MESSAGE', {
       topic: message.properties.get(PropertyName.REAL_TOPIC),

@@ -234,7 +234,8 @@ async function unsubscribe(cluster: Cluster, group: string, topic: string): Prom
 }
 
 async function remove(cluster: Cluster, group: string, { offsets }: { offsets: boolean }): Promise<void> {
-  await changeEach(cluster, await cluster.mastersOf(group), `group ${group} is deleted`, (brokerAddr) =>
+  const masters = await cluster.findToRemove(() => cluster.mastersOf(group));
+  await changeEach(cluster, masters, `group ${group} is deleted`, (brokerAddr) =>
     cluster.admin.deleteSubscriptionGroup(group, { brokerAddr, cleanOffset: offsets }),
   );
 }

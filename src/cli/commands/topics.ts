@@ -263,10 +263,12 @@ async function setStatic(cluster: Cluster, topic: string, spec: StaticTopicSpec)
 async function remove(cluster: Cluster, topic: string): Promise<void> {
   // A deletion that was interrupted has left the topic on the name servers, although no broker may have it.
   const isRouted = async (): Promise<boolean> => (await cluster.admin.topicList()).includes(topic);
-  const addresses = await cluster.queues(topic).then(
-    (queues) => [...new Set(queues.map(({ address }) => address))],
-    async (error: unknown) => ((await isRouted()) ? cluster.addresses() : Promise.reject(error)),
-  );
+  const addresses = await cluster
+    .findToRemove(() => cluster.queues(topic))
+    .then(
+      (queues) => [...new Set(queues.map(({ address }) => address))],
+      async (error: unknown) => ((await isRouted()) ? cluster.addresses() : Promise.reject(error)),
+    );
   const { broker, cluster: name } = cluster.options;
   if (broker !== undefined) {
     throw new CommandFailure('name servers delete a topic for a whole cluster: use --cluster in place of --broker');

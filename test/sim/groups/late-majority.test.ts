@@ -62,6 +62,12 @@ for (const [decider, fields] of Object.entries(DECIDERS)) {
     const commit = () =>
       ask(RequestCode.END_TRANSACTION, { ...place, commitOrRollback: SysFlag.TRANSACTION_COMMIT, ...fields });
     await whileLate(async () => {
+      if ('gantryOperator' in fields) {
+        assert.match((await commit()).remark!, /has changed nothing/);
+        assert.equal(leader.internals.store.maxOffsetInQueue(TOPIC, 0, false), 1);
+        // The majority can also fall behind after it has confirmed the record of the journal.
+        t.mock.method(leader.internals.state, 'journalFirst', async () => {}, { times: 2 });
+      }
       for (const { code, remark } of [await commit(), await commit()])
         assert.deepEqual([code, remark], [ResponseCode.SYSTEM_ERROR, 'UNKNOWN_ERROR DEFAULT']);
     });
@@ -90,14 +96,16 @@ test('the unconfirmed copy of a half message replaces its original', async (t) =
 });
 
 test('an unconfirmed recall stays in force, and succeeds only when the majority has it', async (t) => {
-  const { leader, ask, send, whileLate } = await start(t);
+  const { group, leader, ask, send, whileLate } = await start(t);
   Object.assign(leader.internals.config, { recallMessageEnable: true });
   const { recallHandle } = await send(0, { TIMER_DELAY_SEC: '3600' });
   const recall = async () => (await ask(RequestCode.RECALL_MESSAGE, { topic: TOPIC, recallHandle })).code;
-  const uncancel = t.mock.method(leader.internals.timer, 'uncancel');
   await whileLate(async () => {
     for (const code of [await recall(), await recall()]) assert.equal(code, ResponseCode.SYSTEM_ERROR);
   });
-  assert.equal(uncancel.mock.callCount(), 0);
   assert.equal(await recall(), ResponseCode.SUCCESS);
+  await group.send(leader, { TIMER_DELAY_SEC: '3700' }, 'Later');
+  group.aheadMs = 2 * HOUR_MS;
+  await group.until(() => stored(leader, 'Later') === 1);
+  assert.equal(stored(leader), 1);
 });

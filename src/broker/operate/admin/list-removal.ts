@@ -7,7 +7,7 @@ import { readBoolean, readList, readText } from '../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { bodyObject } from '../../state/client/heartbeat-data.ts';
-import { type GroupRemovalContext, removeGroup, removeTopic } from './removal.ts';
+import { type GroupRemovalContext, journalRemoval, removeGroup, removeTopic } from './removal.ts';
 import { deletionFault, refuseIfInvalid } from './topic-admin.ts';
 
 type Context = GroupRemovalContext & Pick<BrokerContext, 'peerClock'>;
@@ -22,14 +22,13 @@ export function registerListRemoval(registry: HandlerRegistry, context: Context)
   registry.register(RequestCode.DELETE_TOPIC_IN_BROKER_LIST, (request) => {
     const topics = namesIn(bodyObject(request.bodyCopy()), 'topicList', 'topic');
     for (const topic of topics) refuseIfInvalid(deletionFault(context, topic));
-    removeAll(context, request, topics, context.config.batchDeleteTopicMaxRate, (topic) => removeTopic(context, topic));
+    removeAll(context, request, 'topics', topics);
   });
   registry.register(RequestCode.DELETE_SUBSCRIPTION_GROUP_LIST, (request) => {
     const body = bodyObject(request.bodyCopy());
     const groups = namesIn(body, 'groupNameList', 'group name');
     const cleanOffset = readBoolean(body, 'cleanOffset') ?? false;
-    const rate = context.config.batchDeleteSubscriptionGroupMaxRate;
-    removeAll(context, request, groups, rate, (group) => removeGroup(context, group, cleanOffset));
+    removeAll(context, request, 'groups', groups, cleanOffset);
   });
 }
 
@@ -44,17 +43,20 @@ function namesIn(body: JsonObject, field: string, noun: string): string[] {
   return [...new Set(names)];
 }
 
-/** Deletes at most `perSecond` names in a second, or without a pause if that is not positive. */
+/** Deletes at the rate that the settings allow, or without a pause if that is not positive. */
 function removeAll(
-  { logger, peerClock: clock }: Context,
+  context: Context,
   request: Request,
+  of: 'topics' | 'groups',
   names: readonly string[],
-  perSecond: number,
-  remove: (name: string) => Promise<string | undefined>,
+  cleanOffset = false,
 ): void {
+  const { config, logger, peerClock: clock } = context;
   const { channel } = request;
-  const began = clock.monotonic();
+  const perSecond = of === 'topics' ? config.batchDeleteTopicMaxRate : config.batchDeleteSubscriptionGroupMaxRate;
   answerLater(request, async (responder) => {
+    await journalRemoval(context, of, names, cleanOffset);
+    const began = clock.monotonic();
     const remarks: string[] = [];
     for (const [done, name] of names.entries()) {
       const dueMs = perSecond > 0 ? began + (1000 * done) / perSecond : 0;
@@ -66,7 +68,7 @@ function removeAll(
         // Unlike RocketMQ, we stop deleting when the connection closes. A stop of the broker closes it, so nothing is
         // deleted after a stop.
         if (done > 0 && !channel.isOpen) throw new GantryError('REMOTING_CLOSED', 'the connection has closed');
-        const remark = await remove(name);
+        const remark = await (of === 'topics' ? removeTopic(context, name) : removeGroup(context, name, cleanOffset));
         if (remark !== undefined) remarks.push(remark);
       } catch (error) {
         if (!(error instanceof GantryError)) throw error;

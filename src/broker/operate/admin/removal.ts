@@ -5,11 +5,11 @@
 //
 // It may also be repeated on a master that has removed everything, but whose journal lacks that after a crash or a
 // truncation. So a repetition removes again what the first attempt may have removed, which names it to the journal.
+// What it can no longer name, the next master removes by itself (`removeRemains`).
 
 import { errorText } from '../../../common/index.ts';
 import {
   dlqTopic,
-  isRetryTopic,
   popRetryTopicV1,
   popRetryTopicV2,
   RETRY_GROUP_TOPIC_PREFIX,
@@ -19,8 +19,9 @@ import { RequestCode, ResponseCode, ServerRequests } from '../../../remoting/ind
 import { forEachInTurns } from '../../base/in-turns.ts';
 import { otherBrokers, topicRoute } from '../../base/name-servers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { Absent } from '../../cluster/replication/state/journal.ts';
+import { forgetGroup } from '../../cluster/replication/state/remains.ts';
 import { bindTopicOf, isLiteTopic } from '../../consume/lite/lite-metadata.ts';
-import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
 import { mayBeRetryTopicOf } from '../../state/subscription/shared-retry-topics.ts';
 
 export type TopicRemovalContext = Pick<
@@ -35,6 +36,7 @@ export type TopicRemovalContext = Pick<
   | 'mappings'
   | 'offsets'
   | 'orders'
+  | 'state'
   | 'store'
   | 'subscriptions'
   | 'timer'
@@ -47,6 +49,16 @@ export type GroupRemovalContext = TopicRemovalContext &
 const MAX_ASK_MS = 1000;
 /** A retry topic that is deleted within this time after its group counts as part of the same deletion. */
 const MAX_FOLLOW_MS = 60_000;
+
+/** Call this before the first deletion of a request. It refuses the request while replicas are missing. */
+export function journalRemoval(
+  context: TopicRemovalContext,
+  of: Absent['of'],
+  names: readonly string[],
+  cleanOffset = false,
+): Promise<void> {
+  return context.state.journalFirst({ of, names: names.filter((name) => !context[of].has(name)), cleanOffset });
+}
 
 /**
  * Deletes a topic, and resolves when the deletion is on disk. If the topic has to be kept, the result says why.
@@ -121,17 +133,7 @@ export async function removeGroup(
   // The check points of the group's pops stay in the log. The time of the deletion is noted, so that a later group of
   // this name does not get their messages.
   if (hasRead || retries.length > 0) offsets.starts.groupDeleted(group);
-  if (forgetsOffsets) for (const name of [group, broadcastGroup(group)]) offsets.starts.forgetStarts(name);
-  context.pop.queues.forgetGroup(group);
-  context.orders.removeGroup(group);
-  context.locks.removeGroup(group);
-  context.subscriptions.removeGroup(group);
-  context.filters.removeGroup(group);
-  context.coldData.removeThreshold(group);
-  context.unordered.groupDeleted(group);
-  if (forgetsOffsets) context.broadcasts.removeGroup(group);
-  offsets.removeGroup(group, (topic) => forgetsOffsets || isRetryTopic(topic));
-  context.requestModes.removeGroup(group);
+  forgetGroup(context, group, forgetsOffsets);
 
   const deadLetters = countMessages(context, dlqTopic(group));
   const isDeadTopicIdle = topics.has(dlqTopic(group)) && offsets.groupsOf(dlqTopic(group)).length === 0;

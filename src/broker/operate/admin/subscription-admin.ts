@@ -16,7 +16,7 @@ import {
 import { FORBIDDEN_READ } from '../../state/subscription/subscription-group-manager.ts';
 import { queueNumsFault } from '../../state/topic/topic-config.ts';
 import { CreationLists, type ListRules } from './creation-lists.ts';
-import { type GroupRemovalContext as Context, removeGroup } from './removal.ts';
+import { type GroupRemovalContext as Context, journalRemoval, removeGroup } from './removal.ts';
 import { TablePages } from './table-pages.ts';
 import { refuseIfInvalid } from './topic-admin.ts';
 
@@ -43,6 +43,7 @@ export function registerSubscriptionAdmin(
     const group = request.header.required('groupName');
     const cleanOffset = request.header.bool('cleanOffset', false);
     answerLater(request, async (responder) => {
+      await journalRemoval(context, 'groups', [group], cleanOffset);
       responder.respond(ResponseCode.SUCCESS, (await removeGroup(context, group, cleanOffset)) ?? null);
     });
   });

@@ -21,7 +21,7 @@ import type { TopicSpec } from '../../state/topic/topic-config-manager.ts';
 import { readTopicConfig, topicFields } from '../../state/topic/topic-json.ts';
 import { keepFault } from '../../state/topic/topic-keeping.ts';
 import { CreationLists, type ListRules } from './creation-lists.ts';
-import { type TopicRemovalContext as Context, removeTopic } from './removal.ts';
+import { type TopicRemovalContext as Context, journalRemoval, removeTopic } from './removal.ts';
 import { TablePages } from './table-pages.ts';
 
 export function registerTopicAdmin(registry: HandlerRegistry, context: Context & Pick<BrokerContext, 'state'>): void {
@@ -144,6 +144,7 @@ function deleteTopic(context: Context, request: Request): void {
   const topic = request.header.get('topic') ?? '';
   refuseIfInvalid(deletionFault(context, topic));
   answerLater(request, async (responder) => {
+    await journalRemoval(context, 'topics', [topic]);
     responder.respond(ResponseCode.SUCCESS, (await removeTopic(context, topic)) ?? null);
   });
 }

@@ -80,6 +80,7 @@ export class SlowEnds {
         this.#refuse(responder, refusal.code, refusal.remark, end);
         return;
       }
+      if (end.fromOperator) await this.#context.state.journalFirst();
       // An operator must not be told that a rollback is done, if the message was committed before a failover.
       const doubtful =
         (end.commit || end.fromOperator) &&

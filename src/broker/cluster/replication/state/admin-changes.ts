@@ -10,10 +10,10 @@ import {
   type Responder,
   ResponseCode,
 } from '../../../../remoting/index.ts';
-import { NO_REMARK_SET } from '../../../base/requests/handler-registry.ts';
+import { NO_REMARK_SET, refuse } from '../../../base/requests/handler-registry.ts';
 import { changeEvent } from './change-event.ts';
 import type { Changes } from './changes.ts';
-import type { Journal } from './journal.ts';
+import type { Absent, Journal } from './journal.ts';
 import type { StateRegistry } from './registry.ts';
 
 export interface AdminChangeDependencies {
@@ -45,6 +45,19 @@ export function withJournal(
 /** Handles an operator's request whose code clients use too. Theirs are too frequent for `withJournal`. */
 export function asAdminChange(deps: AdminChangeDependencies, handler: RequestHandler, request: Request): void {
   handle(deps, { effect: 'definitions', hasOwnEvent: true }, handler, request);
+}
+
+/**
+ * Call this before a change after which a repeated command would find nothing to act on, such as a deletion. It refuses
+ * the request unless the replicas confirm a record of the journal first.
+ */
+export async function journalFirst(deps: AdminChangeDependencies, absent?: Absent): Promise<void> {
+  if (!deps.hasReplicas()) return;
+  const unconfirmed = await deps.journal.writeAhead(absent);
+  if (deps.slaveRole !== undefined) refuse(ResponseCode.SYSTEM_ERROR, NOT_MASTER);
+  if (unconfirmed === undefined) return;
+  const remark = `this request has changed nothing, because no replica has confirmed it: ${unconfirmed.reason}`;
+  refuse(ResponseCode.SYSTEM_ERROR, remark);
 }
 
 /**

@@ -19,12 +19,14 @@ import { PrimaryState, type StateDependencies } from './primary-state.ts';
 import { type ProgressDependencies, progressKinds } from './progress-kinds.ts';
 import { queueKinds, storeFile } from './queue-kinds.ts';
 import { StateRegistry, tableKind } from './registry.ts';
+import { type RemainsDependencies, removeRemains } from './remains.ts';
 import { SettingKind } from './setting-kind.ts';
 import { TopicRecovery } from './topic-recovery.ts';
 
 type Dependencies = Omit<DefinitionDependencies, 'copyAgain'> &
   ProgressDependencies &
-  Omit<StateDependencies, 'note' | 'recovery' | 'registry' | 'restoreSettings' | 'maySeeSecrets'> & {
+  RemainsDependencies &
+  Omit<StateDependencies, 'note' | 'recovery' | 'registry' | 'removeRemains' | 'restoreSettings' | 'maySeeSecrets'> & {
     readonly config: { readonly brokerName: string; readonly gantryBucket: string };
     readonly backup: () => { readonly note: unknown; adoptNote(json: unknown): void } | undefined;
     readonly settings: RuntimeConfig;
@@ -91,6 +93,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     note,
     registry,
     recovery: new TopicRecovery({ ...deps, note }),
+    removeRemains: (absent, position) => removeRemains(deps, absent, position),
     restoreSettings: () => settings.restore(),
     maySeeSecrets: ({ header }: Request) =>
       access?.enabled !== true || accounts?.get(header.get('AccessKey') ?? '')?.isSuper === true,

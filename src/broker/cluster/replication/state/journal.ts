@@ -18,7 +18,7 @@ import { PropertyName, type StoredMessage } from '../../../../message/index.ts';
 import { JOURNAL_TOPIC } from '../../../../protocol/index.ts';
 import { isLost, type MessageStore, PutMessageStatus } from '../../../../store/index.ts';
 import { putInternal } from '../../../base/internal-put.ts';
-import { readObject, readText } from '../../../base/json-fields.ts';
+import { readBoolean, readList, readObject, readText } from '../../../base/json-fields.ts';
 import { messageAt, messagesOf, selectLater } from '../../../base/store-reads.ts';
 import { Changes } from './changes.ts';
 import type { CopyNote } from './copy-note.ts';
@@ -34,6 +34,8 @@ export interface JournalDependencies extends BaseDependencies {
   readonly note: CopyNote;
   /** The password of the inner user, which all members of a group know. */
   readonly secret: string | undefined;
+  /** Removes, in a replay, what this copy has kept for names that were absent at this physical offset. */
+  removeRemains(absent: Absent, position: number): Promise<void>;
 }
 
 /** Why the records of a request are not known to be replicated. */
@@ -43,6 +45,17 @@ export interface Unconfirmed {
   readonly isShort: boolean;
 }
 
+/**
+ * The topics or groups that a deletion names, and that are gone from the master's table already. The log may lack what
+ * an earlier attempt has removed with them, and the master no longer knows what that was.
+ */
+export interface Absent {
+  readonly of: 'topics' | 'groups';
+  readonly names: readonly string[];
+  readonly cleanOffset?: boolean;
+}
+
+const MAX_NAME_CHARS = 255;
 const MAX_RECORD_CHARS = 64 * 1024;
 const READ_BYTES = 1024 * 1024;
 const CIPHER = 'aes-256-gcm';
@@ -123,12 +136,37 @@ export class Journal {
     return this.#turns.run(() => nextTurn(this.#deps.clock));
   }
 
+  /**
+   * Appends a record ahead of a change, and waits for the replicas. The record has no entries, so it needs no undoing if
+   * the change is not made.
+   */
+  async writeAhead(absent?: Absent): Promise<Unconfirmed | undefined> {
+    const { note, store } = this.#deps;
+    if (store.replication.shortage !== undefined) return await this.#replicated();
+    const left = [...(absent?.names ?? [])];
+    do {
+      const names = left.splice(0, Math.ceil(this.#maxChars / MAX_NAME_CHARS));
+      const record = { kind: 'deletions', entries: {}, absent: names.length > 0 ? { ...absent, names } : undefined };
+      const reason = this.#append(JSON.stringify(record));
+      // A full disk must not prevent the deletion that lets retention free it. Its own record then fails, and says so.
+      if (reason !== undefined) return names.length > 0 ? { reason, isShort: false } : undefined;
+      this.applied = this.end;
+    } while (left.length > 0);
+    note.change({ journal: this.applied });
+    // A failure to save is a finding of its own.
+    const [unconfirmed] = await Promise.all([this.#replicated(), note.saved().catch(() => {})]);
+    return unconfirmed;
+  }
+
+  /** A character takes up to three bytes, and an entry is never split. */
+  get #maxChars(): number {
+    const { mappedFileSizeCommitLog, maxMessageSize } = this.#deps.store.config;
+    return Math.min(MAX_RECORD_CHARS, Math.min(mappedFileSizeCommitLog, maxMessageSize) / 8);
+  }
+
   /** Appends changes that are saved already, and waits for the replicas as a send does, and for a sync of this log. */
   async write(changes: Changes): Promise<Unconfirmed | undefined> {
-    const { clock, note, store } = this.#deps;
-    const { mappedFileSizeCommitLog, maxMessageSize } = store.config;
-    // A character takes up to three bytes, and an entry is never split.
-    const maxChars = Math.min(MAX_RECORD_CHARS, Math.min(mappedFileSizeCommitLog, maxMessageSize) / 8);
+    const { clock, note } = this.#deps;
     let failure: string | undefined;
     const all = new Changes([], 'changes').add(changes);
     const slice = new TimeSlice(clock);
@@ -136,7 +174,7 @@ export class Journal {
     // Without a secret the log would hold passwords for anyone to read. The change feed alone copies them then.
     for (const kind of changes.kinds.filter(({ isSecret }) => !isSecret || this.#deps.secret !== undefined)) {
       while (failure === undefined && changes.has(kind)) {
-        const entries = [...changes.take(kind, maxChars)].join('');
+        const entries = [...changes.take(kind, this.#maxChars)].join('');
         const content = kind.isSecret ? `"sealed":"${this.#seal(entries, this.end)}"` : `"entries":${entries}`;
         failure = this.#append(`{"kind":"${kind.name}",${content}}`, all);
         // After a pause this broker may be a slave. It then refuses the record, and has not applied its master's.
@@ -150,7 +188,7 @@ export class Journal {
   }
 
   /** Returns why the record was refused, or undefined. */
-  #append(text: string, changes: Changes): string | undefined {
+  #append(text: string, changes?: Changes): string | undefined {
     const { clock, store, storeHost } = this.#deps;
     const message = {
       topic: JOURNAL_TOPIC,
@@ -167,7 +205,7 @@ export class Journal {
       waitStoreMsgOK: false,
     };
     const { status, reason } = putInternal(store, message, storeHost, (outcome, result) => {
-      if (isLost(outcome, result)) this.postpone(changes);
+      if (changes !== undefined && isLost(outcome, result)) this.postpone(changes);
     });
     return status === PutMessageStatus.PUT_OK ? undefined : reason;
   }
@@ -244,11 +282,14 @@ export class Journal {
     return { messages: message ? [message] : [], after: offset + 1 };
   }
 
-  async #adopt({ body, bornHost, properties, queueOffset, storeHost, topic }: StoredMessage): Promise<void> {
+  async #adopt(message: StoredMessage): Promise<void> {
+    const { body, bornHost, physicalOffset, properties, queueOffset, storeHost, topic } = message;
     // A master without a journal accepts sends to its topic. Every broker gives a client's message the property CLUSTER.
     if (topic !== JOURNAL_TOPIC || bornHost !== storeHost || properties.has(PropertyName.CLUSTER))
       throw new GantryError('BODY', `it was sent by the client ${bornHost}`);
     const record = parseJson(body) as JsonObject;
+    const absent = readObject(record, 'absent');
+    if (absent !== undefined) return await this.#deps.removeRemains(readAbsent(absent), physicalOffset);
     const name = readText(record, 'kind');
     const kind = this.#deps.registry.copied.find((one) => one.name === name);
     if (kind === undefined) throw new GantryError('BODY', `this broker keeps no ${name}`);
@@ -292,4 +333,14 @@ export class Journal {
       throw new GantryError('BODY', 'it was written with other innerClientAuthenticationCredentials', { cause });
     }
   }
+}
+
+function readAbsent(json: JsonObject): Absent {
+  const of = readText(json, 'of');
+  if (of !== 'topics' && of !== 'groups') throw new GantryError('BODY', `this broker deletes no ${of}`);
+  return {
+    of,
+    names: (readList(json, 'names') ?? []).map(String),
+    cleanOffset: readBoolean(json, 'cleanOffset') === true,
+  };
 }

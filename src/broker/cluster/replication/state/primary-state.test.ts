@@ -71,6 +71,8 @@ test('a deletion that is repeated after its record could not be written survives
   await pair.group.holdState(master, slave);
   const remove = async (): Promise<number> =>
     (await pair.group.ask(master, RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: GROUP, cleanOffset: true })).code;
+  // The failure must hit the record of the changes, not the one ahead of them.
+  t.mock.method(master.internals.state, 'journalFirst', async () => {}, { times: 1 });
   (master.internals.fs as MemoryFileSystem).fail({ operation: 'write', path: 'commitlog' });
   assert.equal(await remove(), ResponseCode.SYSTEM_ERROR);
   await pair.group.until(async () => (await remove()) === ResponseCode.SUCCESS);
@@ -269,7 +271,8 @@ test('without its replica a master refuses to call a deletion done, and warns of
   assert.match(pair.group.logger.texts('warn').join(), /no replica has confirmed it/);
   const { code, remark } = await pair.group.ask(master, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: TOPIC });
   assert.equal(code, ResponseCode.SYSTEM_ERROR);
-  assert.match(remark!, /in force on this broker, but no replica has confirmed it/);
+  assert.match(remark!, /has changed nothing, because no replica has confirmed it/);
+  assert.ok(master.internals.topics.has(TOPIC));
   const drained = await pair.group.ask(master, RequestCode.GANTRY_DRAIN, { graceMs: 0 });
   assert.equal(drained.code, ResponseCode.SUCCESS);
   assert.match(drained.remark!, /no replica has confirmed it/);

@@ -8,10 +8,10 @@ import { isConfirmedByOthers } from '../../../../store/index.ts';
 import type { ConfigManager } from '../../../base/config-manager.ts';
 import type { HandlerRegistry } from '../../../base/requests/handler-registry.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
-import { type AdminChangeDependencies, asAdminChange } from './admin-changes.ts';
+import { type AdminChangeDependencies, asAdminChange, journalFirst } from './admin-changes.ts';
 import { ChangeFeed } from './change-feed.ts';
 import { Changes } from './changes.ts';
-import { Journal, type JournalDependencies } from './journal.ts';
+import { type Absent, Journal, type JournalDependencies } from './journal.ts';
 import { LOSSES, type StateKind } from './kind.ts';
 import { registerLogRequests } from './log-requests.ts';
 import type { StateRegistry } from './registry.ts';
@@ -110,6 +110,10 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
 
   asAdminChange(handler: RequestHandler, request: Request): void {
     asAdminChange(this, handler, request);
+  }
+
+  journalFirst(absent?: Absent): Promise<void> {
+    return journalFirst(this, absent);
   }
 
   hasReplicas(): boolean {
