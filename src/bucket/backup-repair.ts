@@ -18,7 +18,7 @@ import {
   nextTurn,
 } from '../common/index.ts';
 import { readLocal, rebuildPage, type UploadDependencies, type Uploader } from './backup/index.ts';
-import { CATALOGS, checkSection } from './cold/index.ts';
+import { CATALOGS, type Catalog, checkSection } from './cold/index.ts';
 import {
   addSums,
   type BucketDamage,
@@ -43,15 +43,15 @@ const MAX_DAMAGED = 1000;
 export interface BackupRepairDependencies extends BaseDependencies {
   readonly findings: Findings;
   readonly store: UploadDependencies['store'];
-  readonly uploader: Pick<Uploader, 'storeFullManifest'>;
+  readonly uploader: Pick<Uploader, 'manifest' | 'storeFullManifest'>;
+  /** Returns the newest catalog, if one is known. */
+  catalog(): Catalog | undefined;
   /** Returns the reader of the log in the bucket. It rejects if the bucket has no manifest. */
   log(): Promise<BucketLog>;
 }
 
 /** The cold tier's part in a repair. Only the writer has it. */
 export interface SectionRepair {
-  /** Returns whether the newest catalog names this object. */
-  isNeeded(key: string): boolean;
   /** Returns false if the section can't be rebuilt, because it holds the only copy of its records. */
   rebuild(key: string): Promise<boolean>;
   saveCatalog(): Promise<true>;
@@ -71,9 +71,16 @@ export class BackupRepair {
     return this.#damaged.size;
   }
 
+  /** Tells whether an object has expired or was replaced. A read that began before that finds it missing. */
+  isObsolete(key: string): boolean {
+    if (key.startsWith(MANIFESTS) || key.startsWith(CATALOGS)) return false;
+    if (key.startsWith('cold/')) return this.#deps.catalog()?.hasSection(key) === false;
+    return (endOfKey(key) ?? Infinity) <= (this.#deps.uploader.manifest?.start ?? 0);
+  }
+
   /** Remembers damage for `repairDue`. */
   note({ key, message }: Pick<BucketDamage, 'key' | 'message'>): void {
-    if (this.#damaged.has(key) || this.#damaged.size >= MAX_DAMAGED) return;
+    if (this.#damaged.has(key) || this.#damaged.size >= MAX_DAMAGED || this.isObsolete(key)) return;
     this.#damaged.set(key, { text: message, isDue: true });
     this.#report();
   }
@@ -108,7 +115,7 @@ export class BackupRepair {
     if (key.startsWith(CATALOGS)) return await sections.saveCatalog();
     if (!key.startsWith('cold/')) return await this.repairLog(key);
     const { bucket } = await this.#deps.log();
-    return !sections.isNeeded(key) || (await isIntact(checkSection(bucket, key))) || (await sections.rebuild(key));
+    return this.isObsolete(key) || (await isIntact(checkSection(bucket, key))) || (await sections.rebuild(key));
   }
 
   /**

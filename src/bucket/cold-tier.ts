@@ -63,7 +63,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     const deps = { ...given, bucket };
     this.#deps = deps;
     this.#cache = new ByteCache(() => store.config.gantryColdCacheBytes);
-    const repair = new BackupRepair({ ...deps, log: () => this.#logUpTo(0) });
+    const repair = new BackupRepair({ ...deps, catalog: () => this.#knownCatalog, log: () => this.#logUpTo(0) });
     this.#repair = repair;
     this.#sections = {
       bucket,
@@ -278,14 +278,16 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     const { bucket, clock, findings } = this.#deps;
     const failed = this.#failedAtMs;
     for (const [other, atMs] of failed) if (clock.monotonic() - atMs >= READ_FINDING_MS) failed.delete(other);
+    let catalog: Catalog | undefined;
     try {
-      const catalog = await this.#view.forReading();
+      catalog = await this.#view.forReading();
       if (catalog === undefined) return nothing;
       const result = await read(catalog);
       await this.#view.confirmRead(catalog);
       if (failed.delete(place) && failed.size === 0) findings.clear('cold-read-failed');
       return result;
     } catch (error) {
+      if (catalog !== undefined && this.#isOvertaken(catalog, error)) return await this.#reading(place, nothing, read);
       failed.set(place, clock.monotonic());
       if (error instanceof BucketDamage) this.#noteDamage(error);
       // The catalog may name sections that have expired since. A newer one tells the next try where the queue begins.
@@ -299,6 +301,13 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       });
       throw error;
     }
+  }
+
+  /** Tells whether a read with this catalog may have failed only because something has expired meanwhile. */
+  #isOvertaken(catalog: Catalog, error: unknown): boolean {
+    const newest = this.#knownCatalog;
+    if (newest === undefined || newest === catalog) return false;
+    return newest.log.from > catalog.log.from || (error instanceof BucketDamage && this.#repair.isObsolete(error.key));
   }
 
   #lookUps(log: BucketLog): LookUpDependencies {

@@ -174,9 +174,8 @@ export class ColdUpkeep {
     if (fork !== undefined) return await this.#followFork(catalog, manifest, fork);
     const undeleted = [...catalog.deleted.keys()].filter((topic) => view.isUndeleted(catalog, topic));
     if (undeleted.length > 0) return await this.#undelete(catalog, manifest, undeleted);
-    const isNeeded = (key: string): boolean => catalog.chains().some((chain) => sectionKeys(chain).includes(key));
     const saveCatalog = (): Promise<true> => this.#change(catalog, async () => {});
-    if (await repair.repairDue({ isNeeded, saveCatalog, rebuild: (key) => this.#rebuild(catalog, key) })) return true;
+    if (await repair.repairDue({ saveCatalog, rebuild: (key) => this.#rebuild(catalog, key) })) return true;
     const hasNewFile = manifest.end >= catalog.log.to + manifest.fileSize;
     const isUrgent = hasNewFile ? this.#urgencyOf(catalog, manifest) : undefined;
     // The files from before a failure go first. A sweep or an expiry that keeps failing must not keep the disk full.

@@ -248,6 +248,10 @@ export class Catalog {
     return [this.log, ...this.packs.values()];
   }
 
+  hasSection(key: string): boolean {
+    return this.chains().some((chain) => key.startsWith(chain.folder) && sectionKeys(chain).includes(key));
+  }
+
   /** Yields all queues, those of one topic together. */
   *queues(): Generator<ColdQueue> {
     for (const queues of this.topics.values()) yield* queues.values();

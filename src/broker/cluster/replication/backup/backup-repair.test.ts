@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ByteCache, Section } from '../../../../bucket/cold/index.ts';
 import { manifestKey, verifyBucket } from '../../../../bucket/index.ts';
 import { decodeMessages } from '../../../../message/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
-import { ColdWorld, FILE_BYTES, range } from './cold-world.test.support.ts';
+import { ColdWorld, DAY_MS, FILE_BYTES, range } from './cold-world.test.support.ts';
 
 const problemsOf = async ({ bucket }: ColdWorld) => (await verifyBucket(bucket))!.problems.map(({ text }) => text);
 
@@ -157,4 +158,30 @@ test('a message that was corrupt before its upload is skipped by every kind of c
   assert.deepEqual(await world.numbers('T'), range(0, 10).toSpliced(4, 1));
   assert.deepEqual([await world.byKey('T', 'k4'), await store.recordAt(physicalOffset)], [[], undefined]);
   assert.ok(world.logged(new RegExp(`record at offset ${physicalOffset} of the log was corrupt before its upload`)));
+});
+
+test('a section that expires while it is being read is not reported as damage', async (t) => {
+  const world = await withMessages(t, 200);
+  await world.freeze();
+  await world.restart();
+  await world.settle();
+  let resume = (): void => {};
+  const expiry = new Promise<void>((resolve) => (resume = resolve));
+  const { first } = Section;
+  // Expiry reads the sections too, and leaves them in the broker's cache.
+  const cache = new ByteCache(() => FILE_BYTES);
+  const searchLate: typeof first = (deps, ...rest) =>
+    expiry.then(() => first.call(Section, { ...deps, cache }, ...rest));
+  const search = t.mock.method(Section, 'first', searchLate, { times: 1 });
+  const pull = world.pull('T', 150);
+  await world.group.until(() => search.mock.callCount() === 1);
+  await world.group.until(async () => {
+    world.group.aheadMs += 8 * DAY_MS;
+    await world.settle();
+    return world.keys('cold/log/').length === 0;
+  });
+  resume();
+  const { code, remark } = await pull;
+  assert.notEqual(code, ResponseCode.SYSTEM_ERROR, String(remark));
+  assert.deepEqual([world.logged(/lost or corrupt/), world.findings().includes('cold-read-failed')], [false, false]);
 });
