@@ -160,7 +160,8 @@ async function removeTopics(context: TopicRemovalContext, unwanted: readonly str
   await forEachInTurns(context.clock, names, (name) => {
     topics.delete(name);
     context.mappings.delete(name);
-    context.timer.metrics.remove(name);
+    // Timed messages outlast their topic, and a drain must wait for them. RocketMQ forgets their count.
+    if (context.timer.metrics.count(name) <= 0) context.timer.metrics.remove(name);
   });
   context.orders.removeTopics(names);
   context.subscriptions.removeTopics(names);

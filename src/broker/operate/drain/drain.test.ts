@@ -118,3 +118,23 @@ for (const [where, config, store] of [
     );
   });
 }
+
+test('a timed message that waits for a deleted topic holds a drain up, and can be traced', async (t) => {
+  const group = new Group(t);
+  const broker = await group.start();
+  await group.send(broker, { KEYS: 'key', UNIQ_KEY: 'plain' });
+  await group.send(broker, { KEYS: 'key', UNIQ_KEY: 'timed', TIMER_DELAY_SEC: '86400' });
+  await group.until(() => broker.internals.timer.metrics.count(TOPIC) === 1);
+  await group.ask(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: TOPIC });
+  const { remains } = await stateOf(group, broker);
+  const { body } = await group.ask(broker, RequestCode.GANTRY_TRACE_MESSAGE, { key: 'key', topic: TOPIC });
+  const { messages } = parseJson(body) as { messages: Array<{ msgId: string; state: string }> };
+  assert.deepEqual(
+    remains.map(({ count, kind }) => [kind, count]),
+    [['timers', 1]],
+  );
+  assert.deepEqual(
+    messages.map(({ msgId, state }) => [msgId, state]),
+    [['timed', 'scheduled']],
+  );
+});

@@ -27,7 +27,7 @@ import {
 import { messageAt, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 
-export type SearchContext = Pick<BrokerContext, 'history' | 'peerClock' | 'store' | 'topics'>;
+export type SearchContext = Pick<BrokerContext, 'history' | 'peerClock' | 'schedule' | 'store' | 'timer' | 'topics'>;
 
 /** A record, with the topic that its message was sent to. A retry or a dead letter also has its group. */
 export type Copy = StoredMessage & { readonly sentTo: string; readonly group?: string };
@@ -53,6 +53,15 @@ export function copyIn(record: StoredMessage, asked?: string): Copy {
 
 export function isRecall({ properties, topic }: Copy): boolean {
   return topic === TIMER_TOPIC && properties.has(PropertyName.TIMER_DEL_UNIQKEY);
+}
+
+/** Tells whether a record is in a delay level or in the timer, and has not been passed there yet. */
+export function awaitsItsTime({ schedule, timer }: SearchContext, record: StoredMessage): boolean {
+  const { properties, queueId, queueOffset, topic } = record;
+  if (topic === SCHEDULE_TOPIC) return queueOffset >= schedule.offsets.of(queueId + 1);
+  if (topic !== TIMER_TOPIC) return false;
+  const { readMs = 0, queueOffset: unread = 0 } = timer.position ?? {};
+  return Number(properties.get(PropertyName.TIMER_OUT_MS)) >= readMs || queueOffset >= unread;
 }
 
 /** Returns the ids of a topic's queues that have ever had a message. */
@@ -112,7 +121,9 @@ export class Search {
     const take = (records: readonly StoredMessage[]): void => {
       for (const copy of records.map((record) => copyIn(record, topic))) {
         const isWanted = topic === undefined ? !isInternalTopic(copy.sentTo) : copy.sentTo === topic;
-        if (isWanted && copy.physicalOffset >= store.deletedBelow(copy.sentTo)) found.set(copy.physicalOffset, copy);
+        // A message that waits for its time outlasts the deletion of its topic.
+        const isKept = copy.physicalOffset >= store.deletedBelow(copy.sentTo) || awaitsItsTime(this.#context, copy);
+        if (isWanted && isKept) found.set(copy.physicalOffset, copy);
       }
     };
     if (OFFSET_ID.test(key)) take((await this.attempt(() => this.#recordOf(key))) ?? []);

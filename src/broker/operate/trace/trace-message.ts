@@ -24,7 +24,7 @@ import { answerLater, type HandlerRegistry } from '../../base/requests/handler-r
 import type { BrokerContext } from '../../broker-context.ts';
 import { checkTimesOf } from '../../produce/transaction/half-message.ts';
 import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
-import { type Copy, isRecall, Search } from './copies.ts';
+import { awaitsItsTime, type Copy, isRecall, Search } from './copies.ts';
 import { hasEndRecord } from './ended-transaction.ts';
 import { type GroupContext, groupVerdict, unknown } from './group-fate.ts';
 
@@ -171,14 +171,13 @@ function stateOf(context: Context, copy: Copy, all: readonly Copy[], hasEnded = 
     const cancelledMs = schedule.cancelled.atMs(copy);
     if (cancelledMs !== undefined) return { state: 'recalled', atMs: cancelledMs };
     atMs += schedule.delayOf(queueId + 1);
-    if (queueOffset >= schedule.offsets.of(queueId + 1)) return { state: 'scheduled', atMs };
+    if (awaitsItsTime(context, copy)) return { state: 'scheduled', atMs };
   } else if (topic === TIMER_TOPIC) {
     const slot = properties.get(PropertyName.TIMER_OUT_MS);
     const recall = all.find((one) => isRecall(one) && one.properties.get(PropertyName.TIMER_OUT_MS) === slot);
     if (recall !== undefined) return { state: 'recalled', atMs: recall.storeTimestamp };
     atMs = Number(properties.get(PropertyName.TIMER_DELIVER_MS)) || Number(slot) + timer.precisionMs;
-    const { readMs = 0, queueOffset: unread = 0 } = timer.position ?? {};
-    if (Number(slot) >= readMs || queueOffset >= unread) return { state: 'scheduled', atMs };
+    if (awaitsItsTime(context, copy)) return { state: 'scheduled', atMs };
   } else {
     if (role.isSlave) return unknown('Only a master knows whether a transaction has ended.');
     const isOpen =
