@@ -3,6 +3,7 @@
 import type { AccessControl, AccountStore } from '../../../../auth/index.ts';
 import { toJson } from '../../../../common/index.ts';
 import type { Request } from '../../../../remoting/index.ts';
+import { isConfirmedByOthers } from '../../../../store/index.ts';
 import type { ConfigDependencies } from '../../../base/config-manager.ts';
 import { EntryTable } from '../../../base/entry-table.ts';
 import type { RuntimeConfig } from '../../../base/runtime-config.ts';
@@ -18,12 +19,14 @@ import { PrimaryState, type StateDependencies } from './primary-state.ts';
 import { type ProgressDependencies, progressKinds } from './progress-kinds.ts';
 import { queueKinds, storeFile } from './queue-kinds.ts';
 import { StateRegistry, tableKind } from './registry.ts';
+import { type RemainsDependencies, removeRemains } from './remains.ts';
 import { SettingKind } from './setting-kind.ts';
 import { TopicRecovery } from './topic-recovery.ts';
 
 type Dependencies = Omit<DefinitionDependencies, 'copyAgain'> &
   ProgressDependencies &
-  Omit<StateDependencies, 'note' | 'recovery' | 'registry' | 'restoreSettings' | 'maySeeSecrets'> & {
+  RemainsDependencies &
+  Omit<StateDependencies, 'note' | 'recovery' | 'registry' | 'removeRemains' | 'restoreSettings' | 'maySeeSecrets'> & {
     readonly config: { readonly brokerName: string; readonly gantryBucket: string };
     readonly backup: () => { readonly note: unknown; adoptNote(json: unknown): void } | undefined;
     readonly settings: RuntimeConfig;
@@ -51,6 +54,11 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     table,
     isMaster,
     copyId: () => store.replication.standing.copyId,
+    folderId() {
+      const stat = fs.stat(root);
+      return `${stat?.id}-${stat?.bornMs ?? 0}`;
+    },
+    isMember: () => !isMaster() || isConfirmedByOthers(store.config),
     hasReplicas: () => state.hasReplicas(),
   });
   const backupOnly = (name: string, list: NonNullable<StateKind['files']>): StateKind => {
@@ -85,6 +93,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     note,
     registry,
     recovery: new TopicRecovery({ ...deps, note }),
+    removeRemains: (absent, position) => removeRemains(deps, absent, position),
     restoreSettings: () => settings.restore(),
     maySeeSecrets: ({ header }: Request) =>
       access?.enabled !== true || accounts?.get(header.get('AccessKey') ?? '')?.isSuper === true,
