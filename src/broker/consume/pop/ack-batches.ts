@@ -56,11 +56,7 @@ export class AckBatches {
   /** Returns the newest entry if the request acknowledges the same check point and the entry has room for it. */
   match(header: HeaderView): PendingAck | undefined {
     const last = this.#pending.at(-1);
-    if (last?.handleStart === undefined || last.offsets.length >= MAX_OFFSETS) return undefined;
-    if (!startsWith(header, 'extraInfo', last.handleStart)) return undefined;
-    if (header.get('consumerGroup') !== last.group || header.get('topic') !== last.topic) return undefined;
-    // Acknowledgements of lite topics are handled by lite/ack-lite.ts.
-    return header.get('liteTopic') === undefined && header.int('queueId') === last.queueId ? last : undefined;
+    return last !== undefined && last.offsets.length < MAX_OFFSETS && isOfSamePop(header, last) ? last : undefined;
   }
 
   /** Creates the entry for a request that was checked. */
@@ -74,7 +70,7 @@ export class AckBatches {
     pending.handle = handle;
     pending.minOffset = store.minOffsetInQueue(topic, queueId);
     pending.maxOffset = store.maxOffsetInQueue(topic, queueId);
-    pending.handleStart = NAMING_WORDS.exec(header.required('extraInfo'))?.[0];
+    pending.handleStart = handleStartOf(header.required('extraInfo'));
     this.#pending.push(pending);
     return pending;
   }
@@ -130,6 +126,20 @@ export class AckBatches {
       sendAnswer(channels[i]!, ackCode(result.status), opaques[i]!, `the acknowledgement cannot be stored: ${reason}`);
     }
   }
+}
+
+/** What the acknowledgements for one pop of one queue have in common. */
+export type AckedPop = Pick<PendingAck, 'group' | 'handleStart' | 'queueId' | 'topic'>;
+
+export function handleStartOf(extraInfo: string): string | undefined {
+  return NAMING_WORDS.exec(extraInfo)?.[0];
+}
+
+export function isOfSamePop(header: HeaderView, { group, handleStart, queueId, topic }: AckedPop): boolean {
+  if (handleStart === undefined || !startsWith(header, 'extraInfo', handleStart)) return false;
+  if (header.get('consumerGroup') !== group || header.get('topic') !== topic) return false;
+  // Acknowledgements of lite topics are handled by lite/ack-lite.ts.
+  return header.get('liteTopic') === undefined && header.int('queueId') === queueId;
 }
 
 /**

@@ -23,7 +23,7 @@ import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
 import { ackLite, isAboutLite } from '../lite/ack-lite.ts';
-import { AckBatches } from './ack-batches.ts';
+import { AckBatches, type AckedPop, handleStartOf, isOfSamePop } from './ack-batches.ts';
 import { ackKeyNow, ackOrderly, OrderlyBatch } from './orderly-acks.ts';
 
 type Context = Pick<
@@ -38,6 +38,8 @@ export class AckMessageProcessor {
   readonly #context: Context;
   readonly #answers: TurnAnswers;
   readonly #turn: AckBatches;
+  /** The pop in order by key that was last acknowledged in this turn. Its other handles need not be parsed. */
+  #keyPop: (AckedPop & { readonly popTime: number }) | undefined = undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -59,6 +61,7 @@ export class AckMessageProcessor {
    * for the log.
    */
   endTurn(): void {
+    this.#keyPop = undefined;
     this.#turn.end();
     this.#answers.endTurn();
   }
@@ -73,6 +76,7 @@ export class AckMessageProcessor {
       else this.#turn.add(known, request, offset);
       return;
     }
+    if (this.#ackNextKey(request)) return;
     const { pop, store, topics, traffic } = this.#context;
     const group = header.required('consumerGroup');
     const topic = header.required('topic');
@@ -107,6 +111,7 @@ export class AckMessageProcessor {
     const { invisibleTimeMs, popTime, reviveQueueId } = handle;
     if (isOrderHandle(handle)) {
       if (ackKeyNow(this.#context, topic, group, queueId, offset, popTime)) {
+        this.#keyPop = { group, topic, queueId, popTime, handleStart: handleStartOf(extraInfo) };
         request.respond(ResponseCode.SUCCESS);
         return;
       }
@@ -130,6 +135,17 @@ export class AckMessageProcessor {
       return;
     }
     this.#turn.add(this.#turn.begin(request, group, topic, queueId, handle), request, offset);
+  }
+
+  /** Returns false if the request needs the full checks. */
+  #ackNextKey(request: Request): boolean {
+    const { header } = request;
+    const last = this.#keyPop;
+    if (last === undefined || !isOfSamePop(header, last)) return false;
+    if (!ackKeyNow(this.#context, last.topic, last.group, last.queueId, header.long('offset'), last.popTime))
+      return false;
+    request.respond(ResponseCode.SUCCESS);
+    return true;
   }
 
   #batchAck(request: Request): void {

@@ -9,7 +9,7 @@ import { isOrderedByKey } from '../../../protocol/index.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { placeOf } from '../../state/offset/group-history.ts';
-import { keyName } from './keys/open-key.ts';
+import { type KeyName, keyName } from './keys/open-key.ts';
 import type { PopQueue } from './pop-queue.ts';
 
 export type OrderContext = Pick<BrokerContext, 'clock' | 'groups' | 'logger' | 'offsets' | 'pop' | 'store'>;
@@ -58,7 +58,8 @@ function isUnknown(context: OrderContext, delivery: OrderedDelivery, isLease: bo
   const isReset = steps.some(({ atMs, from }) => from !== undefined && atMs >= popTime);
   if (isReset || offsets.hasReset(group, topic, queueId) || popTime < offsets.starts.deletedMs(group)) return false;
   const keys = pop.order.byKey.peek(topic, group, queueId);
-  if (isOrderedByKey(groups.find(group))) return (keys?.deliveredAt(offset)?.popTime ?? 0) < popTime;
+  const key = keys?.deliveredAt(offset);
+  if (isOrderedByKey(groups.find(group))) return (key === undefined ? 0 : keys!.keys.popTime[key]!) < popTime;
   // The handle of a batch says nothing about the messages before it, but a lease is one message.
   return keys === undefined && (last?.isLease === true || (isLease && isNext));
 }
@@ -80,7 +81,7 @@ async function adoptKey(
   context: OrderContext,
   delivery: OrderedDelivery,
   queue: PopQueue,
-  name: string,
+  name: KeyName,
 ): Promise<void> {
   const { clock, pop, store } = context;
   const { group, offset, popTime, queueId, topic } = delivery;
@@ -103,13 +104,14 @@ async function adoptKey(
     keys.scanned = refused?.queueOffset ?? result.nextBeginOffset;
     queue.commit(keys.lowest);
   }
-  const key = keys.keys.get(name);
-  if (key === undefined || key.consumer !== undefined || key.popTime > popTime || key.last < offset) return;
-  keys.skipTo(key, offset);
-  if (key.offset === offset) keys.deliver(key, popTime, clock.now(), true);
+  const table = keys.keys;
+  const key = table.names.find(name);
+  if (key === undefined || table.consumer[key] !== undefined) return;
+  if (table.popTime[key]! > popTime || table.last[key]! < offset) return;
+  if (keys.skipTo(key, offset)) keys.deliver(key, popTime, clock.now(), true);
   pop.keysChanged(keys);
 }
 
-function nameOf({ properties }: StoredMessage): string {
+function nameOf({ properties }: StoredMessage): KeyName {
   return keyName(properties.get(PropertyName.SHARDING_KEY));
 }

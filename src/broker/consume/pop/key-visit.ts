@@ -28,7 +28,7 @@ import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import { keepFirst } from '../delivery/keep-first.ts';
 import { appendRecords, raiseAttempts, recodeRetries } from './answer-records.ts';
 import type { KeyQueue } from './keys/key-queue.ts';
-import { KeyState, keyName, type OpenKey } from './keys/open-key.ts';
+import { type KeyName, KeyState, keyName, type OpenKey, storedKeyName } from './keys/open-key.ts';
 import type { Pop } from './pop.ts';
 import type { PopQueue } from './pop-queue.ts';
 import type { VisitDependencies } from './visit-dependencies.ts';
@@ -43,6 +43,8 @@ const SCAN_BYTES = 256 * 1024;
 const SHARDING_KEY = nameBytes(PropertyName.SHARDING_KEY);
 const record = new RecordView();
 const properties = new PropertyTable();
+const NO_KEY = keyName();
+const storedKey = keyName();
 
 type Read = 'verify' | 'take' | 'search' | 'scan';
 type Ready = (error?: GantryError) => void;
@@ -117,9 +119,9 @@ export class KeyVisit {
     const keys = this.#keys;
     const taken = this.#taken;
     const { queueId, topic } = keys;
-    for (const key of this.#chosen) keys.line(key);
+    for (const key of this.#chosen) keys.putBack(key);
     pop.rest += keys.available(store.maxOffsetInQueue(topic, queueId));
-    for (const key of this.#left) keys.line(key);
+    for (const key of this.#left) keys.putBack(key);
     // Keys that were left are due already. A timer for them would wake this pop again and again.
     keys.release(this.#deps.context.clock.now());
     if (pops.order.byKey.has(keys)) pops.order.byKey.watch(keys);
@@ -150,7 +152,8 @@ export class KeyVisit {
     // A search has every other read, so that it neither starves nor holds up the other keys.
     if (searchFrom >= 0 && this.#read !== 'search') return this.#plan('search', searchFrom, SCAN_MESSAGES, filter);
     this.#chooseKeys();
-    if (this.#chosen.length > 0) return this.#plan('take', this.#chosen[0]!.offset, this.#chosen.length, this.#filter);
+    const chosen = this.#chosen;
+    if (chosen.length > 0) return this.#plan('take', keys.keys.offset[chosen[0]!]!, chosen.length, this.#filter);
     if (keys.firstReady !== undefined) return false;
     if (!keys.isFull && keys.scanned !== this.#deps.context.store.maxOffsetInQueue(keys.topic, keys.queueId))
       return this.#plan('scan', keys.scanned, SCAN_MESSAGES, filter);
@@ -170,18 +173,20 @@ export class KeyVisit {
   #chooseKeys(): void {
     const { leases } = this.#deps.context.pop;
     const pop = this.#pop;
-    const keys = this.#keys;
+    const { before, keys } = this.#keys;
+    const { attempts, offset, popTime, ready, state } = keys;
     const chosen = this.#chosen;
-    for (let key = keys.firstReady; key !== undefined && chosen.length < pop.room; key = keys.firstReady) {
-      if (key.state === KeyState.LEASED && leases.protects(key.popTime)) {
+    for (let key = ready.first; key !== undefined && chosen.length < pop.room; key = ready.first) {
+      if (state[key] === KeyState.LEASED && leases.protects(popTime[key]!)) {
         keys.unline(key);
         this.#left.push(key);
         continue;
       }
-      if (keys.before !== undefined && key.popTime === 0) key.attempts = keys.before.attemptsOf(key.offset);
-      const isLast = this.#isLastAttempt(key);
+      if (before !== undefined && popTime[key] === 0) attempts[key] = before.attemptsOf(offset[key]!);
+      const isLast = this.#isLastAttempt(attempts[key]!);
       if (isLast && pop.count + chosen.length > 0) return;
-      if (chosen.length > 0 ? key.offset !== chosen[0]!.offset + chosen.length : !this.#mayFollow(key)) return;
+      if (chosen.length === 0 && !this.#mayFollow(offset[key]!)) return;
+      if (chosen.length > 0 && offset[key] !== offset[chosen[0]!]! + chosen.length) return;
       keys.unline(key);
       chosen.push(key);
       if (isLast) return;
@@ -189,12 +194,12 @@ export class KeyVisit {
   }
 
   /** Clients expect ascending offsets, and a batch of acknowledgements has a bit for each offset from the first on. */
-  #mayFollow({ offset }: OpenKey): boolean {
+  #mayFollow(offset: number): boolean {
     const taken = this.#taken;
     return taken.length === 0 || (offset > taken[taken.length - 1]! && offset - taken[0]! < MAX_SPAN);
   }
 
-  #isLastAttempt({ attempts }: OpenKey): boolean {
+  #isLastAttempt(attempts: number): boolean {
     return attempts > 0 && attempts === this.#pop.maxRetries;
   }
 
@@ -202,10 +207,11 @@ export class KeyVisit {
   #leaveToOthers(): void {
     const [key, ...rest] = this.#chosen.splice(0);
     this.#left.push(key!);
-    for (const other of rest) this.#keys.line(other);
+    for (const other of rest) this.#keys.putBack(other);
     this.#phase = 'choose';
-    if (key!.offeredAt === key!.offset + key!.popTime) return;
-    key!.offeredAt = key!.offset + key!.popTime;
+    const { offeredAt, popTime } = this.#keys.keys;
+    if (offeredAt.get(key!) === popTime[key!]) return;
+    offeredAt.set(key!, popTime[key!]!);
     this.#deps.context.pop.waiting.notifyEachFilter(this.#pop.topic, this.#pop.group, this.#pop.filter);
   }
 
@@ -245,7 +251,7 @@ export class KeyVisit {
       return;
     }
     if (status === GetMessageStatus.OFFSET_TOO_SMALL) {
-      for (const key of this.#chosen.splice(0)) keys.line(key);
+      for (const key of this.#chosen.splice(0)) keys.putBack(key);
       if (keys.isVerified) keys.finishBefore(nextBeginOffset);
       else byKey.remove(keys.id);
     } else if (this.#read === 'take') this.#take();
@@ -278,17 +284,17 @@ export class KeyVisit {
     const { count, nextBeginOffset, queueOffsets, sizes, totalBytes } = this.#result;
     const keys = this.#keys;
     const view = viewOf(body);
-    const names: string[] = [];
+    const found: Array<OpenKey | undefined> = [];
     this.#scannedBytes += totalBytes;
     for (let i = 0, at = bodyBytes; i < count; at += sizes[i++]!) {
       const name = keyOfRecord(body, view, at, sizes[i]!);
-      if (this.#read === 'search') names.push(name);
+      if (this.#read === 'search') found.push(keys.keys.names.find(name));
       else if (!keys.scan(name, queueOffsets[i]!, record.storeTimestamp)) {
         keys.scanned = queueOffsets[i]!;
         return;
       }
     }
-    if (this.#read === 'search') keys.searched(this.#request.offset, nextBeginOffset, names, queueOffsets);
+    if (this.#read === 'search') keys.searched(this.#request.offset, nextBeginOffset, found, queueOffsets);
     else keys.scanned = nextBeginOffset;
   }
 
@@ -302,12 +308,13 @@ export class KeyVisit {
     let found = 0;
     let at = pop.bodyBytes;
     this.#chosen = [];
+    const { lastError, offset } = keys.keys;
     for (const key of chosen) {
-      if (found < result.count && result.queueOffsets[found] === key.offset) {
-        if (key.lastError !== undefined) errors = (errors ?? new Map()).set(key.offset, key.lastError);
+      if (found < result.count && result.queueOffsets[found] === offset[key]) {
+        if (lastError.has(key)) errors = (errors ?? new Map()).set(offset[key], lastError.get(key));
         this.#deliver(key, at, result.sizes[found]!);
         at += result.sizes[found++]!;
-      } else if (key.offset >= result.nextBeginOffset) keys.line(key);
+      } else if (offset[key]! >= result.nextBeginOffset) keys.putBack(key);
       // The filter rejects the message, or it no longer exists.
       else keys.finish(key);
     }
@@ -321,22 +328,29 @@ export class KeyVisit {
 
   #deliver(key: OpenKey, at: number, size: number): void {
     const pop = this.#pop;
-    const { queueId, topic } = this.#keys;
-    if (key.attempts > 0) {
+    const { keys, queueId, topic } = this.#keys;
+    const attempts = keys.attempts[key]!;
+    const offset = keys.offset[key]!;
+    if (attempts > 0) {
       // A retry from before the group was ordered has a count of its own.
-      if (topic !== pop.topic) raiseAttempts(pop.body, at, size, key.attempts);
-      else pop.orderCounts = addItem(pop.orderCounts, offsetOrderCountItem(topic, queueId, key.offset, key.attempts));
-      if (this.#isLastAttempt(key)) pop.hasLastAttempt = true;
+      if (topic !== pop.topic) raiseAttempts(pop.body, at, size, attempts);
+      else pop.orderCounts = addItem(pop.orderCounts, offsetOrderCountItem(topic, queueId, offset, attempts));
+      if (this.#isLastAttempt(attempts)) pop.hasLastAttempt = true;
     }
-    key.consumer = pop.channel;
+    keys.consumer[key] = pop.channel;
     this.#keys.deliver(key, pop.popTime, pop.popTime + Math.max(1, pop.wants.invisibleTimeMs), pop.wants.isLease);
-    this.#taken.push(key.offset);
+    this.#taken.push(offset);
   }
 }
 
-/** Returns the name of a record's key, and leaves the record in `record`. */
-function keyOfRecord(bytes: Buffer, view: DataView, at: number, size: number): string {
-  if (readRecord(bytes, view, at, at + size, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) return '';
+/** Returns the name of a record's key, which is valid until the next call, and leaves the record in `record`. */
+function keyOfRecord(bytes: Buffer, view: DataView, at: number, size: number): KeyName {
+  if (readRecord(bytes, view, at, at + size, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) return NO_KEY;
   properties.read(bytes, record.propertiesStart, record.propertiesEnd);
-  return keyName(properties.get(SHARDING_KEY));
+  const index = properties.find(SHARDING_KEY);
+  if (index < 0) return NO_KEY;
+  storedKey.bytes = bytes;
+  storedKey.start = properties.valueStart(index);
+  storedKey.end = properties.valueEnd(index);
+  return storedKeyName(storedKey);
 }

@@ -37,7 +37,7 @@ export function ackOrderly(
     const key = keys?.deliveredAt(offset);
     if (keys !== undefined && (key !== undefined || pop.order.lastPop(topic, group, queueId) === undefined)) {
       // If the message was delivered again, its key stays blocked for the consumer that has it now.
-      if (key?.popTime === popTime) {
+      if (key !== undefined && keys.keys.popTime[key] === popTime) {
         keys.finish(key);
         pop.keysChanged(keys);
         pop.queues.landed(topic, group, queueId, popTime, 1);
@@ -77,8 +77,8 @@ export function ackKeyNow(
   popTime: number,
 ): boolean {
   const keys = pop.order.byKey.peek(topic, group, queueId);
-  const key = keys?.deliveredAt(offset);
-  if (keys === undefined || key?.popTime !== popTime) return false;
+  const key = keys?.deliveredBy(popTime, offset);
+  if (keys === undefined || key === undefined) return false;
   const queue = pop.queues.find(topic, group, queueId);
   if (queue === undefined || queue.isLocked || queue.hasReset || queue.committed !== keys.lowest) return false;
   keys.finish(key);

@@ -17,8 +17,8 @@ export function changeOrderly(
   const committed = offsets.query(group, topic, queueId);
   if (offset < committed || offsets.hasReset(group, topic, queueId)) return 'stale';
   const keys = pop.order.byKey.find(topic, group, queueId, committed);
-  const key = keys?.deliveredAt(offset);
-  if (keys === undefined || key?.popTime !== popTime) {
+  const key = keys?.deliveredBy(popTime, offset);
+  if (keys === undefined || key === undefined) {
     const last = pop.order.lastPop(topic, group, queueId);
     if (last?.popTime !== popTime || !last.offsets.includes(offset)) return 'stale';
     if (last.hiddenUntil(offset) === undefined) return 'stale';
@@ -32,15 +32,17 @@ export function changeOrderly(
     pop.order.updateNextVisibleTime(topic, group, queueId, offset, popTime, visibleMs);
     return wasOut ? 'changed' : 'repeated';
   }
-  const wasOut = key.isOut;
+  const table = keys.keys;
+  const wasOut = table.isOut(key);
   if (!wasOut && reason.kind === 'renewal') return 'stale';
-  let { state } = key;
+  let state = table.state[key] as KeyState;
   if (wasOut && reason.kind === 'failure') {
     state = KeyState.FAILED;
-    key.lastError = reason.lastError;
+    if (reason.lastError === undefined) table.lastError.delete(key);
+    else table.lastError.set(key, reason.lastError);
   } else if (wasOut && reason.kind === 'unseen') {
     state = KeyState.WAITING;
-    key.attempts--;
+    table.attempts[key]!--;
   }
   keys.hide(key, state, visibleMs);
   pop.keysChanged(keys);

@@ -291,6 +291,14 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
         return true;
       }
     }
+    if (pop.isByKey && pop.isFull && !queue.hasReset) {
+      const keys = pops.order.byKey.peek(topic, pop.group, queueId);
+      // A state that was loaded or copied needs a visit, because no timer releases its keys yet.
+      if (keys?.lowest === at && keys.isVerified) {
+        pop.rest += keys.available(store.maxOffsetInQueue(topic, queueId));
+        return true;
+      }
+    }
     if (!queue.tryLock()) {
       if (pop.wants.isOrder) {
         // An ordered pop waits for the lock, whereas RocketMQ skips the queue. The lock may be held by an earlier

@@ -180,8 +180,7 @@ export class QueueVisit implements PoppedMessages {
     const keys = isByKey ? undefined : order.byKey.find(topic, group, queueId, offset);
     if (keys === undefined) return false;
     order.byKey.watch(keys);
-    const now = clock.now();
-    for (const key of keys.keys.values()) if (key.isOut && key.dueMs > now) return true;
+    if (keys.hasAnyOut(clock.now())) return true;
     order.byKey.remove(keys.id);
     return false;
   }

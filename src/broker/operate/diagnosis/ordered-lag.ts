@@ -4,6 +4,7 @@
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { KeyQueue } from '../../consume/pop/keys/key-queue.ts';
+import type { KeyTable } from '../../consume/pop/keys/key-table.ts';
 import { KeyState, type OpenKey } from '../../consume/pop/keys/open-key.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { BEHIND_MS } from './group-state.ts';
@@ -29,21 +30,23 @@ export async function keyLag(
   const unscanned = owed.between(keys, Math.max(scanned, minOffset), maxOffset);
   const blocked: OpenKey[] = [];
   let [inFlight, retrying, firstReady, firstFlowing] = [0, 0, unscanned.first, unscanned.first];
-  for (const key of keys.keys.values()) {
-    if (key.last < minOffset) continue;
-    const isHidden = key.dueMs > now && key.state !== KeyState.WAITING;
-    const heldMs = isHidden && key.isOut ? now - key.popTime : 0;
-    const hangs = key.state === KeyState.DELIVERED && heldMs >= handlerMs && key.consumer?.isOpen !== false;
-    const isBlocked = hangs || failuresOf(key, now) > 0;
+  const table = keys.keys;
+  for (const key of table.all()) {
+    if (table.last[key]! < minOffset) continue;
+    const isHidden = table.dueMs[key]! > now && table.state[key] !== KeyState.WAITING;
+    const heldMs = isHidden && table.isOut(key) ? now - table.popTime[key]! : 0;
+    const hangs =
+      table.state[key] === KeyState.DELIVERED && heldMs >= handlerMs && table.consumer[key]?.isOpen !== false;
+    const isBlocked = hangs || failuresOf(table, key, now) > 0;
     if (isBlocked) blocked.push(key);
     if (isHidden) inFlight++;
-    else firstReady = Math.min(firstReady, key.offset);
-    if (isHidden && !key.isOut) retrying++;
-    if (!isHidden || !(isBlocked || heldMs >= LONG_JOB_MS)) firstFlowing = Math.min(firstFlowing, key.offset);
+    else firstReady = Math.min(firstReady, table.offset[key]!);
+    if (isHidden && !table.isOut(key)) retrying++;
+    if (!isHidden || !(isBlocked || heldMs >= LONG_JOB_MS)) firstFlowing = Math.min(firstFlowing, table.offset[key]!);
   }
   const lag = keys.unfinishedBetween(minOffset, scanned) + unscanned.count;
-  const worst = blocked.sort((a, b) => a.offset - b.offset).slice(0, MAX_NAMED_KEYS);
-  const open = keys.keys.size;
+  const worst = blocked.sort((a, b) => table.offset[a]! - table.offset[b]!).slice(0, MAX_NAMED_KEYS);
+  const open = table.size;
   const named = await Promise.all(worst.map((key) => describe(context, keys, key, now)));
   const ageOf = async (offset: number): Promise<number | undefined> =>
     Math.max(offset, minOffset) < maxOffset ? await ageAt(Math.max(offset, minOffset)) : 0;
@@ -63,14 +66,21 @@ export async function keyLag(
 }
 
 /** An attempt that is still running has not failed. */
-function failuresOf(key: OpenKey, now: number): number {
-  return key.attempts - (key.isOut && key.dueMs > now ? 1 : 0);
+function failuresOf(table: KeyTable, key: OpenKey, now: number): number {
+  return table.attempts[key]! - (table.isOut(key) && table.dueMs[key]! > now ? 1 : 0);
 }
 
 async function describe({ store, watch }: Context, keys: KeyQueue, key: OpenKey, now: number): Promise<BlockedKey> {
-  const { queueId, topic } = keys;
-  const { count, dueMs, lastError, name, offset, popTime, state } = key;
-  const failures = failuresOf(key, now);
+  const { keys: table, queueId, topic } = keys;
+  // The row may belong to another key after the read.
+  const [name, lastError, state] = [table.names.textOf(key), table.lastError.get(key), table.state[key]];
+  const [count, dueMs, offset, popTime] = [
+    table.count[key]!,
+    table.dueMs[key]!,
+    table.offset[key]!,
+    table.popTime[key]!,
+  ];
+  const failures = failuresOf(table, key, now);
   const read = async () => messagesOf(store, await selectLater(store, topic, queueId, offset, 1, 1));
   const [message] = (await watch.learn(read, { topic, queueId, offset })) ?? [];
   return {

@@ -17,12 +17,12 @@ export async function findBlocking(context: Context, group: string, id: string):
   const { offsets, peerClock, pop, store } = context;
   const heads = offsets.topicsOf(group).flatMap((topic) =>
     [...offsets.find(group, topic)!.committed.keys()].flatMap((queueId) => {
-      const keys = [...(pop.keysOf({ group, topic, queueId })?.keys.values() ?? [])].sort(
-        (a, b) => a.offset - b.offset,
-      );
-      return keys
-        .filter(({ popTime }) => popTime > 0)
-        .map(({ name, offset }, rank) => ({ name, offset, queueId, rank, topic }));
+      const keys = pop.keysOf({ group, topic, queueId })?.keys;
+      if (keys === undefined) return [];
+      return [...keys.all()]
+        .filter((key) => keys.popTime[key]! > 0)
+        .sort((a, b) => keys.offset[a]! - keys.offset[b]!)
+        .map((key, rank) => ({ name: keys.names.textOf(key), offset: keys.offset[key]!, queueId, rank, topic }));
     }),
   );
   const slice = new TimeSlice(peerClock);

@@ -13,19 +13,21 @@ export function keyVerdict(
   clientAt: (address: string | undefined) => string | undefined,
 ): (Partial<GroupFinding> & Pick<GroupFinding, 'state'>) | undefined {
   if (queueOffset < keys.lowest) return undefined;
-  const key = keys.keys.get(keyName(properties.get(PropertyName.SHARDING_KEY)));
-  if (key === undefined || queueOffset < key.offset)
+  const table = keys.keys;
+  const key = table.names.find(keyName(properties.get(PropertyName.SHARDING_KEY)));
+  if (key === undefined || queueOffset < table.offset[key]!)
     return queueOffset < keys.scanned ? { state: 'passed' } : undefined;
-  const { attempts, consumer, dueMs: atMs, lastError, name, offset, state } = key;
-  if (state === KeyState.SEARCHING) return undefined;
+  const [attempts, atMs, offset] = [table.attempts[key]!, table.dueMs[key]!, table.offset[key]!];
+  const [consumer, lastError, name] = [table.consumer[key], table.lastError.get(key), table.names.textOf(key)];
+  if (table.state[key] === KeyState.SEARCHING) return undefined;
   if (queueOffset > offset) {
     const reason = `It waits for the message at offset ${offset}, which has the same key ${JSON.stringify(name)}.`;
     // Beyond the cached offsets, this is a lower bound.
-    const ahead = 1 + (key.later?.filter((later) => later < queueOffset).length ?? 0);
+    const ahead = 1 + (table.later.get(key)?.filter((later) => later < queueOffset).length ?? 0);
     return { state: 'waiting', ahead, reason };
   }
   const error = lastError === undefined ? undefined : { lastError };
-  if (key.isOut && atMs > nowMs)
+  if (table.isOut(key) && atMs > nowMs)
     return { state: 'in-flight', atMs, client: clientAt(consumer?.remoteAddress), retry: attempts - 1, ...error };
   return attempts === 0 ? { state: 'waiting', ahead: 0 } : { state: 'retrying', atMs, retry: attempts, ...error };
 }

@@ -15,8 +15,10 @@ const MAX_TIMER_MS = 60_000;
 export class KeyOrders extends KeyedManager {
   readonly #table = new Map<string, KeyQueue>();
   readonly #onDue: (queue: KeyQueue) => void;
-  /** The acknowledgements of a queue come in runs, and building its id costs more than the rest of each. */
-  #recent: KeyQueue | undefined;
+  /** The state that was last used for each queue id. Requests come in runs, and building an id is costly. */
+  readonly #recent = new Map<number, KeyQueue>();
+  /** For the hash of names: the nanoseconds of the start, which no sender knows. */
+  readonly #seed = (this.deps.clock.monotonic() * 1e6) | 0;
   #isStopped = false;
 
   /** `onDue` is called when a hidden key of a queue may be delivered again. */
@@ -37,10 +39,11 @@ export class KeyOrders extends KeyedManager {
   /** Returns a queue's state as it is. It may not fit the group's offset. */
   peek(topic: string, group: string, queueId: number): KeyQueue | undefined {
     if (this.#table.size === 0) return undefined;
-    const recent = this.#recent;
-    if (recent?.queueId === queueId && recent.group === group && recent.topic === topic) return recent;
-    this.#recent = this.#table.get(keyQueueId(topic, group, queueId));
-    return this.#recent;
+    const recent = this.#recent.get(queueId);
+    if (recent?.group === group && recent.topic === topic) return recent;
+    const queue = this.#table.get(keyQueueId(topic, group, queueId));
+    if (queue !== undefined) this.#recent.set(queueId, queue);
+    return queue;
   }
 
   /**
@@ -61,7 +64,9 @@ export class KeyOrders extends KeyedManager {
 
   /** Works like `find`, but creates a missing state. */
   of(topic: string, group: string, queueId: number, committed: number): KeyQueue {
-    const queue = this.find(topic, group, queueId, committed) ?? new KeyQueue(topic, group, queueId, committed);
+    const found = this.find(topic, group, queueId, committed);
+    if (found !== undefined) return found;
+    const queue = new KeyQueue(topic, group, queueId, committed, this.#seed);
     this.#table.set(queue.id, queue);
     return queue;
   }
@@ -91,7 +96,7 @@ export class KeyOrders extends KeyedManager {
   }
 
   remove(id: string): void {
-    this.#recent = undefined;
+    this.#recent.clear();
     this.#table.get(id)?.timer?.cancel();
     if (this.#table.delete(id)) this.entryChanged(id);
   }
@@ -112,7 +117,7 @@ export class KeyOrders extends KeyedManager {
 
   /** Takes an entry from the master; undefined removes it. @throws on invalid content. */
   adoptEntry(id: string, json: JsonObject | undefined): void {
-    const adopted = json && readEntry(id, json);
+    const adopted = json && readEntry(id, json, this.#seed);
     this.remove(id);
     if (adopted === undefined) return;
     this.#table.set(id, adopted);
@@ -125,8 +130,8 @@ export class KeyOrders extends KeyedManager {
   }
 
   protected override decode(json: JsonObject): void {
-    this.#recent = undefined;
-    for (const [id, queue] of readTable(json, 'table', (entry, name) => readEntry(name, entry)))
+    this.#recent.clear();
+    for (const [id, queue] of readTable(json, 'table', (entry, name) => readEntry(name, entry, this.#seed)))
       this.#table.set(id, queue);
   }
 }

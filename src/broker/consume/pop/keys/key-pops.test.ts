@@ -59,6 +59,16 @@ test('at most one message of a key is out, and a failing key stops no other', as
   assert.equal(world.savedOffset(), 5);
 });
 
+test('among the acknowledgements of one pop, a repeated or outdated one finishes no message', async () => {
+  const world = await worldWith(['a1', 'b1', 'a2', 'b2']);
+  const [a, b] = (await world.pop(BY_KEY)).popped;
+  await world.change(b!, 1000, { gantryFailed: true });
+  world.clock.advance(1000);
+  assert.deepEqual(bodiesOf(await world.pop(BY_KEY)), ['b1']);
+  await world.ackTogether([a!, a!, b!]);
+  assert.deepEqual([world.savedOffset(), bodiesOf(await world.pop(BY_KEY))], [1, ['a2']]);
+});
+
 test('other keys pass a hot key, whose messages then all come in order', async () => {
   const hot = Array.from({ length: 1200 }, (_, i) => `a${i}`);
   const world = await worldWith([...hot, 'b1']);

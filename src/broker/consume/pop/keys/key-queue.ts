@@ -10,13 +10,16 @@
 
 import type { Timer } from '../../../../common/index.ts';
 import type { OrderInfo } from '../../../state/offset/order-info.ts';
-import { KeyHeap, KeyState, OpenKey } from './open-key.ts';
+import { KeyTable, MAX_COUNT } from './key-table.ts';
+import { type KeyName, KeyState, type OpenKey } from './open-key.ts';
 
 /** With this many open keys in a queue, the scan waits. A queue's state is saved and copied in one piece. */
 export const MAX_OPEN_KEYS = 10_000;
 /** These limit the cached offsets of one key, and of all keys of a queue. */
 const MAX_CACHED_OF_KEY = 1024;
 const MAX_CACHED = 65_536;
+/** A table that has had more rows is replaced when it is empty, to free its memory. */
+const MAX_IDLE_ROWS = 159;
 
 export class KeyQueue {
   readonly topic: string;
@@ -35,31 +38,30 @@ export class KeyQueue {
   timer: Timer | undefined = undefined;
   timerMs: number = Number.POSITIVE_INFINITY;
 
-  readonly #keys = new Map<string, OpenKey>();
-  /** The keys whose first message has been delivered, by its offset. */
-  readonly #delivered = new Map<number, OpenKey>();
-  readonly #open = new KeyHeap('open');
-  readonly #ready = new KeyHeap('ready');
-  readonly #searching = new KeyHeap('ready');
-  readonly #hidden = new KeyHeap('hidden');
-  readonly #withGap = new Set<OpenKey>();
+  readonly #seed: number;
+  #keys: KeyTable;
   #cached = 0;
 
-  constructor(topic: string, group: string, queueId: number, scanned: number) {
+  /** `seed` is for the hash of names. */
+  constructor(topic: string, group: string, queueId: number, scanned: number, seed: number) {
     this.topic = topic;
     this.group = group;
     this.queueId = queueId;
     this.id = keyQueueId(topic, group, queueId);
     this.scanned = scanned;
+    this.#seed = seed;
+    this.#keys = new KeyTable(seed);
   }
 
-  get keys(): ReadonlyMap<string, OpenKey> {
+  /** The table may be replaced when its last key is finished. */
+  get keys(): KeyTable {
     return this.#keys;
   }
 
   /** All messages before this offset are finished. */
   get lowest(): number {
-    return this.#open.first?.offset ?? this.scanned;
+    const key = this.#keys.oldest;
+    return key === undefined ? this.scanned : this.#keys.offset[key]!;
   }
 
   get isFull(): boolean {
@@ -67,49 +69,66 @@ export class KeyQueue {
   }
 
   get firstReady(): OpenKey | undefined {
-    return this.#ready.first;
+    return this.#keys.ready.first;
   }
 
   get nextDueMs(): number {
-    return this.#hidden.first?.dueMs ?? Number.POSITIVE_INFINITY;
+    const key = this.#keys.hidden.first;
+    return key === undefined ? Number.POSITIVE_INFINITY : this.#keys.dueMs[key]!;
   }
 
   /** Where a search for the next messages of open keys must read, or -1 if none is needed. */
   get searchFrom(): number {
-    return this.#searching.first?.offset ?? -1;
+    const key = this.#keys.searching.first;
+    return key === undefined ? -1 : this.#keys.offset[key]!;
   }
 
   /** Returns how many messages a pop might find now, in a queue that ends at `end`. */
   available(end: number): number {
-    return this.#ready.size + this.#searching.size + (this.isFull ? 0 : Math.max(0, end - this.scanned));
+    return this.#keys.ready.size + this.#keys.searching.size + (this.isFull ? 0 : Math.max(0, end - this.scanned));
   }
 
   /** Counts the scanned, unfinished messages in a range. For a key that lies partly inside it, that is an estimate. */
   unfinishedBetween(from: number, to: number): number {
+    const { count, last, offset } = this.#keys;
     let sum = 0;
-    for (const { count, last, offset } of this.#keys.values()) {
-      const inside = Math.min(to, last + 1) - Math.max(from, offset);
-      if (inside > 0) sum += Math.ceil((count * inside) / (last + 1 - offset));
+    for (const key of this.#keys.all()) {
+      const inside = Math.min(to, last[key]! + 1) - Math.max(from, offset[key]!);
+      if (inside > 0) sum += Math.ceil((count[key]! * inside) / (last[key]! + 1 - offset[key]!));
     }
     return sum;
   }
 
+  /** Returns the key whose first message is at an offset and has been delivered. */
   deliveredAt(offset: number): OpenKey | undefined {
-    return this.#delivered.get(offset);
+    return this.#keys.deliveredAt(offset);
+  }
+
+  /** Works like `deliveredAt`, if the message's last delivery was at `popTime`. */
+  deliveredBy(popTime: number, offset: number): OpenKey | undefined {
+    const key = this.#keys.deliveredAt(offset);
+    return key !== undefined && this.#keys.popTime[key] === popTime ? key : undefined;
+  }
+
+  /** Whether a consumer has a message whose invisible time is not over. */
+  hasAnyOut(nowMs: number): boolean {
+    const keys = this.#keys;
+    return keys.all().some((key) => keys.isOut(key) && keys.dueMs[key]! > nowMs);
   }
 
   // --- Reading the queue
 
   /** Notes the next message of the scan. Returns false if there is no room for its key. */
-  scan(name: string, offset: number, storeMs: number): boolean {
-    const key = this.#keys.get(name);
+  scan(name: KeyName, offset: number, storeMs: number): boolean {
+    const keys = this.#keys;
+    const key = keys.names.find(name);
     if (key === undefined) {
       if (this.isFull) return false;
-      this.add(new OpenKey(name, offset));
-    } else if (offset > key.last) {
-      key.last = offset;
-      key.count++;
-      if (key.gapFrom < 0 && !this.#cache(key, offset)) this.#setGap(key, offset);
+      keys.line(keys.add(name, offset));
+    } else if (offset > keys.last[key]!) {
+      keys.last[key] = offset;
+      keys.count[key] = Math.min(MAX_COUNT, keys.count[key]! + 1);
+      if (!keys.gapFrom.has(key) && !this.#cache(key, offset)) this.#setGap(key, offset);
     }
     this.scanned = offset + 1;
     this.markOffset = offset;
@@ -117,145 +136,133 @@ export class KeyQueue {
     return true;
   }
 
-  /** Takes the result of a search, which has read all wanted messages from `from` up to, but not including, `to`. */
-  searched(from: number, to: number, names: readonly string[], offsets: ArrayLike<number>): void {
+  /**
+   * Takes the result of a search, which has read all wanted messages from `from` up to, but not including, `to`.
+   * `found` has the key of each, if that is open.
+   */
+  searched(from: number, to: number, found: ReadonlyArray<OpenKey | undefined>, offsets: ArrayLike<number>): void {
+    const keys = this.#keys;
     const overflowing = new Set<OpenKey>();
-    for (let i = 0; i < names.length; i++) {
-      const key = this.#keys.get(names[i]!);
+    for (let i = 0; i < found.length; i++) {
+      const key = found[i];
+      if (key === undefined || overflowing.has(key)) continue;
       const offset = offsets[i]!;
-      if (key === undefined || key.gapFrom < from || offset < key.gapFrom || offset > key.last) continue;
-      if (overflowing.has(key)) continue;
-      if (key.state === KeyState.SEARCHING) this.#moveTo(key, offset, KeyState.WAITING);
+      const gapFrom = keys.gapFrom.get(key) ?? -1;
+      if (gapFrom < from || offset < gapFrom || offset > keys.last[key]!) continue;
+      if (keys.state[key] === KeyState.SEARCHING) keys.moveTo(key, offset, KeyState.WAITING);
       else if (!this.#cache(key, offset)) {
-        key.gapFrom = offset;
+        keys.gapFrom.set(key, offset);
         overflowing.add(key);
       }
     }
-    for (const key of this.#withGap) {
-      if (key.gapFrom < from || key.gapFrom >= to || overflowing.has(key)) continue;
+    keys.gapFrom.forEach((gapFrom, key) => {
+      if (gapFrom < from || gapFrom >= to || overflowing.has(key)) return;
       this.#setGap(key, to);
-      if (key.state === KeyState.SEARCHING) this.#moveOn(key);
-    }
+      if (keys.state[key] === KeyState.SEARCHING) this.#moveOn(key);
+    });
   }
 
-  /** Adds a new key, or one that was saved. */
-  add(key: OpenKey): void {
-    this.#keys.set(key.name, key);
-    this.#open.add(key);
-    if (key.state === KeyState.SEARCHING) this.#setGap(key, key.offset);
-    else if (key.last > key.offset) this.#setGap(key, key.offset + 1);
-    if (key.popTime > 0) this.#delivered.set(key.offset, key);
-    this.line(key);
+  /** Completes a key whose saved fields were put into the table. */
+  restored(key: OpenKey): void {
+    const keys = this.#keys;
+    this.#setGap(key, keys.offset[key]! + (keys.state[key] === KeyState.SEARCHING ? 0 : 1));
+    keys.line(key);
   }
 
   // --- Delivering
 
   /** Makes the keys ready whose time has come. */
   release(nowMs: number): void {
-    for (let key = this.#hidden.first; key !== undefined && key.dueMs <= nowMs; key = this.#hidden.first) {
-      this.#hidden.remove(key);
-      this.#ready.add(key);
+    const { dueMs, hidden, offset, ready } = this.#keys;
+    for (let key = hidden.first; key !== undefined && dueMs[key]! <= nowMs; key = hidden.first) {
+      hidden.remove(key, dueMs);
+      ready.add(key, offset);
     }
   }
 
-  /** Keeps a key from being chosen, until it is passed to `line`, `deliver` or `finish`. */
-  unline(key: OpenKey): void {
-    this.#ready.remove(key);
-    this.#hidden.remove(key);
-    this.#searching.remove(key);
-  }
-
-  line(key: OpenKey): void {
-    if (key.state === KeyState.SEARCHING) this.#searching.add(key);
-    else if (key.dueMs > 0) this.#hidden.add(key);
-    else this.#ready.add(key);
+  /** Puts back a key that a pop took out of line. It may have moved on or ended since, if its messages expired. */
+  putBack(key: OpenKey): void {
+    if (!this.#keys.has(key)) return;
+    this.#keys.unline(key);
+    this.#keys.line(key);
   }
 
   deliver(key: OpenKey, popTime: number, dueMs: number, isLease: boolean): void {
-    key.attempts++;
-    key.popTime = popTime;
-    this.#delivered.set(key.offset, key);
+    this.#keys.attempts[key]!++;
+    this.#keys.setPopTime(key, popTime);
     this.hide(key, isLease ? KeyState.LEASED : KeyState.DELIVERED, dueMs);
   }
 
   hide(key: OpenKey, state: KeyState, dueMs: number): void {
-    this.unline(key);
-    key.state = state;
-    key.dueMs = Math.max(0, Math.min(dueMs, Number.MAX_SAFE_INTEGER));
-    this.line(key);
+    const keys = this.#keys;
+    keys.unline(key);
+    keys.state[key] = state;
+    keys.dueMs[key] = Math.max(0, Math.min(dueMs, Number.MAX_SAFE_INTEGER));
+    keys.line(key);
   }
 
   /** Ends the first message of a key. */
   finish(key: OpenKey): void {
-    key.count = Math.max(1, key.count - 1);
+    const { count } = this.#keys;
+    count[key] = Math.max(1, count[key]! - 1);
     this.#moveOn(key);
   }
 
   /** Ends all messages before an offset. */
   finishBefore(offset: number): void {
     this.scanned = Math.max(this.scanned, offset);
-    while (this.lowest < offset) this.#skip(this.#open.first!, offset);
+    while (this.lowest < offset) this.#skip(this.#keys.oldest!, offset);
   }
 
-  /** Makes one of a key's scanned messages its first, because the earlier ones are known to be finished. */
-  skipTo(key: OpenKey, offset: number): void {
-    while (key.offset < offset && this.#keys.has(key.name)) this.#skip(key, offset);
-    if (key.state !== KeyState.SEARCHING || key.offset !== offset) return;
-    this.#setGap(key, offset + 1);
-    this.#moveTo(key, offset, KeyState.WAITING);
+  /**
+   * Makes one of a key's scanned messages its first, because the earlier ones are known to be finished. Returns false
+   * if the key has no such message.
+   */
+  skipTo(key: OpenKey, offset: number): boolean {
+    const keys = this.#keys;
+    while (keys.has(key) && keys.offset[key]! < offset) this.#skip(key, offset);
+    if (!keys.has(key) || keys.offset[key] !== offset) return false;
+    if (keys.state[key] === KeyState.SEARCHING) {
+      this.#setGap(key, offset + 1);
+      keys.moveTo(key, offset, KeyState.WAITING);
+    }
+    return true;
   }
 
   #skip(key: OpenKey, offset: number): void {
-    if (key.gapFrom >= 0 && key.gapFrom < offset) this.#setGap(key, offset);
-    if (key.state === KeyState.SEARCHING) this.#moveOn(key);
+    if ((this.#keys.gapFrom.get(key) ?? offset) < offset) this.#setGap(key, offset);
+    if (this.#keys.state[key] === KeyState.SEARCHING) this.#moveOn(key);
     else this.finish(key);
   }
 
   #moveOn(key: OpenKey): void {
-    const next = key.later?.shift();
-    if (next !== undefined) {
+    const keys = this.#keys;
+    const later = keys.later.get(key);
+    if (later !== undefined) {
       this.#cached--;
-      this.#moveTo(key, next, KeyState.WAITING);
-    } else if (key.gapFrom >= 0) this.#moveTo(key, key.gapFrom, KeyState.SEARCHING);
+      keys.moveTo(key, later.shift()!, KeyState.WAITING);
+      if (later.length === 0) keys.later.delete(key);
+    } else if (keys.gapFrom.has(key)) keys.moveTo(key, keys.gapFrom.get(key)!, KeyState.SEARCHING);
     else {
-      this.#detach(key);
-      this.#keys.delete(key.name);
+      keys.remove(key);
+      if (keys.size === 0 && keys.rows > MAX_IDLE_ROWS) this.#keys = new KeyTable(this.#seed);
     }
-  }
-
-  #moveTo(key: OpenKey, offset: number, state: KeyState): void {
-    this.#detach(key);
-    key.offset = offset;
-    key.count = Math.min(key.count, key.last - offset + 1);
-    key.state = state;
-    key.attempts = 0;
-    key.popTime = 0;
-    key.dueMs = 0;
-    key.lastError = undefined;
-    this.#open.add(key);
-    this.line(key);
-  }
-
-  #detach(key: OpenKey): void {
-    this.unline(key);
-    this.#open.remove(key);
-    if (key.popTime > 0) this.#delivered.delete(key.offset);
   }
 
   /** A key may always cache one offset, so that stuck keys can't force all others to search. */
   #cache(key: OpenKey, offset: number): boolean {
-    const length = key.later?.length ?? 0;
-    if (length >= MAX_CACHED_OF_KEY || (length > 0 && this.#cached >= MAX_CACHED)) return false;
-    if (length === 0) key.later = [offset];
-    else key.later!.push(offset);
+    const later = this.#keys.later.get(key);
+    if (later === undefined) this.#keys.later.set(key, [offset]);
+    else if (later.length >= MAX_CACHED_OF_KEY || this.#cached >= MAX_CACHED) return false;
+    else later.push(offset);
     this.#cached++;
     return true;
   }
 
   #setGap(key: OpenKey, from: number): void {
-    key.gapFrom = from > key.last ? -1 : from;
-    if (key.gapFrom < 0) this.#withGap.delete(key);
-    else this.#withGap.add(key);
+    const { gapFrom, last } = this.#keys;
+    if (from > last[key]!) gapFrom.delete(key);
+    else gapFrom.set(key, from);
   }
 }
 
