@@ -33,7 +33,6 @@ const HARMLESS = new Set([
   'transactions-parked',
   'consumers-behind',
   'consumer-stuck',
-  'keys-blocked',
   'messages-failing',
   'message-keeps-failing',
   'queues-not-read',
@@ -95,6 +94,8 @@ export class Operator {
   readonly requests: AdminRequests;
   /** The groups of which `doctor` has said that they may skip messages. */
   readonly namedGroups: Set<string> = new Set();
+  /** By a finding's id, whether the application has really caused what it says. It is then no problem of the group. */
+  readonly confirmations: Map<string, (finding: Finding) => boolean> = new Map();
   readonly #cluster: Cluster;
   readonly #around: Surroundings;
   readonly #deps: ProcessDependencies;
@@ -239,7 +240,9 @@ export class Operator {
         ({ id, isPast, severity, text }) =>
           severity !== 'note' && !isPast && !HARMLESS.has(id) && !this.#isKeptForRow(id, text),
       );
-      return problems.map((finding) => ({ ...finding, broker }));
+      return problems
+        .filter((finding) => !this.confirmations.get(finding.id)?.(finding))
+        .map((finding) => ({ ...finding, broker }));
     });
   }
 

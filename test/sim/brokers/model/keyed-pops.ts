@@ -2,6 +2,7 @@
 // skipped. Messages are held across faults, so that late acknowledgements and renewals reach new masters.
 
 import assert from 'node:assert/strict';
+import type { Finding } from '../../../../src/broker/index.ts';
 import { attempt } from '../operator.ts';
 import { type Popped, RawPops } from '../raw-pops.ts';
 import { HOUR_MS } from '../set-up.ts';
@@ -15,6 +16,7 @@ import {
   queueOf,
   type World,
 } from './feature.ts';
+import { KeyAttempts, type KeyPop } from './key-attempts.ts';
 
 const TOPIC = 'bookings';
 const GROUP = 'accounting';
@@ -28,11 +30,18 @@ interface Booking {
   isDone: boolean;
 }
 
+interface Held extends Popped {
+  readonly pop: KeyPop;
+  /** The calm period in which it was popped. */
+  readonly calm: number | undefined;
+}
+
 export class KeyedPops implements Feature {
   state: Map<string, Booking> = new Map();
   readonly toleratesLoss = true;
   readonly #world: World;
-  #held: Popped[] = [];
+  readonly #attempts = new KeyAttempts();
+  #held: Held[] = [];
   #serial = 0;
 
   constructor(world: World) {
@@ -43,7 +52,13 @@ export class KeyedPops implements Feature {
     return new RawPops(this.#world.operator, GROUP, TOPIC);
   }
 
+  /** Numbers the periods without faults. */
+  get #calm(): number | undefined {
+    return this.#world.isCalm ? this.#world.faultTimes.length : undefined;
+  }
+
   async create(): Promise<void> {
+    this.#world.operator.confirmations.set('keys-blocked', (finding) => this.#confirms(finding));
     await createTopic(this.#world, TOPIC, 1);
     await createGroup(this.#world, GROUP, { consumeMessageOrderly: true, attributes: { '+gantry.order': 'key' } });
   }
@@ -51,6 +66,7 @@ export class KeyedPops implements Feature {
   /** A restore replaces the application, and with it the messages that it holds. */
   async connect(): Promise<[]> {
     this.#held = [];
+    this.#attempts.undoEnds();
     return [];
   }
 
@@ -61,7 +77,7 @@ export class KeyedPops implements Feature {
       const action = random.int(8);
       if (action < 4) await this.#acknowledge(popped);
       else if (action === 4) await this.#pops.change(popped, 1000, { gantryFailed: true, gantryLastError: 'declined' });
-      else if (action === 5) await this.#pops.change(popped, 0, { suspend: true });
+      else if (action === 5) await this.#giveBack(popped);
       else if (action === 6 || (await this.#pops.change(popped, 3000)) !== 'lost') this.#held.push(popped);
     }
     await this.#pop(pick(random, [3000, 3000, HOUR_MS]));
@@ -80,6 +96,13 @@ export class KeyedPops implements Feature {
     return [...this.state].filter(([, booking]) => this.#isOwed(booking)).map(([name]) => name);
   }
 
+  #confirms({ figures }: Finding): boolean {
+    const isOurs = figures['group'] === GROUP && figures['topic'] === TOPIC;
+    const isTrue = isOurs && this.#attempts.confirms(figures, this.#world.time.now);
+    if (isTrue) this.#world.count('blocked keys confirmed');
+    return isTrue;
+  }
+
   #isOwed({ isDone, offset, sentAt }: Booking): boolean {
     return offset !== undefined && !isDone && !mayHaveExpired(this.#world, sentAt);
   }
@@ -89,6 +112,7 @@ export class KeyedPops implements Feature {
     const [body, key] = [`booking${this.#serial++}`, pick(random, ['a', 'a', 'b', 'c'])];
     const booking: Booking = { key, sentAt: time.now, offset: undefined, isDone: false };
     this.state.set(body, booking);
+    this.#attempts.sending(body, key);
     const message = { topic: TOPIC, body, shardingKey: key };
     const result = await attempt(application.producer.send(message, { queue: queueOf(TOPIC) }));
     if (isKept(this.#world, result)) booking.offset = result!.queueOffset;
@@ -97,8 +121,10 @@ export class KeyedPops implements Feature {
   async #pop(invisibleTime: number): Promise<void> {
     const gantryLease = this.#world.random.int(2) === 0;
     const keys = new Set<string>();
-    for (const popped of (await this.#pops.pop({ order: true, gantryOrder: 'key', gantryLease, invisibleTime })) ??
-      []) {
+    const [pop, calm] = [{ atMs: this.#world.time.now, isLease: gantryLease }, this.#calm];
+    const answer = await this.#pops.pop({ order: true, gantryOrder: 'key', gantryLease, invisibleTime });
+    if (answer === undefined) this.#attempts.unanswered(pop);
+    for (const popped of answer ?? []) {
       const { body, message } = popped;
       const key = this.state.get(body)?.key;
       this.#world.trace?.(`popped ${body} of key ${key} at ${message.queueOffset}`);
@@ -110,12 +136,24 @@ export class KeyedPops implements Feature {
         const isEarlier: boolean = other.key === key && this.#isOwed(other) && other.offset! < message.queueOffset;
         assert.ok(!isEarlier, `${body} is popped before ${name} of the same key is acknowledged`);
       }
-      this.#held.push(popped);
+      this.#attempts.delivered(body, message.messageId, pop);
+      this.#held.push({ ...popped, pop, calm });
     }
   }
 
-  async #acknowledge(popped: Popped): Promise<void> {
-    this.state.get(popped.body)!.isDone = true;
-    await this.#pops.ack(popped);
+  async #acknowledge(held: Held): Promise<void> {
+    this.state.get(held.body)!.isDone = true;
+    if ((await this.#pops.ack(held)) && this.#isUndisturbed(held))
+      this.#attempts.ended(held.body, held.pop, 'acknowledged');
+  }
+
+  async #giveBack(held: Held): Promise<void> {
+    const outcome = await this.#pops.change(held, 0, { suspend: true });
+    if (typeof outcome === 'object' && this.#isUndisturbed(held))
+      this.#attempts.ended(held.body, held.pop, 'given back');
+  }
+
+  #isUndisturbed({ calm }: Held): boolean {
+    return calm !== undefined && calm === this.#calm;
   }
 }
