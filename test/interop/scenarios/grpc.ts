@@ -269,15 +269,42 @@ async function exchangeHandles(party: Party, other: RunningBroker): Promise<void
   for (const client of clients) await client.shutdown();
 }
 
-function suiteOf(language: Language): Suite {
+/** The first message of one key always fails, and every other message fails once. All keys share four queues. */
+const orderByKey = (language: Language): Scenario => ({
+  name: 'order by key through a separate proxy: a failing key stops no other',
+  async run(env) {
+    const [keys, steps] = [100, 2];
+    const party = new Party(env, language, await env.startProxy('gantry', await env.startBroker('gantry', {})));
+    const [topic, group] = [await party.topic('FIFO', 'keys'), `${language}-by-key`];
+    await withAdmin(party.broker, (admin) => admin.createSubscriptionGroup(group, { order: 'key' }));
+    await party.produce({ topic, kind: 'FIFO', count: keys * steps, groups: keys });
+    const consumer = party.start('push', { topic, group, fail: 1, poison: 0 });
+    const retried = (rows: readonly Row[]): number[] => different(rows.filter((row) => Number(row['attempt']) > 1));
+    await consumer.until('the other keys', (rows) => retried(rows).length > (keys - 1) * steps);
+    const rows = received(await consumer.close());
+    for (const key of range(0, keys)) {
+      const ofKey = rows.filter((row) => row['messageGroup'] === `group-${key}`);
+      const calls = ofKey.map((row) => `${row['index']}:${row['attempt']}`);
+      const expected =
+        key === 0
+          ? range(0, Math.max(2, calls.length)).map((i) => `0:${i + 1}`)
+          : range(0, steps).flatMap((step) => [`${step * keys + key}:1`, `${step * keys + key}:2`]);
+      assert.deepEqual(calls, expected);
+    }
+  },
+});
+
+function suiteOf(language: Language, ...more: Scenario[]): Suite {
   return {
     name: `grpc-${language}`,
     needs: language === 'node' ? [] : [`grpc-${language}`],
     shared: 'small files',
     broker: { grpcPort: 0, conf: SETTINGS },
-    scenarios: scenarios.map(([name, run]): Scenario => {
-      return { name, run: (env) => run(new Party(env, language), env, language) };
-    }),
+    scenarios: scenarios
+      .map(([name, run]): Scenario => {
+        return { name, run: (env) => run(new Party(env, language), env, language) };
+      })
+      .concat(more),
   };
 }
 
@@ -292,6 +319,6 @@ export const grpcCluster: Suite = {
     cluster("RocketMQ's proxy in front of a Gantry broker", 'java', 'gantry'),
   ],
 };
-export const grpcJava: Suite = suiteOf('java');
-export const grpcGo: Suite = suiteOf('go');
+export const grpcJava: Suite = suiteOf('java', orderByKey('java'));
+export const grpcGo: Suite = suiteOf('go', orderByKey('go'));
 export const grpcPython: Suite = suiteOf('python');
