@@ -26,6 +26,8 @@ export interface PullResult {
   minOffset: number;
   maxOffset: number;
   messages: ReceivedMessage[];
+  /** @internal The queue has lost its messages from `nextBeginOffset` on. Unlike a reset, that skips no earlier ones. */
+  isAfterLoss?: true;
 }
 
 export interface PullRequest {
@@ -117,6 +119,7 @@ export function readPullResult(
     maxOffset: Number(response.ext['maxOffset'] ?? 0),
     messages: [],
   };
+  if (response.ext['gantryAfterLoss'] === 'true') result.isAfterLoss = true;
   if (status !== 'FOUND') return result;
   const stored = decodeMessages(response.body);
   // For a static topic, this is the difference between the offsets of the logic queue and those in the records.

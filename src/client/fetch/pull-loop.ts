@@ -236,11 +236,14 @@ export class PullLoop {
 
   async #pulled(taken: ProcessQueue, result: PullResult): Promise<void> {
     if (result.status === 'OFFSET_ILLEGAL') {
+      // A move empties the buffer, and the broker does not know how far a broadcasting member has consumed.
+      const unconsumed = result.isAfterLoss && taken.count > 0 ? taken.firstOffset : Number.POSITIVE_INFINITY;
+      const offset = Math.min(result.nextBeginOffset, unconsumed);
       this.#client.logger.warn(
         `${queueText(taken.queue)} has the offsets ${result.minOffset} to ${result.maxOffset}; ` +
-          `${this.#owner.group} asked for ${taken.nextOffset} and continues at ${result.nextBeginOffset}`,
+          `${this.#owner.group} asked for ${taken.nextOffset} and continues at ${offset}`,
       );
-      return this.#owner.moved(taken, result.nextBeginOffset);
+      return this.#owner.moved(taken, offset);
     }
     taken.nextOffset = result.nextBeginOffset;
     const fresh = taken.put(result.messages);

@@ -35,6 +35,8 @@ export interface PoppedMessages {
 }
 
 export class ReadOffsets {
+  /** Whether the last call of `ofPull` has moved its pull because of a loss, and not of a reset. */
+  isAfterLoss = false;
   readonly #deps: OffsetDependencies;
 
   constructor(deps: OffsetDependencies) {
@@ -56,7 +58,9 @@ export class ReadOffsets {
     // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
     const reset = offsets.takeReset(pulled.group, pulled.askedTopic, pulled.queueId);
     const limit = limits.atPull(channel, pulled, floor);
-    const target = config.useServerSideResetOffset && reset >= 0 ? reset : limit;
+    const isReset = config.useServerSideResetOffset && reset >= 0;
+    const target = isReset ? reset : limit;
+    this.isAfterLoss = !isReset && limit >= 0;
     if (target >= 0) moves.moved(pulled.group, pulled.askedTopic, pulled.queueId, target);
     else moves.pulled(pulled.group, pulled.askedTopic, pulled.queueId, pulled.offset, pulled.offset);
     return target;

@@ -257,6 +257,7 @@ export class PullAnswers {
     if (mapped !== undefined) writer.numberAfter(OFFSET_DELTA, mapped.offsetDelta);
     writer.numberAfter(SUGGESTED_BROKER, this.#suggestedBroker(pull, result));
     writer.numberAfter(TOPIC_SYS_FLAG, wants.topicSysFlag);
+    if (pull.isAfterLoss) writer.field('gantryAfterLoss', 'true');
     if (pull.lackedBytes > 0) writer.fields(pull.roomFields ?? {});
     writer.endHeader(getStatusName(result.status));
   }

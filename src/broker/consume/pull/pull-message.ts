@@ -301,6 +301,7 @@ export class PullMessageProcessor {
       return this.#answers.answerEmpty(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, result);
     }
     const reset = delivery.offsets.ofPull(pull.channel, wants, wants.mapped?.item.startOffset);
+    pull.isAfterLoss = delivery.offsets.isAfterLoss;
     if (reset < 0) this.#oldBroadcasters.pulled(pull.channel, wants);
     else if (this.#oldBroadcasters.forgetsMove(pull.channel, wants, reset)) {
       pull.settle();

@@ -49,6 +49,8 @@ interface PullRunner {
 export class Pull extends ReadRequest implements HeldPull, ColdPull {
   /** True if the pull was already delayed because its group read too much old data. */
   hasBeenCold = false;
+  /** True if the pull is moved back because its queue has lost its end. */
+  isAfterLoss = false;
   /** Whether its queue's first message is recent, once that has been looked up. */
   youngQueue: boolean | undefined;
   /** It is set while the members of the pull's group differ in their subscriptions. */
