@@ -15,7 +15,8 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'no-controller': 'no controller leads',
   'unknown-to-controller': 'the controller does not know a broker, or gets no heartbeats from it',
   'controller-forgot': 'a broker finds that the controller has lost its group, or knows an older epoch',
-  'unclean-election': 'a master was elected from outside the sync state set, so acknowledged messages may be lost',
+  'unclean-election':
+    'a master was elected from outside the sync state set or without old messages, so acknowledged messages may be lost',
   'not-in-sync': 'a running replica is outside the sync state set',
   'replicas-missing': 'a master has too few slaves to take sends',
   'no-master':
@@ -49,7 +50,8 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'backup-gap': 'files of the log have left the disk before their upload',
   'backup-behind':
     'the backup is twice as far behind as `gantryBucketMaxLagMillis` allows, and at least 5 s more; or a request to the bucket has had no answer for longer than that setting, and at least 5 s',
-  'election-waits': 'a new, restored or restarted store does not count in elections yet',
+  'election-waits':
+    'a new, restored or restarted store does not count in elections yet, or the winner of a DLedger election lacks old messages',
   'replica-stopped': 'a replica would have to truncate confirmed messages, and copies nothing',
   'master-behind-slave':
     'a master without elections has a shorter log than its slave. It copies the rest back if that slave was running at its start',
