@@ -26,7 +26,7 @@ const LATE_MS = 60_000;
 export function addLag(program: Command): void {
   clusterCommand(program, 'lag', 'Print how far consumer groups are behind, the worst first.', {
     notes:
-      'Lag includes messages in flight, and those that a filter will skip. RETRYING counts failed messages that wait for their next attempt. Java brokers tell neither age nor retries.',
+      'Lag includes messages in flight, and leaves out those that a filter rejects. RETRYING counts failed messages that wait for their next attempt. Java brokers count rejected messages too, and tell neither age nor retries.',
     examples: ['gantry lag', 'gantry lag billing --topic orders'],
   })
     .argument('[group]', 'print each queue of this group')

@@ -126,7 +126,7 @@ export const CHINESE_FINDINGS: Readonly<Record<string, string>> = {
   'live-settings-differ': '各成员的动态配置不一致',
   'setting-not-copied': '从节点拒绝了主节点的配置',
   'journal-record-set-aside': '新主节点未能重放一项变更',
-  'unclean-election': '主节点从同步副本集之外选出',
+  'unclean-election': '选出的主节点可能缺少消息',
   'wrong-address': '公布的地址无法到达此 Broker',
   'wrong-route': 'NameServer 的路由有误',
   'master-not-routed': 'NameServer 未将此 Broker 列为主节点',

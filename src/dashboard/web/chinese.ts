@@ -435,7 +435,7 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
     '请启动过半数的 Controller，并检查它们之间的网络。',
   ],
   'unclean-election': [
-    '主节点从同步副本集之外选出，已确认的消息可能丢失。',
+    '主节点从同步副本集之外选出，或缺少最早的日志，已确认的消息可能丢失。',
     '请按 gantry doctor 的提示处理，再运行 gantry replicas acknowledge。',
   ],
   'not-in-sync': [
