@@ -196,7 +196,7 @@ test('a restart after a postponement neither repeats newer messages nor reports 
   }
 });
 
-test('deleting a topic forgets its figure; a message with a delay level has no time of its own', async () => {
+test('a deleted topic keeps its figure while messages wait; a message with a delay level has no time of its own', async () => {
   const w = await new TimerWorld().start();
   const { context } = w.broker;
   await w.at(w.clock.now() + 60_000, 'm');
@@ -206,7 +206,10 @@ test('deleting a topic forgets its figure; a message with a delay level has no t
   w.broker.registerRest();
   const answer = await w.settle(w.broker.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' }));
   assert.equal(answer.code, ResponseCode.SUCCESS);
-  assert.equal(context.timer.metrics.count('T'), 0);
+  assert.equal(context.timer.metrics.count('T'), 1);
+  await w.pass(62_000);
+  await w.settle(w.broker.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' }));
+  assert.deepEqual([...context.timer.metrics.topics], []);
   const message = messageWith({
     properties: new Map([
       ['DELAY', '1'],

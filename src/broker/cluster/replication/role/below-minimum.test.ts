@@ -14,6 +14,8 @@ test('an empty replica joins a master that holds unconfirmed messages and a dele
   const start = await controlledGroup(t, group);
   const master = await start();
   for (const topic of ['Gone', TOPIC]) await group.send(master, { WAIT: 'false' }, topic);
+  // This stands for replicas that go away just after they have confirmed the record ahead of the deletion.
+  t.mock.method(master.internals.state, 'journalFirst', async () => {});
   await group.ask(master, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Gone' });
   assert.deepEqual([stored(master), master.internals.store.maxOffsetInQueue(TOPIC, 0, false)], [0, 1]);
   const slave = await start();
