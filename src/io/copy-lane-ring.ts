@@ -7,7 +7,9 @@
 // A job is a row of doubles: the fields of `JobField`, and then a position and a length for each range of the file.
 
 export const RingWord = { ASKED: 0, DONE: 1, NOTIFIED: 2 } as const;
-export const JobField = { DESCRIPTOR: 0, ADDRESS: 1, RANGE_FIELDS: 2, RESULT: 3, RANGES: 4 } as const;
+export const JobField = { DESCRIPTOR: 0, ADDRESS: 1, RANGE_FIELDS: 2, RESULT: 3, KIND: 4, RANGES: 5 } as const;
+/** A NEXT_WRITE is skipped if the write before it was short. */
+export const JobKind = { GATHER: 0, FIRST_WRITE: 1, NEXT_WRITE: 2 } as const;
 
 /** A power of two, so that the counters can wrap around. */
 export const MAX_JOBS = 16;

@@ -2,9 +2,30 @@
 
 import type { CopyLane } from './file-system.ts';
 
+const MAX_WRITES = 4;
+
 export function simulatedCopyLane(takes: () => boolean): CopyLane {
+  /** The first one is under way. Each is told whether the one before it has failed. */
+  const writes: Array<(isSkipped: boolean) => void> = [];
   return {
-    takes,
+    takesRead: takes,
+    takesWrite: takes,
+    get hasRoom() {
+      return writes.length < MAX_WRITES;
+    },
+    write(file, source, at, length, position, done) {
+      const end = (hasFailed: boolean): void => {
+        writes.shift();
+        done(undefined, hasFailed ? 0 : length);
+        writes[0]?.(hasFailed);
+      };
+      writes.push((isSkipped) => {
+        if (isSkipped) end(true);
+        else file.write(source, at, length, position, (error) => end(error !== undefined));
+      });
+      if (writes.length === 1) writes[0]!(false);
+    },
+    collectWrites() {},
     gather(file, ranges, target, at, done) {
       const readFrom = (range: number, total: number): void => {
         const length = ranges[range + 1]!;

@@ -64,16 +64,26 @@ export interface SyncLane {
   close(): Promise<void>;
 }
 
-/** @internal Reads from the page cache on another core. */
+/** @internal Copies between memory and the page cache on another core. Jobs end in their order. */
 export interface CopyLane {
-  /** Returns whether a job of this size should leave the event loop now. Only then may `gather` be called. */
-  takes(bytes: number, ranges: number): boolean;
+  /** Returns whether a read of this size should leave the event loop now. Only then may `gather` be called. */
+  takesRead(bytes: number, ranges: number): boolean;
   /**
    * Works like `FileHandle.readCached` for several ranges, which follow each other in `target`. `ranges` holds a position
    * and a positive length for each. The first short read ends the job. The handle must stay open, and the target unused,
    * until `done`, which gets an error only if the lane itself has failed.
    */
   gather(file: FileHandle, ranges: readonly number[], target: Uint8Array, at: number, done: DoneBytes): void;
+  /** Returns whether a write of this size should leave the event loop now. Others may follow it while `hasRoom` holds. */
+  takesWrite(bytes: number): boolean;
+  readonly hasRoom: boolean;
+  /**
+   * `done` gets the number of bytes that are known to be written. A write that is queued behind a short one is
+   * skipped, and counts as short too. The source must not change before `done`.
+   */
+  write(file: FileHandle, source: Uint8Array, at: number, length: number, position: number, done: DoneBytes): void;
+  /** Calls `done` now for writes that have ended, instead of in a later turn. */
+  collectWrites(): void;
   /** Closes the lane once the pending jobs have finished. */
   close(): Promise<void>;
 }

@@ -26,7 +26,7 @@ async function open(t: TestContext, script?: URL) {
     file.close();
     rmSync(folder, { recursive: true });
   });
-  const takes = (): boolean => lane.takes(BYTES.length, 32);
+  const takes = (): boolean => lane.takesRead(BYTES.length, 32);
   // The lane takes work only if several jobs come in one turn.
   await until(() => takes() || takes());
   file.writeSync(BYTES, 0, BYTES.length, 0);
@@ -36,7 +36,7 @@ async function open(t: TestContext, script?: URL) {
     assert.ok(target.every((byte, at) => byte === 0 || (at >= 7 && at < 7 + got)));
     return target.subarray(7, 7 + got);
   };
-  return { core, gather, lane, logger, takes, hasCachedReads: file.readCached!(Buffer.alloc(1), 0, 1, 0) === 1 };
+  return { core, file, gather, lane, logger, takes, hasCachedReads: file.readCached!(Buffer.alloc(1), 0, 1, 0) === 1 };
 }
 
 test('each job gets its own ranges, in a full ring and when the ring wraps around', options, async (t) => {
@@ -57,7 +57,7 @@ test('each job gets its own ranges, in a full ring and when the ring wraps aroun
 
 test('short jobs, a lone consumer and a machine without a spare core stay on the loop', options, async (t) => {
   const { core, lane, takes } = await open(t);
-  assert.deepEqual([lane.takes(40_000, 1), lane.takes(100_000, 256)], [false, false]);
+  assert.deepEqual([lane.takesRead(40_000, 1), lane.takesRead(100_000, 256)], [false, false]);
   for (let turn = 0; turn < 10; turn++) {
     takes();
     await nextTurn();
@@ -83,4 +83,18 @@ test('a thread that dies fails its jobs, is logged, and leaves the work to the l
   await assert.rejects(gather([0, 5000]), { code: 'IO', message: /cannot read .*log: .*no memory/ });
   assert.match(JSON.stringify(logger.lines), /error.*no memory/);
   assert.deepEqual([takes(), takes()], [false, false]);
+});
+
+test('the writes behind a failed one are skipped, and no read waits behind a write', options, async (t) => {
+  const { file, lane, takes } = await open(t);
+  const source = Buffer.from('.abcd');
+  const write = (at: number, position: number) =>
+    promised<number>((done) => lane.write(file, source, at, 1, position, done));
+  const writes = [write(1, 0), write(2, -5), write(3, 1)];
+  assert.equal(takes(), false);
+  assert.deepEqual(await Promise.all(writes), [1, 0, 0]);
+  assert.equal(await write(4, 2), 1);
+  const stored = Buffer.alloc(3);
+  file.readSync(stored, 0, 3, 0);
+  assert.deepEqual([...stored], [source[1], BYTES[1], source[4]]);
 });

@@ -216,7 +216,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
 
   /** Takes bytes that the socket has read. Returns false if the socket should read no more for now. */
   input(buffer: Buffer, length: number): boolean {
-    this.#hub.beginRead();
+    this.#hub.beginRead(length);
     if (this.#discardsInput || !this.#open) return true;
     this.#hub.wake();
     this.#activeAt = this.#hub.now;

@@ -3,7 +3,7 @@
 //
 // Work is batched by loop turn. First sockets are read. Then the turn-end callbacks run (a broker writes its log
 // there). Then each connection writes its output. Input beyond a connection's share waits for the next turn.
-// A turn with very many reads also runs the callbacks and writes the output in between.
+// A turn with very many or long reads also runs the callbacks and writes the output in between.
 
 import {
   type Clock,
@@ -96,6 +96,8 @@ const SHARED_MS = 100;
  * then still in the processor's cache, and a larger batch would save little more on the write to the log.
  */
 const MAX_UNANSWERED_READS = 64;
+/** The same holds after this many bytes. A thread can then write them while the next ones are read. */
+const MAX_UNANSWERED_BYTES = 3 * CHUNK_BYTES;
 const SWEEP_MS = 5_000;
 /** Back-pressure holds a connection's input for at most this long. */
 const MAX_HOLD_MS = 1_000;
@@ -158,6 +160,7 @@ export class ConnectionHub {
   readonly #seldom: SeldomWarning;
   readonly #turnEnds: Array<(isEarly: boolean) => void> = [];
   #unansweredReads = 0;
+  #unansweredBytes = 0;
   #turnEndings = 0;
   #turnBytes = 0;
   #output: HubMember[] = [];
@@ -248,8 +251,10 @@ export class ConnectionHub {
   }
 
   /** Called before the bytes of a read are handled. It may write the output of all members. */
-  beginRead(): void {
-    if (this.#unansweredReads >= MAX_UNANSWERED_READS && !this.#ending) this.#answer(true);
+  beginRead(bytes = 0): void {
+    const isEnough = this.#unansweredReads >= MAX_UNANSWERED_READS || this.#unansweredBytes >= MAX_UNANSWERED_BYTES;
+    if (isEnough && !this.#ending) this.#answer(true);
+    this.#unansweredBytes += bytes;
     this.#unansweredReads++;
   }
 
@@ -368,6 +373,7 @@ export class ConnectionHub {
   /** Runs the turn-end callbacks, and writes the output. */
   #answer(isEarly: boolean): void {
     this.#unansweredReads = 0;
+    this.#unansweredBytes = 0;
     for (const fn of this.#turnEnds) this.#call(fn, isEarly);
     const output = this.#output;
     this.#output = [];

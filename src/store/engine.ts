@@ -214,6 +214,7 @@ export class Engine {
       onWriteDelayed: segments.pool ? (error) => this.disk.writeFailed(cannotWrite(error)) : undefined,
       onNoFile: (error) => this.disk.writeFailed(cannotWrite(error)),
       lane: this.#lane,
+      copyLane: this.#copyLane,
       writeLane: () => {
         this.#writeLane ??= fs.openSyncLane(logger);
         return this.#writeLane;

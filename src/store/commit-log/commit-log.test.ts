@@ -2,10 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { FakeClock, NO_FAIL_STOP, silentLogger } from '../../common/index.ts';
+import { until } from '../../common/until.test.support.ts';
+import { simulatedCopyLane } from '../../io/copy-lane.test.support.ts';
 import { MemoryFileSystem, type SyncLane } from '../../io/index.ts';
 import { oneFolder } from '../folders/one-folder.test.support.ts';
 import { ReadCache, ReadLane } from '../segment/index.ts';
-import { CommitLog } from './commit-log.ts';
+import { CommitLog, type CommitLogDependencies } from './commit-log.ts';
 
 const MIB = 1024 * 1024;
 
@@ -13,6 +15,7 @@ async function openLog(
   fs: MemoryFileSystem = new MemoryFileSystem({ directories: ['/store', '/store/commitlog'] }),
   lane?: SyncLane,
   clock = new FakeClock(),
+  more: Partial<CommitLogDependencies> = {},
 ): Promise<CommitLog> {
   const reads = new ReadLane({ clock: new FakeClock(), maxBytes: MIB, bytesPerSecond: 0 });
   const log = new CommitLog({
@@ -33,6 +36,7 @@ async function openLog(
     onFlushed: () => {},
     onWriteFailed: () => {},
     onSyncFailed: () => {},
+    ...more,
   });
   // Now its first file exists.
   await turn();
@@ -164,4 +168,31 @@ test('a file that cannot be opened, as for lack of descriptors, fails the write 
   shortage.clear();
   append(log, 100);
   assert.equal(log.committed, 100);
+});
+
+/** Writes three pages through the copy lane. `marks` has the first byte of each in the file. */
+async function queueThreeWrites(prepare: (fs: MemoryFileSystem) => void) {
+  const fs = new MemoryFileSystem({ directories: ['/store', '/store/commitlog'] });
+  const errors: string[] = [];
+  const log = await openLog(fs, undefined, undefined, {
+    copyLane: simulatedCopyLane(() => true),
+    onWriteFailed: ({ code }) => errors.push(code),
+  });
+  prepare(fs);
+  for (let i = 0; i < 3; i++) append(log, 4096);
+  assert.deepEqual([log.committed, log.isWriting], [0, true]);
+  await until(() => log.committed === log.wrote);
+  const bytes = new Uint8Array(3 * 4096);
+  log.files[0]!.handle().readSync(bytes, 0, bytes.length, 0);
+  return { committed: log.committed, errors, marks: [bytes[0], bytes[4096], bytes[8192]] };
+}
+
+test('a write that fails only in the copy lane is repeated on the loop, with those behind it', async () => {
+  const outcome = await queueThreeWrites((fs) => fs.fail({ operation: 'write', skip: 1 }));
+  assert.deepEqual(outcome, { committed: 3 * 4096, errors: [], marks: [1, 1, 1] });
+});
+
+test('a disk that fills up under the copy lane keeps the earlier writes, and none of the later ones', async () => {
+  const outcome = await queueThreeWrites((fs) => fs.fillAfter(4096));
+  assert.deepEqual(outcome, { committed: 4096, errors: ['DISK_FULL'], marks: [1, 0, 0] });
 });

@@ -14,7 +14,7 @@
 // dispatched chunks stay in memory for readers, within a budget.
 
 import { assert, type Clock, type FailStop, type GantryError, guarded, type Latencies } from '../../common/index.ts';
-import { type FileHandle, removeDurably, type SyncLane, withFile } from '../../io/index.ts';
+import { type CopyLane, type FileHandle, removeDurably, type SyncLane, withFile } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
 import {
   BufferedMemory,
@@ -31,6 +31,7 @@ import { LogReads } from './log-reads.ts';
 import { LogSync } from './log-sync.ts';
 import { NewFiles, type NewFilesDependencies, succeeds } from './new-files.ts';
 import { PageRecycler } from './page-recycler.ts';
+import { QueuedWrites } from './queued-writes.ts';
 import { Tail } from './tail.ts';
 
 /** After a write that took longer than this, writes go through a thread for a while. */
@@ -48,6 +49,8 @@ export interface CommitLogDependencies extends NewFilesDependencies {
   lane?: SyncLane | undefined;
   /** Returns the lane for writes to a slow disk. Without it, they share that pool too. */
   writeLane?: () => SyncLane;
+  /** @internal Takes long writes while the loop is busy. */
+  copyLane?: CopyLane | undefined;
   /** Holds appended bytes until they are written. The default is the memory of the process. */
   memory?: SegmentMemory;
   /** This many of the newest bytes are never dropped from the page cache. By default nothing is dropped. */
@@ -108,6 +111,7 @@ export class CommitLog {
   readonly #memory: SegmentMemory;
   readonly #tail: Tail;
   #writing = false;
+  readonly #queued: QueuedWrites | undefined;
   #asyncUntil = 0;
   #delayed: GantryError | undefined;
   #closed = false;
@@ -130,6 +134,7 @@ export class CommitLog {
     this.#sync = new LogSync(deps, this);
     this.reads = new LogReads(deps, this);
     this.pages = new PageRecycler(deps.clock, this, deps.keptBytes ?? 0);
+    this.#queued = this.#queuedWrites();
     this.dispatched = deps.end;
     this.#ownFrom = deps.end;
     if (this.files.length === 0) {
@@ -259,7 +264,8 @@ export class CommitLog {
 
   /** Writes new bytes to the files. It is called once in each turn of the event loop that appended something. */
   commit(): void {
-    while (!this.#writing && this.committed < this.wrote && !this.isHalted) {
+    if (!this.isHalted) this.#queued?.continue();
+    while (!this.isWriting && this.committed < this.wrote && !this.isHalted) {
       const chunk = this.#chunkToCommit();
       if (chunk === undefined || !chunk.file.ready || !this.#deps.mayCommitInto(chunk.file.base)) return;
       const from = this.committed - chunk.start;
@@ -276,12 +282,8 @@ export class CommitLog {
       } catch (error) {
         return this.#writeFailed(error as GantryError);
       }
-      const started = this.#clock.monotonic();
-      if (this.hasSends) {
-        this.#deps.reads.wroteAt = started;
-        this.#deps.reads.rate.noteSent(length, started);
-      }
-      this.hasSends = false;
+      if (this.#queued?.begin(handle)) return;
+      const started = this.#noteWrite(length);
       if (this.#deps.onWriteDelayed !== undefined || started < this.#asyncUntil) {
         this.#writing = true;
         const written = (error: GantryError | undefined): void => {
@@ -292,9 +294,7 @@ export class CommitLog {
           this.#delayed = undefined;
           this.pages.noteWrite(length, 0);
           this.#advanceCommitted(chunk, from + length);
-          this.commit();
-          if (this.#sync.isWaitedFor) this.flush();
-          this.#deps.onCommitted();
+          this.#writeEnded();
         };
         const done = guarded(this.#deps.failStop, written);
         const lane = started < this.#asyncUntil ? this.#deps.writeLane?.() : undefined;
@@ -312,9 +312,44 @@ export class CommitLog {
     }
   }
 
+  /** Tells the budget of cold reads of a write that begins. Returns the monotonic time. */
+  #noteWrite(length: number): number {
+    const now = this.#clock.monotonic();
+    if (this.hasSends) {
+      this.#deps.reads.wroteAt = now;
+      this.#deps.reads.rate.noteSent(length, now);
+    }
+    this.hasSends = false;
+    return now;
+  }
+
+  /** Goes on after a write that ran in a thread. */
+  #writeEnded(): void {
+    if (this.#closed) return;
+    this.commit();
+    if (this.#sync.isWaitedFor) this.flush();
+    this.#deps.onCommitted();
+  }
+
+  #queuedWrites(): QueuedWrites | undefined {
+    const { clock, copyLane: lane, failStop, keptBytes, onWriteDelayed } = this.#deps;
+    // Mapped memory needs no writes, the pool has its own, and the recycler of pages must time them on the loop.
+    if (lane === undefined || !(this.#memory instanceof BufferedMemory) || onWriteDelayed || keptBytes)
+      return undefined;
+    return new QueuedWrites({
+      clock,
+      failStop,
+      lane,
+      log: this,
+      onHanded: (length) => this.#noteWrite(length),
+      onWritten: (chunk, used) => this.#advanceCommitted(chunk, used),
+      onEnded: () => this.#writeEnded(),
+    });
+  }
+
   /** Tells whether no write is running and none was slow lately. */
   get mayWrite(): boolean {
-    return !this.#writing && this.#clock.monotonic() >= this.#asyncUntil;
+    return !this.isWriting && this.#clock.monotonic() >= this.#asyncUntil;
   }
 
   /** Called after a write that began at `started`. Returns its ms. After a slow one, writes go through a thread. */
@@ -340,7 +375,7 @@ export class CommitLog {
 
   /** Tells whether a write is running in a thread. */
   get isWriting(): boolean {
-    return this.#writing;
+    return this.#writing || this.#queued?.isBusy === true;
   }
 
   get syncing(): boolean {
@@ -387,7 +422,7 @@ export class CommitLog {
    * must be written, and no write or sync may be running.
    */
   truncateTo(offset: number): void {
-    const isQuiet = !this.#writing && !this.#sync.isUnderWay && this.committed === this.wrote;
+    const isQuiet = !this.isWriting && !this.#sync.isUnderWay && this.committed === this.wrote;
     this.#assert(isQuiet, 'the log is truncated while it is being written');
     for (const file of this.files) if (file.end > offset) this.#deps.cache.forget(file);
     this.#tail.cutTo(offset);
@@ -493,7 +528,7 @@ export class CommitLog {
   /** Writes, syncs and closes. `done` gets the error if some bytes may not be durable. */
   close(done: (error: GantryError | undefined) => void): void {
     const finish = (): void => {
-      const isWritten = !this.#writing && this.committed === this.wrote;
+      const isWritten = !this.isWriting && this.committed === this.wrote;
       if (this.#sync.failure === undefined && isWritten && this.flushed === this.committed) {
         // As in RocketMQ, a clean stop removes the file that was made ahead.
         this.#newFiles.dropAtEnd();
@@ -502,7 +537,7 @@ export class CommitLog {
       const failure = this.#sync.failure ?? this.writeDelayed;
       // What is written may have been acknowledged, so it is synced even if the rest can't be written.
       const isSyncOver = this.#sync.failure !== undefined || this.flushed === this.committed;
-      if (failure !== undefined && !this.#writing && isSyncOver) return this.#end(done, failure);
+      if (failure !== undefined && !this.isWriting && isSyncOver) return this.#end(done, failure);
       this.commit();
       this.flush();
       this.#clock.soon(finish);

@@ -34,6 +34,7 @@ async function open(t: TestContext, limit: (length: number) => number, recycles 
   const copies = simulatedCopyLane(() => ++lane.jobs > 0);
   fs.openCopyLane = () => ({
     ...copies,
+    takesWrite: () => false,
     gather(file, ranges, target, at, done) {
       copies.gather(file, ranges, target, at, (error, got) => {
         target.fill(0, at + limit(got), at + got);

@@ -129,7 +129,7 @@ export class RecordCopy {
       end = position + size;
       bytes += size;
     }
-    if (bytes === 0 || !this.#lane.takes(bytes, ranges.length / 2)) return false;
+    if (bytes === 0 || !this.#lane.takesRead(bytes, ranges.length / 2)) return false;
     const { cuts } = log;
     const gathered: DoneBytes = (error, got) => {
       file.unpin();

@@ -9,6 +9,7 @@ import {
   type Random,
   SeededRandom,
 } from '../../../src/common/index.ts';
+import { simulatedCopyLane } from '../../../src/io/copy-lane.test.support.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import type { Network } from '../../../src/remoting/index.ts';
 import type { SimulatedNetwork } from './network.ts';
@@ -174,7 +175,9 @@ export class Machine {
   #newDisk(): MemoryFileSystem {
     const random = this.#random;
     const schedule = (task: () => void): void => void this.process.after(random.fraction() * this.diskMs, task);
-    return new MemoryFileSystem({ clock: this.process.clock, random, schedule, directories: ['/etc', '/data'] });
+    const disk = new MemoryFileSystem({ clock: this.process.clock, random, schedule, directories: ['/etc', '/data'] });
+    let offers = 0;
+    return Object.assign(disk, { openCopyLane: () => simulatedCopyLane(() => ++offers % 4 === 0) });
   }
 
   #loggerOf(process: Process): Logger {
