@@ -3,7 +3,7 @@
 
 import { readFileSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
-import { attempt } from '../common/index.ts';
+import { attempt, systemClock } from '../common/index.ts';
 
 /** Linux counts idle time in ticks of 10 ms, so a shorter sample would say little. */
 const SAMPLE_MS = 100;
@@ -23,7 +23,7 @@ export interface LoadCounters {
 }
 
 const SYSTEM: LoadCounters = {
-  now: () => performance.now(),
+  now: () => systemClock.monotonic(),
   loopBusy: () => performance.eventLoopUtilization().active,
   coresIdle() {
     const stat = attempt(() => readFileSync('/proc/stat', 'latin1')) ?? '';

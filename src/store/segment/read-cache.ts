@@ -64,7 +64,9 @@ export class ReadCache {
   readonly #free: Uint8Array[] = [];
   readonly #readsAhead: () => boolean;
   #visits = 0;
-  /** Returns the offset from which the page cache probably has the bytes. */
+  /** @deprecated Nothing uses this. */
+  warmed = 0;
+  /** @internal Returns the offset from which the page cache probably has the bytes. */
   recentFrom: () => number = () => Number.POSITIVE_INFINITY;
   /**
    * Sees each block that comes from the disk. If it returns a promise, the block's readers wait for that. It may repair

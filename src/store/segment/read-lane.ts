@@ -102,6 +102,7 @@ export class ReadLane {
   /**
    * Works like `read`, for bytes that the page cache probably has. If it does, they are copied on the loop and outside
    * the budget, since the disk is not involved. Waking a thread would cost more than the copy.
+   * @internal
    */
   readRecent(file: SegmentFile, target: Uint8Array, length: number, position: number, done: DoneBytes): void {
     if (file.openHandle?.readCached?.(target, 0, length, position) !== length) {
