@@ -106,11 +106,12 @@ export class SubscriptionDifference implements ReadGuard {
     }
   }
 
-  /** Adds a variant that no connected member has, for `keptMs`. */
+  /** Keeps a variant for at least `keptMs` if no connected member has it. */
   expect(variant: Variant, keptMs: number): void {
     const key = variant.data === undefined ? NOT_SUBSCRIBED : filterKey(variant.data);
-    if (this.#variants.get(key)?.untilMs === Number.POSITIVE_INFINITY) return;
-    this.#variants.set(key, { ...variant, untilMs: this.#clock.monotonic() + keptMs });
+    const known = this.#variants.get(key);
+    const untilMs = Math.max(known?.untilMs ?? 0, this.#clock.monotonic() + keptMs);
+    this.#variants.set(key, { ...(known ?? variant), untilMs });
     this.#ofGroup = undefined;
   }
 

@@ -11,6 +11,7 @@ import {
   removeInner,
   type Timer,
 } from '../../../common/index.ts';
+import type { SubscriptionData } from '../../../filter/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import { filterKey } from '../filter/member-filters.ts';
 import type { ConsumerGroupInfo } from './consumer-group-info.ts';
@@ -25,8 +26,8 @@ const MAX_NAMED_VARIANTS = 4;
 const MAX_NAMED_CHARS = 200;
 
 /** The subscription of members that have `keptMs` more to return. */
-export interface AwaitedVariant {
-  readonly variant: Variant;
+export interface AwaitedVariant extends Variant {
+  readonly data: SubscriptionData;
   readonly keptMs: number;
 }
 
@@ -46,7 +47,7 @@ export class SubscriptionDifferences {
   readonly #reported = new WeakMap<SubscriptionDifference, Reported>();
   readonly #listeners: Array<(topic: string, group: string, left?: Variant) => void> = [];
   #compared: ((topic: string, group: string) => void) | undefined;
-  #awaited: ((group: string, topic: string) => AwaitedVariant | undefined) | undefined;
+  #awaited: ((group: string, topic: string) => AwaitedVariant[]) | undefined;
   #timer: Timer | undefined;
 
   constructor(config: DifferenceSettings, clock: Clock, findings: Findings, recordEvent: RecordEvent) {
@@ -89,7 +90,7 @@ export class SubscriptionDifferences {
   }
 
   /** Names the source of the subscriptions that count although their members are not connected yet. */
-  alsoCompare(awaited: (group: string, topic: string) => AwaitedVariant | undefined): void {
+  alsoCompare(awaited: (group: string, topic: string) => AwaitedVariant[]): void {
     this.#awaited = awaited;
   }
 
@@ -100,14 +101,13 @@ export class SubscriptionDifferences {
       // Clients subscribe to their retry topic by themselves, or not at all.
       if (isRetryTopic(topic)) continue;
       const living = info.variantsOf(topic);
-      const awaited = this.#awaited?.(group, topic);
-      const differs =
-        living.size > 1 || (awaited?.variant.data !== undefined && !living.has(filterKey(awaited.variant.data)));
+      const awaited = this.#awaited?.(group, topic) ?? [];
+      const differs = living.size > 1 || awaited.some(({ data }) => !living.has(filterKey(data)));
       const difference = this.of(group, topic) ?? (differs ? this.#add(group, topic) : undefined);
       if (difference !== undefined) {
         difference.isBroadcasting = info.isBroadcasting;
         difference.update(living, keptMs);
-        if (awaited !== undefined) difference.expect(awaited.variant, awaited.keptMs);
+        for (const variant of awaited) difference.expect(variant, variant.keptMs);
         this.#check(difference);
       }
       this.#compared?.(topic, group);

@@ -20,7 +20,7 @@ async function open(): Promise<PopWorld> {
 function serve(w: PopWorld): PopWorld {
   const { consumers, members, offsets, savedClients, subscriptions } = w.context;
   w.broker.registerRest();
-  for (const table of [subscriptions, offsets.history]) table.load();
+  for (const table of [subscriptions, offsets.history, savedClients.differences]) table.load();
   for (const service of [consumers, members, savedClients]) service.start();
   return w;
 }
@@ -143,6 +143,35 @@ test('after a restart, a new member with another filter skips nothing that a sav
   assert.equal(await member.nextAfter(0), 0);
   await w.pass(RETURN_MS + 5000, 5000);
   assert.equal(await member.nextAfter(0), 1);
+});
+
+/** Restarts a broker at which a blue message waits, and whose members differ. */
+async function restartedInDeployment(): Promise<PopWorld> {
+  const w = await open();
+  await join(w, 'old', { tags: 'red || blue' });
+  await join(w, 'late', { tags: 'blue' });
+  await w.send(['wanted'], { tag: 'blue' });
+  await restart(w);
+  return w;
+}
+
+for (const tags of ['red || blue', 'blue']) {
+  test(`the filter of an awaited member still counts after one with "${tags}" has returned and left`, async () => {
+    const w = await restartedInDeployment();
+    await (await join(w, 'old', { tags: 'red || blue' })).leave();
+    await (await join(w, 'old', { tags })).leave();
+    const member = await join(w, 'new', { tags: 'red' });
+    assert.equal(await member.nextAfter(0), 0);
+    await w.pass(RETURN_MS + 15_000, 5000);
+    assert.equal(await member.nextAfter(0), 1);
+  });
+}
+
+test('no saved filter counts once all members have returned and left', async () => {
+  const w = await restartedInDeployment();
+  const members = [await join(w, 'old', { tags: 'red || blue' }), await join(w, 'late', { tags: 'blue' })];
+  for (const member of members) await member.leave();
+  assert.equal(await (await join(w, 'new', { tags: 'red' })).nextAfter(0), 1);
 });
 
 for (const [old, target] of [

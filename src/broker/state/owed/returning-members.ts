@@ -2,10 +2,9 @@
 // back would be the whole group: it would take the queues in which the others still work, and skip what only they want.
 
 import { attempt, type Clock, getOrCreate, type Timer } from '../../../common/index.ts';
-import { buildSubscription } from '../../../filter/index.ts';
+import { buildSubscription, type SubscriptionData } from '../../../filter/index.ts';
 import { BUILT_IN_GROUP } from '../../../protocol/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
-import type { Variant } from '../client/subscription-difference.ts';
 import { type AwaitedVariant, RECONNECT_MS } from '../client/subscription-differences.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import { ALL_TOPICS, type Subscriptions } from './subscriptions.ts';
@@ -29,8 +28,8 @@ interface Awaited {
   readonly ids: Set<string>;
   /** Until one of them is back, they may all have ended with the broker, and no queue is kept for them. */
   isOneBack: boolean;
-  /** Their filter in each topic, as it was before any other member came. */
-  readonly variants: Map<string, Variant | undefined>;
+  /** The group's filters in each topic, as they were before any other member came. */
+  readonly filters: Map<string, SubscriptionData[]>;
 }
 
 export class ReturningMembers {
@@ -44,7 +43,7 @@ export class ReturningMembers {
   constructor(deps: Dependencies) {
     this.#deps = deps;
     deps.consumers.onMemberChange((group, clientId, how) => this.#changed(group, clientId, how === 'gone'));
-    deps.consumers.differences.alsoCompare((group, topic) => this.#variantOf(group, topic));
+    deps.consumers.differences.alsoCompare((group, topic) => this.#variantsOf(group, topic));
   }
 
   /** Is called when the broker becomes master. */
@@ -54,7 +53,7 @@ export class ReturningMembers {
     for (const group of subscriptions.groups()) {
       const saved = subscriptions.find(group, ALL_TOPICS)?.members ?? [];
       const ids = new Set(saved.filter((id) => consumers.find(group)?.findClient(id) === undefined));
-      if (ids.size > 0) this.#awaited.set(group, { ids, isOneBack: ids.size < saved.length, variants: new Map() });
+      if (ids.size > 0) this.#awaited.set(group, { ids, isOneBack: ids.size < saved.length, filters: new Map() });
     }
     for (const { groupName } of consumers.groups()) this.#save(groupName);
     this.#endMs = peerClock.monotonic() + RETURN_MS;
@@ -125,19 +124,17 @@ export class ReturningMembers {
     }
   }
 
-  /** Members that differed before the start are restored by saved-clients.ts. */
-  #variantOf(group: string, topic: string): AwaitedVariant | undefined {
+  /** It is not saved which member had which filter, so all of them count while any member is awaited. */
+  #variantsOf(group: string, topic: string): AwaitedVariant[] {
     const { offsets, peerClock } = this.#deps;
     const awaited = this.#awaited.get(group);
-    if (awaited === undefined) return undefined;
-    if (!awaited.variants.has(topic)) {
-      const [only, other] = offsets.history.filtersOf(`${topic}@${group}`);
-      const [clientId = ''] = awaited.ids;
-      const data =
-        only && !other ? attempt(() => buildSubscription(topic, only.subString, only.expressionType)) : undefined;
-      awaited.variants.set(topic, data && { clientId, data });
-    }
-    const variant = awaited.variants.get(topic);
-    return variant && { variant, keptMs: this.#endMs - peerClock.monotonic() };
+    if (awaited === undefined) return [];
+    const [clientId = ''] = awaited.ids;
+    const filters = getOrCreate(awaited.filters, topic, () =>
+      offsets.history
+        .filtersOf(`${topic}@${group}`)
+        .flatMap((one) => attempt(() => buildSubscription(topic, one.subString, one.expressionType)) ?? []),
+    );
+    return filters.map((data) => ({ clientId, data, keptMs: this.#endMs - peerClock.monotonic() }));
   }
 }
