@@ -187,11 +187,15 @@ export class RuntimeConfig {
     const { settings, fs, logger } = this.#options;
     const path = settings.file?.path;
     if (settings.file?.isShared === true) {
-      logger.warn(`several brokers share ${path}, so the change is not saved there: it lasts until this one stops`);
+      logger.warn(
+        `several brokers share ${path}, so the change is not saved there: without replicas, it lasts until this one stops`,
+      );
       return;
     }
     if (path === undefined) {
-      logger.warn('the broker was started without a file of settings: the change lasts until it stops');
+      logger.warn(
+        'the broker was started without a file of settings: without replicas, the change lasts until it stops',
+      );
       return;
     }
     try {
