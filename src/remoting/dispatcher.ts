@@ -236,9 +236,7 @@ class HeldFrame extends DeferredResponder implements HeldRequest {
   again(): void {
     this.giveUp();
     this.#release();
-    const header = new HeaderView();
-    const bodyStart = decodeFrame(this.#frame, 0, this.#frame.length, header);
-    this.#dispatcher.handle(this.channel, header, this.#frame, bodyStart, this.#frame.length);
+    this.#dispatcher.handleHeld(this.channel, this.#frame);
   }
 
   #release(): void {
@@ -258,6 +256,8 @@ export class FrameDispatcher {
   readonly #failStop: FailStop;
   /** The one request object. It is made for the first frame. */
   #request: FrameRequest | undefined;
+  /** The header of a held request that is handled again. Like the request object, it is used for one at a time. */
+  #heldHeader: HeaderView | undefined;
   readonly #dense: Array<RequestHandler | undefined> = new Array(DENSE_CODES).fill(undefined);
   readonly #others = new Map<number, RequestHandler>();
   #fallback: RequestHandler = notSupported;
@@ -277,6 +277,14 @@ export class FrameDispatcher {
   /** Sets the handler for unregistered codes. The default responds that the code is not supported. */
   setDefault(handler: RequestHandler): void {
     this.#fallback = handler;
+  }
+
+  /** Handles the copy that `Request.hold` has made. @internal */
+  handleHeld(channel: ServedChannel, frame: Buffer): void {
+    this.#heldHeader ??= new HeaderView();
+    const header = this.#heldHeader;
+    this.handle(channel, header, frame, decodeFrame(frame, 0, frame.length, header), frame.length);
+    header.release();
   }
 
   /** Handles one request frame. After a broken invariant, every request is answered with that failure. */

@@ -137,9 +137,11 @@ export function sendAnswer(
     channel.local.response(code, opaque, remark, ext, body);
     return;
   }
-  const writer = new FrameWriter();
+  // A new buffer for each of thousands of refusals would cause a full garbage collection twice a second.
+  const writer = new FrameWriter(channel.slabs);
   writer.response(code, opaque, remark, ext, body);
-  channel.send(writer.take().bytes, 1);
+  const { bytes, slab } = writer.take();
+  channel.send(bytes, 1, slab);
 }
 
 /**

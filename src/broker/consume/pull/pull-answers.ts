@@ -238,10 +238,11 @@ export class PullAnswers {
 
   /** Answers with the queue's offsets and no messages. */
   answerEmpty(pull: Pull, code: number, result: GetResult): void {
-    const writer = new FrameWriter();
+    const writer = new FrameWriter(pull.channel.slabs);
     this.#header(writer, code, pull, result);
     writer.endFrame();
-    pull.send(writer.take().bytes);
+    const { bytes, slab } = writer.take();
+    pull.send(bytes, slab);
   }
 
   /** Writes a response header with the queue's offsets. */
