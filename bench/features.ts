@@ -99,7 +99,7 @@ export async function measureFeature(feature: Feature, deps: RowDependencies): P
  * Returns the figures of each broker's turns. Every second round goes in the opposite order, so that a machine whose
  * speed drifts treats them alike. A broker is paused outside its turns, so it pays for all of its background work.
  */
-async function inTurns(
+export async function inTurns(
   brokers: readonly SharedBroker[],
   rounds: number,
   turn: (broker: SharedBroker) => Promise<Figures>,

@@ -31,6 +31,7 @@ import { startTimed } from './requests.ts';
 import { measureQueues, measureRestart, type RestartEffort } from './restart.ts';
 import type { Setup, SharedBroker } from './shared-brokers.ts';
 import { measureSlowDisk } from './slow-disk.ts';
+import { measureSpareCore } from './spare-core.ts';
 import { type Effort, type Figures, REFUSED, type Workload, workloads } from './workloads.ts';
 
 export interface RowDependencies {
@@ -95,6 +96,7 @@ const TABLE: readonly Row[] = [
   { ...clientRow('remoting', 'async'), tableRounds: 2 },
   { name: 'neighbour', setup: 'async', tableRounds: 3, run: measureNeighbour },
   ...tableRows(3, 'latency', 'pull-4k', 'job-1k', 'job-4k', 'job-64k', 'job-3s', '4k', '64k'),
+  { name: 'spare-core', tableRounds: 5, run: measureSpareCore },
   { name: 'slow-disk', tableRounds: 2, run: measureSlowDisk },
   { name: 'production', tableRounds: 3, tableWarmSeconds: 60, run: measureProduction },
   ...['acl', 'tls', 'quota', 'bucket'].map((name) => ({ ...featureRow(name), tableRounds: 2 })),

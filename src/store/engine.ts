@@ -108,7 +108,7 @@ export class Engine {
     this.#deps = deps;
     this.lostEnd = new LostEnd(fs, logger, root);
     this.#lane = config.flushDiskType === 'SYNC_FLUSH' ? fs.openSyncLane(logger) : undefined;
-    this.#copyLane = fs.openCopyLane?.(logger);
+    this.#copyLane = config.gantrySpareCoreEnable ? fs.openCopyLane?.(logger) : undefined;
     const log = this.#openLog(deps);
     // In a DLedger group an answer waits for one "replica", which stands for the offset that a majority has reached. If
     // the wait times out, the status must not be FLUSH_SLAVE_TIMEOUT, which clients treat as a success.
