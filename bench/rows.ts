@@ -96,7 +96,7 @@ const TABLE: readonly Row[] = [
   { ...clientRow('remoting', 'async'), tableRounds: 2 },
   { name: 'neighbour', setup: 'async', tableRounds: 3, run: measureNeighbour },
   ...tableRows(3, 'latency', 'pull-4k', 'job-1k', 'job-4k', 'job-64k', 'job-3s', '4k', '64k'),
-  { name: 'spare-core', tableRounds: 5, run: measureSpareCore },
+  { name: 'spare-core', tableRounds: 3, run: measureSpareCore },
   { name: 'slow-disk', tableRounds: 2, run: measureSlowDisk },
   { name: 'production', tableRounds: 3, tableWarmSeconds: 60, run: measureProduction },
   ...['acl', 'tls', 'quota', 'bucket'].map((name) => ({ ...featureRow(name), tableRounds: 2 })),
