@@ -21,6 +21,8 @@ function groupOf(...slaveIds: number[]) {
   const slaves = slaveIds.map((brokerId) => ({ hello: { brokerId }, acked: 0 }));
   /** How long each slave takes to acknowledge. */
   const delays = new Map<number, number>();
+  /** Where the log ended after each step. */
+  const ends: number[] = [];
   const state = new SyncState(
     {
       clock,
@@ -33,15 +35,16 @@ function groupOf(...slaveIds: number[]) {
     },
     { members: [1, ...slaveIds], epoch: 1 },
   );
-  /** Returns for how many ms sends have waited. */
-  const pass = async (ms: number, silent?: number): Promise<number> => {
+  /** Returns for how many ms sends have waited. `isSending` chooses the steps that have a message. */
+  const pass = async (ms: number, silent?: number, isSending = (_step: number) => true): Promise<number> => {
     let waitedMs = 0;
     for (let left = ms; left > 0; left -= STEP_MS) {
       clock.advance(STEP_MS);
-      watermarks.committed = ++watermarks.wrote;
+      if (isSending(ends.length)) watermarks.committed = ++watermarks.wrote;
+      ends.push(watermarks.wrote);
       for (const slave of slaves)
         if (slave.hello.brokerId !== silent)
-          slave.acked = Math.max(slave.acked, watermarks.wrote - (delays.get(slave.hello.brokerId) ?? 0) / STEP_MS);
+          slave.acked = Math.max(slave.acked, ends.at(-1 - (delays.get(slave.hello.brokerId) ?? 0) / STEP_MS) ?? 0);
       state.update(slaves as unknown as SlaveFeed[]);
       await new Promise(setImmediate);
       if (state.acked < watermarks.wrote) waitedMs += STEP_MS;
@@ -87,6 +90,16 @@ test('a slave that is far slower leaves, and takes longer to return after a rela
     await pass(3000);
     assert.deepEqual(members(), [1, 2, 3]);
   }
+});
+
+test('a slow slave also leaves if sends come in close pairs, and a fast one stays', async () => {
+  const { delays, members, pass } = groupOf(2, 3);
+  const inPairs = (step: number): boolean => step % 10 < 2;
+  await pass(30_000, undefined, inPairs);
+  assert.deepEqual(members(), [1, 2, 3]);
+  delays.set(3, 600);
+  await pass(8000, undefined, inPairs);
+  assert.deepEqual(members(), [1, 2]);
 });
 
 test('slaves that are all slow stay, and one of them can rejoin', async () => {

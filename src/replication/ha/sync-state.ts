@@ -66,6 +66,11 @@ class Replica {
   /** An earlier end of the log that the slave has not reached yet, and when the log ended there. */
   goal = 0;
   goalAt = Number.NEGATIVE_INFINITY;
+  /**
+   * Its latency counts from here. That is before `goalAt` if the goal's last byte was written earlier. Otherwise, the
+   * second of two close sends would make a slow slave seem fast, since it is acknowledged soon after the first.
+   */
+  lacksGoalSince = Number.NEGATIVE_INFINITY;
   /** While the slave joins, this is where the log ended when the master began to wait for it. */
   joinsAt: number | undefined;
   /** At this time a proposal that named the slave got no answer. The controller may have accepted that proposal. */
@@ -84,6 +89,8 @@ export class SyncState {
   #retryAt = Number.NEGATIVE_INFINITY;
   /** When the current run of failed proposals began. */
   #failingSince: number | undefined;
+  /** Where the written log ends, and when it was first seen to end there. */
+  readonly #end = { offset: 0, sinceMs: 0 };
 
   constructor(options: SyncStateOptions, set: SyncStateSet) {
     this.#options = options;
@@ -216,12 +223,16 @@ export class SyncState {
     replica.isConnected = slave !== undefined;
     if (slave === undefined) return;
     const hasAdvanced = slave.acked > replica.acked;
+    const { committed } = this.#options.store.watermarks;
+    const end = this.#end;
+    if (committed !== end.offset) end.sinceMs = now;
+    end.offset = committed;
     replica.acked = slave.acked;
     if (slave.acked < replica.goal) return;
-    if (hasAdvanced && Number.isFinite(replica.goalAt)) replica.latencies.note(now - replica.goalAt, now);
-    const { committed } = this.#options.store.watermarks;
+    if (hasAdvanced && Number.isFinite(replica.goalAt)) replica.latencies.note(now - replica.lacksGoalSince, now);
     replica.caughtUpAt = Math.max(replica.caughtUpAt, slave.acked >= committed ? now : replica.goalAt);
     replica.goal = committed;
+    replica.lacksGoalSince = slave.acked < committed && Number.isFinite(replica.goalAt) ? end.sinceMs : now;
     replica.goalAt = now;
   }
 
