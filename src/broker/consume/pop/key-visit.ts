@@ -282,7 +282,7 @@ export class KeyVisit {
 
   #scan(): void {
     const { body, bodyBytes } = this.#pop;
-    const { count, nextBeginOffset, queueOffsets, sizes, totalBytes } = this.#result;
+    const { count, maxOffset, nextBeginOffset, queueOffsets, sizes, totalBytes } = this.#result;
     const keys = this.#keys;
     const view = viewOf(body);
     const found: Array<OpenKey | undefined> = [];
@@ -290,7 +290,7 @@ export class KeyVisit {
     for (let i = 0, at = bodyBytes; i < count; at += sizes[i++]!) {
       const name = keyOfRecord(body, view, at, sizes[i]!);
       if (this.#read === 'search') found.push(keys.keys.names.find(name));
-      else if (!keys.scan(name, queueOffsets[i]!, record.storeTimestamp)) {
+      else if (!keys.scan(name, queueOffsets[i]!, record.storeTimestamp, maxOffset)) {
         keys.scanned = queueOffsets[i]!;
         return;
       }

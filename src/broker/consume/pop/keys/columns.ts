@@ -8,13 +8,18 @@ export const NO_U32: Uint32Array = new Uint32Array(0);
 export const NO_U16: Uint16Array = new Uint16Array(0);
 export const NO_U8: Uint8Array = new Uint8Array(0);
 
-/** The steps are large, to leave little garbage. The fourth, 10,240, is just above MAX_OPEN_KEYS. */
-export function nextLength(length: number): number {
-  return length === 0 ? 20 : 8 * length;
+const MIN_ROWS = 20;
+
+/**
+ * Returns how many rows a full table gets, if at most `moreKeys` are in sight. Outgrown columns stay in memory until the
+ * next full garbage collection, so a backlog is met with few, large steps.
+ */
+export function nextRows(rows: number, moreKeys: number): number {
+  return Math.max(MIN_ROWS, Math.ceil(1.5 * rows), Math.min(8 * rows, rows + moreKeys));
 }
 
-export function grown<T extends Column>(column: T): T {
-  const longer = new (column.constructor as new (length: number) => T)(nextLength(column.length));
+export function grown<T extends Column>(column: T, rows: number): T {
+  const longer = new (column.constructor as new (length: number) => T)(rows);
   longer.set(column);
   return longer;
 }

@@ -57,6 +57,7 @@ export function readEntry(id: string, json: JsonObject, seed: number): KeyQueue 
   queue.markStoreMs = readInteger(json, 'markStoreMs') ?? 0;
   queue.isVerified = false;
   const errors = readList(json, 'errors')?.map(String) ?? [];
+  const open = readInteger(json, 'open') ?? -1;
   const reader = new PackedRows(FIELDS, Buffer.from(packed, 'base64'));
   const name = { bytes: reader.bytes, start: 0, end: 0 };
   for (; reader.at < reader.bytes.length; reader.at = name.end) {
@@ -64,10 +65,10 @@ export function readEntry(id: string, json: JsonObject, seed: number): KeyQueue 
     name.start = reader.at;
     name.end = reader.at + reader.row[Field.NAME_BYTES]!;
     if (!isRead || !isValid(queue, name, reader.row)) throw invalid(`an invalid key at index ${queue.keys.size}`);
-    restore(queue, name, reader.row, errors);
+    restore(queue, name, reader.row, errors, open);
   }
   // The messages of a missing key would count as finished.
-  if (queue.keys.size !== readInteger(json, 'open')) throw invalid('another number of keys than it states');
+  if (queue.keys.size !== open) throw invalid('another number of keys than it states');
   return queue;
 }
 
@@ -77,9 +78,9 @@ function isValid(queue: KeyQueue, name: KeyName, row: Float64Array): boolean {
   return row[Field.OFFSET]! + row[Field.SPAN]! < queue.scanned && queue.keys.names.find(name) === undefined;
 }
 
-function restore(queue: KeyQueue, name: KeyName, row: Float64Array, errors: readonly string[]): void {
+function restore(queue: KeyQueue, name: KeyName, row: Float64Array, errors: readonly string[], open: number): void {
   const { keys } = queue;
-  const key = keys.add(name, row[Field.OFFSET]!);
+  const key = keys.add(name, row[Field.OFFSET]!, open - keys.size - 1);
   keys.last[key] = row[Field.OFFSET]! + row[Field.SPAN]!;
   keys.count[key] = row[Field.COUNT]!;
   keys.state[key] = row[Field.STATE]!;

@@ -18,15 +18,17 @@ export class KeyHeap {
     return this.#size === 0 ? undefined : this.#keys[0];
   }
 
+  grow(rows: number): void {
+    this.#keys = grown(this.#keys, rows);
+    this.#places = grown(this.#places, rows);
+  }
+
   add(key: OpenKey, ranks: Float64Array): void {
-    if (this.#size === this.#keys.length) this.#keys = grown(this.#keys);
-    while (key >= this.#places.length) this.#places = grown(this.#places);
     this.#settle(key, this.#size++, ranks);
   }
 
   /** Does nothing if the key is not in this heap. */
   remove(key: OpenKey, ranks: Float64Array): void {
-    if (key >= this.#places.length) return;
     const at = this.#places[key]!;
     if (at >= this.#size || this.#keys[at] !== key) return;
     const last = this.#keys[--this.#size]!;

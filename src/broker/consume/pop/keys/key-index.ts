@@ -18,7 +18,6 @@ export class KeyIndex {
   }
 
   add(key: OpenKey, hash: number): void {
-    while (key >= this.#next.length) this.#grow();
     const bucket = hash & (this.#first.length - 1);
     this.#hash[key] = hash;
     this.#next[key] = this.#first[bucket]!;
@@ -28,7 +27,6 @@ export class KeyIndex {
   /** Does nothing if the key is not in the index. */
   remove(key: OpenKey): void {
     const next = this.#next;
-    if (key >= next.length) return;
     const bucket = this.#hash[key]! & (this.#first.length - 1);
     let before = this.#first[bucket]!;
     if (before === key) {
@@ -39,11 +37,11 @@ export class KeyIndex {
     if (before !== 0) next[before] = next[key]!;
   }
 
-  #grow(): void {
+  grow(rows: number): void {
     const [firsts, next] = [this.#first, this.#next];
-    this.#hash = grown(this.#hash);
-    this.#next = new Uint16Array(this.#hash.length);
-    this.#first = new Uint16Array(2 ** Math.floor(Math.log2(this.#hash.length)));
+    this.#hash = grown(this.#hash, rows);
+    this.#next = new Uint16Array(rows);
+    this.#first = new Uint16Array(2 ** Math.floor(Math.log2(rows)));
     for (const first of firsts) for (let key = first; key !== 0; key = next[key]!) this.add(key, this.#hash[key]!);
   }
 }

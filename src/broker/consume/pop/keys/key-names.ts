@@ -31,13 +31,17 @@ export class KeyNames {
     return undefined;
   }
 
+  /** Expects the new names to be a little longer than those so far, as counted ones are. */
+  grow(rows: number): void {
+    if (this.#usedBytes > 0) this.#growBytes((1.125 * rows) / this.#start.length);
+    this.#start = grown(this.#start, rows);
+    this.#length = grown(this.#length, rows);
+    this.#room = grown(this.#room, rows);
+    this.#index.grow(rows);
+  }
+
   add(key: OpenKey, name: KeyName): void {
     const { bytes, end, start } = name;
-    if (key >= this.#start.length) {
-      this.#start = grown(this.#start);
-      this.#length = grown(this.#length);
-      this.#room = grown(this.#room);
-    }
     if (end - start > this.#room[key]!) this.#reserve(key, Math.max(end - start, 2 * this.#room[key]!));
     const target = this.#bytes;
     for (let from = start, to = this.#start[key]!; from < end; from++) target[to++] = bytes[from]!;
@@ -69,8 +73,11 @@ export class KeyNames {
     this.#start[key] = this.#usedBytes;
     this.#room[key] = room;
     this.#usedBytes += room;
-    if (this.#usedBytes <= this.#bytes.length) return;
-    const larger = Buffer.alloc(4 * this.#usedBytes);
+    if (this.#usedBytes > this.#bytes.length) this.#growBytes(2);
+  }
+
+  #growBytes(factor: number): void {
+    const larger = Buffer.alloc(Math.max(this.#bytes.length, Math.ceil(factor * this.#usedBytes)));
     larger.set(this.#bytes);
     this.#bytes = larger;
   }

@@ -118,13 +118,13 @@ export class KeyQueue {
 
   // --- Reading the queue
 
-  /** Notes the next message of the scan. Returns false if there is no room for its key. */
-  scan(name: KeyName, offset: number, storeMs: number): boolean {
+  /** Notes the next message of the scan, in a queue that ends at `end`. Returns false if there is no room for its key. */
+  scan(name: KeyName, offset: number, storeMs: number, end = offset + 1): boolean {
     const keys = this.#keys;
     const key = keys.names.find(name);
     if (key === undefined) {
       if (this.isFull) return false;
-      keys.line(keys.add(name, offset));
+      keys.line(keys.add(name, offset, Math.min(end - offset, MAX_OPEN_KEYS - keys.size) - 1));
     } else if (offset > keys.last[key]!) {
       keys.last[key] = offset;
       keys.count[key] = Math.min(MAX_COUNT, keys.count[key]! + 1);

@@ -2,7 +2,7 @@
 // times the memory, and keep the garbage collector busy. Adding a key may replace the columns, so don't keep them.
 
 import type { Holder } from '../../../state/progress/queue-flow.ts';
-import { grown, NO_F64, NO_U8, NO_U16, NO_U32 } from './columns.ts';
+import { grown, NO_F64, NO_U8, NO_U16, NO_U32, nextRows } from './columns.ts';
 import { KeyHeap } from './key-heap.ts';
 import { KeyIndex } from './key-index.ts';
 import { KeyNames } from './key-names.ts';
@@ -28,7 +28,7 @@ export class KeyTable {
 
   // The other fields are not saved.
   /** Who has last got a message of a key from this broker. */
-  readonly consumer: Array<Holder | undefined> = [undefined];
+  readonly consumer: Array<Holder | undefined> = [];
   /** The offsets that follow `offset`. No list is empty. */
   readonly later: Map<OpenKey, number[]> = new Map();
   /** From this offset on, `later` lacks a key's messages. */
@@ -46,6 +46,7 @@ export class KeyTable {
   readonly #delivered = new KeyIndex();
   #free = NO_U16;
   #freeCount = 0;
+  #rows = 0;
 
   constructor(seed: number) {
     this.names = new KeyNames(seed);
@@ -57,7 +58,7 @@ export class KeyTable {
 
   /** The highest row that has been used. */
   get rows(): number {
-    return this.consumer.length - 1;
+    return this.#rows;
   }
 
   get oldest(): OpenKey | undefined {
@@ -91,10 +92,10 @@ export class KeyTable {
     if (popTime !== 0) this.#delivered.add(key, hashOf(this.offset[key]!));
   }
 
-  /** Adds a key with one waiting message. It is not in line yet. */
-  add(name: KeyName, offset: number): OpenKey {
-    const key = this.#freeCount > 0 ? this.#free[--this.#freeCount]! : this.consumer.push(undefined) - 1;
-    if (key >= this.offset.length) this.#grow();
+  /** Adds a key with one waiting message. It is not in line yet. At most `moreKeys` others are known to follow. */
+  add(name: KeyName, offset: number, moreKeys: number): OpenKey {
+    const key = this.#freeCount > 0 ? this.#free[--this.#freeCount]! : ++this.#rows;
+    if (key >= this.offset.length) this.#grow(nextRows(this.offset.length, 1 + moreKeys));
     this.names.add(key, name);
     this.offset[key] = offset;
     this.last[key] = offset;
@@ -120,7 +121,6 @@ export class KeyTable {
     this.names.remove(key);
     this.count[key] = 0;
     this.consumer[key] = undefined;
-    if (this.#freeCount === this.#free.length) this.#free = grown(this.#free);
     this.#free[this.#freeCount++] = key;
   }
 
@@ -148,14 +148,18 @@ export class KeyTable {
     if (this.offeredAt.size > 0) this.offeredAt.delete(key);
   }
 
-  #grow(): void {
-    this.offset = grown(this.offset);
-    this.last = grown(this.last);
-    this.count = grown(this.count);
-    this.state = grown(this.state);
-    this.attempts = grown(this.attempts);
-    this.popTime = grown(this.popTime);
-    this.dueMs = grown(this.dueMs);
+  #grow(rows: number): void {
+    this.offset = grown(this.offset, rows);
+    this.last = grown(this.last, rows);
+    this.count = grown(this.count, rows);
+    this.state = grown(this.state, rows);
+    this.attempts = grown(this.attempts, rows);
+    this.popTime = grown(this.popTime, rows);
+    this.dueMs = grown(this.dueMs, rows);
+    this.#free = grown(this.#free, rows);
+    this.consumer.length = rows;
+    for (const part of [this.names, this.#open, this.ready, this.searching, this.hidden, this.#delivered])
+      part.grow(rows);
   }
 }
 
