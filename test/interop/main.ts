@@ -68,7 +68,7 @@ async function main(): Promise<number> {
       tools.java = withJavaProxy(tools.java, print);
     }
     for (const suite of chosen)
-      if (suite.needs.every((need) => tools.missing[need] === undefined)) suite.prepare?.(print);
+      if (suite.needs.every((need) => tools.missing[need] === undefined)) await suite.prepare?.(print);
     const ports = new Ports();
     const options = { dir, sutKind: values.system as SystemKind, tools, ports, filters, print };
     await useClassArchives(tools, options);

@@ -44,6 +44,7 @@ import { restarts } from './restarts.ts';
 import { retention } from './retention.ts';
 import { rocketMqTests } from './rocketmq-tests.ts';
 import { rocksDbGoldens, rocksDbGoldensLong } from './rocksdb-goldens.ts';
+import { rollback } from './rollback.ts';
 import { rollingTags } from './rolling-tags.ts';
 import { roundTrip } from './round-trip.ts';
 import { s3Drills } from './s3-drills.ts';
@@ -90,6 +91,7 @@ export const suites: readonly Suite[] = [
   rocketMqTests,
   ...troubles,
   ...topicMove,
+  rollback,
   roundTrip,
   migration,
   severalFolders,
