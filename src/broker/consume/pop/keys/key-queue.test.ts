@@ -49,6 +49,15 @@ test('the scan waits at the limit of open keys', () => {
   assert.equal(queue.scan(keyName('more'), MAX_OPEN_KEYS, 0), true);
 });
 
+test('a table has no more rows than its backlog can fill, and a long backlog of one key leaves it small', () => {
+  const rowsAfter = (count: number, keyOf: (i: number) => string): number => {
+    const queue = new KeyQueue('T', 'G', 0, 0, 1);
+    for (let i = 0; i < count; i++) queue.scan(keyName(keyOf(i)), i, 0, count);
+    return queue.keys.offset.length;
+  };
+  assert.deepEqual([rowsAfter(6000, (i) => `k${i}`), rowsAfter(6000, () => 'hot')], [6001, 20]);
+});
+
 test('a key that ended while a pop had it out of line is not put back, and a large table is freed', () => {
   for (const count of [1, 1000]) {
     const queue = new KeyQueue('T', 'G', 0, 0, 1);

@@ -119,7 +119,7 @@ export class KeyQueue {
   // --- Reading the queue
 
   /** Notes the next message of the scan, in a queue that ends at `end`. Returns false if there is no room for its key. */
-  scan(name: KeyName, offset: number, storeMs: number, end = offset + 1): boolean {
+  scan(name: KeyName, offset: number, storeMs: number, end: number = offset + 1): boolean {
     const keys = this.#keys;
     const key = keys.names.find(name);
     if (key === undefined) {
