@@ -147,3 +147,12 @@ test('a move keeps the target write-only until an offline group has finished, an
   await gantry.run('topics create prices --attributes +cleanup.policy=COMPACTION -b a');
   assert.match(await gantry.run('topics move prices --to b', 1), /is compacted/);
 });
+
+test('a move does not wait for a group that has unsubscribed from the topic', async (t) => {
+  const { askA, gantry } = await twoBrokers(new World(t));
+  await ok(askA('SEND_MESSAGE_V2', sendFields('orders'), 'unread'));
+  await ok(askA('UPDATE_CONSUMER_OFFSET', { consumerGroup: 'shop', topic: 'orders', queueId: 0, commitOffset: 0 }));
+  await gantry.run('topics move orders --to b --yes --grace 0 --timeout 0', 1);
+  await gantry.run('groups unsubscribe shop orders');
+  assert.equal((await gantry.json('topics move orders --to b --yes --grace 0 --timeout 1m')).stage, 'done');
+});

@@ -57,6 +57,9 @@ async function readerAt(
   }
   // Popped messages may lie below the offset while they are handled.
   const own = product === 'Gantry' ? (await reportOf(cluster, address, group)).report?.groups[0] : undefined;
+  const owed = own?.topics.find((one) => one.topic === topic);
+  // Gantry reports every topic in which a group has an offset, unless it owes the group nothing there.
+  const hasEnded = own !== undefined && owed === undefined && (await hasOffset(cluster, group, queues));
   const subscribes = Object.hasOwn(members?.subscriptionTable ?? {}, topic);
   return {
     group,
@@ -64,8 +67,13 @@ async function readerAt(
     clientIds: subscribes ? members!.connectionSet.map(({ clientId }) => clientId) : [],
     isBroadcasting: members?.messageModel === 'BROADCASTING',
     hasListener: members?.consumeType === 'CONSUME_PASSIVELY' && own?.mode !== 'pop',
-    unread: Math.max(unread, own?.topics.find((one) => one.topic === topic)?.lag ?? 0),
+    unread: hasEnded ? 0 : Math.max(unread, owed?.lag ?? 0),
   };
+}
+
+async function hasOffset(cluster: Cluster, group: string, queues: readonly QueueRange[]): Promise<boolean> {
+  for (const queue of queues) if ((await storedOffset(cluster, group, queue)) !== undefined) return true;
+  return false;
 }
 
 /** RocketMQ 4 may answer 0 for a group without an offset. */
