@@ -1,6 +1,6 @@
 // `npm run bench -- scale` takes each dimension at two sizes through creation, use, restart, the copy to a new replica,
 // use with that replica, failover, the return of the old master, a handover to it, and deletion. It judges by CPU time,
-// bytes and memory, so the machine may do other work meanwhile.
+// bytes and memory. Other work on the machine raises the CPU time of a turn too, so it can make a run fail.
 
 import { errorText } from '../../src/common/index.ts';
 import { Ports } from '../../test/interop/ports.ts';
