@@ -83,6 +83,23 @@ test('a silent master does not keep a group from being created, and its late ans
   await until(() => b.internals.groups.find('shop')?.consumeMessageOrderly);
 });
 
+test('heartbeats that have waited for the same answer are not all handled in one turn', async (t) => {
+  const world = new World(t);
+  const [a, b] = [await world.broker({}), await world.broker({ brokerName: 'b' }, '/b')];
+  a.server.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => void request.defer());
+  const perTurn = [0];
+  b.internals.consumers.onMemberChange((_group, _id, how) => {
+    if (how !== 'joined') return;
+    if (perTurn[perTurn.length - 1]!++ === 0) setImmediate(() => perTurn.push(0));
+    // This makes each heartbeat longer than a time slice.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+  });
+  const members = Array.from({ length: 20 }, (_, i) => ({ ...heartbeat('shop'), clientID: `c${i}` }));
+  await Promise.all(members.map((member) => ok(world.asker(b.address)('HEART_BEAT', {}, member))));
+  assert.equal(b.internals.consumers.find('shop')!.channels.size, members.length);
+  assert.ok(Math.max(...perTurn) < members.length, perTurn.join());
+});
+
 test('a mistake in a file names its line', async () => {
   for (const [right, wrong, message] of [
     ['queues', 'queus', /line 2: .*did you mean queues/],

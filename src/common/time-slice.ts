@@ -13,6 +13,8 @@ import { nextTurn } from './wait.ts';
 const SLICE_MS = 2;
 /** A slice also ends after this many steps, so that work is divided under a test's clock, which stands still. */
 const MAX_STEPS = 2000;
+/** `InTurns` does not time its first steps. Otherwise a pause of the process would divide even the shortest work. */
+const UNTIMED_STEPS = 8;
 
 export class TimeSlice {
   readonly #clock: Pick<Clock, 'monotonic' | 'soon'>;
@@ -72,7 +74,7 @@ export class InTurns {
 
   /** Adds work to the end of the queue. Each step must be fast. */
   run(work: Iterator<unknown, void>): void {
-    if (this.#works.push(work) === 1) this.#go();
+    if (this.#works.push(work) === 1) this.#go(UNTIMED_STEPS);
   }
 
   /** Drops unfinished work. */
@@ -80,13 +82,14 @@ export class InTurns {
     this.#works = [];
   }
 
-  #go(): void {
+  #go(untimedSteps: number): void {
     const works = this.#works;
-    for (const slice = new TimeSlice(this.#clock); works.length > 0; ) {
+    const slice = new TimeSlice(this.#clock);
+    for (let steps = 1; works.length > 0; steps++) {
       if (works[0]!.next().done === true) works.shift();
-      else if (slice.step()) {
+      else if (slice.step() && steps > untimedSteps) {
         this.#clock.soon(() => {
-          if (works === this.#works) this.#go();
+          if (works === this.#works) this.#go(0);
         });
         return;
       }

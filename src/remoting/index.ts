@@ -54,7 +54,7 @@ export { InputTurns } from './input-turns.ts';
 export { unescapeInto, unescapeText } from './json-unescape.ts';
 export { KeptBody } from './kept-body.ts';
 export { PROBE_FIELD } from './link-watch.ts';
-export { type AnswerListener, type LoopbackChannel, type LoopbackPeer, textsOf } from './loopback-channel.ts';
+export { type AnswerListener, LoopbackChannel, type LoopbackPeer, textsOf } from './loopback-channel.ts';
 export { budgetFor, type Claim, MemoryBudget } from './memory-budget.ts';
 export { confirmExit } from './peer-exit.ts';
 export { WithdrawnError } from './pending-calls.ts';

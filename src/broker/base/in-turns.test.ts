@@ -26,6 +26,20 @@ test('what is short is done at once, what is long in turns, one behind the other
   assert.equal(works.isBusy, false);
 });
 
+test('a pause of the process does not divide short work, and slow steps are still divided', () => {
+  let nowMs = 0;
+  const later: Array<() => void> = [];
+  const works = new InTurns({ monotonic: () => (nowMs += 50), soon: (run) => void later.push(run) });
+  const done: number[] = [];
+  works.run(steps(5, done));
+  assert.deepEqual([done.length, works.isBusy], [5, false]);
+  works.run(steps(100, done));
+  const first = done.length;
+  assert.ok(first < 20, `${first}`);
+  later.shift()!();
+  assert.equal(done.length, first + 1);
+});
+
 test('a stop leaves what is not done, and what comes behind it begins at once', () => {
   const clock = new FakeClock(0, { manual: true });
   const works = new InTurns(clock);

@@ -1,6 +1,6 @@
 // Before a broker creates a group or topic by itself, it asks the cluster's other masters how they define it. Otherwise
 // an added broker would make an orderly group unordered, as RocketMQ's does. The requests that need the definition are
-// held meanwhile, and handled again in their order of arrival.
+// held meanwhile, and handled again in their order of arrival on each connection.
 
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -9,6 +9,7 @@ import {
   isJsonObject,
   type JsonObject,
   type Logger,
+  nextTurn,
   parseJson,
   SeldomWarning,
   within,
@@ -16,6 +17,7 @@ import {
 import { type Attribute, GROUP_ATTRIBUTES, TOPIC_ATTRIBUTES } from '../../../definitions/index.ts';
 import { BUILT_IN_GROUP, isRetryOrDeadLetterTopic, Perm } from '../../../protocol/index.ts';
 import {
+  LoopbackChannel,
   MASTER_ID,
   parseClusterInfo,
   type Request,
@@ -25,6 +27,7 @@ import {
 } from '../../../remoting/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
+import { forEachInTurns } from '../../base/in-turns.ts';
 import { askNameServers, type NameServers } from '../../base/name-servers.ts';
 import { ALL_TOPICS, type Subscriptions } from '../owed/subscriptions.ts';
 import { defaultGroupConfig, readGroupConfig } from '../subscription/subscription-group-config.ts';
@@ -62,6 +65,8 @@ export class ClusterDefinitions {
   readonly #warnings: SeldomWarning;
   readonly #groups = new Map<string, Lookup>();
   readonly #topics = new Map<string, Lookup>();
+  /** Each handles a held heartbeat whose look-ups have ended. */
+  readonly #heartbeats: Array<() => void> = [];
   #masters: readonly string[] = [];
   #mastersAtMs = Number.NEGATIVE_INFINITY;
   #listing: Promise<void> | undefined;
@@ -173,9 +178,7 @@ export class ClusterDefinitions {
     this.#heldBytes += bytes;
     const pauses = isHeartbeat || this.#heldBytes > MAX_HELD_BYTES || bytes > MAX_REQUEST_BYTES;
     if (pauses) channel.holdInput();
-    let open = lookups.length;
-    const done = (): void => {
-      if (--open > 0) return;
+    const replay = (): void => {
       this.#heldBytes -= bytes;
       if (pauses) channel.resumeInput();
       if (isHeartbeat && !channel.isOpen) return held.respond(ResponseCode.SYSTEM_ERROR, 'the connection is closed');
@@ -186,7 +189,24 @@ export class ClusterDefinitions {
         this.#isReplaying = false;
       }
     };
+    let open = lookups.length;
+    const done = (): void => {
+      if (--open > 0) return;
+      // The connection of a proxy in this process can't be paused.
+      if (!isHeartbeat || channel instanceof LoopbackChannel) replay();
+      else if (this.#heartbeats.push(replay) === 1) void this.#replayHeartbeats();
+    };
     for (const lookup of lookups) lookup.push(done);
+  }
+
+  /**
+   * A heartbeat is expensive, and thousands can wait for look-ups that end in the same turn, so they are handled in time
+   * slices. Nothing overtakes them, because their connections are paused.
+   */
+  async #replayHeartbeats(): Promise<void> {
+    const { peerClock } = this.#deps;
+    await nextTurn(peerClock);
+    await forEachInTurns(peerClock, this.#heartbeats.splice(0), (replay) => replay());
   }
 
   /** While the name servers are silent, the last list is used. */
