@@ -224,12 +224,15 @@ export class RecordCopy {
     this.#span ??= new Uint8Array(MAX_SPAN_BYTES);
     const got = log.reads.copyFromSystem(start, spanEnd - start, this.#span, 0);
     const view = this.#viewOf(this.#span);
+    // The gaps are closed in place, so that one view serves for all records.
+    let length = 0;
     let next = index;
-    for (; next < end; next++) {
+    for (; next < end; length += sizes[next++]!) {
       const from = positions[next]! - start;
       if (from + sizes[next]! > got || !isRecordOf(view, from, sizes[next]!, positions[next]!, queueId)) break;
+      this.#span.copyWithin(length, from, from + sizes[next]!);
     }
-    copyRuns(result, index, next, this.#span.buffer, start, target, at);
+    setBytes(target, this.#span.subarray(0, length), at);
     return next;
   }
 

@@ -31,7 +31,7 @@ export async function keyLag(
   const blocked: OpenKey[] = [];
   let [inFlight, retrying, firstReady, firstFlowing] = [0, 0, unscanned.first, unscanned.first];
   const table = keys.keys;
-  for (const key of table.all()) {
+  for (let key = table.after(0); key !== 0; key = table.after(key)) {
     if (table.last[key]! < minOffset) continue;
     const isHidden = table.dueMs[key]! > now && table.state[key] !== KeyState.WAITING;
     const heldMs = isHidden && table.isOut(key) ? now - table.popTime[key]! : 0;

@@ -28,7 +28,7 @@ export function entryOf({ keys, markOffset, markStoreMs, scanned }: KeyQueue): P
   }
   const { row } = writer;
   writer.rewind();
-  for (const key of keys.all()) {
+  for (let key = keys.after(0); key !== 0; key = keys.after(key)) {
     row[Field.OFFSET] = keys.offset[key]!;
     row[Field.SPAN] = keys.last[key]! - keys.offset[key]!;
     row[Field.POP_TIME] = keys.popTime[key]!;

@@ -1,11 +1,12 @@
 // A binary heap of open keys, from which any key can be removed.
 
-import { grown, NO_U16 } from './columns.ts';
+import { grown, NO_U16, nextRows } from './columns.ts';
 import type { OpenKey } from './open-key.ts';
 
 /** `ranks` is the column by which the heap is sorted. It is passed each time, because growth replaces it. */
 export class KeyHeap {
   #size = 0;
+  #rows = 0;
   #keys = NO_U16;
   /** Where each key is in `#keys`. For a key that is not in the heap, it has any value. */
   #places = NO_U16;
@@ -18,17 +19,20 @@ export class KeyHeap {
     return this.#size === 0 ? undefined : this.#keys[0];
   }
 
+  /** The memory is taken only when a key needs it, because a heap may stay empty or short. */
   grow(rows: number): void {
-    this.#keys = grown(this.#keys, rows);
-    this.#places = grown(this.#places, rows);
+    this.#rows = rows;
   }
 
   add(key: OpenKey, ranks: Float64Array): void {
+    if (key >= this.#places.length) this.#places = grown(this.#places, this.#rows);
+    if (this.#size === this.#keys.length) this.#keys = grown(this.#keys, nextRows(this.#size, this.#rows - this.#size));
     this.#settle(key, this.#size++, ranks);
   }
 
   /** Does nothing if the key is not in this heap. */
   remove(key: OpenKey, ranks: Float64Array): void {
+    if (key >= this.#places.length) return;
     const at = this.#places[key]!;
     if (at >= this.#size || this.#keys[at] !== key) return;
     const last = this.#keys[--this.#size]!;

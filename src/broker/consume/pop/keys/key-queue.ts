@@ -92,7 +92,7 @@ export class KeyQueue {
   unfinishedBetween(from: number, to: number): number {
     const { count, last, offset } = this.#keys;
     let sum = 0;
-    for (const key of this.#keys.all()) {
+    for (let key = this.#keys.after(0); key !== 0; key = this.#keys.after(key)) {
       const inside = Math.min(to, last[key]! + 1) - Math.max(from, offset[key]!);
       if (inside > 0) sum += Math.ceil((count[key]! * inside) / (last[key]! + 1 - offset[key]!));
     }

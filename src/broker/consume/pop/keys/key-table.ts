@@ -69,10 +69,16 @@ export class KeyTable {
     return key <= this.rows && this.count[key]! > 0;
   }
 
+  /** Returns the key in the next used row, or 0. Unlike an iterator, a loop over this allocates nothing. */
+  after(row: number): OpenKey {
+    for (let key = row + 1; key <= this.#rows; key++) if (this.count[key]! > 0) return key;
+    return 0;
+  }
+
   /** Returns all keys, in no particular order. */
   all(): Uint16Array {
     const keys = new Uint16Array(this.size);
-    for (let key = 1, at = 0; at < keys.length; key++) if (this.count[key]! > 0) keys[at++] = key;
+    for (let at = 0, key = this.after(0); key !== 0; key = this.after(key)) keys[at++] = key;
     return keys;
   }
 
@@ -121,6 +127,7 @@ export class KeyTable {
     this.names.remove(key);
     this.count[key] = 0;
     this.consumer[key] = undefined;
+    if (this.#freeCount === this.#free.length) this.#free = grown(this.#free, this.offset.length);
     this.#free[this.#freeCount++] = key;
   }
 
@@ -156,7 +163,6 @@ export class KeyTable {
     this.attempts = grown(this.attempts, rows);
     this.popTime = grown(this.popTime, rows);
     this.dueMs = grown(this.dueMs, rows);
-    this.#free = grown(this.#free, rows);
     this.consumer.length = rows;
     for (const part of [this.names, this.#open, this.ready, this.searching, this.hidden, this.#delivered])
       part.grow(rows);
