@@ -1,6 +1,7 @@
 // `npm run bench -- scale` takes each dimension at two sizes through creation, use, restart, the copy to a new replica,
 // use with that replica, failover, the return of the old master, a handover to it, and deletion. It judges by CPU time,
 // bytes and memory. Other work on the machine raises the CPU time of a turn too, so it can make a run fail.
+// So can a hypervisor that pauses the machine, which the column "without steal" shows.
 
 import { errorText } from '../../src/common/index.ts';
 import { Ports } from '../../test/interop/ports.ts';
@@ -19,13 +20,13 @@ export interface ScaleOptions {
   readonly divisors: readonly number[];
 }
 
-const WIDTHS = [19, 8, 10, 8, 11, 10, 16];
+const WIDTHS = [19, 8, 10, 8, 11, 10, 16, 14];
 
 /** Prints a line for each phase, and returns whether all is well. */
 export async function measureScale({ base, divisors, names }: ScaleOptions): Promise<boolean> {
   const ports = new Ports();
   const faults: string[] = [];
-  print('dimension', 'size', 'phase', 'CPU s', 'written MB', 'memory MB', 'longest turn ms');
+  print('dimension', 'size', 'phase', 'CPU s', 'written MB', 'memory MB', 'longest turn ms', 'without steal');
   for (const dimension of names.length === 0
     ? DIMENSIONS
     : names.map((name) => DIMENSIONS[DIMENSION_NAMES.indexOf(name)]!)) {
@@ -34,7 +35,7 @@ export async function measureScale({ base, divisors, names }: ScaleOptions): Pro
       const report = (phase: Phase, cost: Cost): void => {
         const { cpuMs, peakBytes, turn, writtenBytes } = cost;
         const figures = [(cpuMs / 1000).toFixed(1), (writtenBytes / 1e6).toFixed(1), Math.round(peakBytes / 1e6)];
-        print(dimension.name, count, phase, ...figures, turn.ms);
+        print(dimension.name, count, phase, ...figures, turn.ms, turn.ownMs);
         const found = faultsOf(smaller.get(phase), cost);
         const grownBytes = phase === 'use' ? peakBytes - smaller.get('create')!.peakBytes : 0;
         if (grownBytes > (dimension.maxGrowthBytes ?? grownBytes))

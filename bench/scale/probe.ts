@@ -5,9 +5,12 @@ import { openSync, readFileSync, readSync, writeFileSync } from 'node:fs';
 import { type Profiler, Session } from 'node:inspector';
 import { PerformanceObserver } from 'node:perf_hooks';
 import { isMainThread } from 'node:worker_threads';
+import { StealTime } from './steal.ts';
 
 export interface LongestTurn {
   readonly ms: number;
+  /** The longest turn without the machine's steal time. It explains a failure, and does not excuse it. */
+  readonly ownMs: number;
   /** With a profile, the functions that took the turn, each with its share. Otherwise the share of the collector. */
   readonly where?: string | undefined;
 }
@@ -24,9 +27,15 @@ function watch(profiles: boolean): void {
   const session = profiles ? new Session() : undefined;
   let last = { cpuMs: cpuMs(), us: nowUs() };
   let longest = { ms: 0, fromUs: 0, toUs: 0 };
+  let ownMs = 0;
+  const steal = new StealTime();
+  steal.mark();
   const tick = (): void => {
     const now = { cpuMs: cpuMs(), us: nowUs() };
-    if (now.cpuMs - last.cpuMs > longest.ms) longest = { ms: now.cpuMs - last.cpuMs, fromUs: last.us, toUs: now.us };
+    const ms = now.cpuMs - last.cpuMs;
+    steal.mark();
+    if (ms > longest.ms) longest = { ms, fromUs: last.us, toUs: now.us };
+    if (ms > ownMs) ownMs = Math.max(ownMs, ms - steal.lastMs);
     last = now;
   };
   setInterval(tick, TICK_MS).unref();
@@ -48,8 +57,10 @@ function watch(profiles: boolean): void {
       if (!error) where = busiest(result.profile, longest.fromUs, longest.toUs);
     });
     session?.post('Profiler.start');
-    process.send!({ ms: Math.round(longest.ms), where } satisfies LongestTurn);
+    process.send!({ ms: Math.round(longest.ms), ownMs: Math.round(ownMs), where } satisfies LongestTurn);
     longest = { ms: 0, fromUs: 0, toUs: 0 };
+    ownMs = 0;
+    steal.mark();
     last = { cpuMs: cpuMs(), us: nowUs() };
   });
   // Nobody can read these figures once the process has ended.

@@ -196,7 +196,7 @@ function together(a: Cost, b: Cost): Cost {
     cpuMs: a.cpuMs + b.cpuMs,
     writtenBytes: a.writtenBytes + b.writtenBytes,
     peakBytes: Math.max(a.peakBytes, b.peakBytes),
-    turn: a.turn.ms > b.turn.ms ? a.turn : b.turn,
+    turn: { ...(a.turn.ms > b.turn.ms ? a.turn : b.turn), ownMs: Math.max(a.turn.ownMs, b.turn.ownMs) },
   };
 }
 

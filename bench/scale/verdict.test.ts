@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { stolenMs } from './steal.ts';
 import { faultsOf } from './verdict.ts';
 
 test('linear growth passes, and growth with the square or a long turn fails', () => {
@@ -7,7 +8,7 @@ test('linear growth passes, and growth with the square or a long turn fails', ()
     cpuMs: 1000 * factor,
     writtenBytes: 5e6 * factor,
     peakBytes: 64e6 + 20e6 * factor,
-    turn: { ms },
+    turn: { ms, ownMs: 0 },
   });
   assert.deepEqual(faultsOf(cost(1, 10), cost(10, 100)), []);
   assert.deepEqual(faultsOf(cost(1, 10), cost(100, 101)), [
@@ -16,4 +17,13 @@ test('linear growth passes, and growth with the square or a long turn fails', ()
     'bytes written grew by a factor of 100',
     'memory grew by a factor of 100',
   ]);
+});
+
+test('steal time is that of one core, and 0 if the core is not listed', () => {
+  const stat = (first: number, second: number): string =>
+    `cpu  2 0 2 2 0 0 0 ${first + second} 0 0\ncpu1 1 0 1 1 0 0 0 ${first} 0 0\ncpu10 1 0 1 1 0 0 0 ${second} 0 0\n`;
+  assert.deepEqual(
+    ['1', '10', '2'].map((core) => stolenMs(stat(5, 7), stat(14, 8), core)),
+    [90, 10, 0],
+  );
 });
