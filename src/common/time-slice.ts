@@ -14,7 +14,7 @@ const SLICE_MS = 2;
 /** A slice also ends after this many steps, so that work is divided under a test's clock, which stands still. */
 const MAX_STEPS = 2000;
 /** `InTurns` does not time its first steps. Otherwise a pause of the process would divide even the shortest work. */
-const UNTIMED_STEPS = 8;
+const UNTIMED_STEPS = 5;
 
 export class TimeSlice {
   readonly #clock: Pick<Clock, 'monotonic' | 'soon'>;

@@ -561,6 +561,11 @@ export class MessageStore {
     return this.#kinds.find(topic, queueId) !== undefined;
   }
 
+  /** Returns the IDs of a topic's existing queues. Unlike a search of `queues`, it costs nothing for other topics. @internal */
+  queueIdsOf(topic: string): number[] {
+    return this.#kinds.has(topic) ? this.#kinds.of(topic).map(({ queueId }) => queueId) : [];
+  }
+
   /** Yields the topic and queueId of every queue. */
   *queues(): IterableIterator<{ topic: string; queueId: number }> {
     for (const { topic, queueId } of this.#kinds.all()) yield { topic, queueId };

@@ -31,8 +31,8 @@ test('a pause of the process does not divide short work, and slow steps are stil
   const later: Array<() => void> = [];
   const works = new InTurns({ monotonic: () => (nowMs += 50), soon: (run) => void later.push(run) });
   const done: number[] = [];
-  works.run(steps(5, done));
-  assert.deepEqual([done.length, works.isBusy], [5, false]);
+  works.run(steps(3, done));
+  assert.deepEqual([done.length, works.isBusy], [3, false]);
   works.run(steps(100, done));
   const first = done.length;
   assert.ok(first < 20, `${first}`);

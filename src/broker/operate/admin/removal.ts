@@ -164,8 +164,8 @@ async function removeTopics(context: TopicRemovalContext, unwanted: readonly str
     if (context.timer.metrics.count(name) <= 0) context.timer.metrics.remove(name);
   });
   context.orders.removeTopics(names);
-  context.subscriptions.removeTopics(names);
   offsets.starts.forgetDeleted((topic) => topics.has(topic));
+  await context.subscriptions.removeTopics(names);
   // The deletion must be on disk. Otherwise, after a crash, a group could get its old offsets back or be treated as
   // new. Either way it would skip messages that are sent to the topic from now on.
   for (const table of [context.mappings, topics, offsets.starts, offsets]) await table.saved();

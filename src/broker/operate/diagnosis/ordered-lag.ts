@@ -28,22 +28,11 @@ export async function keyLag(
   const [now, handlerMs, maxOffset] = [clock.now(), handlerMsOf(context, keys), store.maxOffsetInQueue(topic, queueId)];
   const minOffset = store.minOffsetInQueue(topic, queueId);
   const unscanned = owed.between(keys, Math.max(scanned, minOffset), maxOffset);
-  const blocked: OpenKey[] = [];
-  let [inFlight, retrying, firstReady, firstFlowing] = [0, 0, unscanned.first, unscanned.first];
   const table = keys.keys;
-  for (let key = table.after(0); key !== 0; key = table.after(key)) {
-    if (table.last[key]! < minOffset) continue;
-    const isHidden = table.dueMs[key]! > now && table.state[key] !== KeyState.WAITING;
-    const heldMs = isHidden && table.isOut(key) ? now - table.popTime[key]! : 0;
-    const hangs =
-      table.state[key] === KeyState.DELIVERED && heldMs >= handlerMs && table.consumer[key]?.isOpen !== false;
-    const isBlocked = hangs || failuresOf(table, key, now) > 0;
-    if (isBlocked) blocked.push(key);
-    if (isHidden) inFlight++;
-    else firstReady = Math.min(firstReady, table.offset[key]!);
-    if (isHidden && !table.isOut(key)) retrying++;
-    if (!isHidden || !(isBlocked || heldMs >= LONG_JOB_MS)) firstFlowing = Math.min(firstFlowing, table.offset[key]!);
-  }
+  const { blocked, inFlight, retrying, ...first } = tally(table, minOffset, now, handlerMs);
+  const [firstReady, firstFlowing] = [first.ready, first.flowing].map((key) =>
+    key === 0 ? unscanned.first : Math.min(unscanned.first, table.offset[key]!),
+  ) as [number, number];
   const lag = keys.unfinishedBetween(minOffset, scanned) + unscanned.count;
   const worst = blocked.sort((a, b) => table.offset[a]! - table.offset[b]!).slice(0, MAX_NAMED_KEYS);
   const open = table.size;
@@ -63,6 +52,27 @@ export async function keyLag(
     ...(((await ageOf(firstFlowing)) ?? BEHIND_MS) < BEHIND_MS && { isAwaited: true }),
     keys: { open, isAtLimit: isFull && unscanned.count > 0, blocked: blocked.length, named },
   };
+}
+
+/** `ready` and `flowing` are the oldest key of their kind, or 0. */
+function tally(table: KeyTable, minOffset: number, now: number, handlerMs: number) {
+  const { dueMs, last, offset, popTime, state } = table;
+  const sums = { blocked: [] as OpenKey[], inFlight: 0, retrying: 0, ready: 0, flowing: 0 };
+  for (let key = table.after(0); key !== 0; key = table.after(key)) {
+    if (last[key]! < minOffset) continue;
+    const isHidden = state[key] !== KeyState.WAITING && dueMs[key]! > now;
+    const isOut = isHidden && table.isOut(key);
+    const heldMs = isOut ? now - popTime[key]! : 0;
+    const hangs = state[key] === KeyState.DELIVERED && heldMs >= handlerMs && table.consumer[key]?.isOpen !== false;
+    const isBlocked = hangs || table.attempts[key]! > (isOut ? 1 : 0);
+    const flows = !isHidden || !(isBlocked || heldMs >= LONG_JOB_MS);
+    if (isBlocked) sums.blocked.push(key);
+    if (isHidden) sums.inFlight++;
+    else if (sums.ready === 0 || offset[key]! < offset[sums.ready]!) sums.ready = key;
+    if (isHidden && !isOut) sums.retrying++;
+    if (flows && (sums.flowing === 0 || offset[key]! < offset[sums.flowing]!)) sums.flowing = key;
+  }
+  return sums;
 }
 
 /** An attempt that is still running has not failed. */

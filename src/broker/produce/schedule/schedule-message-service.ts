@@ -191,10 +191,10 @@ export class ScheduleMessageService implements RetentionFloor {
    */
   #logLostLevels(): void {
     const { store } = this.#deps;
-    for (const { topic, queueId } of store.queues()) {
-      if (topic !== SCHEDULE_TOPIC || queueId < this.#delays.length) continue;
-      const from = Math.max(this.offsets.of(queueId + 1), store.minOffsetInQueue(topic, queueId));
-      const waiting = store.maxOffsetInQueue(topic, queueId) - from;
+    for (const queueId of store.queueIdsOf(SCHEDULE_TOPIC)) {
+      if (queueId < this.#delays.length) continue;
+      const from = Math.max(this.offsets.of(queueId + 1), store.minOffsetInQueue(SCHEDULE_TOPIC, queueId));
+      const waiting = store.maxOffsetInQueue(SCHEDULE_TOPIC, queueId) - from;
       if (waiting <= 0) continue;
       this.#configDeps.logger.warn(
         `messageDelayLevel has ${this.#delays.length} levels: ${waiting} messages wait in level ${queueId + 1} until it is back`,

@@ -304,8 +304,11 @@ test('the checked members are forgotten once a limit has expired', async (t) => 
   limits.tidy();
   assert.match(offsets.starts.text(), /checked/);
   group.aheadMs += 31 * 24 * HOUR_MS;
-  limits.tidy();
-  assert.doesNotMatch(offsets.starts.text(), /limits|checked/);
+  // Tidying works in time slices, and the first round may not have ended yet.
+  await group.until(() => {
+    limits.tidy();
+    return !/limits|checked/.test(offsets.starts.text());
+  });
   assert.equal(offsets.losses.size, 0);
 });
 

@@ -7,6 +7,7 @@ import { normalTopicOf } from '../../../message/index.ts';
 import { BUILT_IN_GROUP, isLightQueue, isRetryTopic, retryTopic } from '../../../protocol/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { EntryTable } from '../../base/entry-table.ts';
+import { forEachInTurns } from '../../base/in-turns.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { liteParts } from '../topic/lite-names.ts';
 
@@ -124,10 +125,10 @@ export class Subscriptions extends EntryTable {
     for (const topic of this.#byGroup.get(group)?.keys() ?? []) this.set(`${topic}@${group}`, undefined);
   }
 
-  removeTopics(names: ReadonlySet<string>): void {
-    for (const [group, topics] of this.#byGroup) {
+  removeTopics(names: ReadonlySet<string>): Promise<void> {
+    return forEachInTurns(this.deps.clock, this.#byGroup, ([group, topics]) => {
       for (const topic of topics.keys()) if (names.has(topic)) this.set(`${topic}@${group}`, undefined);
-    }
+    });
   }
 
   protected override decode(json: JsonObject): void {

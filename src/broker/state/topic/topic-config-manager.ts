@@ -35,7 +35,7 @@ import { readTopicConfig, topicFields } from './topic-json.ts';
 
 const ONE_QUEUE = { readQueueNums: 1, writeQueueNums: 1 };
 /** After a save, this many topics are released and announced in one step. */
-const STEP_TOPICS = 1000;
+const STEP_TOPICS = 200;
 
 /** A topic with the changes of its attributes (`+name`, `-name`). */
 export interface TopicSpec {

@@ -11,7 +11,7 @@ import { liteParts } from '../../../state/topic/lite-names.ts';
 import type { Absent } from './journal.ts';
 
 type ByGroup = { removeGroup(group: string): void };
-type ByGroupAndTopic = ByGroup & { removeTopics(names: ReadonlySet<string>): void };
+type ByGroupAndTopic = ByGroup & { removeTopics(names: ReadonlySet<string>): Promise<void> | void };
 
 export interface RemainsDependencies {
   readonly clock: Clock;
@@ -55,5 +55,5 @@ export async function removeRemains(deps: RemainsDependencies, absent: Absent, p
   });
   await store.replication.queues.adoptDeletions(liteEnds, 0);
   const names = new Set([...parents, ...liteEnds.keys()]);
-  for (const table of [deps.offsets, deps.orders, deps.subscriptions]) table.removeTopics(names);
+  for (const table of [deps.offsets, deps.orders, deps.subscriptions]) await table.removeTopics(names);
 }

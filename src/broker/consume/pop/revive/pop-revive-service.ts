@@ -88,7 +88,7 @@ export class PopReviveService implements RetentionFloor {
   get #queueCount(): number {
     const { deps, topic } = this.#state;
     let count = Math.max(deps.config.reviveQueueNum, 1);
-    for (const queue of deps.store.queues()) if (queue.topic === topic) count = Math.max(count, queue.queueId + 1);
+    for (const queueId of deps.store.queueIdsOf(topic)) count = Math.max(count, queueId + 1);
     return count;
   }
 
