@@ -286,6 +286,8 @@ export class Engine {
     const { fs, config, logger } = this.#deps;
     if (this.guard.closing) return;
     this.guard.closing = true;
+    // Retention and the last flush wait for the running flush, which may wait for an index write that keeps failing.
+    if (!this.log.isHalted) this.#deps.index?.stopTrying();
     await this.#stopTimers();
     await this.turns.quiet(true);
     this.deletion.finishRemovals();

@@ -60,3 +60,28 @@ test('an index that fails during recovery gets the keys later', async (t) => {
   assert.equal((await store.queryMessage('T', 'k', 32, 0, b.clock.now(), 'K')).records.length, 4);
   await store.close();
 });
+
+test('a store closes while a flush waits for an index file that cannot be created', async (t) => {
+  const b = new Bench(1_700_000_000_000);
+  const store = await b.open();
+  const createSized = b.fs.createSized.bind(b.fs);
+  let refusals = 0;
+  const fault = t.mock.method(b.fs, 'createSized', (...[path, size, done]: Parameters<typeof createSized>) => {
+    if (!path.includes('/index/')) return createSized(path, size, done);
+    refusals++;
+    b.clock.soon(() => done(new GantryError('DISK_FULL', 'no space is left')));
+  });
+  await b.put('T', { KEYS: 'k' });
+  await store.whenDispatched(store.watermarks.wrote);
+  store.flushDerived();
+  await until(() => refusals > 0);
+  let isClosed = false;
+  void store.close().then(() => (isClosed = true));
+  await until(() => isClosed);
+
+  fault.mock.restore();
+  const again = await b.open();
+  await until(() => again.watermarks.indexed === again.watermarks.wrote);
+  assert.equal((await again.queryMessage('T', 'k', 32, 0, b.clock.now(), 'K')).records.length, 1);
+  await again.close();
+});

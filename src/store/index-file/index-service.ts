@@ -234,6 +234,11 @@ export class IndexService {
     });
   }
 
+  /** Gives failed writes one last try. Call this at a stop, before waiting for a flush. */
+  stopTrying(): void {
+    for (const writer of [...this.#sealing.map((one) => one.writer), this.#writer]) writer?.stopTrying();
+  }
+
   /**
    * Writes and syncs everything. It never fails: a file that can't be synced is removed, and rebuilt at the next start.
    */
@@ -243,7 +248,7 @@ export class IndexService {
     if (last !== undefined && this.#writer !== undefined) this.#seal(last, this.#writer);
     this.#writer = undefined;
     this.#standstill ??= 'the index is closed';
-    for (const { writer } of this.#sealing) writer.stopTrying();
+    this.stopTrying();
     await new Promise<void>((resolve) => this.#afterSealing(resolve));
     const bad = this.#files.findIndex((file) => file.writer !== undefined);
     this.#durable = bad < 0 ? this.#summed(this.#progressTo(this.#lastMessage + 1)) : undefined;
