@@ -215,7 +215,8 @@ export class PeerLink {
       listener(successor, () => replaced.holds--);
     }
     this.#greeting = successor.requests.probe(probeCode);
-    requests.pending.withdraw(old.isUnreachable || this.#replaced.size === 1 ? isRepeatableOnce : isRepeatable);
+    const mayBeSlowLink = this.#replaced.size > 1 && !old.isUnreachable && !requests.pending.hasCarriedLong;
+    requests.pending.withdraw(mayBeSlowLink ? isRepeatable : isRepeatableOnce);
   }
 
   #closed(channel: SocketChannel): void {

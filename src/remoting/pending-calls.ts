@@ -2,6 +2,7 @@
 
 import { type Clock, GantryError, type Timer } from '../common/index.ts';
 import type { HeaderView } from './header-view.ts';
+import { requestRow } from './request-table.ts';
 import type { RemotingResponse, ResponseCallback } from './types.ts';
 
 /**
@@ -22,6 +23,8 @@ interface PendingCall {
 export class WithdrawnError extends GantryError {}
 
 export class PendingCalls {
+  /** Whether a request that may be long has been answered. If so, one that is open now is no repetition. */
+  hasCarriedLong = false;
   readonly #clock: Clock;
   /** Returns the peer's address, for the texts of errors. */
   readonly #peer: () => string;
@@ -83,6 +86,7 @@ export class PendingCalls {
     if (call === undefined) return;
     this.#calls.delete(opaque);
     call.timer.cancel();
+    this.hasCarriedLong ||= requestRow(call.code).repeats === 'once';
     call.done(undefined, response);
   }
 

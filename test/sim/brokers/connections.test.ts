@@ -9,7 +9,7 @@ import { SimulatedNetwork } from './network.ts';
 import { Timeline } from './timeline.ts';
 
 const { GET_MAX_OFFSET: ECHO, LOCK_BATCH_MQ: LOCK, PULL_MESSAGE: PULL } = RequestCode;
-const { SEND_MESSAGE_V2: SEND, UNLOCK_BATCH_MQ: UNLOCK } = RequestCode;
+const { REGISTER_BROKER: REGISTER, SEND_MESSAGE_V2: SEND, UNLOCK_BATCH_MQ: UNLOCK } = RequestCode;
 const ADDRESS = '10.0.0.1:1000';
 /** A request of 10,000 bytes takes 10 s. */
 const THIN = { latencyMs: 10, bytesPerMs: 1, loss: 0 };
@@ -27,7 +27,7 @@ class World {
   connections = 0;
 
   async start(): Promise<void> {
-    for (const code of [ECHO, LOCK, PULL, SEND, UNLOCK])
+    for (const code of [ECHO, LOCK, PULL, REGISTER, SEND, UNLOCK])
       this.server.register(code, (request) => {
         this.arrived.push(request.header.required('name'));
         request.respond(0);
@@ -83,6 +83,21 @@ simulate(
     assert.deepEqual([world.arrived, world.client.channelsTo(ADDRESS).length], [['pull', 'next'], 1]);
   },
 );
+
+simulate('a registration is repeated on each connection that is forgotten, but once on a slow link', async (world) => {
+  world.network.forget(() => true);
+  // This send keeps the first connection open beside its successors.
+  const lost = world.ask(SEND, 'lost', 0, 20_000);
+  assert.equal(await world.ask(REGISTER, 'first', 0, 5000), 'ok');
+  world.network.forget(() => true);
+  assert.equal(await world.ask(REGISTER, 'second', 0, 5000), 'ok');
+  await lost;
+  await world.time.sleep(5000);
+  world.network.slowDown(world.near, THIN);
+  assert.equal(await world.ask(REGISTER, 'long', 20_000), 'ok');
+  await world.time.sleep(60_000);
+  assert.deepEqual(world.arrived, ['first', 'second', 'long']);
+});
 
 simulate('an open request survives an outage, while new ones learn that the server is unreachable', async (world) => {
   const heal = world.network.separate([world.near], [world.far]);
