@@ -25,6 +25,8 @@ export function withGuards(server: HandlerRegistry, context: () => Context, rela
       if (journal !== undefined) handler = withJournal(handler, journal, () => context().state);
       if (role !== 'any') handler = withRoleGuard(handler, role, context());
       if (isRelayed && relay !== undefined) handler = relay.around(handler);
+      // Each change appends to the log, which must stop growing before the successor can catch up.
+      if (journal !== undefined && relay !== undefined) handler = relay.holding(handler);
       server.register(code, handler);
     },
   };

@@ -146,6 +146,22 @@ test('a handover that fails leaves the master as it was, and a foreign successor
   assert.match((await group.ask(first, RequestCode.GANTRY_FORWARD, forward)).remark ?? '', /cannot be forwarded/);
 });
 
+test('a change that arrives during a handover waits for it, and is then refused by the former master', async (t) => {
+  const group = new Group(t);
+  const [first, second] = await controlledPair(t, group);
+  let answer: ReturnType<Group['ask']> | undefined;
+  second.server.setGate((request, handle) => {
+    if (request.header.get('step') !== 'expect' || answer !== undefined) return handle(request);
+    const held = request.hold();
+    const before = first.server.inFlight;
+    answer = group.ask(first, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: TOPIC });
+    void group.until(() => first.server.inFlight > before).finally(() => held.again());
+  });
+  assert.equal((await handOver(group, first)).attempt?.error, undefined);
+  assert.match((await answer)?.remark ?? '', /not the master of its group now; try again/);
+  assert.equal(await group.send(second), ResponseCode.SUCCESS);
+});
+
 test('the leader of a DLedger group hands over, and forwards', async (t) => {
   const group = new Group(t);
   const brokers = await ledgerGroup(t, group);

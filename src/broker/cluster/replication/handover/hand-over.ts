@@ -115,9 +115,9 @@ export class HandOver {
     attempt.phase = 'holding';
     relay.hold();
     try {
-      await this.#comeToRest(leftMs);
+      const logEnd = await this.#comeToRest(leftMs);
       const held = locks.count <= MAX_PASSED_LOCKS ? locks.held() : [];
-      await this.#ask(successor, 'expect', leftMs(), toJsonBytes({ locks: held }));
+      await this.#ask(successor, 'expect', leftMs(), { logEnd, body: toJsonBytes({ locks: held }) });
       attempt.phase = 'electing';
       await this.#elect(id);
     } catch (error) {
@@ -133,9 +133,9 @@ export class HandOver {
 
   /**
    * Resolves when no more messages are being stored, and the progress of groups and services covers all that has been
-   * stored.
+   * stored. Returns the offset up to which the successor needs the log.
    */
-  async #comeToRest(leftMs: () => number): Promise<void> {
+  async #comeToRest(leftMs: () => number): Promise<number> {
     const { lite, offsets, peerClock, pop, quotas, role, store } = this.#deps;
     const { forwarded, hold, relay, server } = this.#parts;
     const isAnswered = (): boolean => {
@@ -149,16 +149,22 @@ export class HandOver {
     // The duties save their progress as they stop, for which a failing disk is not awaited. What they have not passed on
     // by then is repeated, as after a failover.
     const { hungMs, slowMs } = store.replication.disk;
+    const isFailing = (hungMs ?? slowMs) !== undefined;
     const rested = role.rest();
-    await ((hungMs ?? slowMs) === undefined ? rested : endsWithin(peerClock, leftMs() / 4, rested));
+    await (isFailing ? endsWithin(peerClock, leftMs() / 4, rested) : rested);
+    // On such a disk, administrative requests queue up, and each appends a record after the sync of the one before. They
+    // have not been answered, so they may fail as in a failover. All sends are in the log by now.
+    const maxEnd = isFailing ? store.watermarks.wrote : Number.POSITIVE_INFINITY;
+    const logEnd = (): number => Math.min(store.watermarks.wrote, maxEnd);
     if (hungMs === undefined) await endsWithin(peerClock, Math.max(0, leftMs()), store.flushLog());
     const isSafe = (): boolean => {
-      const { dispatched, flushed, wrote } = store.watermarks;
-      return dispatched >= wrote && (flushed >= wrote || hungMs !== undefined);
+      const { dispatched, flushed } = store.watermarks;
+      return dispatched >= logEnd() && (flushed >= logEnd() || hungMs !== undefined);
     };
     if (!(await reached(this.#deps, leftMs(), isSafe)))
       throw new GantryError('RESPONSE', 'the last messages were not synced and confirmed in time');
     offsets.settle();
+    return logEnd();
   }
 
   async #elect(id: number): Promise<void> {
@@ -172,10 +178,16 @@ export class HandOver {
     if (!(await reached(this.#deps, ELECTION_MS / 2, () => role.isSlave))) throw new GantryError('RESPONSE', doubt);
   }
 
-  async #ask(successor: string, step: TakeOverStep, ms: number, body: Uint8Array | null = null): Promise<void> {
+  async #ask(
+    successor: string,
+    step: TakeOverStep,
+    ms: number,
+    last?: { logEnd: number; body: Uint8Array },
+  ): Promise<void> {
     const { reach, store } = this.#deps;
     const limitMs = Math.max(0, Math.round(ms));
-    const fields = { step, limitMs, logEnd: store.watermarks.wrote };
+    const fields = { step, limitMs, logEnd: last?.logEnd ?? store.watermarks.wrote };
+    const body = last?.body ?? null;
     const answer = await reach.invoke(successor, RequestCode.GANTRY_TAKE_OVER, fields, body, limitMs + ANSWER_MS);
     if (answer.code !== ResponseCode.SUCCESS) throw new GantryError('RESPONSE', `${successor}: ${answer.remark}`);
   }

@@ -73,12 +73,16 @@ export class Relay {
 
   /** Returns a handler that gets its requests through this relay. */
   around(handler: RequestHandler): RequestHandler {
-    return (request) => {
-      if (this.#held !== undefined) return this.#hold(this.#held, request);
+    return this.holding((request) => {
       const target = this.#target && this.#liveTarget();
       if (target === undefined) handler(request);
       else this.#forward(target, request);
-    };
+    });
+  }
+
+  /** Returns a handler whose requests are held during a handover, but never forwarded. */
+  holding(handler: RequestHandler): RequestHandler {
+    return (request) => (this.#held === undefined ? handler(request) : this.#hold(this.#held, request));
   }
 
   /**
