@@ -58,6 +58,7 @@ test('each job gets its own ranges, in a full ring and when the ring wraps aroun
 test('short jobs, a lone consumer and a machine without a spare core stay on the loop', options, async (t) => {
   const { core, lane, takes } = await open(t);
   assert.deepEqual([lane.takesRead(40_000, 1), lane.takesRead(100_000, 256)], [false, false]);
+  assert.equal(lane.takesRead(256 * 1024, 4), false);
   for (let turn = 0; turn < 10; turn++) {
     takes();
     await nextTurn();

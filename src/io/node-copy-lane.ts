@@ -19,6 +19,8 @@ const MIN_READ_BYTES = 64 * 1024;
 const MIN_WRITE_BYTES = 128 * 1024;
 /** Shorter ranges are cheaper to copy from a block of the read cache. */
 const MIN_RANGE_BYTES = 2048;
+/** Longer ones take few system calls, and the loop would have to fetch their bytes from the other core's cache. */
+const MAX_RANGE_BYTES = 32 * 1024;
 /** After this many jobs in a row that came alone, the loop has nothing to do meanwhile, and a thread only adds delay. */
 const MAX_LONE_JOBS = 8;
 
@@ -62,7 +64,8 @@ export class NodeCopyLane implements CopyLane {
   }
 
   takesRead(bytes: number, ranges: number): boolean {
-    if (bytes < MIN_READ_BYTES || bytes < ranges * MIN_RANGE_BYTES || ranges > MAX_RANGES) return false;
+    if (bytes < MIN_READ_BYTES || ranges > MAX_RANGES) return false;
+    if (bytes < ranges * MIN_RANGE_BYTES || bytes > ranges * MAX_RANGE_BYTES) return false;
     // A write can wait for the disk, and no pull must wait behind it.
     return this.#writes === 0 && this.#takes();
   }
