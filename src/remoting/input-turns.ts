@@ -92,6 +92,13 @@ export class InputTurns {
     else this.#works.add(work);
   }
 
+  /** Passes on the answer to a look-up as spread work, since thousands of calls may have waited for the same one. */
+  async after<T>(lookUp: Promise<T>): Promise<T> {
+    const answer = await lookUp;
+    await new Promise<void>((resolve) => this.spread(resolve));
+    return answer;
+  }
+
   // --- The end of a turn
 
   #wake(): void {
