@@ -129,7 +129,8 @@ function eventLines(event: RecordedEvent): string {
   const isWaiting = isLoss(event) && closed === undefined;
   const details = [
     finding ?? [],
-    kind === 'silenced' ? `group ${group}` : [],
+    kind === 'silenced' || kind === 'subscribed' ? `group ${group}` : [],
+    kind === 'subscribed' ? `topic ${event.topic}` : [],
     `on ${address}`,
     by === undefined ? [] : `by ${by}`,
     lastMs === undefined ? [] : `until ${timeText(lastMs)}`,

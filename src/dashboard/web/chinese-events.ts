@@ -25,6 +25,8 @@ export const CHINESE_CAUSES: Readonly<Record<string, string>> = {
   'They are of more topics and groups than the history lists one by one.': '涉及的主题和消费组过多，无法逐一列出。',
   'Group {0} is reset in {1}. It skips {2} message{3}, and gets {4} again.':
     '消费组 {0} 在 {1} 上的位点已重置：跳过 {2} 条消息，重新消费 {4} 条。',
+  'Group {0} is reset in {1}. It broadcasts, so what is skipped or repeated differs by member.':
+    '消费组 {0} 在 {1} 上的位点已重置。该组为广播消费，各成员跳过或重新消费的消息各不相同。',
   'A client has moved the group past {0} message{1} that it had not fetched.': '客户端跳过了 {0} 条尚未拉取的消息。',
   'The members subscribe to {0}. Before, that was {1}.': '成员的订阅由 {1} 变为 {0}。',
   'The group begins in the middle of the topic, and gets no earlier message.':

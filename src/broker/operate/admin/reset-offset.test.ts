@@ -216,4 +216,7 @@ test('the answer says which members of a broadcasting group a reset may not move
   broker.context.offsets.commit('', 'G@broadcast', 'T', 0, 0);
   for (const time of ['first', 'second'])
     assert.match((await reset(broker)).remark ?? '', /only the first .* reset again/, `the ${time} reset`);
+  const events = JSON.stringify(broker.context.history.all());
+  assert.match(events, /It broadcasts/);
+  assert.doesNotMatch(events, /It skips/);
 });

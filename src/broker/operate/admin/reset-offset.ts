@@ -117,7 +117,7 @@ function resetHere(context: Context, request: Request): void {
     if (warning !== undefined && !dryRun) context.logger.warn(warning);
     const offsetTable = new Map<MessageQueue, number>();
     const moves: string[] = [];
-    if (!dryRun) recordReset(context, { by, group, topic }, targets);
+    if (!dryRun) recordReset(context, { by, group, topic }, targets, isBroadcast || warning !== undefined);
     if (!dryRun && !isBroadcast) noteReset(context, group, topic, targets);
     for (const [queueId, offset] of targets) {
       const before = context.offsets.query(group, topic, queueId);
@@ -193,7 +193,7 @@ function resetAtClients(context: Context, request: Request): void {
     // If any client is too old, no client is notified. RocketMQ still notifies the clients that precede it in the list.
     refuseOldClients(clients);
     const targets = new Map(Array.from(offsetTable, ([{ queueId }, offset]) => [queueId, offset]));
-    recordReset(context, { by, group, topic }, targets);
+    recordReset(context, { by, group, topic }, targets, context.consumers.find(group)!.isBroadcasting);
     noteReset(context, group, topic, targets);
     for (const { queueId } of offsetTable.keys()) {
       context.limits.membersWereReset(group, topic, queueId);

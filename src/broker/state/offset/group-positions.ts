@@ -63,7 +63,13 @@ export function recordReset(
   }: { recordEvent: RecordEvent; offsets: ConsumerOffsetManager; store: Pick<MessageStore, 'minOffsetInQueue'> },
   { by, group, topic }: Record<'by' | 'group' | 'topic', string>,
   targets: ReadonlyMap<number, number>,
+  isBroadcast: boolean,
 ): void {
+  if (isBroadcast) {
+    const text = `Group ${group} is reset in ${topic}. It broadcasts, so what is skipped or repeated differs by member.`;
+    recordEvent({ kind: 'reset', text, topic, group, by });
+    return;
+  }
   const moves = Array.from(targets, ([queueId, to]) => {
     return {
       queueId,
