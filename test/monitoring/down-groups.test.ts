@@ -26,7 +26,12 @@ test('AdminClient warns of a broker group that is down, until it is back', async
     (admin) => admin.queryMessage(TOPIC, 'key'),
   ];
   await other.stop();
-  for (const call of calls) assert.match(await warningsOf(call), /^b .* is left out/, String(call));
+  for (const call of calls) assert.match(await warningsOf(call), /^(resetOffset: )?b .* is left out/, String(call));
+  const afterQuery = await warningsOf(async (admin) => {
+    await admin.consumerProgress('G', TOPIC);
+    for (const time of [0, 0]) await admin.resetOffset('G', TOPIC, time);
+  });
+  assert.equal(afterQuery.match(/resetOffset: b /g)?.length, 2);
   assert.equal(await warningsOf((admin) => admin.createTopic(TOPIC, { cluster: 'A' })), '');
   await group.start({ brokerName: 'b' }, {}, other);
   for (const call of calls) assert.equal(await warningsOf(call), '');

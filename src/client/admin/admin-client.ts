@@ -569,14 +569,15 @@ export class AdminClient extends Closable {
     throw new GantryError('NO_ROUTE', `the name server ${this.client.nameServers.current} knows no topic ${topic}`);
   }
 
-  /** Returns the broker groups in a topic's route. One that is down may have been retired, so it causes only a warning. */
-  async #brokersOf(topic: string): Promise<TopicRoute['brokerDatas']> {
+  /**
+   * Returns the broker groups in a topic's route. One that is down may have been retired, so it causes only a warning.
+   * Queries may be polled, so by default that is not repeated within a minute.
+   */
+  async #brokersOf(topic: string, warn = this.client.warn): Promise<TopicRoute['brokerDatas']> {
     const { brokerDatas } = await this.#route(topic);
     for (const name of await this.#downGroups()) {
       if (!brokerDatas.some(({ brokerName }) => brokerName === name))
-        this.client.warn(
-          `${name} is not running and is left out; if it has ${topic}, repeat this call when it is back`,
-        );
+        warn(`${name} is not running and is left out; if it has the topic ${topic}, try again when it is back`);
     }
     return brokerDatas;
   }
@@ -599,7 +600,7 @@ export class AdminClient extends Closable {
 
   /** @throws GantryError NO_ROUTE if a broker has only slaves, because a reset without it would look complete. */
   async #masters(topic: string): Promise<string[]> {
-    const brokerDatas = await this.#brokersOf(topic);
+    const brokerDatas = await this.#brokersOf(topic, (text) => this.client.logger.warn(`resetOffset: ${text}`));
     return Promise.all(
       brokerDatas.map(({ brokerName }) => this.client.masterAddress({ topic, brokerName, queueId: 0 })),
     );
