@@ -14,6 +14,9 @@ test('a stock consumer is known by its retry topic, and a producer is not named'
   const [consumer, producer] = [connection('c:1'), connection('p:1')];
   missing.asked(consumer, '%RETRY%billing', false, undefined);
   missing.asked(connection('proxy:1'), 'DefaultHeartBeatSyncerTopic', false, 'CID_DefaultHeartBeatSyncerTopic');
+  const proxy = connection('proxy:2');
+  for (const topic of ['%RETRY%px', 'DefaultHeartBeatSyncerTopic', 'DefaultHeartBeatSyncerTopic', 'typo', 'typo'])
+    missing.asked(proxy, topic, false, undefined);
   missing.asked(consumer, 'looked-up-once', false, undefined);
   for (const topic of ['ordres', 'TBW102', 'DefaultCluster_REPLY_TOPIC', 'no name', '%DLQ%billing']) {
     for (const channel of [consumer, consumer, producer, producer]) missing.asked(channel, topic, false, undefined);

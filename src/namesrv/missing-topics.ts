@@ -23,6 +23,8 @@ const MAX_CONNECTIONS = 10_000;
 /** One connection is remembered with at most this many groups, and as many topics. */
 const MAX_NAMES = 8;
 const MAX_LISTED = 100;
+/** Every proxy looks for this topic, by the default of heartbeatSyncerTopicName. */
+const PROXIES_TOPIC = 'DefaultHeartBeatSyncerTopic';
 
 export interface MissingTopic {
   readonly topic: string;
@@ -78,9 +80,11 @@ export class MissingTopics {
     const since = this.#clock.monotonic() - FORGET_MS;
     const listed = new Map<string, MissingTopic>();
     for (const [{ remoteAddress: client }, asker] of this.#askers) {
+      // A proxy asks for all its clients, so the retry topics on its connection say nothing about who wants a topic.
+      const isProxy = asker.misses.has(PROXIES_TOPIC);
       for (const [topic, { atMs, count, group }] of asker.misses) {
         // A single request may be a look-up by a producer or tool in the consumer's process.
-        const all = group !== undefined ? [group] : count > 1 ? [...asker.groups] : [];
+        const all = group !== undefined ? [group] : count > 1 && !isProxy ? [...asker.groups] : [];
         // A proxy subscribes to a topic of its own, which need not exist.
         const groups = all.filter((name) => !isSystemPullGroup(name));
         if (groups.length === 0 || atMs < since || listed.size >= MAX_LISTED || exists(topic)) continue;
