@@ -58,7 +58,7 @@ const PROXY = {
     type: 'text',
     public: true,
     default: '',
-    text: 'Host that clients of the remoting protocol are told to connect to. By default brokerIP1 beside a broker, otherwise the address that the client came by.',
+    text: 'Host that clients of the remoting protocol are told to connect to, or host:port if NAT maps the port. By default brokerIP1 beside a broker, otherwise the address that the client came by.',
   },
   enableRemotingLocalProxyGrpc: { type: 'bool', default: true, text: 'Serve gRPC clients on remotingListenPort, too.' },
   grpcMaxInboundMessageSize: { type: 'int', default: 136_314_880, unit: 'bytes', min: 1, text: 'Longest request.' },

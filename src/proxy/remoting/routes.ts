@@ -15,8 +15,9 @@ import { expectSuccess } from '../protocol/proxy-error.ts';
 
 const FAQ = 'See https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.';
 
-/** Returns the address to advertise: `host`, or if that is empty, the address that the client connected to. */
-export function proxyAddress(channel: Channel, host: string): string {
+/** Returns the address to advertise. A port or host that `host` lacks is the one that the client connected to. */
+export function proxyAddress(channel: Pick<Channel, 'localAddress'>, host: string): string {
+  if (/^(\[.*\]|[^:]+):\d+$/.test(host)) return host;
   const came = splitAddress(channel.localAddress);
   return addressText(host === '' ? came.host : host, came.port);
 }
