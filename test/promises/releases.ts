@@ -1,6 +1,15 @@
 // The released commits, and their builds. To release a commit, add it here.
 
-import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { succeed } from './process.ts';
@@ -24,6 +33,7 @@ export const RELEASES: readonly Release[] = [
 
 /** It lies inside the checkout, so that the releases find today's `node_modules`. */
 const BUILDS = resolve('.build/promises');
+const FINISHED = 'finished';
 
 export const TSC: string = resolve('node_modules/typescript/bin/tsc');
 
@@ -78,22 +88,34 @@ export class Package {
 export async function build(commit: string): Promise<Package> {
   const id = (await succeed('git', ['rev-parse', '--verify', `${commit}^{commit}`])).trim();
   const root = join(BUILDS, id);
-  const finished = join(root, 'finished');
-  if (!existsSync(finished)) {
-    rmSync(root, { recursive: true, force: true });
-    mkdirSync(root, { recursive: true });
-    await succeed('git', ['archive', '--output', join(root, 'sources.tar'), id]);
-    await succeed('tar', ['-xf', 'sources.tar'], { cwd: root });
-    rmSync(join(root, 'sources.tar'));
-    // The bundler reads the licences of libraries from this path.
-    symlinkSync(resolve('node_modules'), join(root, 'node_modules'), 'junction');
-    await succeed(process.execPath, [TSC, '-p', '.', '--noCheck'], { cwd: root });
-    const bundler = join(root, 'dist/scripts/bundle.js');
-    if (existsSync(bundler)) await succeed(process.execPath, [bundler], { cwd: root });
-    // Earlier releases point at the compiler's own declarations.
-    const hasTypes = [...new Package(commit, root).entries.values()].every(({ types }) => existsSync(types));
-    if (!hasTypes) await succeed(process.execPath, ['dist/scripts/package-types.js'], { cwd: root });
-    writeFileSync(finished, '');
+  if (!existsSync(join(root, FINISHED))) {
+    // Two suites may want the same commit at once, so a build gets its name only when it is complete.
+    mkdirSync(BUILDS, { recursive: true });
+    const draft = mkdtempSync(`${root}-`);
+    try {
+      await buildIn(draft, id);
+      if (!existsSync(join(root, FINISHED))) {
+        rmSync(root, { recursive: true, force: true });
+        renameSync(draft, root);
+      }
+    } finally {
+      rmSync(draft, { recursive: true, force: true });
+    }
   }
   return new Package(commit, root);
+}
+
+async function buildIn(root: string, id: string): Promise<void> {
+  await succeed('git', ['archive', '--output', join(root, 'sources.tar'), id]);
+  await succeed('tar', ['-xf', 'sources.tar'], { cwd: root });
+  rmSync(join(root, 'sources.tar'));
+  // The bundler reads the licences of libraries from this path.
+  symlinkSync(resolve('node_modules'), join(root, 'node_modules'), 'junction');
+  await succeed(process.execPath, [TSC, '-p', '.', '--noCheck'], { cwd: root });
+  const bundler = join(root, 'dist/scripts/bundle.js');
+  if (existsSync(bundler)) await succeed(process.execPath, [bundler], { cwd: root });
+  // Earlier releases point at the compiler's own declarations.
+  const hasTypes = [...new Package(id, root).entries.values()].every(({ types }) => existsSync(types));
+  if (!hasTypes) await succeed(process.execPath, ['dist/scripts/package-types.js'], { cwd: root });
+  writeFileSync(join(root, FINISHED), '');
 }
