@@ -178,9 +178,11 @@ test('offsets are committed for groups and topics that exist, and a pending rese
       [3, 0],
     ],
   );
-  const overridden = await commit({});
+  const overridden = await commit({ bname: 'broker-a' });
   assert.equal(overridden.code, 1);
   assert.match(overridden.remark!, /is not stored: the queue is reset to 10/);
+  const ofMqadmin = await commit({});
+  assert.deepEqual([ofMqadmin.code, ofMqadmin.remark], [0, overridden.remark], 'mqadmin goes on to its own reset');
   const query = { consumerGroup: 'G', topic: 'T', queueId: 0 };
   assert.equal((await broker.ask(RequestCode.QUERY_CONSUMER_OFFSET, query)).ext['offset'], '10');
 });

@@ -105,12 +105,21 @@ function updateConsumerOffset(context: Context, seldom: SeldomWarning, request: 
   if (reason !== undefined) {
     const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} is not stored: ${reason}`;
     seldom.warn(group, remark);
-    // Unlike Gantry, RocketMQ answers with success when a reset overrides the commit.
-    return request.respond(ResponseCode.SYSTEM_ERROR, remark, {});
+    const isExcused = context.offsets.hasReset(group, topic, queueId) && mayPrecedeReset(context, request, group);
+    return request.respond(isExcused ? ResponseCode.SUCCESS : ResponseCode.SYSTEM_ERROR, remark, {});
   }
   context.beginnings.noteReading(group, topic);
   context.offsets.commitOfClient(request.channel.remoteAddress, group, topic, queueId, commitOffset);
   request.respond(ResponseCode.SUCCESS, null, {});
+}
+
+/**
+ * RocketMQ answers with success when a reset overrides a commit. Its tools rely on that: they commit an offset before they
+ * reset a queue to it, and give up after an error. They are no members, and unlike clients they don't name the broker.
+ */
+function mayPrecedeReset({ consumers }: Context, { channel, header }: HeaderRequest, group: string): boolean {
+  if (header.get('bname') !== undefined || header.bool('gantryOperator', false)) return false;
+  return consumers.find(group)?.channels.has(channel) !== true;
 }
 
 function whyNotStored(context: Context, { channel, header }: HeaderRequest, position: Position): string | undefined {
