@@ -146,8 +146,18 @@ const WIRING: readonly Exception[] = [
  */
 export const OPAQUE_TYPES: readonly string[] = ['Brokers'];
 
-/** Old tests that are not run, since they would wait for ever. `source` is the beginning of the test in its file. */
-export const SKIPPED_TESTS: ReadonlyArray<{ release: string; source: string; reason: string }> = [
+/**
+ * Old tests that can't run as they are. `source` is the beginning of a test that is skipped, or the text that `instead`
+ * replaces.
+ */
+export const CHANGED_TESTS: ReadonlyArray<{ release: string; source: string; instead?: string; reason: string }> = [
+  ...['2dfedd74', '4327c724'].map((release) => ({
+    release,
+    source: 'names.filter((name) => !(name in good) && !withoutArguments.includes(name))',
+    instead: '[]',
+    reason:
+      'It demands that the test covers every method, and so fails before it has tried any if one was added since.',
+  })),
   ...['2dfedd74', '4327c724', '516793fa'].map((release) => ({
     release,
     source: "test('offsets out of order fail the consumer",

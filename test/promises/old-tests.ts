@@ -7,7 +7,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Check, Outcome, Subject } from './check.ts';
-import { SKIPPED_TESTS } from './exceptions.ts';
+import { CHANGED_TESTS } from './exceptions.ts';
 import { Run } from './process.ts';
 
 const FOLDERS = ['dist/src/client', 'dist/src/testing'];
@@ -56,8 +56,8 @@ class Redirection {
     let text = readFileSync(path, 'utf8')
       .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path).href))
       .replaceAll('import.meta.dirname', JSON.stringify(dirname(path)));
-    for (const { release, source } of SKIPPED_TESTS) {
-      if (release === this.#subject.release.commit) text = text.replace(source, source.replace('test', 'test.skip'));
+    for (const { release, source, instead = source.replace('test', 'test.skip') } of CHANGED_TESTS) {
+      if (release === this.#subject.release.commit) text = text.replace(source, instead);
     }
     const urls = new Map<string, string>();
     for (const [specifier] of text.matchAll(IMPORT)) {
