@@ -127,6 +127,9 @@ export class BrokerLifecycle {
     const { clock, config, filters, findings, limits, orders, peerClock, schedule, state } = this.#parts.context;
     const savedElsewhere: ConfigManager[] = [filters, orders, orders.byKey, schedule.offsets];
     const tables = state.tables.filter((table) => !savedElsewhere.includes(table));
+    // A master's duties save these. They stop when it becomes a slave, which a full disk can cause.
+    const { timer, transactions } = this.#parts.context;
+    const ofDuties: ConfigManager[] = [schedule.offsets, timer.metrics, transactions.metrics];
     for (const service of this.#services) service.start();
     this.#timers.push(
       ...watchCertificates(this.#parts.server.tls, peerClock, findings),
@@ -135,7 +138,7 @@ export class BrokerLifecycle {
         // Only the consumer offsets depend on this timer. The other tables are saved when they change, and are listed
         // here so that a failed save is repeated.
         // Open keys come first, because they are dropped if they are ahead of their group's offset.
-        void saveInTurn([orders.byKey, ...tables]);
+        void saveInTurn([orders.byKey, ...tables, ...ofDuties.filter(({ hasFailed }) => hasFailed)]);
       }),
       clock.every(FILTER_PERIOD_MS, () => {
         for (const table of [filters, orders]) table.clean();

@@ -74,3 +74,16 @@ test('a failed sync, which only a restart cures, fails the liveness check', asyn
   assert.equal(answer.status, 503);
   assert.match(await answer.text(), /takes no writes until a restart/);
 });
+
+test('a table of a duty that has stopped is saved when there is space again', async (t) => {
+  const { fs, broker, unsaved } = await open(t, 'ASYNC_FLUSH');
+  const { transactions } = broker.internals;
+  await transactions.stop();
+  const times = Number.POSITIVE_INFINITY;
+  const shortage = fs.fail({ operation: 'create', path: 'transactionMetrics', times, code: 'DISK_FULL' });
+  transactions.metrics.add('T', 1);
+  await assert.rejects(transactions.metrics.saved(), { code: 'DISK_FULL' });
+  assert.equal(unsaved().length, 1);
+  shortage.clear();
+  await until(() => unsaved().length === 0, { what: 'the end of the finding' });
+});

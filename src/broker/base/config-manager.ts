@@ -90,6 +90,7 @@ export abstract class ConfigManager {
   /** This increases with every change. A save covers all changes up to the value at its start. */
   #changes = 0;
   #saved = 0;
+  #hasFailed = false;
   #sliced: Save | undefined;
   #changeFile: ChangeFile | undefined;
   /** A time of the monotonic clock. */
@@ -139,6 +140,11 @@ export abstract class ConfigManager {
   /** Whether there are unsaved changes. */
   get changed(): boolean {
     return this.#changes !== this.#saved;
+  }
+
+  /** Whether the last save in the background has failed. @internal */
+  get hasFailed(): boolean {
+    return this.#hasFailed;
   }
 
   /** Rises with every change. */
@@ -332,6 +338,7 @@ export abstract class ConfigManager {
 
   #noteSaved(covered: number): void {
     this.#saved = covered;
+    this.#hasFailed = false;
     saveSucceeded(this.deps.findings, this.path);
     this.savedTo(covered);
   }
@@ -373,6 +380,7 @@ export abstract class ConfigManager {
 
   #complain(error: unknown): void {
     if (reportBroken(this.deps.failStop, error instanceof GantryError ? error.cause : error)) return;
+    this.#hasFailed = true;
     saveFailed(this.deps.findings, this.path, error);
   }
 }
