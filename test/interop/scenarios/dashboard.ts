@@ -368,7 +368,7 @@ async function stalledDisk(visit: Visit): Promise<void> {
   visit.after(() => hold.end());
   await mq.publish(topic, { body: 'x'.repeat(1000), waitStoreMsgOK: false });
   const lane = page.locator('.warn[data-mark=flushed]');
-  await lane.getByText(/has not finished a sync/).waitFor();
+  await lane.getByText(/has not finished a write or sync/).waitFor();
   await page.locator('.warn[data-mark=confirmed]').getByText('Waits for "flushed"').waitFor();
   await until('the tab counts the problem', async () => (await page.title()).startsWith('('));
   await checkLayout(page, 'stalled');

@@ -99,8 +99,8 @@ async function spread(env: Env, namesrvKind: SystemKind): Promise<void> {
   await send('New');
   await until('the new topic is on both', async () => Object.keys(await routeOf(namesrv, 'New')).length === 2);
   assert.deepEqual(await routeOf(namesrv, 'New'), { 'gantry-broker': 3, 'java-broker': 3 });
-  // It was before the other one in turn.
-  assert.deepEqual(await routeOf(namesrv, 'Mine'), { 'gantry-broker': 3, 'java-broker': 2 });
+  // A topic that the other broker has already stays as it is, and this broker takes its settings.
+  assert.deepEqual(await routeOf(namesrv, 'Mine'), { 'gantry-broker': 2, 'java-broker': 2 });
   const rows = sent(await env.java.run('produce', { namesrv: namesrv.addr, topic: 'New', count: 12 }));
   assert.deepEqual(new Set(rows.map((row) => row['brokerName'])), new Set(['java-broker', 'gantry-broker']));
 }
