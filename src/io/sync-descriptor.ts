@@ -11,7 +11,7 @@ const DEFAULT_POOL_THREADS = 4;
 
 /** With `data`, metadata that a read doesn't need may stay unsynced. */
 type Extent = 'data' | 'all';
-type Synced = (error: NodeJS.ErrnoException | null) => void;
+type Synced = (error: Error | null) => void;
 
 const waiting = new Fifo<() => void>();
 let running = 0;
