@@ -4,8 +4,10 @@
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { RequestCode } from '../../../src/remoting/index.ts';
 import type { Row } from '../child.ts';
-import { splitAddress } from '../probe.ts';
+import { call, splitAddress } from '../probe.ts';
 import { indexesOf, indexOf, propertiesOf, range, received, sent } from '../rows.ts';
 import type { Env, Suite } from '../runner.ts';
 import { Steps } from '../steps.ts';
@@ -21,6 +23,7 @@ const PUSH = 'GID_push';
 const SHORT_MS = 3000;
 const LONG_MS = 300_000;
 const PATIENCE_MS = 60_000;
+const QUIET_MS = 2000;
 /** The message that the push consumer refuses: it asks for it again 10 s later. */
 const REFUSED = 7;
 
@@ -98,6 +101,19 @@ async function saved(broker: RunningBroker, group: string, total: number): Promi
   });
 }
 
+/** The push consumer acknowledges after its listener has returned. Each such request makes the log grow. */
+async function acknowledged(broker: RunningBroker): Promise<void> {
+  let before: string | undefined;
+  await until('the log stands still', async () => {
+    await setTimeout(QUIET_MS);
+    const { body } = await call(broker.brokerAddr, RequestCode.GET_BROKER_RUNTIME_INFO, {});
+    const end = /"commitLogMaxOffset":"(\d+)"/.exec(body.toString())![1];
+    const isStill = end === before;
+    before = end;
+    return isStill;
+  });
+}
+
 export const pop: Suite = {
   name: 'pop',
   needs: ['java'],
@@ -128,6 +144,7 @@ export const pop: Suite = {
         await push.until('all are consumed', (rows) => new Set(received(rows).map(indexOf)).size === 40);
         await saved(one, BY_HAND, 20);
         await saved(one, PUSH, 40);
+        await acknowledged(one);
         await one.kill();
 
         // The 8 unacknowledged messages are still in flight. They are revived only now: just before a kill, they could
