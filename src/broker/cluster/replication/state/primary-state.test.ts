@@ -257,10 +257,8 @@ test('a reset outlasts a restart, and a broker without replicas writes no journa
   const crashed = { internals: { fs: (first.internals.fs as MemoryFileSystem).clone() } };
   await first.stop();
   const again = await pair.group.start({}, {}, crashed);
-  await assert.rejects(
-    pair.must(again, 'UPDATE_CONSUMER_OFFSET', { consumerGroup: GROUP, topic: TOPIC, queueId: 0, commitOffset: 5 }),
-    /is not stored/,
-  );
+  const commit = { bname: 'broker-a', consumerGroup: GROUP, topic: TOPIC, queueId: 0, commitOffset: 5 };
+  await assert.rejects(pair.must(again, 'UPDATE_CONSUMER_OFFSET', commit), /is not stored/);
   assert.deepEqual([offsetOf(again), stored(again, JOURNAL_TOPIC)], [0, 0]);
 });
 
