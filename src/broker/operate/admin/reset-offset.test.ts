@@ -206,6 +206,8 @@ test('the clients of a group say where they are, one by one or all', async () =>
 
 test('the answer says which members of a broadcasting group a reset may not move', async () => {
   const broker = await open();
+  const events: string[] = [];
+  broker.context.findings.sendEventsTo(({ text }) => events.push(text));
   const client = new Client('a', 50_001);
   const consumer = { groupName: 'G', consumeType: 'CONSUME_ACTIVELY', messageModel: 'BROADCASTING' };
   const body = JSON.stringify({ clientID: 'a', consumerDataSet: [{ ...consumer, subscriptionDataSet: [] }] });
@@ -216,7 +218,6 @@ test('the answer says which members of a broadcasting group a reset may not move
   broker.context.offsets.commit('', 'G@broadcast', 'T', 0, 0);
   for (const time of ['first', 'second'])
     assert.match((await reset(broker)).remark ?? '', /only the first .* reset again/, `the ${time} reset`);
-  const events = JSON.stringify(broker.context.history.all());
-  assert.match(events, /It broadcasts/);
-  assert.doesNotMatch(events, /It skips/);
+  assert.equal(events.filter((text) => text.includes('It broadcasts')).length, 3);
+  assert.doesNotMatch(events.join('\n'), /It skips/);
 });
