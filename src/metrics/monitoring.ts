@@ -17,7 +17,7 @@ import { ProcessMetrics } from './process-metrics.ts';
 const MAX_CONNECTIONS = 256;
 const IDLE_MS = 30_000;
 
-type Answer = readonly [status: number, text: string];
+type Answer = readonly [status: number, text: string | Buffer];
 
 export class Monitoring {
   /** Each open port has its `http://host:port` here. */
@@ -31,9 +31,9 @@ export class Monitoring {
   #whyNotAlive: () => string | undefined = () => undefined;
   #source: MetricSource | undefined;
   #process: ProcessMetrics | undefined;
-  #page: (() => Promise<string>) | undefined;
+  #page: (() => Promise<Buffer>) | undefined;
   /** Scrapes that come at the same time share one collection. */
-  readonly #scrape = new SharedRun<string>();
+  readonly #scrape = new SharedRun<Buffer>();
   #stopPush: (() => Promise<void>) | undefined;
 
   constructor(config: MetricsConfig, clock: Clock, logger: Logger) {

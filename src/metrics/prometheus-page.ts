@@ -10,12 +10,13 @@ const SLICE_STEPS = 5;
 const LONG_UNITS: Readonly<Record<string, string>> = { ms: 'milliseconds', us: 'microseconds' };
 const COMMENT_LINES = /^(#[^\n]*\n)+/;
 
-export async function prometheusPage(producer: MetricProducer, clock: Clock): Promise<string> {
+export async function prometheusPage(producer: MetricProducer, clock: Clock): Promise<Buffer> {
   const withoutTargetInfo = true;
   const serializer = new PrometheusSerializer(undefined, false, undefined, withoutTargetInfo);
   const { resource, scopeMetrics } = (await producer.collect()).resourceMetrics;
   const slice = new TimeSlice(clock, SLICE_STEPS);
-  let page = '# TYPE target_info gauge\ntarget_info 1\n';
+  // Each part is encoded at once. Encoding a page of some MB in one go would block the event loop.
+  const page = [Buffer.from('# TYPE target_info gauge\ntarget_info 1\n')];
   for (const { scope, metrics } of scopeMetrics) {
     for (const metric of metrics) {
       const descriptor = withUnitInName(metric.descriptor);
@@ -26,12 +27,12 @@ export async function prometheusPage(producer: MetricProducer, clock: Clock): Pr
           dataPoints: metric.dataPoints.slice(at, at + STEP_POINTS),
         } as MetricData;
         const text = serializer.serialize({ resource, scopeMetrics: [{ scope, metrics: [part] }] });
-        page += at === 0 ? text : text.replace(COMMENT_LINES, '');
+        page.push(Buffer.from(at === 0 ? text : text.replace(COMMENT_LINES, '')));
         if (slice.step()) await slice.next();
       }
     }
   }
-  return page;
+  return Buffer.concat(page);
 }
 
 /** The SDK for Java appends the unit to the name. The one for JavaScript does not. */

@@ -49,7 +49,10 @@ function fairShare(wanted: readonly number[], total: number): number {
 function highest(points: Points, count: number): Points {
   if (points.length <= count) return points;
   if (count === 0) return [];
-  const values = Float64Array.from(points, ([, value]) => (typeof value === 'number' ? value : value!.count));
+  const values = new Float64Array(points.length);
+  points.forEach(({ 1: value }, i) => {
+    values[i] = typeof value === 'number' ? value : value!.count;
+  });
   const kept = values.toSorted().subarray(-count);
   const lowest = kept[0]!;
   let equalsLeft = kept.lastIndexOf(lowest) + 1;

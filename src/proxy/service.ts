@@ -2,7 +2,6 @@
 
 import type { Socket } from 'node:net';
 import { errorText } from '../common/index.ts';
-import { InputTurns } from '../remoting/index.ts';
 import type { RemotingService } from './brokers/brokers.ts';
 import type { ProxyDependencies } from './calls/proxy-dependencies.ts';
 import { AutoRenewal } from './clients/auto-renewal.ts';
@@ -14,7 +13,7 @@ import { GrpcServer } from './transport/grpc-server.ts';
 
 export { prepareCodecs } from './protocol/codec.ts';
 
-export type ServiceDependencies = Omit<ProxyDependencies, 'liteAdds' | 'renewal' | 'sessions' | 'turns' | 'watches'>;
+export type ServiceDependencies = Omit<ProxyDependencies, 'liteAdds' | 'renewal' | 'sessions' | 'watches'>;
 
 /** The parts that exist from the first connection on. */
 export interface Service {
@@ -32,13 +31,11 @@ export function startService(deps: ServiceDependencies): Service {
   const renewal = new AutoRenewal(deps);
   const sessions = new ClientSessions(deps, (session) => renewal.release(session));
   const liteAdds = new RateLimit(clock, config.maxSyncLiteSubscriptionRate);
-  const turns = new InputTurns(clock);
   const service = new MessagingService({
     ...deps,
     liteAdds,
     renewal,
     sessions,
-    turns,
     watches: new MessageWatches(clock),
   });
   const server = new GrpcServer({
@@ -46,7 +43,6 @@ export function startService(deps: ServiceDependencies): Service {
     logger,
     failStop,
     budget: brokers.budget,
-    turns,
     canServe: () => brokers.hasBroker(),
     messageLimit: config.grpcMaxInboundMessageSize,
     callLimit: config.grpcMaxConcurrentCallsPerConnection,

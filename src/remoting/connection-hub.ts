@@ -354,9 +354,9 @@ export class ConnectionHub {
       this.#input.doSpreadWork();
       this.#answer(false);
       this.turn++;
-      this.#input.beginNext();
       this.#turnEndings = 0;
       this.#turnBytes = 0;
+      if (!this.#input.beginNext()) return;
       if (this.#input.waiting > 0 && this.#holds()) return;
       this.#input.callLine(this.#mayEndMore);
     } finally {

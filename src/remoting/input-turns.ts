@@ -6,7 +6,7 @@ import { type Clock, TimeSlice } from '../common/index.ts';
 
 /** Reads that come this long after the first read of a turn wait in line. */
 const MAX_TURN_MS = 25;
-/** Beyond this much spread work in one turn, the rest is done in time slices. */
+/** By default, spread work beyond this much in one turn is done in time slices. */
 const MAX_TURN_WORKS = 32;
 
 /** A connection that can read on. */
@@ -15,7 +15,7 @@ type Reader = (() => void) | { continueInput(): void };
 export interface TurnRules {
   /** A turn serves at least this many readers, however long they take. */
   readonly minReaders: number;
-  /** A turn calls at most this many from the line, and as many of the works that wait. */
+  /** A turn calls at most this many from the line, does as many works at once, and as many of those that wait. */
   readonly maxCalls?: number;
   /** Whether new input waits behind the line. It must not where back-pressure holds the line, for heavy senders only. */
   readonly keepsOrder: boolean;
@@ -26,7 +26,7 @@ export interface TurnRules {
 }
 
 /** For readers that do most of their work later in the turn, where no clock can end it, as those of gRPC do. */
-const ASYNCHRONOUS: TurnRules = { minReaders: 0, maxCalls: 32, keepsOrder: true };
+const ASYNCHRONOUS: TurnRules = { minReaders: 0, maxCalls: 16, keepsOrder: true };
 
 export class InputTurns {
   readonly #clock: Clock;
@@ -40,6 +40,7 @@ export class InputTurns {
   #turnReaders = 0;
   #turnWorks = 0;
   #isEndScheduled = false;
+  #isResting = false;
 
   constructor(clock: Clock, rules: TurnRules = ASYNCHRONOUS) {
     this.#clock = clock;
@@ -88,7 +89,7 @@ export class InputTurns {
    */
   spread(work: () => void): void {
     this.#wake();
-    if (this.#works.size === 0 && ++this.#turnWorks <= MAX_TURN_WORKS) work();
+    if (this.#works.size === 0 && ++this.#turnWorks <= (this.#rules.maxCalls ?? MAX_TURN_WORKS)) work();
     else this.#works.add(work);
   }
 
@@ -110,8 +111,7 @@ export class InputTurns {
   readonly #end = (): void => {
     this.#isEndScheduled = false;
     this.doSpreadWork();
-    this.beginNext();
-    this.callLine();
+    if (this.beginNext()) this.callLine();
   };
 
   doSpreadWork(): void {
@@ -125,9 +125,16 @@ export class InputTurns {
     }
   }
 
-  beginNext(): void {
-    this.#turnReaders = 0;
+  /**
+   * Returns whether the line may be called. After a turn whose time is used up, it waits for one more round of the event
+   * loop. Otherwise its time would directly follow that of the reads, and timers would wait for both.
+   */
+  beginNext(): boolean {
     this.#turnWorks = 0;
+    this.#isResting = !this.#isResting && this.#line.size > 0 && this.isUsedUp;
+    if (this.#isResting) this.#wake();
+    else this.#turnReaders = 0;
+    return !this.#isResting;
   }
 
   /** Calls the readers in their order, while the turn has room and `mayGoOn` agrees. None is called twice. */

@@ -13,7 +13,7 @@ import {
   type StandingFinding,
   type Timer,
 } from '../../common/index.ts';
-import { budgetFor, MemoryBudget, RequestCode } from '../../remoting/index.ts';
+import { budgetFor, InputTurns, MemoryBudget, RequestCode } from '../../remoting/index.ts';
 import { defaultProxyConfig, type ProxyConfig } from '../proxy-config.ts';
 import { briefly } from './briefly.ts';
 import type {
@@ -79,6 +79,8 @@ export class ProxyBrokers implements Brokers {
   readonly #failStop: FailStop;
   readonly #openRelay: OpenRelay;
   readonly #groups: Remembered<GroupInfo> | undefined;
+  /** Thousands of calls may wait for look-ups that end together. Only some of them continue in one turn. */
+  readonly #turns: InputTurns;
   readonly #hasCredentials: boolean;
   readonly #presence: Timer | undefined;
   readonly #findingsTimer: Timer | undefined;
@@ -107,6 +109,7 @@ export class ProxyBrokers implements Brokers {
     this.#logger = logger;
     this.#findings = findings;
     this.#failStop = failStop;
+    this.#turns = new InputTurns(clock);
     this.#hasCredentials = Boolean(options.credentials);
     this.#groups = others && new Remembered(clock, refreshMs, (name) => others.tables.group(name));
     const warnings = new SeldomWarning(clock, logger);
@@ -149,7 +152,11 @@ export class ProxyBrokers implements Brokers {
     this.#deps.cluster?.isolation.onChange(listener);
   }
 
-  async topic(name: string): Promise<TopicInfo | undefined> {
+  topic(name: string): Promise<TopicInfo | undefined> {
+    return this.#turns.after(this.#lookUpTopic(name));
+  }
+
+  async #lookUpTopic(name: string): Promise<TopicInfo | undefined> {
     const { own, topics } = this.#deps;
     await this.#newTopics?.underWay(name);
     const topic = await topics.fresh(name).catch((error: unknown) => {
@@ -181,11 +188,11 @@ export class ProxyBrokers implements Brokers {
     const { own } = this.#deps;
     const groups = this.#groups;
     const lookup = own?.broker.internals.definitions.ofGroup(name);
-    if (lookup !== undefined) await lookup;
+    if (lookup !== undefined) await this.#turns.after(lookup);
     const here = own?.group(name);
     if (groups === undefined || (here !== undefined && own?.isMaster)) return here;
     try {
-      return (fresh ? undefined : groups.known(name)) ?? (await groups.fresh(name));
+      return (fresh ? undefined : groups.known(name)) ?? (await this.#turns.after(groups.fresh(name)));
     } catch (error) {
       // No other broker has answered. Use the copy in this process's broker, which is a slave, if it has one.
       if (here === undefined) throw error;

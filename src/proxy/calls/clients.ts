@@ -41,7 +41,7 @@ export async function heartbeat(
   const type = settings?.clientType ?? request.clientType;
   if (CONSUMERS.has(type)) {
     const group = groupName(request.group ?? settings?.subscription?.group);
-    checkGroup(group, await deps.turns.after(deps.brokers.group(group)), type, settings?.subscription);
+    checkGroup(group, await deps.brokers.group(group), type, settings?.subscription);
     await session.register({ producers: [], consumer: membership(session, group, type, settings?.subscription) });
   } else if (type !== 0 && type !== ClientType.PRODUCER) {
     return { status: status(Code.UNRECOGNIZED_CLIENT_TYPE, typeName(type)) };
@@ -143,7 +143,7 @@ async function accept(deps: ProxyDependencies, session: ClientSession, settings:
   const group = groupName(subscription.group);
   // The client keeps the settings that it gets now. So the group is looked up afresh, in case it was just changed, or
   // deleted and made again.
-  const info = checkGroup(group, await deps.turns.after(deps.brokers.group(group, true)), type, subscription);
+  const info = checkGroup(group, await deps.brokers.group(group, true), type, subscription);
   session.received.clear();
   await session.register({ producers: [], consumer: membership(session, group, type, subscription) }, settings);
   session.settings = settings;

@@ -1,7 +1,6 @@
 // Defines what the handlers of calls are given.
 
 import type { BaseDependencies, FailStop, Random } from '../../common/index.ts';
-import type { InputTurns } from '../../remoting/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
 import type { AutoRenewal } from '../clients/auto-renewal.ts';
 import type { ClientSession } from '../clients/client-session.ts';
@@ -19,7 +18,6 @@ export interface ProxyDependencies extends BaseDependencies {
   /** See `ProxyOptions.pushPollMs`. */
   readonly pushPollMs: number;
   readonly sessions: ClientSessions;
-  readonly turns: InputTurns;
   readonly renewal: AutoRenewal;
   readonly watches: MessageWatches;
   /** Limits the calls that add lite subscriptions, for all clients together. */

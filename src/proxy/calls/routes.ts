@@ -25,8 +25,8 @@ export async function topicOf(deps: ProxyDependencies, name: string): Promise<To
 }
 
 /** @throws ProxyError TOPIC_NOT_FOUND, with a name server's text; GantryError if no server answers */
-export async function lookUpTopic({ brokers, turns }: ProxyDependencies, name: string): Promise<TopicInfo> {
-  const topic = await turns.after(brokers.topic(name));
+export async function lookUpTopic({ brokers }: ProxyDependencies, name: string): Promise<TopicInfo> {
+  const topic = await brokers.topic(name);
   if (topic !== undefined) return topic;
   const text = `CODE: 17  DESC: No topic route info in name server for the topic: ${name}`;
   throw new ProxyError(Code.TOPIC_NOT_FOUND, `${text}\nTopics are not created by gRPC clients: create it first.`);

@@ -27,7 +27,7 @@ import type { PoolCommit } from './pool-commit.ts';
 const FLUSH_AT_BYTES = 32 * 1024 * 1024;
 const PAGE_BYTES = 4096;
 /** Dispatch handles at least this many bytes before other work gets a turn. */
-const DISPATCH_SLICE_BYTES = 2 * 1024 * 1024;
+const DISPATCH_SLICE_BYTES = 1024 * 1024;
 /** At most this many bytes stay in memory while they wait for replicas. */
 const UNCONFIRMED_BYTES = 16 * 1024 * 1024;
 const ACK_SWEEP_MS = 50;

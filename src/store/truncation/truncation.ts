@@ -77,6 +77,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     await kinds.queues.syncCuts?.();
     await index?.truncateTo(offset);
     await cutIdleIndex(offset);
+    if (slice.step()) await slice.next();
     options.beforeCut(offset);
     if (base === undefined) log.truncateTo(offset);
     else moveEmptyLog(options, base);
@@ -89,6 +90,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     deleted.lowerTo(offset);
     dispatcher.forgetTopics();
     await kinds.queues.syncCuts?.();
+    if (slice.step()) await slice.next();
     await reserveOffsets(options, log.files, dispatcher.dispatched, offset);
     assertFitsLog(options, offset);
     assert(

@@ -327,8 +327,9 @@ export class TopicConfigManager extends KeyedManager {
   }
 
   protected override document(): PrettyDocument {
-    // This is a copy, because a save takes several turns, and topics may be added meanwhile.
-    const topics = [...this.#table];
+    // This is a copy, because a save takes several turns, and topics may be added meanwhile. Two flat arrays are much
+    // quicker to make than a pair for each topic.
+    const topics = pairsOf([...this.#table.keys()], [...this.#table.values()]);
     return { dataVersion: this.dataVersion.fields(), topicConfigTable: PrettyTable.of(topics, topicFields) };
   }
 
@@ -467,4 +468,12 @@ export class TopicConfigManager extends KeyedManager {
 
 function readTopics(json: JsonObject): Array<[string, TopicConfig]> {
   return readTable(json, 'topicConfigTable', readTopicConfig);
+}
+
+function pairsOf(names: readonly string[], topics: readonly TopicConfig[]): Iterable<[string, TopicConfig]> {
+  return {
+    *[Symbol.iterator]() {
+      for (const [at, name] of names.entries()) yield [name, topics[at]!];
+    },
+  };
 }

@@ -25,7 +25,8 @@ export function changeEvent(request: Request): (changes: Changes) => NewEvent | 
       return `${kind.title}: ${listText(keys, MAX_NAMED)}`;
     });
     const onlyKey = (name: string): string | undefined => {
-      const keys = changed.filter((kind) => kind.name === name).flatMap((kind) => changes.keysOf(kind));
+      const kind = changed.find((one) => one.name === name);
+      const keys = kind === undefined ? [] : changes.keysOf(kind);
       return keys.length === 1 ? keys[0] : undefined;
     };
     const text = `Changed ${parts.join('; ')}.`;

@@ -39,7 +39,7 @@ export function definitionKinds(deps: DefinitionDependencies): StateKind[] {
       async adopt(part, peer) {
         await topicKind.adopt!(part, peer);
         const batchTopics: string[] = [];
-        await forEachInTurns(clock, Object.keys(part.entries), (topic) => {
+        await forEachInTurns(clock, part.keys, (topic) => {
           if (topics.select(topic)?.isBatchQueue) batchTopics.push(topic);
         });
         const isOfWrongKind = (topic: string): boolean =>

@@ -30,6 +30,8 @@ export interface KeyedTable extends Entries {
 export interface Part {
   /** A removed entry is null. The object has no prototype. */
   readonly entries: JsonObject;
+  /** The keys of `entries`, collected answer by answer. Listing 100,000 at once would block the event loop. */
+  readonly keys: string[];
   /** Whether the other broker has no entries but these. */
   readonly isWhole: boolean;
   /** The other fields of its answer. A record of the journal has none. */
@@ -71,9 +73,9 @@ export interface StateKind {
  * Yields the keys of a part. Those of `own` that a whole part lacks come first, since they are to be removed. For each
  * other key of `own` it yields undefined, so that the caller can pause.
  */
-export function* keysOf({ entries, isWhole }: Part, own: Pick<Entries, 'keys'>): Generator<string | undefined> {
+export function* keysOf({ entries, isWhole, keys }: Part, own: Pick<Entries, 'keys'>): Generator<string | undefined> {
   if (isWhole) for (const key of own.keys()) yield key in entries ? undefined : key;
-  yield* Object.keys(entries);
+  yield* keys;
 }
 
 /** Calls `look` for each key of `keysOf`, between other work. */
@@ -91,7 +93,14 @@ export function adoptEntries(clock: Clock, part: Part, table: KeyedTable): Promi
 }
 
 export function wholePart(entries: JsonObject | undefined, fields: JsonObject = {}): Part {
-  return { entries: Object.assign(Object.create(null), entries), isWhole: true, fields };
+  const part: Part = { entries: Object.create(null), keys: [], isWhole: true, fields };
+  for (const key of Object.keys(entries ?? {})) setEntry(part, key, entries![key]!);
+  return part;
+}
+
+export function setEntry({ entries, keys }: Part, key: string, value: JsonObject[string]): void {
+  if (!(key in entries)) keys.push(key);
+  entries[key] = value;
 }
 
 /** A master that has this kind moves consumers back after any loss. RocketMQ and version 0.4.0 lack it. */

@@ -5,9 +5,9 @@ import { FIRST_PAGE_CHARS, MAX_PAGE_CHARS } from './change-feed.ts';
 
 const MIN_PAGE_CHARS = 32 * 1024;
 /** The reader parses an answer in one turn of its event loop. */
-const USUAL_PAGE_CHARS = 1024 * 1024;
+const USUAL_PAGE_CHARS = 512 * 1024;
 /** After this many answers in one pass, the changes may come faster than answers of the usual size carry them. */
-const MAX_USUAL_PAGES = 128;
+const MAX_USUAL_PAGES = 256;
 const MIN_TIMEOUT_MS = 5000;
 const MAX_TIMEOUT_MS = 60_000;
 /** Answers grow while they take less than this, and shrink if they take more than twice as long. */

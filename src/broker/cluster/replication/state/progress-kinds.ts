@@ -15,7 +15,7 @@ import type { TimerMessageService } from '../../../produce/timer/timer-message-s
 import { type ConsumerOffsetManager, namesOf } from '../../../state/offset/consumer-offset-manager.ts';
 import type { DrainMark } from '../../../state/topic/drain-mark.ts';
 import { TABLE_TIMEOUT_MS } from '../role/peer-broker.ts';
-import { adoptEntries, type KeyedTable, LOSSES, type Part, type StateKind, wholePart } from './kind.ts';
+import { adoptEntries, type KeyedTable, LOSSES, type Part, type StateKind, setEntry, wholePart } from './kind.ts';
 import { tableFile, tableKind } from './registry.ts';
 
 export interface ProgressDependencies {
@@ -50,8 +50,7 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
       adopt(part, peer) {
         // The journal has the loss, but only the change feed brings the limits that were set for it.
         if (peer === undefined)
-          for (const atMs of Object.keys(part.entries))
-            store.lostEnd.noteMissedMaster(Number(atMs), store.lastStoreTimestamp);
+          for (const atMs of part.keys) store.lostEnd.noteMissedMaster(Number(atMs), store.lastStoreTimestamp);
         return adoptEntries(clock, part, offsets.losses);
       },
     },
@@ -65,8 +64,8 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
     progress('resets', 'pending resets', offsets.pendingResets),
     {
       ...progress('groupHistory', 'history of groups', offsets.history),
-      advance: ({ entries }) =>
-        forEachInTurns(clock, Object.keys(entries), (key) => offsets.history.advance(key, readObject(entries, key))),
+      advance: ({ entries, keys }) =>
+        forEachInTurns(clock, keys, (key) => offsets.history.advance(key, readObject(entries, key))),
     },
     drainKind(deps),
   ];
@@ -118,7 +117,7 @@ function offsetKind({ offsets, peerClock: clock, store }: ProgressDependencies):
     async fetch(peer) {
       const json = await peer.json('GET_ALL_CONSUMER_OFFSET', {}, TABLE_TIMEOUT_MS);
       const part = wholePart({}, { dataVersion: json['dataVersion'] ?? null });
-      for (const [key, queues] of offsets.read(json)) part.entries[key] = Object.fromEntries(queues);
+      for (const [key, queues] of offsets.read(json)) setEntry(part, key, Object.fromEntries(queues));
       return part;
     },
     tables: [offsets],

@@ -84,7 +84,12 @@ test('a former master saves an adopted value that a failed request has already p
   const kind = new SettingKind({ ...around, settings, table } as unknown as SettingDependencies);
   listener(KEY, '2');
   values.inForce = '2';
-  kind.adopt({ entries: { [KEY]: { value: '2', atMs: around.clock.now() + 1 } }, fields: undefined, isWhole: false });
+  kind.adopt({
+    entries: { [KEY]: { value: '2', atMs: around.clock.now() + 1 } },
+    keys: [KEY],
+    fields: undefined,
+    isWhole: false,
+  });
   assert.equal(values.inFile, '2');
 });
 

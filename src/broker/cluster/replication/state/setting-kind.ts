@@ -99,8 +99,8 @@ export class SettingKind implements StateKind {
     return settings.hasOwnFile && !isMember() ? { savedFor: folderId() } : undefined;
   }
 
-  adopt({ entries, isWhole }: Part): void {
-    for (const key of Object.keys(entries)) {
+  adopt({ entries, isWhole, keys }: Part): void {
+    for (const key of keys) {
       const entry = readObject(entries, key);
       const [value, atMs] = entry === undefined ? [] : [readText(entry, 'value'), readInteger(entry, 'atMs')];
       const own = this.#deps.table.entry(key);

@@ -5,7 +5,7 @@ import { type Clock, GantryError, type JsonObject } from '../../../../common/ind
 import { readBoolean, readInteger, readList, readObject, readText } from '../../../base/json-fields.ts';
 import type { PeerBroker } from '../role/peer-broker.ts';
 import { FIRST_KINDS } from './change-feed.ts';
-import { type Part, type StateKind, wholePart } from './kind.ts';
+import { type Part, type StateKind, setEntry, wholePart } from './kind.ts';
 import { PagePace } from './page-pace.ts';
 
 /** The state of another broker at one position of its log, or what has changed up to there. */
@@ -166,8 +166,8 @@ export class StateReader {
 /** Puts a newer part on top of the one that `parts` has. */
 export function addPart(parts: Pass['parts'], kind: StateKind, newer: Part): void {
   const older = newer.isWhole ? undefined : parts.get(kind);
-  if (older === undefined) parts.set(kind, newer);
-  else parts.set(kind, { ...older, entries: Object.assign(older.entries, newer.entries), fields: newer.fields });
+  if (older !== undefined) for (const key of newer.keys) setEntry(older, key, newer.entries[key]!);
+  parts.set(kind, { ...(older ?? newer), fields: newer.fields });
 }
 
 function required<T>(json: JsonObject, read: (json: JsonObject, name: string) => T | undefined, name: string): T {

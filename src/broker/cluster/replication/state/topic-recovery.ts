@@ -60,7 +60,7 @@ export class TopicRecovery {
     if (part !== undefined) this.#knownTo = logEndBefore;
     await saved;
     const isRecent = Math.abs(clock.now() - this.#notedAtMs) < NOTE_MS;
-    if (part === undefined || (isRecent && Object.keys(part.entries).length === 0)) return;
+    if (part === undefined || (isRecent && part.keys.length === 0)) return;
     this.#notedAtMs = clock.now();
     note.change({ topicsKnownTo: journal === undefined ? undefined : logEndBefore });
     // A failure is logged, and the next save repeats it.
