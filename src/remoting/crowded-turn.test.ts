@@ -21,6 +21,8 @@ test('input from a crowd of connections is spread over turns, in the order of it
   for (let before = 0; served.length < 200; assert.ok(clock.runSoon())) {
     assert.equal(served.length - before, 26);
     before = served.length;
+    assert.ok(clock.runSoon());
+    assert.equal(served.length, before, 'a round without input follows');
   }
   assert.deepEqual(served, [...Array(200).keys()]);
 });

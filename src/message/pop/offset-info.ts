@@ -5,8 +5,14 @@
 //   msgOffsetInfo     retryFlag queueId offset,offset,...           in the order of the messages
 //   orderCountInfo    retryFlag queueId count, and retryFlag qo<queueId>%<offset> count
 
+import { writeDigits } from '../../common/index.ts';
 import { isSafeLong } from './java-numbers.ts';
 import { retryFlagOf } from './pop-names.ts';
+
+const COMMA = 0x2c;
+/** A safe integer has at most 16 digits, and a comma follows it. */
+const MAX_OFFSET_CHARS = 17;
+let digits = Buffer.alloc(0);
 
 /** Returns `info` with one more item. */
 export function addItem(info: string, item: string): string {
@@ -19,9 +25,14 @@ export function startOffsetItem(topic: string, queueId: number, startOffset: num
 
 /** Only the first `count` of `offsets` are used. */
 export function messageOffsetsItem(topic: string, queueId: number, offsets: ArrayLike<number>, count: number): string {
-  let item = `${retryFlagOf(topic)} ${queueId} `;
-  for (let i = 0; i < count; i++) item += i === 0 ? offsets[i]! : `,${offsets[i]}`;
-  return item;
+  // Joining strings would make three for each offset, and V8 keeps those of numbers in a cache.
+  if (digits.length < count * MAX_OFFSET_CHARS) digits = Buffer.allocUnsafeSlow(count * MAX_OFFSET_CHARS);
+  let end = 0;
+  for (let i = 0; i < count; i++) {
+    if (i > 0) digits[end++] = COMMA;
+    end = writeDigits(offsets[i]!, digits, end);
+  }
+  return `${retryFlagOf(topic)} ${queueId} ${digits.toString('latin1', 0, end)}`;
 }
 
 export function queueOrderCountItem(topic: string, queueId: number, count: number): string {

@@ -45,6 +45,8 @@ const KEY_BLOCKS = 2 ** 24;
 /** A reader that is NEAR_BLOCKS to FAR_BLOCKS behind another one can still catch up and share its blocks. */
 const NEAR_BLOCKS = 4;
 const FAR_BLOCKS = 64;
+/** Under `dropsBehind`, a reader keeps its block, the one that is read ahead, and the one before for short steps back. */
+const KEPT_BLOCKS = 3;
 
 export class ReadCache {
   /** A block has this many bytes. */
@@ -64,6 +66,13 @@ export class ReadCache {
   readonly #free: Uint8Array[] = [];
   readonly #readsAhead: () => boolean;
   #visits = 0;
+  /** For each file, the key of the last block that `dropsBehind` has dropped. It is Infinity once one was needed again. */
+  readonly #droppedTo = new Map<SegmentFile, number>();
+  /**
+   * @internal Whether a block is dropped once its reader has passed it, so that a backlog that is read once takes little
+   * memory. It ends for a file as soon as a dropped block is needed again.
+   */
+  dropsBehind = false;
   /** @deprecated Nothing uses this. */
   warmed = 0;
   /** @internal Returns the offset from which the page cache probably has the bytes. */
@@ -155,6 +164,7 @@ export class ReadCache {
     }
     this.#pieces.drop(number * KEY_BLOCKS, (number + 1) * KEY_BLOCKS);
     this.#numbers.delete(file);
+    this.#droppedTo.delete(file);
     this.#lastKey = -1;
     this.#lastBlock = undefined;
   }
@@ -194,9 +204,7 @@ export class ReadCache {
         return block;
       }
       // The block was cached when fewer bytes were committed, so read it again.
-      this.#blocks.delete(key);
-      this.#lastKey = -1;
-      this.#lastBlock = undefined;
+      this.#drop(key, block);
     }
     const loading = block?.loading ? block : this.#load(file, key, index, limit);
     loading.waiters.push({ needed, ready });
@@ -222,6 +230,7 @@ export class ReadCache {
   }
 
   #load(file: SegmentFile, key: number, index: number, limit: number): Block {
+    if (this.dropsBehind) this.#dropBehind(file, key);
     this.#evict();
     this.#pieces.drop(key, key + 1);
     const start = index * this.blockBytes;
@@ -260,23 +269,37 @@ export class ReadCache {
     return block;
   }
 
+  /** Drops an earlier block for the one that is to be loaded, unless it was read since its reader came here. */
+  #dropBehind(file: SegmentFile, key: number): void {
+    if (key <= (this.#droppedTo.get(file) ?? -1)) {
+      this.#droppedTo.set(file, Number.POSITIVE_INFINITY);
+      return;
+    }
+    const passed = this.#blocks.get(key - KEPT_BLOCKS);
+    const since = this.#blocks.get(key - 1)?.firstVisit ?? 0;
+    if (passed === undefined || passed.loading || passed.lastVisit >= since) return;
+    this.#droppedTo.set(file, key - KEPT_BLOCKS);
+    this.#drop(key - KEPT_BLOCKS, passed);
+  }
+
   #evict(): void {
     if (this.#blocks.size < this.#maxBlocks) return;
     for (const [key, block] of this.#blocks) {
       if (block.loading) continue;
+      if (!block.isUsed) return this.#drop(key, block);
+      block.isUsed = false;
       this.#blocks.delete(key);
-      if (block.isUsed) {
-        block.isUsed = false;
-        this.#blocks.set(key, block);
-        continue;
-      }
-      block.valid = 0;
-      if (key === this.#lastKey) {
-        this.#lastKey = -1;
-        this.#lastBlock = undefined;
-      }
-      if (this.#free.length < 4) this.#free.push(block.bytes);
-      return;
+      this.#blocks.set(key, block);
     }
+  }
+
+  #drop(key: number, block: Block): void {
+    this.#blocks.delete(key);
+    block.valid = 0;
+    if (key === this.#lastKey) {
+      this.#lastKey = -1;
+      this.#lastBlock = undefined;
+    }
+    if (this.#free.length < 4) this.#free.push(block.bytes);
   }
 }

@@ -106,7 +106,7 @@ async function adoptKey(
   }
   const table = keys.keys;
   const key = table.names.find(name);
-  if (key === undefined || table.consumer[key] !== undefined) return;
+  if (key === undefined || table.consumers.of(key) !== undefined) return;
   if (table.popTime[key]! > popTime || table.last[key]! < offset) return;
   if (keys.skipTo(key, offset)) keys.deliver(key, popTime, clock.now(), true);
   pop.keysChanged(keys);

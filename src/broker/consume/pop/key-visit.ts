@@ -338,7 +338,7 @@ export class KeyVisit {
       else pop.orderCounts = addItem(pop.orderCounts, offsetOrderCountItem(topic, queueId, offset, attempts));
       if (this.#isLastAttempt(attempts)) pop.hasLastAttempt = true;
     }
-    keys.consumer[key] = pop.channel;
+    keys.consumers.set(key, pop.channel);
     this.#keys.deliver(key, pop.popTime, pop.popTime + Math.max(1, pop.wants.invisibleTimeMs), pop.wants.isLease);
     this.#taken.push(offset);
   }

@@ -63,7 +63,7 @@ function tally(table: KeyTable, minOffset: number, now: number, handlerMs: numbe
     const isHidden = state[key] !== KeyState.WAITING && dueMs[key]! > now;
     const isOut = isHidden && table.isOut(key);
     const heldMs = isOut ? now - popTime[key]! : 0;
-    const hangs = state[key] === KeyState.DELIVERED && heldMs >= handlerMs && table.consumer[key]?.isOpen !== false;
+    const hangs = state[key] === KeyState.DELIVERED && heldMs >= handlerMs && table.consumers.of(key)?.isOpen !== false;
     const isBlocked = hangs || table.attempts[key]! > (isOut ? 1 : 0);
     const flows = !isHidden || !(isBlocked || heldMs >= LONG_JOB_MS);
     if (isBlocked) sums.blocked.push(key);

@@ -18,7 +18,7 @@ export function keyVerdict(
   if (key === undefined || queueOffset < table.offset[key]!)
     return queueOffset < keys.scanned ? { state: 'passed' } : undefined;
   const [attempts, atMs, offset] = [table.attempts[key]!, table.dueMs[key]!, table.offset[key]!];
-  const [consumer, lastError, name] = [table.consumer[key], table.lastError.get(key), table.names.textOf(key)];
+  const [consumer, lastError, name] = [table.consumers.of(key), table.lastError.get(key), table.names.textOf(key)];
   if (table.state[key] === KeyState.SEARCHING) return undefined;
   if (queueOffset > offset) {
     const reason = `It waits for the message at offset ${offset}, which has the same key ${JSON.stringify(name)}.`;

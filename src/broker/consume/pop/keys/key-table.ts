@@ -1,9 +1,9 @@
 // The open keys of one queue, as columns with a row for each key. An object and a string for each would take several
 // times the memory, and keep the garbage collector busy. Adding a key may replace the columns, so don't keep them.
 
-import type { Holder } from '../../../state/progress/queue-flow.ts';
 import { grown, NO_F64, NO_U8, NO_U16, NO_U32, nextRows } from './columns.ts';
 import { KeyHeap } from './key-heap.ts';
+import { KeyHolders } from './key-holders.ts';
 import { KeyIndex } from './key-index.ts';
 import { KeyNames } from './key-names.ts';
 import { type KeyName, KeyState, type OpenKey } from './open-key.ts';
@@ -28,7 +28,7 @@ export class KeyTable {
 
   // The other fields are not saved.
   /** Who has last got a message of a key from this broker. */
-  readonly consumer: Array<Holder | undefined> = [];
+  readonly consumers: KeyHolders = new KeyHolders();
   /** The offsets that follow `offset`. No list is empty. */
   readonly later: Map<OpenKey, number[]> = new Map();
   /** From this offset on, `later` lacks a key's messages. */
@@ -126,7 +126,7 @@ export class KeyTable {
     this.#forgetMessage(key);
     this.names.remove(key);
     this.count[key] = 0;
-    this.consumer[key] = undefined;
+    this.consumers.remove(key);
     if (this.#freeCount === this.#free.length) this.#free = grown(this.#free, this.offset.length);
     this.#free[this.#freeCount++] = key;
   }
@@ -163,7 +163,7 @@ export class KeyTable {
     this.attempts = grown(this.attempts, rows);
     this.popTime = grown(this.popTime, rows);
     this.dueMs = grown(this.dueMs, rows);
-    this.consumer.length = rows;
+    this.consumers.grow(rows);
     for (const part of [this.names, this.#open, this.ready, this.searching, this.hidden, this.#delivered])
       part.grow(rows);
   }
