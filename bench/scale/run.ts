@@ -1,10 +1,12 @@
 // Takes one dimension at one size through the life of a broker group: a name server with its controller, a master, and
 // later a replica that takes over. The first broker then follows it, and gets its role back in a handover.
 
+import { execFile } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { promisify } from 'node:util';
 import type { Ports } from '../../test/interop/ports.ts';
 import { GrpcWire } from '../grpc-wire.ts';
 import { type Dimension, type Target, uniqueKey } from './dimension.ts';
@@ -174,6 +176,8 @@ export async function runDimension(
     const former = target;
     target = { ...(await targetOf(first)), disconnect: former.disconnect };
     await measure('handover');
+    // Removing a file counts as a write only if its folder's page is clean. So both sizes must begin with clean pages.
+    await promisify(execFile)('sync', ['--file-system', folder]);
     await dimension.remove(target);
     await measure('delete');
   } finally {
