@@ -196,12 +196,15 @@ export class MasterLink implements HAReceiver {
     this.#socket.pause();
     // The socket's buffer is used again, and TLS delivers what it has decrypted even after a pause.
     this.#unread = Buffer.from(this.#unread);
-    this.#options.clock.soon(() => {
+    const goOn = (): void => {
       this.#isResting = false;
       this.#busyMs = 0;
       if (this.#failure === undefined) this.#drain(sink);
       if (this.#failure === undefined && !this.#isResting && !this.#isPaused) this.#socket.resume();
-    });
+    };
+    // After a read, the first callback still comes before the timers.
+    const { clock } = this.#options;
+    clock.soon(() => clock.soon(goOn));
   }
 
   #parse(): Piece | undefined {
