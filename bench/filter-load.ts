@@ -1,7 +1,7 @@
 // Measures SQL92 evaluations per second on one core, without a broker. The expression has four terms, including a text
 // search and a missing property. Each message has ten properties in the log's format.
 
-import { Sql92Filter } from '../src/filter/index.ts';
+import { Sql92Filter } from '../src/protocol/filter/index.ts';
 
 const EXPRESSION =
   "price > 100 AND color IN ('red', 'blue') AND name CONTAINS 'ard' AND (missing IS NULL OR missing = 'x')";

@@ -3,8 +3,8 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { hasRocksDbLibrary } from '../src/io/rocksdb/index.ts';
 import { RequestCode } from '../src/remoting/index.ts';
-import { hasRocksDbLibrary } from '../src/rocksdb/index.ts';
 import { call } from '../test/interop/probe.ts';
 import type { RunningBroker, System } from '../test/interop/system.ts';
 import { createTopics } from './broker-queues.ts';

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { print, table } from '../src/terminal/index.ts';
+import { print, table } from '../src/server/terminal/index.ts';
 
 const GANTRY = join(import.meta.dirname, '../lib/gantry.js');
 const FREE_PORTS = ['--port', '--namesrv-port', '--proxy-port'].flatMap((option) => [option, '0']);

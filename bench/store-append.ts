@@ -2,7 +2,7 @@
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { Store } from '../src/embedded/index.ts';
+import { Store } from '../src/store/embedded/index.ts';
 import { MessageStore, PutResult } from '../src/store/index.ts';
 import { putRequest } from '../src/store/put/put-request.test.support.ts';
 

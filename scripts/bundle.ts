@@ -108,7 +108,7 @@ const koffi = await build({
 writeFileSync('dist/lib/LICENSES.txt', licencesOf([modules.metafile, common.metafile, koffi.metafile]));
 
 await build({
-  entryPoints: ['index.html', 'app.tsx', 'style.css'].map((name) => `src/dashboard/web/${name}`),
+  entryPoints: ['index.html', 'app.tsx', 'style.css'].map((name) => `src/monitoring/dashboard/web/${name}`),
   outdir: 'dist/lib/web',
   loader: { '.html': 'copy' },
   bundle: true,

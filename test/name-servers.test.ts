@@ -8,14 +8,14 @@ import type { AddressInfo } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { Broker, type BrokerOptions, defaultBrokerConfig } from '../src/broker/index.ts';
 import { AdminClient, type ClientOptions } from '../src/client/index.ts';
+import { NameServer } from '../src/cluster/namesrv/index.ts';
 import { readBrokerSettings, readNamesrvSettings, readProxySettings } from '../src/common/config/index.ts';
 import { CollectingLogger, onlyLogging, silentLogger, systemClock } from '../src/common/index.ts';
 import { until } from '../src/common/until.test.support.ts';
-import { nodeLookupNetwork } from '../src/discovery/index.ts';
 import { MemoryFileSystem } from '../src/io/index.ts';
-import { NameServer } from '../src/namesrv/index.ts';
 import { zoneIn } from '../src/protocol/index.ts';
 import { localBrokers } from '../src/proxy/index.ts';
+import { nodeLookupNetwork } from '../src/remoting/discovery/index.ts';
 import { type ExtFields, RemotingClient, RequestCode, ResponseCode } from '../src/remoting/index.ts';
 import { Gantry } from './monitoring/gantry.ts';
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Group, stored } from '../src/broker/cluster/replication/role/group.test.support.ts';
-import { AutoSwitchHAService, DefaultHAService } from '../src/replication/ha/index.ts';
+import { AutoSwitchHAService, DefaultHAService } from '../src/cluster/replication/ha/index.ts';
 import { type MessageStoreConfig, PutMessageStatus as Status } from '../src/store/index.ts';
 import { restore } from './sim/cluster/backup.ts';
 import { Pair } from './sim/cluster/pair.ts';

@@ -50,7 +50,7 @@ test('each finding is named by a test that raises it', () => {
 });
 
 test('each finding has a Chinese name on the dashboard', () => {
-  const [, names = ''] = read('src/dashboard/web/chinese-events.ts').split('CHINESE_FINDINGS');
+  const [, names = ''] = read('src/monitoring/dashboard/web/chinese-events.ts').split('CHINESE_FINDINGS');
   assert.deepEqual(captured(names, /^ {2}'?([a-z-]+)'?: /gm).sort(), findingIds());
 });
 

@@ -6,10 +6,10 @@ import { Group, stored } from '../src/broker/cluster/replication/role/group.test
 import { type Broker, brokerSnapshot, diagnose } from '../src/broker/index.ts';
 import { type RestoreOptions, restoreStore } from '../src/bucket/index.ts';
 import { SimpleConsumer, TransactionProducer } from '../src/client/index.ts';
+import { Controller } from '../src/cluster/controller/index.ts';
 import { readNamesrvSettings } from '../src/common/config/index.ts';
 import { CollectingLogger, onlyLogging, silentLogger, systemClock, systemRandom } from '../src/common/index.ts';
 import { until } from '../src/common/until.test.support.ts';
-import { Controller } from '../src/controller/index.ts';
 import { type FileSystem, MemoryFileSystem, readWhole, writeWhole } from '../src/io/index.ts';
 import { checkStore, StoreDirectory } from '../src/offline/index.ts';
 import { RemotingServer, RequestCode } from '../src/remoting/index.ts';

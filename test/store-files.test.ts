@@ -9,7 +9,7 @@ import { readBrokerSettings } from '../src/common/config/index.ts';
 import type { FileSystem } from '../src/io/index.ts';
 import { type ExtFields, RequestCode, ResponseCode } from '../src/remoting/index.ts';
 import type { MessageStoreConfig } from '../src/store/index.ts';
-import { storeFileOf } from '../src/tables/index.ts';
+import { storeFileOf } from '../src/store/tables/index.ts';
 
 const CONF = [
   'authenticationEnabled=true',

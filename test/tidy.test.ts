@@ -10,42 +10,42 @@ import { test } from 'node:test';
 const LAYERS = [
   'common',
   'common/config',
-  'database',
+  'io/database',
   'io',
-  'rocksdb',
+  'io/rocksdb',
   'protocol',
-  'quotas',
+  'protocol/quotas',
+  'protocol/filter',
   'message',
-  'filter',
-  'log-history',
+  'store/log-history',
   'store',
-  'embedded',
-  'tables',
+  'store/embedded',
+  'store/tables',
   'offline',
   'bucket/target',
   'bucket/format',
   'bucket/backup',
   'bucket',
-  'raft',
   'remoting',
-  'discovery',
+  'remoting/discovery',
   'auth',
   'client',
-  'definitions',
-  'replication/ha',
-  'replication/dledger',
-  'replication',
-  'namesrv',
-  'controller',
+  'client/definitions',
+  'cluster/raft',
+  'cluster/replication/ha',
+  'cluster/replication/dledger',
+  'cluster/replication',
+  'cluster/namesrv',
+  'cluster/controller',
   'broker',
-  'survey',
   'proxy',
-  'metrics',
-  'dashboard',
+  'monitoring/survey',
+  'monitoring/metrics',
+  'monitoring/dashboard',
   'testing',
   'deprecated',
   'entry',
-  'terminal',
+  'server/terminal',
   'server',
   'cli',
   'bin',
@@ -96,15 +96,15 @@ const BROKER_ASSEMBLY = [
 ];
 /** What a folder must not know although it lies below it. */
 const UNKNOWN_TO: Record<string, string[]> = {
-  remoting: ['store', 'filter', 'message', 'io'],
+  remoting: ['store', 'protocol/filter', 'message', 'io'],
   client: ['store'],
-  namesrv: ['store'],
-  store: ['filter'],
+  'cluster/namesrv': ['store'],
+  store: ['protocol/filter'],
 };
 /** Globals for what has to be passed in. */
 const BANNED =
   /\b(Date\.now|setTimeout|setInterval|setImmediate|Math\.random|performance\.now|process\.hrtime|console\.\w+)\b/;
-const MAY_REACH = /^src\/(common\/(clock|random)\.ts|dashboard\/web\/|(terminal|server|cli|bin)\/)/;
+const MAY_REACH = /^src\/(common\/(clock|random)\.ts|monitoring\/dashboard\/web\/|(server|cli|bin)\/)/;
 
 const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.ts') && !/\.test(\.support)?\.ts$/.test(name))
@@ -198,7 +198,9 @@ test("the broker's layers import only from lower ones, and only the assembly lie
 test('no sub-folders import each other in a circle', () => {
   // The broker's sub-folders are those inside its layers.
   const nameOf = (path: string): string | undefined =>
-    /^src\/(broker\/cluster\/replication|broker\/[\w-]+|(?!broker\/)[\w-]+)\/[\w-]+\//.exec(path)?.[0];
+    /^src\/(broker\/cluster\/replication|(?:broker|cluster|monitoring)\/[\w-]+|(?!broker|cluster|monitoring)[\w-]+)\/[\w-]+\//.exec(
+      path,
+    )?.[0];
   const arrows = new Map<string, Set<string>>();
   for (const { path, imports } of files) {
     const from = nameOf(path);
@@ -220,7 +222,10 @@ test('no sub-folders import each other in a circle', () => {
 test('reserved names, the rule for names and the syntax of tags are spelt out only in src/protocol', () => {
   const rule =
     /['"`^](%(RETRY|DLQ|LMQ)%|rmq_sys_|(CID_)?RMQ_SYS_|SCHEDULE_TOPIC_XXXX|TBW102|TOOLS_CONSUMER)|\[%\|a-z|split\('\|\|'\)/;
-  assert.deepEqual(linesWith(rule, /^src\/(protocol|common\/config|dashboard\/web)\//), []);
+  assert.deepEqual(
+    linesWith(rule, /^src\/(protocol(?!\/(quotas|filter)\/)|common\/config|monitoring\/dashboard\/web)\//),
+    [],
+  );
 });
 
 test("no service knows the broker's context, and only the assembly takes it whole", () => {
@@ -234,7 +239,7 @@ test("no service knows the broker's context, and only the assembly takes it whol
   assert.ok(services.size > 100);
   // These join all parts, or report on all of them.
   const whole =
-    /^src\/(broker\/([\w-]+|cluster\/java-tier|cluster\/register\/create-registration)\.ts|deprecated|dashboard|metrics|server\/health)/;
+    /^src\/(broker\/([\w-]+|cluster\/java-tier|cluster\/register\/create-registration)\.ts|deprecated|monitoring\/(dashboard|metrics)|server\/health)/;
   assert.deepEqual(linesWith(/: BrokerContext\b(?!\[)/, whole), []);
 });
 

@@ -3,7 +3,7 @@
 import { ErrorCode } from '../../src/common/index.ts';
 import { Code } from '../../src/proxy/protocol/codes.ts';
 import { ResponseCode } from '../../src/remoting/index.ts';
-import { ExitCode } from '../../src/terminal/exit.ts';
+import { ExitCode } from '../../src/server/terminal/exit.ts';
 import { codeList, page, table } from './markdown.ts';
 
 export interface CodeTable {

@@ -14,8 +14,8 @@ import {
   tlsOf,
 } from '../auth/index.ts';
 import { memoryLimit, withWallTime } from '../common/index.ts';
-import type { NameServerList } from '../discovery/index.ts';
 import { hostField } from '../message/index.ts';
+import type { NameServerList } from '../remoting/discovery/index.ts';
 import {
   budgetFor,
   type Credentials,
@@ -27,7 +27,7 @@ import {
   serverOptionsOf,
 } from '../remoting/index.ts';
 import { refuseHalfChangedStore } from '../store/index.ts';
-import type { OpenTables } from '../tables/index.ts';
+import type { OpenTables } from '../store/tables/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from './base/broker-config.ts';
 import type { PullRequestHold } from './base/longpolling/pull-request-hold.ts';
 import type { NameServers } from './base/name-servers.ts';

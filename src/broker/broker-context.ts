@@ -15,7 +15,7 @@ import {
 import type { DiskDependencies } from '../io/index.ts';
 import { hostText } from '../message/index.ts';
 import { isConfirmedByOthers, type MessageStore } from '../store/index.ts';
-import type { OpenTables } from '../tables/index.ts';
+import type { OpenTables } from '../store/tables/index.ts';
 import type { BrokerConfig } from './base/broker-config.ts';
 import { BrokerStats } from './base/broker-stats.ts';
 import type { ConfigDependencies } from './base/config-manager.ts';

@@ -13,8 +13,8 @@ import {
   systemClock,
   systemRandom,
 } from '../common/index.ts';
-import type { LookupNetwork } from '../discovery/index.ts';
 import { type FileSystem, nodeFileSystem } from '../io/index.ts';
+import type { LookupNetwork } from '../remoting/discovery/index.ts';
 import type { Network } from '../remoting/index.ts';
 import type { MessageStoreConfig } from '../store/index.ts';
 import type { BrokerConfig } from './base/broker-config.ts';

@@ -5,7 +5,7 @@ import type { AccessControl } from '../auth/index.ts';
 import { errorText, type GantryError } from '../common/index.ts';
 import type { BrokerContext as ContextView, ReplicationView } from '../deprecated/broker-types.ts';
 import { contextView, type RegistrationView, withOnMaster } from '../deprecated/broker-views.ts';
-import type { NameServerSource } from '../discovery/index.ts';
+import type { NameServerSource } from '../remoting/discovery/index.ts';
 import type { LoopbackChannel, LoopbackPeer, RemotingServer } from '../remoting/index.ts';
 import { assembleBroker, type BrokerParts, type UndoStep } from './assemble-broker.ts';
 import type { BrokerContext } from './broker-context.ts';

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock, onlyLogging, parseJson } from '../common/index.ts';
-import { BloomFilter } from '../filter/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../io/index.ts';
+import { BloomFilter } from '../protocol/filter/index.ts';
 import type { MessageStore } from '../store/index.ts';
 import { defaultBrokerConfig } from './base/broker-config.ts';
 import type { ConfigDependencies, ConfigManager } from './base/config-manager.ts';

@@ -14,7 +14,7 @@ import {
   savedBrokerName,
   takeStore,
 } from '../store/index.ts';
-import { layoutOf, OpenTables } from '../tables/index.ts';
+import { layoutOf, OpenTables } from '../store/tables/index.ts';
 import type { BrokerConfig } from './base/broker-config.ts';
 import type { ConfigDependencies, ConfigManager } from './base/config-manager.ts';
 import { EntryTable } from './base/entry-table.ts';

@@ -2,7 +2,7 @@
 
 import { CollectingLogger, FakeClock, onlyLogging } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
-import { OpenTables, type TableLayout } from '../tables/index.ts';
+import { OpenTables, type TableLayout } from '../store/tables/index.ts';
 import { defaultBrokerConfig } from './base/broker-config.ts';
 import type { ConfigManager } from './base/config-manager.ts';
 import { ConsumerOffsetManager } from './state/offset/consumer-offset-manager.ts';

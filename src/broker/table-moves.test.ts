@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../common/index.ts';
 import { writeWhole } from '../io/index.ts';
-import { layoutsIn, TABLE_LAYOUTS, type TableLayout, writeTable } from '../tables/index.ts';
+import { layoutsIn, TABLE_LAYOUTS, type TableLayout, writeTable } from '../store/tables/index.ts';
 import { ROOT, TableWorld } from './table-layouts.test.support.ts';
 
 /** Its backups, if it has any, hold what was deleted or changed since. */

@@ -7,9 +7,9 @@ import { setImmediate } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
 import { type JsonObject, parseJson, SeededRandom, toJson } from '../common/index.ts';
 import { readWhole } from '../io/index.ts';
+import { type HexRows, loadRows, readRows } from '../io/rocksdb/rows.test.support.ts';
 import { RequestCode } from '../remoting/index.ts';
-import { type HexRows, loadRows, readRows } from '../rocksdb/rows.test.support.ts';
-import { readCopy, readTable, TABLE_NAMES, writeTable } from '../tables/index.ts';
+import { readCopy, readTable, TABLE_NAMES, writeTable } from '../store/tables/index.ts';
 import { GROUP, Group, offsetOf, TOPIC } from './cluster/replication/role/group.test.support.ts';
 import { ROOT, ROW_LAYOUTS, TableWorld } from './table-layouts.test.support.ts';
 

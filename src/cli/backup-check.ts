@@ -12,7 +12,7 @@ import {
 } from '../bucket/index.ts';
 import { countOf, errorText, systemRandom } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
-import { CommandFailure, facts, print, printJson, safeText } from '../terminal/index.ts';
+import { CommandFailure, facts, print, printJson, safeText } from '../server/terminal/index.ts';
 import { type BucketOptions, withBucket } from './backup.ts';
 import { warn } from './client-side.ts';
 import { secretsKeyOf } from './store/restore.ts';

@@ -12,8 +12,8 @@ import {
 } from '../bucket/index.ts';
 import { bytesText, countOf, durationText, errorText, timeText } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
-import { PROMPT_MS, promptReport } from '../survey/index.ts';
-import { CommandFailure, facts, Progress, print, printJson, safeText } from '../terminal/index.ts';
+import { PROMPT_MS, promptReport } from '../monitoring/survey/index.ts';
+import { CommandFailure, facts, Progress, print, printJson, safeText } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
 import { Cluster, type ClusterOptions } from './cluster.ts';
 import { figure, printRows } from './commands/cluster-command.ts';

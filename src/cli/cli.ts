@@ -3,7 +3,7 @@
 
 import { Command, CommanderError, Help } from 'commander';
 import { BUILD, buildText } from '../common/index.ts';
-import { CommandFailure, ExitCode, expandHomeInPaths, reportFailure } from '../terminal/index.ts';
+import { CommandFailure, ExitCode, expandHomeInPaths, reportFailure } from '../server/terminal/index.ts';
 import { addAcl } from './commands/acl.ts';
 import { addBackup } from './commands/backup.ts';
 import { addBench } from './commands/bench.ts';

@@ -1,7 +1,7 @@
 // These helpers serve the commands that act as clients of a broker.
 
 import { GantryError, type Logger, lookupOf, silentLogger, splitEntries } from '../common/index.ts';
-import { CommandFailure, safeText } from '../terminal/index.ts';
+import { CommandFailure, safeText } from '../server/terminal/index.ts';
 
 /** Returns the name servers from the option or the environment. The default is the one that `gantry start` runs. */
 export function clientAddress(option: string | undefined): string {

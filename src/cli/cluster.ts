@@ -12,8 +12,6 @@ import {
 } from '../client/index.ts';
 import { silentLogger, systemClock } from '../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../message/index.ts';
-import { TOOLS_GROUP } from '../protocol/index.ts';
-import { MASTER_ID, MAX_TABLE_FRAME_BYTES, NOT_REPLICATED } from '../remoting/index.ts';
 import {
   type BrokerPlace,
   PROMPT_MS,
@@ -24,8 +22,10 @@ import {
   type Survey,
   surveyCluster,
   withoutMaster,
-} from '../survey/index.ts';
-import { CommandFailure, failureLine } from '../terminal/index.ts';
+} from '../monitoring/survey/index.ts';
+import { TOOLS_GROUP } from '../protocol/index.ts';
+import { MASTER_ID, MAX_TABLE_FRAME_BYTES, NOT_REPLICATED } from '../remoting/index.ts';
+import { CommandFailure, failureLine } from '../server/terminal/index.ts';
 import { type ClientSideOptions, clientAddress, quietLogger, timeLimits, warn, withHints } from './client-side.ts';
 
 export type { QueueRange, Reported };

@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ConsumeStatus, PushConsumer, type ReceivedMessage, SimpleConsumer } from '../client/index.ts';
 import { errorText, RETRY_MS } from '../common/index.ts';
-import { ExitCode, untilSignal } from '../terminal/index.ts';
+import { ExitCode, untilSignal } from '../server/terminal/index.ts';
 import {
   type ClientSideOptions,
   clientAddress,

@@ -6,8 +6,8 @@ import {
   askControllers,
   type ControllerGroup,
   type ControllerState,
-} from '../survey/index.ts';
-import { CommandFailure, failureLine } from '../terminal/index.ts';
+} from '../monitoring/survey/index.ts';
+import { CommandFailure, failureLine } from '../server/terminal/index.ts';
 import type { Cluster } from './cluster.ts';
 
 const REGISTERS_LATE = 'A replica registers only once its group has a master';

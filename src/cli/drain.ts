@@ -4,7 +4,7 @@
 import type { DrainState } from '../broker/index.ts';
 import { countOf, countText, durationText } from '../common/index.ts';
 import { type ExtFields, MASTER_ID, ResponseCode } from '../remoting/index.ts';
-import { CommandFailure, print, printJson, safeText } from '../terminal/index.ts';
+import { CommandFailure, print, printJson, safeText } from '../server/terminal/index.ts';
 import type { Cluster } from './cluster.ts';
 import type { DrainOptions } from './commands/cluster-drain.ts';
 import { awaited, deadlineOf, named, poll, printRemains, remainsText } from './waiting.ts';

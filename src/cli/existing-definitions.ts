@@ -1,10 +1,10 @@
 // `topics set` and `groups set` create a topic or group on a further broker as the cluster has it already.
 
+import { type Definition, only, productOf } from '../client/definitions/index.ts';
 import type { AdminRequests } from '../client/index.ts';
-import { type Definition, only, productOf } from '../definitions/index.ts';
+import { ANSWER_MS, routesAt } from '../monitoring/survey/index.ts';
 import { GROUP_PAGES, MASTER_ID } from '../remoting/index.ts';
-import { ANSWER_MS, routesAt } from '../survey/index.ts';
-import { failureLine } from '../terminal/index.ts';
+import { failureLine } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
 import type { Cluster } from './cluster.ts';
 

@@ -2,7 +2,7 @@
 
 import { allowedValues, nearestName, parseValue, type Setting, shownValue } from '../common/config/index.ts';
 import { brokerSettings, namesrvSettings, printWarnings } from '../server/server-settings.ts';
-import { CommandFailure, failureLine, safeText } from '../terminal/index.ts';
+import { CommandFailure, failureLine, safeText } from '../server/terminal/index.ts';
 import { Cluster, type ClusterOptions } from './cluster.ts';
 
 export interface ExplainOptions extends ClusterOptions {

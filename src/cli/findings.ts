@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import type { Finding } from '../broker/index.ts';
-import { paint, safeText } from '../terminal/index.ts';
+import { paint, safeText } from '../server/terminal/index.ts';
 
 /** A finding of a broker, or of a command itself. */
 export type Remark = Pick<Finding, 'severity' | 'text' | 'advice' | 'isPast'> & {

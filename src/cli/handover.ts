@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { HandoverPlan, HandoverState } from '../broker/index.ts';
 import { countOf, durationText, RETRY_MS, systemClock } from '../common/index.ts';
 import { type ExtFields, ResponseCode } from '../remoting/index.ts';
-import { CommandFailure, print, printJson, StatusLines, safeText, table, usage } from '../terminal/index.ts';
+import { CommandFailure, print, printJson, StatusLines, safeText, table, usage } from '../server/terminal/index.ts';
 import type { Cluster } from './cluster.ts';
 import { figure } from './commands/cluster-command.ts';
 import type { HandoverOptions } from './commands/cluster-handover.ts';

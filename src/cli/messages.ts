@@ -3,7 +3,7 @@
 import type { ReceivedMessage } from '../client/index.ts';
 import { timeText } from '../common/index.ts';
 import type { MessageFate } from '../protocol/index.ts';
-import { facts, print, printJson } from '../terminal/index.ts';
+import { facts, print, printJson } from '../server/terminal/index.ts';
 
 export function messageJson(message: ReceivedMessage): object {
   const text = message.text();

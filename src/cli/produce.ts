@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import { type Message, Producer, type SendResult } from '../client/index.ts';
 import { countOf, GantryError } from '../common/index.ts';
-import { CommandFailure, ExitCode, failureLine, inputLines, print } from '../terminal/index.ts';
+import { CommandFailure, ExitCode, failureLine, inputLines, print } from '../server/terminal/index.ts';
 import { type ClientSideOptions, clientAddress, quietLogger, timeLimits, withHint, withHints } from './client-side.ts';
 
 export interface ProduceOptions extends ClientSideOptions {

@@ -16,7 +16,7 @@ import {
   socketOf,
   threadStates,
 } from '../server/health/shared.ts';
-import { CommandFailure, ExitCode, paint, print, printJson, safeText, usage } from '../terminal/index.ts';
+import { CommandFailure, ExitCode, paint, print, printJson, safeText, usage } from '../server/terminal/index.ts';
 
 export interface ProfileOptions {
   seconds: number;

@@ -1,7 +1,7 @@
 // `gantry dead-letters replay GROUP` sends the dead letters of a consumer group again, with their ids and keys.
 
 import { replayDeadLetters } from '../client/index.ts';
-import { CommandFailure, ExitCode, failureLine, printJson, safeText } from '../terminal/index.ts';
+import { CommandFailure, ExitCode, failureLine, printJson, safeText } from '../server/terminal/index.ts';
 import { type ClientSideOptions, clientAddress, quietLogger, timeLimits, withHints } from './client-side.ts';
 
 export interface ReplayCommandOptions extends ClientSideOptions {

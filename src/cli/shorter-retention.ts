@@ -2,7 +2,7 @@
 
 import { countOf, durationText, timeText } from '../common/index.ts';
 import { keepOf, parseKeep } from '../protocol/index.ts';
-import { CommandFailure, isConfirmed } from '../terminal/index.ts';
+import { CommandFailure, isConfirmed } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
 import type { Cluster } from './cluster.ts';
 

@@ -11,9 +11,9 @@
 
 import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
 import { type TopicShape, topicFields } from '../client/index.ts';
+import { withoutMaster } from '../monitoring/survey/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
-import { withoutMaster } from '../survey/index.ts';
-import { CommandFailure } from '../terminal/index.ts';
+import { CommandFailure } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
 import type { Cluster } from './cluster.ts';
 

@@ -16,7 +16,7 @@ import {
   TRANS_OP_HALF_TOPIC,
 } from '../protocol/index.ts';
 import { ResponseCode } from '../remoting/index.ts';
-import { CommandFailure, print, printJson, safeText } from '../terminal/index.ts';
+import { CommandFailure, print, printJson, safeText } from '../server/terminal/index.ts';
 import type { Cluster } from './cluster.ts';
 
 const PULL_MESSAGES = 32;

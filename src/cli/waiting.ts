@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Remainder } from '../broker/index.ts';
 import { countText, durationText, GantryError, listText, systemClock } from '../common/index.ts';
-import { CommandFailure, failureLine, print, StatusLines, safeText, table } from '../terminal/index.ts';
+import { CommandFailure, failureLine, print, StatusLines, safeText, table } from '../server/terminal/index.ts';
 import { figure } from './commands/cluster-command.ts';
 
 export interface WaitOptions {

@@ -3,10 +3,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { NameServer } from '../cluster/namesrv/index.ts';
 import { CollectingLogger, FakeClock, onlyLogging, SeededRandom } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
 import { MemoryFileSystem } from '../io/index.ts';
-import { NameServer } from '../namesrv/index.ts';
 import { startBroker, type TestBroker } from '../testing/index.ts';
 import { AdminClient, type Message, Producer, PullConsumer, PushConsumer } from './index.ts';
 

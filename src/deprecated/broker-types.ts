@@ -6,12 +6,12 @@ import type { BrokerEvents } from '../broker/base/broker-events.ts';
 import type { NameServers } from '../broker/base/name-servers.ts';
 import type { SubscriptionGroupConfig } from '../broker/state/subscription/subscription-group-config.ts';
 import type { TopicConfig } from '../broker/state/topic/topic-config.ts';
+import type { HARuntimeInfo } from '../cluster/replication/ha/runtime-info.ts';
 import type { Settings } from '../common/config/index.ts';
 import type { Clock, Logger, Random } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
-import type { HARuntimeInfo } from '../replication/ha/runtime-info.ts';
 import type { MessageStore } from '../store/index.ts';
-import type { OpenTables } from '../tables/index.ts';
+import type { OpenTables } from '../store/tables/index.ts';
 import type { Unmaintained } from './view.ts';
 
 /** Names a kind of finding. Any release can add ids, so a program must expect ones that it does not know. */

@@ -9,4 +9,4 @@ export {
   type NameServerOptions,
   type NamesrvConfig,
   NamesrvSettings,
-} from '../namesrv/index.ts';
+} from '../cluster/namesrv/index.ts';

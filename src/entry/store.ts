@@ -2,7 +2,6 @@
 
 import '../deprecated/store-members.ts';
 
-export { type Appended, type NewMessage, type ReadOptions, Store, type StoreMessage } from '../embedded/index.ts';
 export {
   type BuildInput,
   buildDerived,
@@ -41,6 +40,7 @@ export {
   type TimerSettings,
 } from '../offline/verify/index.ts';
 export { verifyStore } from '../offline/verify-directory.ts';
+export { type Appended, type NewMessage, type ReadOptions, Store, type StoreMessage } from '../store/embedded/index.ts';
 export {
   type AckTarget,
   type ArrivalListener,
@@ -149,4 +149,4 @@ export {
   tableFileName,
   tablePaths,
   writeTable,
-} from '../tables/index.ts';
+} from '../store/tables/index.ts';

@@ -8,7 +8,7 @@
 // Failures are GantryError: DISK_FULL when there is no space, IO for all else; both name the path.
 
 import type { BaseDependencies, GantryError, Logger } from '../common/index.ts';
-import type { DatabaseOptions, Engine } from '../database/index.ts';
+import type { DatabaseOptions, Engine } from './database/index.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { NameRules } from './name-rules.ts';
 

@@ -4,7 +4,7 @@ import { GantryError, innerMap } from '../common/index.ts';
 import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, toMessage } from '../message/index.ts';
 import { isInternalTopic, isRetryTopic, REVIVE_GROUP, withoutRetryPrefix } from '../protocol/index.ts';
 import { isLightQueue } from '../store/index.ts';
-import { groupAt } from '../tables/index.ts';
+import { groupAt } from '../store/tables/index.ts';
 import { withTable } from './config-files.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 import { LogCursor, type QueueFiles } from './verify/index.ts';

@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
 import { GantryError } from '../common/index.ts';
 import { makeDirectoryDurably, readWhole, writeWhole } from '../io/index.ts';
 import { isLightQueue, makeStoreDirectory } from '../store/index.ts';
-import { STORE_FILES, storeFileOf } from '../tables/index.ts';
+import { STORE_FILES, storeFileOf } from '../store/tables/index.ts';
 import { checkStore } from './check.ts';
 import { compareLogs, copyLog } from './convert-log.ts';
 import { changeFile } from './file-changes.ts';

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import type { FileStat } from '../io/index.ts';
 import { isSystemGroup } from '../protocol/index.ts';
 import { type FolderUsage, usageOfFolders } from '../store/index.ts';
-import { BROADCAST_SUFFIX, type TableLayout } from '../tables/index.ts';
+import { BROADCAST_SUFFIX, type TableLayout } from '../store/tables/index.ts';
 import { fileFaults } from './check.ts';
 import { queuesByTopic, savedOffsets } from './consumer-offsets.ts';
 import { otherDatabases } from './other-databases.ts';

@@ -7,7 +7,7 @@
 import { countOf, GantryError, isJsonObject } from '../common/index.ts';
 import { SCHEDULE_TOPIC } from '../protocol/index.ts';
 import { isLightQueue, queueName } from '../store/index.ts';
-import { layoutOf, layoutsIn, TABLE_NAMES, type TableLayout } from '../tables/index.ts';
+import { layoutOf, layoutsIn, TABLE_NAMES, type TableLayout } from '../store/tables/index.ts';
 import { journaled, undoLast, unfinishedJournal } from './journal.ts';
 import { buildInto, checkCanBuild, installPart, requireLogFiles } from './rebuild.ts';
 import { knownSettings, settingsOf } from './settings.ts';

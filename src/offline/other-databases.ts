@@ -2,8 +2,8 @@
 // transactions) and `kvStore` (pops under way).
 
 import { errorText, GantryError, peekI64, viewOf, writeI64 } from '../common/index.ts';
+import { type Database, isDatabase, openDatabase, WriteBatch } from '../io/rocksdb/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC } from '../protocol/index.ts';
-import { type Database, isDatabase, openDatabase, WriteBatch } from '../rocksdb/index.ts';
 import { holdsRows, openRowDatabase, ROWS_FOLDER } from '../store/index.ts';
 import type { StoreDirectory } from './store-directory.ts';
 import { type Fault, isLibraryMissing } from './verify/index.ts';

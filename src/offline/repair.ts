@@ -6,7 +6,7 @@ import { countOf, viewOf, writeI64 } from '../common/index.ts';
 import { readWhole } from '../io/index.ts';
 import { isInternalTopic } from '../protocol/index.ts';
 import { isLightQueue } from '../store/index.ts';
-import { TABLE_NAMES, tablePaths } from '../tables/index.ts';
+import { TABLE_NAMES, tablePaths } from '../store/tables/index.ts';
 import { readConfigFile, readConfigFiles, topicsWith } from './config-files.ts';
 import { limitedOffsets, offsetsPath, offsetsText } from './consumer-offsets.ts';
 import { type Journal, journaled } from './journal.ts';

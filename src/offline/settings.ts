@@ -4,7 +4,7 @@
 import { BROKER_SETTINGS, defaultsOf, STORE_SETTINGS } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
 import { defaultStoreConfig, isLightQueue, type MessageStoreConfig } from '../store/index.ts';
-import { layoutOf } from '../tables/index.ts';
+import { layoutOf } from '../store/tables/index.ts';
 import type { StoreDirectory } from './store-directory.ts';
 import {
   commonSize,

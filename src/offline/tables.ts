@@ -16,7 +16,7 @@ import {
   tableFileName,
   tablePaths,
   writeTable,
-} from '../tables/index.ts';
+} from '../store/tables/index.ts';
 import { entriesOf, readConfigFile } from './config-files.ts';
 import type { Journal } from './journal.ts';
 import type { StoreDirectory } from './store-directory.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type MessageView, Producer, SimpleConsumer } from 'rocketmq-client-nodejs';
-import { readRows, withLibrary } from '../rocksdb/rows.test.support.ts';
+import { readRows, withLibrary } from '../io/rocksdb/rows.test.support.ts';
 import { openProxyWorld } from './proxy-world.test.support.ts';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };

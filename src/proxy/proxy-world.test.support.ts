@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { Broker, type BrokerConfig } from '../broker/index.ts';
+import { NameServer } from '../cluster/namesrv/index.ts';
 import { CollectingLogger, onlyLogging, silentLogger, systemClock, systemRandom } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
-import { NameServer } from '../namesrv/index.ts';
 import {
   type ExtFields,
   hostBytes,

@@ -4,7 +4,7 @@ import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { type FailStop, type Logger, memoryLimit, systemClock, systemRandom } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
-import type { Monitoring } from '../metrics/index.ts';
+import type { Monitoring } from '../monitoring/metrics/index.ts';
 import { zoneIn } from '../protocol/index.ts';
 import {
   brokerNameInTopics,
@@ -180,7 +180,7 @@ export async function openBroker(
     },
   };
   const monitoring = counts ?? (await openMonitoring(settings, host, running, logger));
-  const { serveParts } = await import('../dashboard/index.ts');
+  const { serveParts } = await import('../monitoring/dashboard/index.ts');
   const beforeServing = (starting: Broker): Promise<void> => {
     running.push(serveParts(starting, systemClock));
     return monitoring.count(starting);

@@ -7,7 +7,7 @@ import { type AddressInfo, createServer, Socket } from 'node:net';
 import { dirname } from 'node:path';
 import type { Settings } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
-import { requireRocksDbLibrary } from '../rocksdb/index.ts';
+import { requireRocksDbLibrary } from '../io/rocksdb/index.ts';
 
 /**
  * Checks that the store's directory can be made or written, without making it.

@@ -4,7 +4,6 @@
 import { writeSync } from 'node:fs';
 import type { Settings } from '../common/config/index.ts';
 import { attempt, BUILD, buildText, FailStop, reportBroken, systemClock } from '../common/index.ts';
-import { ExitCode, untilSignal } from '../terminal/index.ts';
 import { banner, readyLine, type ServerFacts } from './banner.ts';
 import { notifySystemd, serveReadiness, startWatchdog } from './health/index.ts';
 import { openLogger, type ProcessLogger } from './log/pino-logger.ts';
@@ -12,6 +11,7 @@ import { npmGone } from './npm-parent.ts';
 import { ownCommand } from './own-command.ts';
 import { Running, stopInOrder, tuneForServing } from './running.ts';
 import type { ServerOptions } from './server-settings.ts';
+import { ExitCode, untilSignal } from './terminal/index.ts';
 
 /** Failing to write stdout, as on a full disk, must not stop the server. */
 function printBanner(text: string): void {

@@ -1,8 +1,8 @@
 // Remembers what a start has opened, and closes it again in reverse order.
 
 import { errorText, type Logger } from '../common/index.ts';
-import { ExitCode } from '../terminal/index.ts';
 import { STOP_TICK_MS, type StopState, StopWatch } from './stop-watch.ts';
+import { ExitCode } from './terminal/index.ts';
 
 /** Returns why a server is not ready, or undefined if it is. */
 export type ReadyCheck = () => Promise<string | undefined> | string | undefined;

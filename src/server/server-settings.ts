@@ -14,9 +14,9 @@ import {
   type SettingsFile,
 } from '../common/config/index.ts';
 import { GantryError, splitEntries } from '../common/index.ts';
-import { expandHome } from '../terminal/index.ts';
 import { defaultFolder } from './data-folder.ts';
 import type { LogLevel } from './log/pino-logger.ts';
+import { expandHome } from './terminal/index.ts';
 
 /** The options that go into the settings of every server. */
 interface SettingsOptions {

@@ -5,8 +5,8 @@
 import * as fs from 'node:fs';
 import type { Settings } from '../common/config/index.ts';
 import { type Logger, memoryLimit, systemClock } from '../common/index.ts';
-import { defaultMetricsConfig, Monitoring } from '../metrics/index.ts';
-import { layoutOf } from '../tables/index.ts';
+import { defaultMetricsConfig, Monitoring } from '../monitoring/metrics/index.ts';
+import { layoutOf } from '../store/tables/index.ts';
 import {
   brokerSpecs,
   type Claims,

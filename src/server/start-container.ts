@@ -5,12 +5,12 @@ import { guardChanges, tlsOf } from '../auth/index.ts';
 import { systemClock } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import { RemotingServer, serverOptionsOf } from '../remoting/index.ts';
-import { ExitCode } from '../terminal/index.ts';
 import { formatAddress } from './advertised-address.ts';
 import { BrokerContainer, configPaths, Supervisor } from './container/index.ts';
 import { checkListening, listenHost } from './open-broker.ts';
 import { run } from './run-server.ts';
 import { type ContainerOptions, containerSettings, type EnvironmentVariables, printed } from './server-settings.ts';
+import { ExitCode } from './terminal/index.ts';
 
 const STOP_GRACE_MS = 1_000;
 

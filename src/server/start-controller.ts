@@ -2,11 +2,11 @@
 
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
+import type { Controller } from '../cluster/controller/index.ts';
 import { type Override, readNamesrvSettings, type Settings } from '../common/config/index.ts';
 import { type FailStop, GantryError, type Logger, systemClock, systemRandom } from '../common/index.ts';
-import type { Controller } from '../controller/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
-import { ControllerMetrics, withCertificates } from '../metrics/index.ts';
+import { ControllerMetrics, withCertificates } from '../monitoring/metrics/index.ts';
 import { splitAddress } from '../remoting/index.ts';
 import { formatAddress, listenAddress } from './advertised-address.ts';
 import { defaultFolder } from './data-folder.ts';
@@ -53,7 +53,7 @@ export async function openController(
   logger: Logger,
   failStop: FailStop,
 ): Promise<Controller> {
-  const { Controller, folderOf, planGroup } = await import('../controller/index.ts');
+  const { Controller, folderOf, planGroup } = await import('../cluster/controller/index.ts');
   const fallback = defaultFolder(`${homedir()}/${settings.text('controllerType')}Controller`, 'controller');
   const storePath = resolve(settings.text('controllerStorePath') ?? fallback);
   const folder = folderOf(storePath, planGroup(settings));

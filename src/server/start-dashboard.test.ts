@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, NO_FAIL_STOP } from '../common/index.ts';
-import { ApiClient } from '../dashboard/dashboard.test.support.ts';
+import { ApiClient } from '../monitoring/dashboard/dashboard.test.support.ts';
 import { startBroker } from '../testing/index.ts';
 import { type BrokerOptions, brokerSettings } from './server-settings.ts';
 import { openDashboard } from './start-dashboard.ts';

@@ -14,9 +14,9 @@ import {
   systemClock,
   systemRandom,
 } from '../common/index.ts';
-import type { ClusterReach } from '../dashboard/index.ts';
-import { NameServerList } from '../discovery/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
+import type { ClusterReach } from '../monitoring/dashboard/index.ts';
+import { NameServerList } from '../remoting/discovery/index.ts';
 import { listenAddress } from './advertised-address.ts';
 import type { Steps } from './running.ts';
 import type { BrokerOptions, EnvironmentVariables } from './server-settings.ts';
@@ -72,7 +72,7 @@ export async function openDashboard(
   failStop: FailStop,
 ): Promise<DashboardFacts | undefined> {
   if (settings.value('gantryDashboardEnable') !== true) return undefined;
-  const Dashboard = await (await import('../dashboard/index.ts')).loadDashboard();
+  const Dashboard = await (await import('../monitoring/dashboard/index.ts')).loadDashboard();
   const isPortGiven = settings.isGiven('gantryDashboardPort');
   const chosen = environment['GANTRY_DASHBOARD_PASSWORD'];
   const password = chosen || randomBytes(8).toString('hex');

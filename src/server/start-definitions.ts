@@ -1,9 +1,9 @@
 // Applies the file of `gantry start --definitions` to the brokers of that start.
 
 import { credentialsIn, innerCredentials, tlsOf } from '../auth/index.ts';
+import type { Master } from '../client/definitions/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { GantryError, type Logger, loggedFindings, systemClock, waitFor } from '../common/index.ts';
-import type { Master } from '../definitions/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { EnvironmentVariables } from './server-settings.ts';
 
@@ -19,10 +19,10 @@ export async function planDefinitions(
   environment: EnvironmentVariables,
 ): Promise<ApplyDefinitions | undefined> {
   if (path === undefined) return undefined;
-  const { applyFile, changeText, loadDefinitions } = await import('../definitions/index.ts');
+  const { applyFile, changeText, loadDefinitions } = await import('../client/definitions/index.ts');
   const { AdminRequests } = await import('../client/index.ts');
   const { MASTER_ID, RemotingClient } = await import('../remoting/index.ts');
-  const { routesAt } = await import('../survey/index.ts');
+  const { routesAt } = await import('../monitoring/survey/index.ts');
   const entries = await loadDefinitions(path, { fs: nodeFileSystem, environment });
   if (settings.value('brokerRole') === 'SLAVE')
     throw new GantryError('CONFIG_VALUE', '--definitions needs a master; a slave copies what its master has');

@@ -2,9 +2,9 @@
 // settings ask for one. It also reads and checks the settings of the proxy.
 
 import { hasTlsSettings } from '../auth/index.ts';
+import type { Controller } from '../cluster/controller/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { type FailStop, systemClock } from '../common/index.ts';
-import type { Controller } from '../controller/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { ProcessLogger } from './log/pino-logger.ts';
 import { checkListening, listenHost } from './open-broker.ts';
@@ -54,7 +54,7 @@ export async function openNames(
   logger: ProcessLogger,
   failStop: FailStop,
 ): Promise<{ namesrv: string; namesrvHost: string; controller: string | undefined }> {
-  const { NameServer } = await import('../namesrv/index.ts');
+  const { NameServer } = await import('../cluster/namesrv/index.ts');
   let controller: Controller | undefined;
   // A controller whose disk has failed says nothing about the network.
   const hasQuorum = (): boolean | undefined =>

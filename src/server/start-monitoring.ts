@@ -5,7 +5,7 @@ import { tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { type Logger, silentLogger, systemClock } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
-import { defaultMetricsConfig, gauge, Monitoring, withCertificates } from '../metrics/index.ts';
+import { defaultMetricsConfig, gauge, Monitoring, withCertificates } from '../monitoring/metrics/index.ts';
 import type { Steps } from './running.ts';
 
 /**

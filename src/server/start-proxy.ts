@@ -23,9 +23,9 @@ import {
   systemClock,
   systemRandom,
 } from '../common/index.ts';
-import { NameServerList } from '../discovery/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { GrpcProxy, ProxyOptions } from '../proxy/index.ts';
+import { NameServerList } from '../remoting/discovery/index.ts';
 import type { Tls } from '../remoting/index.ts';
 import { formatAddress } from './advertised-address.ts';
 import type { ProcessLogger } from './log/pino-logger.ts';

@@ -5,7 +5,6 @@ import { homedir } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Settings } from '../common/config/index.ts';
 import { systemClock } from '../common/index.ts';
-import { ExitCode, usage } from '../terminal/index.ts';
 import { listenAddress } from './advertised-address.ts';
 import { checkLayout, planLayout, warningsOfLoneBroker } from './container/index.ts';
 import { defaultFolder } from './data-folder.ts';
@@ -30,6 +29,7 @@ import { openNames, planFront, type StartOptions } from './start-front.ts';
 import { monitorProxy } from './start-monitoring.ts';
 import { openClusterProxy, openLocalProxy } from './start-proxy.ts';
 import { isEmptyMaster, SLAVES_REGISTER_MS } from './start-replication.ts';
+import { ExitCode, usage } from './terminal/index.ts';
 
 const LOOPBACK = '127.0.0.1';
 

@@ -2,7 +2,7 @@
 
 import type { Broker } from '../broker/index.ts';
 import type { QuotaChange } from '../protocol/index.ts';
-import { changedQuota, quotaResource } from '../quotas/index.ts';
+import { changedQuota, quotaResource } from '../protocol/quotas/index.ts';
 import { BrokerError, hostBytes, LanguageCode, MQ_VERSION, RequestCode, ResponseCode } from '../remoting/index.ts';
 
 /** Without `limits`, the quota is deleted. @throws GantryError */

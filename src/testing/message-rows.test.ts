@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { AdminClient } from '../client/index.ts';
 import { silentLogger } from '../common/index.ts';
+import { withLibrary } from '../io/rocksdb/rows.test.support.ts';
 import { RawClient } from '../proxy/grpc-client.test.support.ts';
-import { withLibrary } from '../rocksdb/rows.test.support.ts';
 import { startBroker } from './index.ts';
 
 const storeConfig = {

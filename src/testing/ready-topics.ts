@@ -2,7 +2,7 @@
 // retry would find the topic up to 30 s late.
 
 import type { Broker } from '../broker/index.ts';
-import type { NameServer } from '../namesrv/index.ts';
+import type { NameServer } from '../cluster/namesrv/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryTopic } from '../protocol/index.ts';
 import { RequestCode } from '../remoting/index.ts';
 

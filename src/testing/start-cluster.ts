@@ -3,6 +3,7 @@
 
 import { Broker, type BrokerConfig, defaultBrokerConfig } from '../broker/index.ts';
 import { AdminRequests } from '../client/index.ts';
+import type { Controller } from '../cluster/controller/index.ts';
 import {
   type Override,
   readBrokerSettings,
@@ -20,13 +21,12 @@ import {
   systemClock,
   Waiter,
 } from '../common/index.ts';
-import type { Controller } from '../controller/index.ts';
 import { MemoryFileSystem, makeDirectoryDurably } from '../io/index.ts';
+import { routesAt } from '../monitoring/survey/index.ts';
 import { zoneIn } from '../protocol/index.ts';
 import { clusterBrokers, defaultProxyConfig } from '../proxy/index.ts';
 import { MASTER_ID, RemotingClient, systemNetwork } from '../remoting/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
-import { routesAt } from '../survey/index.ts';
 import { Member, type MemberDependencies } from './cluster-member.ts';
 import { masterOf, wayBetween } from './cluster-state.ts';
 import { Publisher } from './publisher.ts';
@@ -185,7 +185,7 @@ async function startController(
   replicas: number,
   deps: { fs: MemoryFileSystem; clock: typeof systemClock; random: Random; logger: Logger },
 ): Promise<Controller> {
-  const { Controller } = await import('../controller/index.ts');
+  const { Controller } = await import('../cluster/controller/index.ts');
   const [own] = replicaSettings({ controllers: [`${HOST}:0`], replicas }).controllers;
   const settings = readNamesrvSettings({ overrides: overridesOf(own!) });
   return Controller.start({ settings, storePath: `${MEMORY_DIR}/controller`, deps });

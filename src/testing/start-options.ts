@@ -3,6 +3,7 @@
 
 import { type BrokerConfig, defaultBrokerConfig } from '../broker/index.ts';
 import type { TopicSettings } from '../client/index.ts';
+import { defaultNamesrvConfig, type NamesrvConfig } from '../cluster/namesrv/index.ts';
 import { BROKER_TABLES, NAMESRV_TABLES, PROXY_TABLES } from '../common/config/index.ts';
 import {
   type Clock,
@@ -17,7 +18,6 @@ import {
   type Warn,
 } from '../common/index.ts';
 import type { MemoryFileSystem } from '../io/index.ts';
-import { defaultNamesrvConfig, type NamesrvConfig } from '../namesrv/index.ts';
 import { defaultProxyConfig, type ProxyConfig } from '../proxy/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
 import { FAULT_RULES, type Faults } from './faults.ts';

@@ -1,11 +1,11 @@
 // Holds the steps that the starts of a test broker and of a test cluster share.
 
 import type { Broker } from '../broker/index.ts';
+import { applyFile, loadDefinitions } from '../client/definitions/index.ts';
 import { AdminClient, AdminRequests, stderrLogger } from '../client/index.ts';
+import { NameServer } from '../cluster/namesrv/index.ts';
 import { type Clock, type Logger, type Random, silentLogger, systemClock } from '../common/index.ts';
-import { applyFile, loadDefinitions } from '../definitions/index.ts';
 import { type FileSystem, nodeFileSystem } from '../io/index.ts';
-import { NameServer } from '../namesrv/index.ts';
 import { GrpcProxy, type ProxyOptions } from '../proxy/index.ts';
 import { RemotingClient } from '../remoting/index.ts';
 import type { MessageStoreConfig } from '../store/index.ts';

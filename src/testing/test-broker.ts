@@ -3,6 +3,7 @@
 // Represents a running test broker. It has its addresses, and helpers for messages, progress, time, faults and crashes.
 
 import type { Broker } from '../broker/index.ts';
+import type { NameServer } from '../cluster/namesrv/index.ts';
 import {
   type Clock,
   checkArgument,
@@ -16,7 +17,6 @@ import {
   WorkQueue,
 } from '../common/index.ts';
 import type { MemoryFileSystem } from '../io/index.ts';
-import type { NameServer } from '../namesrv/index.ts';
 import { type GrpcProxy, localBrokers } from '../proxy/index.ts';
 import { CRASH_KIND, type CrashKind, crashDisk } from './crash.ts';
 import { FaultSwitches, type Faults } from './faults.ts';

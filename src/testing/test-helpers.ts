@@ -23,7 +23,7 @@ import {
   type Warn,
 } from '../common/index.ts';
 import type { ClusterQuota, MessageTrace, QuotaChange } from '../protocol/index.ts';
-import { mergeQuotas } from '../quotas/index.ts';
+import { mergeQuotas } from '../protocol/quotas/index.ts';
 import { changeQuota } from './change-quota.ts';
 import { toMs } from './duration.ts';
 import { dispatched, messagesOfTopic, type Rest, restsOf, waitingRetries } from './progress.ts';

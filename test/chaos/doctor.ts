@@ -2,7 +2,7 @@
 
 import { Cluster } from '../../src/cli/cluster.ts';
 import { errorText } from '../../src/common/index.ts';
-import { diagnoseCluster } from '../../src/survey/index.ts';
+import { diagnoseCluster } from '../../src/monitoring/survey/index.ts';
 
 /** As warnings, these tell of the last minute. They would pass for the sign of a new fault, and delay each step by a minute. */
 const OF_THE_PAST = ['sends-refused', 'slow-sync'];

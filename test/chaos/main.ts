@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Command, InvalidArgumentError } from 'commander';
 import { countText, durationText } from '../../src/common/index.ts';
-import { print, table } from '../../src/terminal/index.ts';
+import { print, table } from '../../src/server/terminal/index.ts';
 import { Child } from '../interop/child.ts';
 import { build, RELEASES } from '../promises/releases.ts';
 import { FAULTS } from './faults.ts';

@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os';
 import { type TestContext, test } from 'node:test';
 import { CollectingLogger, loadKoffi } from '../../src/common/index.ts';
 import { nodeFileSystem as fs } from '../../src/io/index.ts';
-import { type Database, openDatabase, requireRocksDbLibrary, WriteBatch } from '../../src/rocksdb/index.ts';
-import type { Koffi } from '../../src/rocksdb/native/c-api.ts';
-import { libraryFiles } from '../../src/rocksdb/native/library.ts';
-import { type HexRows, readRows, rowsOf, withLibrary } from '../../src/rocksdb/rows.test.support.ts';
+import { type Database, openDatabase, requireRocksDbLibrary, WriteBatch } from '../../src/io/rocksdb/index.ts';
+import type { Koffi } from '../../src/io/rocksdb/native/c-api.ts';
+import { libraryFiles } from '../../src/io/rocksdb/native/library.ts';
+import { type HexRows, readRows, rowsOf, withLibrary } from '../../src/io/rocksdb/rows.test.support.ts';
 import { goldenFiles, goldenManifest, unpack } from './golden.ts';
 
 const SRC = `${import.meta.dirname}/../../src`;

@@ -3,10 +3,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { NameServer } from '../../src/cluster/namesrv/index.ts';
 import { CollectingLogger, FakeClock, onlyLogging, SeededRandom } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
-import { NameServer } from '../../src/namesrv/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import { HostileFrames } from './hostile-frames.ts';
 import { type Fields, jsonRequest, WirePeer } from './wire-peer.ts';

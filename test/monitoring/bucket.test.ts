@@ -7,7 +7,7 @@ import { Uploader } from '../../src/bucket/backup/index.ts';
 import { MemoryBucket } from '../../src/bucket/target/memory-bucket.test.support.ts';
 import { troubleOf } from '../../src/cli/backup.ts';
 import { FakeClock, onlyLogging, silentLogger } from '../../src/common/index.ts';
-import { bucketMetrics } from '../../src/metrics/families/bucket.ts';
+import { bucketMetrics } from '../../src/monitoring/metrics/families/bucket.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { Gantry } from './gantry.ts';
 

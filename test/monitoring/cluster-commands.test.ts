@@ -4,9 +4,9 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Broker } from '../../src/broker/index.ts';
 import { Producer } from '../../src/client/index.ts';
+import { World as Controllers } from '../../src/cluster/controller/controller.test.support.ts';
 import { parseJson } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
-import { World as Controllers } from '../../src/controller/controller.test.support.ts';
 import { createTopic, ok, sendFields, World } from '../security/world.ts';
 import { Gantry } from './gantry.ts';
 

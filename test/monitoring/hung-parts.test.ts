@@ -12,9 +12,9 @@ import { WaitingRetries } from '../../src/broker/operate/diagnosis/waiting-retri
 import { AdminRequests } from '../../src/client/index.ts';
 import { FakeClock, GantryError, silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
+import { diagnoseCluster, promptReport, surveyCluster } from '../../src/monitoring/survey/index.ts';
 import { RemotingClient, RequestCode } from '../../src/remoting/index.ts';
 import type { MessageStore } from '../../src/store/index.ts';
-import { diagnoseCluster, promptReport, surveyCluster } from '../../src/survey/index.ts';
 
 const LIMIT_MS = 2000;
 const never = <T>(): Promise<T> => new Promise(() => {});

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { World as Controllers } from '../../src/cluster/controller/controller.test.support.ts';
 import { silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
-import { World as Controllers } from '../../src/controller/controller.test.support.ts';
-import { buildSubscription } from '../../src/filter/index.ts';
-import { ControllerMetrics, defaultMetricsConfig, Monitoring } from '../../src/metrics/index.ts';
+import { ControllerMetrics, defaultMetricsConfig, Monitoring } from '../../src/monitoring/metrics/index.ts';
+import { buildSubscription } from '../../src/protocol/filter/index.ts';
 import { createTopic, ok, sendFields, World } from '../security/world.ts';
 import { Scrape } from './scrape.ts';
 

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { brokerSnapshot } from '../../src/broker/index.ts';
 import { forecastOf } from '../../src/cli/commands/capacity.ts';
 import { silentLogger, systemClock } from '../../src/common/index.ts';
-import { defaultMetricsConfig, Monitoring } from '../../src/metrics/index.ts';
+import { defaultMetricsConfig, Monitoring } from '../../src/monitoring/metrics/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { call } from '../interop/probe.ts';

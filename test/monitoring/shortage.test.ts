@@ -7,7 +7,7 @@ import { Broker } from '../../src/broker/index.ts';
 import { silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
-import { defaultMetricsConfig, Monitoring } from '../../src/metrics/index.ts';
+import { defaultMetricsConfig, Monitoring } from '../../src/monitoring/metrics/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { call } from '../interop/probe.ts';
 

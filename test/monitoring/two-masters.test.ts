@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { GROUP, Group, TOPIC } from '../../src/broker/cluster/replication/role/group.test.support.ts';
-import { position, serve } from '../../src/dashboard/dashboard.test.support.ts';
+import { position, serve } from '../../src/monitoring/dashboard/dashboard.test.support.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
 import { Gantry } from './gantry.ts';
 

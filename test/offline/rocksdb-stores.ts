@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { CollectingLogger, FakeClock, parseJson, toJson } from '../../src/common/index.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
+import { type HexRows, loadRows } from '../../src/io/rocksdb/rows.test.support.ts';
 import { inspectStore, StoreDirectory } from '../../src/offline/index.ts';
-import { type HexRows, loadRows } from '../../src/rocksdb/rows.test.support.ts';
 import { MessageStore } from '../../src/store/index.ts';
-import { TABLE_NAMES } from '../../src/tables/index.ts';
+import { TABLE_NAMES } from '../../src/store/tables/index.ts';
 import { type Golden, ROOT } from './stores.ts';
 
 /** The manifest's rows take the place of each database. */

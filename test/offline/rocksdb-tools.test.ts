@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { faultText } from '../../src/cli/store/output.ts';
+import { type Database, openDatabase, WriteBatch } from '../../src/io/rocksdb/index.ts';
+import { readRows } from '../../src/io/rocksdb/rows.test.support.ts';
 import { savedOffsets } from '../../src/offline/consumer-offsets.ts';
 import {
   checkStore,
@@ -16,8 +18,6 @@ import {
   undoLast,
 } from '../../src/offline/index.ts';
 import { LogCursor } from '../../src/offline/verify/index.ts';
-import { type Database, openDatabase, WriteBatch } from '../../src/rocksdb/index.ts';
-import { readRows } from '../../src/rocksdb/rows.test.support.ts';
 import { boundKey, unitKey } from '../../src/store/consume-queue/index.ts';
 import { contentOf, rangesOf, simulated } from './rocksdb-stores.ts';
 import { assertSound, fingerprint, flip, flipInLog, golden, messagesOf, ROOT, repair } from './stores.ts';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { withLibrary } from '../../src/rocksdb/rows.test.support.ts';
+import { withLibrary } from '../../src/io/rocksdb/rows.test.support.ts';
 import type { Break, Check, Outcome, Subject } from './check.ts';
 import { BROKER_NAME, type Deployment } from './deployment.ts';
 import { ACCESS_CONTROL, deploy, LAYOUTS, type Layout } from './layouts.ts';

@@ -45,7 +45,7 @@ test('no request is served without a signature, and few without a permission', a
     'CHECK_CLIENT_CONFIG',
     'GET_ALL_SUBSCRIPTIONGROUP_CONFIG',
     'GET_SYSTEM_TOPIC_LIST_FROM_BROKER',
-    // Its handler checks each topic, group and message itself, as src/dashboard/cluster.test.ts shows.
+    // Its handler checks each topic, group and message itself, as src/monitoring/dashboard/cluster.test.ts shows.
     'GANTRY_DASHBOARD_PART',
     // The same holds here, as trace.test.ts shows.
     'GANTRY_TRACE_MESSAGE',

@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Broker } from '../../src/broker/index.ts';
+import { Controller } from '../../src/cluster/controller/index.ts';
+import { CONTROLLER_RAFT_MESSAGE } from '../../src/cluster/controller/raft-wire.ts';
+import { NameServer } from '../../src/cluster/namesrv/index.ts';
 import { readNamesrvSettings, type Settings } from '../../src/common/config/index.ts';
 import { table } from '../../src/common/config/setting.ts';
 import { until } from '../../src/common/until.test.support.ts';
-import { Controller } from '../../src/controller/index.ts';
-import { CONTROLLER_RAFT_MESSAGE } from '../../src/controller/raft-wire.ts';
-import { NameServer } from '../../src/namesrv/index.ts';
 import type { Credentials } from '../../src/remoting/index.ts';
 import { ACL_CONF, ADMIN, ok, sendFields, World } from './world.ts';
 

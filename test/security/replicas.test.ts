@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { guardChanges, ReplicaAccess, reportExposure, tlsOf } from '../../src/auth/index.ts';
 import type { Broker } from '../../src/broker/index.ts';
+import { Controller } from '../../src/cluster/controller/index.ts';
+import { CONTROLLER_RAFT_MESSAGE } from '../../src/cluster/controller/raft-wire.ts';
+import { NameServer } from '../../src/cluster/namesrv/index.ts';
 import { readNamesrvSettings } from '../../src/common/config/index.ts';
 import { StandingFindings } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
-import { Controller } from '../../src/controller/index.ts';
-import { CONTROLLER_RAFT_MESSAGE } from '../../src/controller/raft-wire.ts';
 import { writeWhole } from '../../src/io/index.ts';
-import { NameServer } from '../../src/namesrv/index.ts';
 import { RemotingServer, selfSignedCertificate, splitAddress } from '../../src/remoting/index.ts';
 import { RawPeer } from '../../src/remoting/raw-peer.test.support.ts';
 import {

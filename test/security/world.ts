@@ -5,10 +5,10 @@ import { createHmac } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { Broker, defaultBrokerConfig } from '../../src/broker/index.ts';
 import { clientSecurity, type SecurityOptions } from '../../src/client/index.ts';
+import { NameServer } from '../../src/cluster/namesrv/index.ts';
 import { readBrokerSettings, type Settings } from '../../src/common/config/index.ts';
 import { type Clock, CollectingLogger, systemClock, systemRandom } from '../../src/common/index.ts';
 import { MemoryFileSystem, writeWhole } from '../../src/io/index.ts';
-import { NameServer } from '../../src/namesrv/index.ts';
 import {
   type Credentials,
   type ExtFields,

@@ -2,7 +2,7 @@
 
 import type { Random } from '../../src/common/index.ts';
 import { type FileSystem, readWhole } from '../../src/io/index.ts';
-import { isDatabase, openDatabase } from '../../src/rocksdb/index.ts';
+import { isDatabase, openDatabase } from '../../src/io/rocksdb/index.ts';
 import { boundKey, queueOffsetOfKey, unitRange } from '../../src/store/consume-queue/index.ts';
 import type { MessageStoreConfig } from '../../src/store/index.ts';
 import { ROOT } from './engine.ts';

@@ -10,7 +10,7 @@ import {
   sized,
   varint,
   WriteBatch,
-} from '../../rocksdb/index.ts';
+} from '../../io/rocksdb/index.ts';
 
 /** Of all changes of a key, the one with the highest sequence number wins. A change without a value deletes the key. */
 export interface Change {

@@ -10,7 +10,7 @@
 // save. `saved` waits for that. Of Gantry's own large tables, only the changed entries are written (change-file.ts).
 // `persist` saves on the event loop; it is for a start, a stop, and tables that stay small.
 //
-// Topics, groups and offsets may be stored in RocksDB instead (src/tables). Then the same calls write the rows that
+// Topics, groups and offsets may be stored in RocksDB instead (src/store/tables). Then the same calls write the rows that
 // have changed.
 //
 // Unlike Gantry, RocketMQ accepts any file that starts with valid JSON, and starts with empty tables if both files are
@@ -38,7 +38,7 @@ import {
   withKept,
 } from '../../common/index.ts';
 import { type DiskDependencies, findSaved, loadSaved, type NameRules, saveDurably } from '../../io/index.ts';
-import type { OpenTable, OpenTables, TableName } from '../../tables/index.ts';
+import type { OpenTable, OpenTables, TableName } from '../../store/tables/index.ts';
 import { ChangeFile, type ChangingTable, markOf } from './change-file.ts';
 import { asIoError, type Save, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
 
@@ -70,7 +70,7 @@ export type ConfigSource = 'file' | 'backup' | 'defaults';
 /** Describes a table that can be kept in RocksDB as well as in a JSON file. */
 export interface MovableTable {
   readonly name: TableName;
-  /** @throws on content that `decode` would refuse. It adds to the checks that src/tables makes. */
+  /** @throws on content that `decode` would refuse. It adds to the checks that src/store/tables makes. */
   readonly check?: (json: JsonObject) => void;
 }
 

@@ -2,7 +2,7 @@
 
 import { type Clock, crc32On, errorText, GantryError, TimeSlice } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
-import type { TableRows } from '../../tables/index.ts';
+import type { TableRows } from '../../store/tables/index.ts';
 
 interface Dependencies {
   readonly fs: FileSystem;

@@ -1,7 +1,7 @@
 // The store's read functions as promises, for rare requests. Pulls use the callbacks, which are faster.
 
-import { MATCH_ALL } from '../../filter/index.ts';
 import { decodeMessages, type StoredMessage } from '../../message/index.ts';
+import { MATCH_ALL } from '../../protocol/filter/index.ts';
 import { GetMessageStatus, GetResult, type MessageStore, repeated, type TagFilter } from '../../store/index.ts';
 
 export { repeated };

@@ -8,7 +8,7 @@ import type { Bucket, SecretsKey } from '../target/index.ts';
 import { BucketDamage, getNeeded } from './damage.ts';
 import { type TableRef, tablesStart } from './manifest.ts';
 
-export { QUEUE_ENDS, ROWS } from '../../tables/index.ts';
+export { QUEUE_ENDS, ROWS } from '../../store/tables/index.ts';
 
 /** The tables in this folder hold passwords. */
 export const USERS = 'config/users/';

@@ -2,7 +2,7 @@
 // election or the deletion of a topic. The log does not record either, so both are taken from the newest manifest.
 
 import { isRecord, type JsonObject, parseJson, toJsonBytes } from '../../common/index.ts';
-import { STORE_FILES } from '../../tables/index.ts';
+import { STORE_FILES } from '../../store/tables/index.ts';
 import { type Manifest, QUEUE_ENDS, readTable, unlessDamaged } from '../format/index.ts';
 import type { Bucket } from '../target/index.ts';
 

@@ -13,7 +13,7 @@ import {
   reportFailure,
   untilSignal,
   usage,
-} from '../../terminal/index.ts';
+} from '../../server/terminal/index.ts';
 import { clientAddress, withHints } from '../client-side.ts';
 import { Cluster } from '../cluster.ts';
 import { type Load, runLoad } from './load.ts';

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { socketOf } from '../../server/health/shared.ts';
-import { CommandFailure } from '../../terminal/index.ts';
+import { CommandFailure } from '../../server/terminal/index.ts';
 
 export interface OwnBroker {
   address: string;

@@ -1,7 +1,7 @@
 // Creates the topics and the group of one run of `gantry bench`, and removes them again.
 
 import { type AdminRequests, BrokerError, topicFields } from '../../client/index.ts';
-import { failureLine, Progress } from '../../terminal/index.ts';
+import { failureLine, Progress } from '../../server/terminal/index.ts';
 
 export class OwnTopics {
   readonly #requests: AdminRequests;

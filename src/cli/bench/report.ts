@@ -2,7 +2,7 @@
 
 import { bytesText, countOf, countText, durationText, type Histogram, rateText } from '../../common/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
-import { facts, table } from '../../terminal/index.ts';
+import { facts, table } from '../../server/terminal/index.ts';
 import type { LoadResult } from './load.ts';
 import type { LoadRun } from './load-run.ts';
 import type { BenchOptions } from './options.ts';

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { escapeValue, readBrokerSettings, readNamesrvSettings, readProxySettings } from '../../common/config/index.ts';
 import { formatAddress } from '../../server/advertised-address.ts';
 import type { EnvironmentVariables } from '../../server/server-settings.ts';
-import { CommandFailure, print, printJson, table, usage } from '../../terminal/index.ts';
+import { CommandFailure, print, printJson, table, usage } from '../../server/terminal/index.ts';
 import {
   ADMIN_USER,
   type ClusterPlan,

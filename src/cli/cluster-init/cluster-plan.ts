@@ -15,7 +15,7 @@ import {
 } from '../../common/config/index.ts';
 import { formatAddress, isWildcard } from '../../server/advertised-address.ts';
 import { folderOf } from '../../server/container/layout.ts';
-import { usage } from '../../terminal/index.ts';
+import { usage } from '../../server/terminal/index.ts';
 
 export interface ClusterSpec {
   /** The machines of the brokers. Neighbours in this list form a group. */

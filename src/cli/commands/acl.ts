@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { AccessExplanation, Action, Need, PolicyEntry } from '../../auth/index.ts';
 import { systemClock } from '../../common/index.ts';
-import { type Column, CommandFailure, safeText, usage } from '../../terminal/index.ts';
+import { type Column, CommandFailure, safeText, usage } from '../../server/terminal/index.ts';
 import { type Cluster, clusterCommand, onCluster } from './cluster-command.ts';
 import { askAll, brokersToChange, changeAll, printMerged } from './every-server.ts';
 import { command } from './frame.ts';

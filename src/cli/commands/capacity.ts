@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { BrokerSnapshot, LogGrowth } from '../../broker/index.ts';
 import { bytesText, countText, durationText, errorText, percentText, timeText } from '../../common/index.ts';
-import { ExitCode, facts, print, printJson } from '../../terminal/index.ts';
+import { ExitCode, facts, print, printJson } from '../../server/terminal/index.ts';
 import type { Cluster } from '../cluster.ts';
 import { clusterCommand, onCluster, timeSpan } from './cluster-command.ts';
 import { type Ends, wholeNumber } from './frame.ts';

@@ -2,7 +2,7 @@
 
 import { type Command, InvalidArgumentError } from 'commander';
 import { countText } from '../../common/index.ts';
-import { type Column, print, printJson, safeText, table } from '../../terminal/index.ts';
+import { type Column, print, printJson, safeText, table } from '../../server/terminal/index.ts';
 import type { Cluster, ClusterOptions } from '../cluster.ts';
 import { clientCommand, type Help } from './frame.ts';
 

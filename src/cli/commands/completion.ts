@@ -1,5 +1,5 @@
 import { Argument, type Command } from 'commander';
-import { print, printJson } from '../../terminal/index.ts';
+import { print, printJson } from '../../server/terminal/index.ts';
 import { command, isShownAlias } from './frame.ts';
 
 /** Each script passes the words up to the cursor to `gantry __complete`. Without candidates the shell offers files. */

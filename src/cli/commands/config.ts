@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { CommandFailure } from '../../terminal/index.ts';
+import { CommandFailure } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import type { ExplainOptions } from '../explain.ts';
 import { type Cluster, changeEach, clusterCommand, onCluster, printRows } from './cluster-command.ts';

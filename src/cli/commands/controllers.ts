@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import type { ControllerState } from '../../survey/index.ts';
-import { CommandFailure } from '../../terminal/index.ts';
+import type { ControllerState } from '../../monitoring/survey/index.ts';
+import { CommandFailure } from '../../server/terminal/index.ts';
 import { type Cluster, changeEach, clusterCommand, onCluster, printRows } from './cluster-command.ts';
 import { command, type Help } from './frame.ts';
 

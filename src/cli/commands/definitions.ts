@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
+import type { BrokerDefinitions } from '../../client/definitions/index.ts';
 import { countOf } from '../../common/index.ts';
-import type { BrokerDefinitions } from '../../definitions/index.ts';
-import { CommandFailure, failureLine, print, printJson, safeText } from '../../terminal/index.ts';
+import { CommandFailure, failureLine, print, printJson, safeText } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import { type Cluster, clusterCommand, onCluster } from './cluster-command.ts';
 import { command } from './frame.ts';
@@ -22,12 +22,12 @@ export function addDefinitions(program: Command): void {
 }
 
 async function readMasters(cluster: Cluster): Promise<BrokerDefinitions[]> {
-  const { readDefinitions } = await import('../../definitions/index.ts');
+  const { readDefinitions } = await import('../../client/definitions/index.ts');
   return cluster.fromMasters(async (address) => [await readDefinitions(cluster, { address, brokerName: address })]);
 }
 
 async function exportAll(cluster: Cluster): Promise<void> {
-  const { exportOf, yamlOf } = await import('../../definitions/index.ts');
+  const { exportOf, yamlOf } = await import('../../client/definitions/index.ts');
   const { content, warnings } = exportOf(await readMasters(cluster));
   for (const warning of warnings) warn(warning);
   if (cluster.options.json) printJson(content);
@@ -35,7 +35,7 @@ async function exportAll(cluster: Cluster): Promise<void> {
 }
 
 async function apply(cluster: Cluster, file: string, { yes = false }: { yes?: boolean }): Promise<void> {
-  const { changeText, loadDefinitions, makeChange, planFile } = await import('../../definitions/index.ts');
+  const { changeText, loadDefinitions, makeChange, planFile } = await import('../../client/definitions/index.ts');
   const { nodeFileSystem } = await import('../../io/index.ts');
   const { options } = cluster;
   const entries = await loadDefinitions(file, { fs: nodeFileSystem, environment: process.env });

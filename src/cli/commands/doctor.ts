@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { BUILD, type Build, buildText, countOf, withRunbook } from '../../common/index.ts';
-import type { Survey } from '../../survey/index.ts';
-import { ExitCode, failureLine, paint, print, printJson, safeText } from '../../terminal/index.ts';
+import type { Survey } from '../../monitoring/survey/index.ts';
+import { ExitCode, failureLine, paint, print, printJson, safeText } from '../../server/terminal/index.ts';
 import type { ReportOptions } from '../bug-report.ts';
 import { warn } from '../client-side.ts';
 import { findingText, isHealthy, type Remark } from '../findings.ts';
@@ -82,7 +82,7 @@ async function examine(directory: string | undefined, options: DoctorOptions): P
     return { found: [{ subject: directory, build: BUILD, findings: await diagnoseStore(directory, options) }] };
   }
   const { Cluster } = await import('../cluster.ts');
-  const { diagnoseCluster } = await import('../../survey/index.ts');
+  const { diagnoseCluster } = await import('../../monitoring/survey/index.ts');
   const survey = await Cluster.use(options, (cluster) => cluster.survey());
   return { found: diagnoseCluster(survey), survey };
 }

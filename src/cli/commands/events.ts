@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { countOf, EVENT_KINDS, eventText, isLoss, type RecordedEvent, timeText } from '../../common/index.ts';
 import type { ExtFields } from '../../remoting/index.ts';
-import { CommandFailure, failureLine, paint, print, printJson, safeText, usage } from '../../terminal/index.ts';
+import { CommandFailure, failureLine, paint, print, printJson, safeText, usage } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import { type Cluster, changeEach, clusterCommand, onCluster, pointInTime } from './cluster-command.ts';
 import { command, wholeNumber } from './frame.ts';
@@ -75,7 +75,7 @@ function knownKinds(text: string): string {
  * group stand in for each other, but nobody has the events of a group that is down as a whole.
  */
 async function askAll(cluster: Cluster, request: 'GANTRY_GET_EVENTS' | 'GANTRY_ACKNOWLEDGE_LOSSES', fields: ExtFields) {
-  const { gatherEvents } = await import('../../survey/index.ts');
+  const { gatherEvents } = await import('../../monitoring/survey/index.ts');
   const gathered = await gatherEvents(cluster, await cluster.addresses('broker'), request, fields);
   const failures = gathered.failures.map(({ address, error }) => `${address}: ${failureLine(error)}`);
   const routes = cluster.onlyAddress === undefined ? await cluster.routes() : undefined;

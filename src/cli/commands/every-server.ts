@@ -1,7 +1,7 @@
 // These helpers serve the commands for data that each server stores separately, such as users. A server that fails does
 // not keep the others from being asked. Each failure is named, and the command then ends with exit code 1.
 
-import { type Column, CommandFailure, failureLine, print, printJson, safeText } from '../../terminal/index.ts';
+import { type Column, CommandFailure, failureLine, print, printJson, safeText } from '../../server/terminal/index.ts';
 import { clientAddress, warn, withHint } from '../client-side.ts';
 import { type Cluster, grouped, printRows } from './cluster-command.ts';
 

@@ -2,7 +2,7 @@ import { type Command, Option } from 'commander';
 import type { ReceivedMessage } from '../../client/index.ts';
 import { countOf } from '../../common/index.ts';
 import type { MessageTrace } from '../../protocol/index.ts';
-import { CommandFailure, usage } from '../../terminal/index.ts';
+import { CommandFailure, usage } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import type { QueueRange } from '../cluster.ts';
 import { printMessages } from '../messages.ts';

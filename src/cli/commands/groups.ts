@@ -1,7 +1,7 @@
 import { Argument, type Command, InvalidArgumentError } from 'commander';
 import { countOf, durationText, nearestName } from '../../common/index.ts';
 import { BUILT_IN_GROUP, isRetryTopic, ORDER_ATTRIBUTE } from '../../protocol/index.ts';
-import { CommandFailure, facts, print, printJson, table } from '../../terminal/index.ts';
+import { CommandFailure, facts, print, printJson, table } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import {
   type Cluster,
@@ -161,7 +161,7 @@ async function show(cluster: Cluster, group: string): Promise<void> {
 
 /** A user may have the right to see a group, and not the broker's report. */
 async function handlerMsAt(cluster: Cluster, address: string, group: string): Promise<number | undefined> {
-  const { reportOf } = await import('../../survey/index.ts');
+  const { reportOf } = await import('../../monitoring/survey/index.ts');
   const answer = await reportOf(cluster, address, group).catch(() => undefined);
   return answer?.report?.groups[0]?.handlerMs;
 }

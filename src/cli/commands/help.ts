@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { printJson } from '../../terminal/index.ts';
+import { printJson } from '../../server/terminal/index.ts';
 import { command } from './frame.ts';
 
 /** Replaces Commander's help command, which prints the help of everything when it does not know the command. */

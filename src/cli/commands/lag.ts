@@ -2,8 +2,8 @@ import type { Command } from 'commander';
 import type { GroupSnapshot } from '../../broker/index.ts';
 import { durationText, sumBy } from '../../common/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
-import type { Column } from '../../terminal/index.ts';
-import { CommandFailure, failureLine } from '../../terminal/index.ts';
+import type { Column } from '../../server/terminal/index.ts';
+import { CommandFailure, failureLine } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import { type Cluster, clusterCommand, figure, grouped, onCluster, printRows } from './cluster-command.ts';
 
@@ -35,7 +35,7 @@ export function addLag(program: Command): void {
 }
 
 async function lag(cluster: Cluster, group: string | undefined, { topic }: { topic?: string }): Promise<void> {
-  const { clusterLag, movedTopics, PROMPT_MS, promptReport } = await import('../../survey/index.ts');
+  const { clusterLag, movedTopics, PROMPT_MS, promptReport } = await import('../../monitoring/survey/index.ts');
   const byQueue = group !== undefined;
   const chosenBrokers = await brokersToCount(cluster);
   const asked = await Promise.allSettled(
@@ -83,7 +83,7 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
 
 /** Chooses one broker of each name, and says on stderr for which names the figures are out of date or missing. */
 async function brokersToCount(cluster: Cluster): Promise<Array<{ brokerName: string; address: string }>> {
-  const { PROMPT_MS, servingBrokers, withoutMaster } = await import('../../survey/index.ts');
+  const { PROMPT_MS, servingBrokers, withoutMaster } = await import('../../monitoring/survey/index.ts');
   const address = cluster.onlyAddress;
   if (address !== undefined)
     return [{ brokerName: (await cluster.within(PROMPT_MS).settings(address)).get('brokerName') ?? address, address }];

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { ExitCode, paint, print, printJson } from '../../terminal/index.ts';
+import { ExitCode, paint, print, printJson } from '../../server/terminal/index.ts';
 import { findingText, isHealthy } from '../findings.ts';
 import { command, type Ends } from './frame.ts';
 

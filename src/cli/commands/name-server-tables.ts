@@ -2,7 +2,7 @@
 // asked.
 
 import type { Command } from 'commander';
-import { CommandFailure } from '../../terminal/index.ts';
+import { CommandFailure } from '../../server/terminal/index.ts';
 import { type Cluster, onBroker, onCluster, withTarget } from './cluster-command.ts';
 import { askAll, changeAll, printMerged } from './every-server.ts';
 import { clientCommand, command } from './frame.ts';

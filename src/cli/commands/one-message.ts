@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { countOf, timeText } from '../../common/index.ts';
 import type { CancelledMessage, MovedMessage } from '../../protocol/index.ts';
 import type { ExtFields } from '../../remoting/index.ts';
-import { CommandFailure, print, printJson, safeText } from '../../terminal/index.ts';
+import { CommandFailure, print, printJson, safeText } from '../../server/terminal/index.ts';
 import { type Cluster, clusterCommand, onCluster } from './cluster-command.ts';
 import { yesOption } from './frame.ts';
 

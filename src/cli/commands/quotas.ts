@@ -8,8 +8,8 @@ import {
   type QuotaLimit,
   type QuotaLimits,
 } from '../../protocol/index.ts';
-import { changedQuota, isBurst, isLimit, mergeQuotas, quotaResource } from '../../quotas/index.ts';
-import { type Column, CommandFailure, print, printJson, safeText, table, usage } from '../../terminal/index.ts';
+import { changedQuota, isBurst, isLimit, mergeQuotas, quotaResource } from '../../protocol/quotas/index.ts';
+import { type Column, CommandFailure, print, printJson, safeText, table, usage } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import { type Cluster, clusterCommand, onCluster, printRows } from './cluster-command.ts';
 import { type Answers, askAll, expectAll } from './every-server.ts';

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
+import type { HARuntimeInfo } from '../../cluster/replication/ha/index.ts';
+import type { ReplicaSet } from '../../monitoring/survey/index.ts';
 import { BrokerError, ResponseCode } from '../../remoting/index.ts';
-import type { HARuntimeInfo } from '../../replication/ha/index.ts';
-import type { ReplicaSet } from '../../survey/index.ts';
-import { CommandFailure, print, printJson, safeText, usage } from '../../terminal/index.ts';
+import { CommandFailure, print, printJson, safeText, usage } from '../../server/terminal/index.ts';
 import {
   type Cluster,
   changeEach,
@@ -131,7 +131,7 @@ interface HaStatus {
 
 /** RocketMQ 4 doesn't list its connections, so each registered slave is asked where its log ends. */
 async function statusByLogEnds(cluster: Cluster, master: string): Promise<HaStatus> {
-  const { routesAt } = await import('../../survey/index.ts');
+  const { routesAt } = await import('../../monitoring/survey/index.ts');
   const settings = await cluster.settings(master);
   if (settings.get('brokerRole') === 'SLAVE') return { master: false };
   const { brokers } = await Promise.any((await cluster.nameServers()).map((one) => routesAt(cluster, one))).catch(

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { countOf, countText, listText, sumBy, timeText } from '../../common/index.ts';
-import type { Move, ResetSpec } from '../../survey/index.ts';
-import { CommandFailure, failureLine, print, printJson, table, usage } from '../../terminal/index.ts';
+import type { Move, ResetSpec } from '../../monitoring/survey/index.ts';
+import { CommandFailure, failureLine, print, printJson, table, usage } from '../../server/terminal/index.ts';
 import { quietLogger, warn } from '../client-side.ts';
 import { type Cluster, clusterCommand, figure, onCluster, pointInTime, zeroOrMore } from './cluster-command.ts';
 import { yesOption } from './frame.ts';
@@ -74,7 +74,7 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
 
 /** Returns one broker's moves as a broadcasting group sees them, followed by warnings of members that are not moved. */
 async function review(cluster: Cluster, moves: Move[], group: string, yes = false): Promise<[Move[], ...string[]]> {
-  const { reviewBroadcast, slowestIn } = await import('../../survey/index.ts');
+  const { reviewBroadcast, slowestIn } = await import('../../monitoring/survey/index.ts');
   const { address, brokerName, topic } = moves[0]!;
   const place = { address, brokerName, queueIds: moves.map(({ queueId }) => queueId) };
   // Most groups without offsets are new, so a preview does not warn of them.
@@ -97,7 +97,7 @@ async function review(cluster: Cluster, moves: Move[], group: string, yes = fals
 
 /** Plans the moves on each master that has the topic. */
 async function plan(cluster: Cluster, spec: ResetSpec): Promise<Move[][]> {
-  const { expectMasters, movedTopics, planReset } = await import('../../survey/index.ts');
+  const { expectMasters, movedTopics, planReset } = await import('../../monitoring/survey/index.ts');
   const { group, topic } = spec;
   if (cluster.onlyAddress === undefined) await expectMasters(cluster, await cluster.routes(), topic);
   const addresses = new Set((await cluster.queues(topic)).map(({ address }) => address));
@@ -115,7 +115,7 @@ async function plan(cluster: Cluster, spec: ResetSpec): Promise<Move[][]> {
 
 /** If one broker fails, the error says where the reset is done already. */
 async function apply(cluster: Cluster, plans: readonly Move[][], spec: ResetSpec, home: string): Promise<Move[]> {
-  const { applyReset } = await import('../../survey/index.ts');
+  const { applyReset } = await import('../../monitoring/survey/index.ts');
   const done: Move[] = [];
   for (const one of plans) {
     try {

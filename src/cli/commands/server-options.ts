@@ -1,7 +1,7 @@
 // All commands that start a server have these options.
 
 import { type Command, Option } from 'commander';
-import { safeText, usage } from '../../terminal/index.ts';
+import { safeText, usage } from '../../server/terminal/index.ts';
 
 const PROXY_FILE: OptionText = ['--proxyConfigPath <file>', "read the proxy's rmq-proxy.json; also -pc"];
 const UNUSED_NAME_SERVERS: OptionText = ['-n, --namesrvAddr <addresses>', 'has no effect, as in RocketMQ'];

@@ -11,7 +11,7 @@ import {
   timeText,
 } from '../../common/index.ts';
 import { folderFacts } from '../../server/log-folders.ts';
-import { ExitCode, facts, paint, print, printJson, safeText } from '../../terminal/index.ts';
+import { ExitCode, facts, paint, print, printJson, safeText } from '../../server/terminal/index.ts';
 import type { Reported } from '../cluster.ts';
 import { isHealthy } from '../findings.ts';
 import { clusterCommand, onCluster } from './cluster-command.ts';

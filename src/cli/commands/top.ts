@@ -21,7 +21,7 @@ import {
   safeText,
   table,
   untilSignal,
-} from '../../terminal/index.ts';
+} from '../../server/terminal/index.ts';
 import { stdoutClosed } from '../client-side.ts';
 import type { Reported } from '../cluster.ts';
 import { type Cluster, clusterCommand, figure, grouped, onCluster, wholeSeconds } from './cluster-command.ts';

@@ -10,7 +10,7 @@ import {
   SYSTEM_TOPIC_PREFIX,
 } from '../../protocol/index.ts';
 import { TOPIC_PAGES } from '../../remoting/index.ts';
-import { CommandFailure, Progress } from '../../terminal/index.ts';
+import { CommandFailure, Progress } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import type { StaticTopicSpec } from '../static-topic.ts';
 import {

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { timeText } from '../../common/index.ts';
 import { TRACE_TOPIC } from '../../protocol/index.ts';
-import { type Column, facts, failureLine, print, printJson, table } from '../../terminal/index.ts';
+import { type Column, facts, failureLine, print, printJson, table } from '../../server/terminal/index.ts';
 import { quietLogger, warn } from '../client-side.ts';
 import { fateFacts } from '../messages.ts';
 import { type Cluster, figure, onCluster } from './cluster-command.ts';

@@ -1,8 +1,8 @@
 import { type Command, Option } from 'commander';
 import type { User } from '../../auth/index.ts';
 import { parseJson } from '../../common/index.ts';
-import type { Column } from '../../terminal/index.ts';
-import { CommandFailure, usage } from '../../terminal/index.ts';
+import type { Column } from '../../server/terminal/index.ts';
+import { CommandFailure, usage } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import { type Cluster, clusterCommand, onCluster, trueOrFalse } from './cluster-command.ts';
 import { askAll, brokersToChange, changeAll, printMerged } from './every-server.ts';
@@ -148,7 +148,7 @@ function saveUser(cluster: Cluster, address: string, how: 'CREATE' | 'UPDATE', u
 
 async function create(cluster: Cluster, username: string, options: UserOptions): Promise<void> {
   const addresses = await brokersToChange(cluster);
-  const { readPassword } = await import('../../terminal/index.ts');
+  const { readPassword } = await import('../../server/terminal/index.ts');
   const password = await readPassword(username, options.passwordFile);
   const user = { username, password, userType: options.super ? 'Super' : 'Normal', userStatus: 'enable' };
   await changeAll(cluster, addresses, `user ${username} is created`, async (address) => {
@@ -165,7 +165,7 @@ async function set(cluster: Cluster, username: string, options: UserOptions): Pr
   if (options.enabled === false || options.super === false) refuseLockOut(username);
   const addresses = await brokersToChange(cluster);
   const before = await expectUser(cluster, addresses, username);
-  const { readPassword } = await import('../../terminal/index.ts');
+  const { readPassword } = await import('../../server/terminal/index.ts');
   const change = {
     username,
     ...(hasPassword && { password: await readPassword(username, options.passwordFile) }),

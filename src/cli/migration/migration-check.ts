@@ -3,6 +3,7 @@
 
 import type { Settings, Verdict } from '../../common/config/index.ts';
 import { bytesText, countOf } from '../../common/index.ts';
+import { isDatabase } from '../../io/rocksdb/index.ts';
 import {
   defaultSettings,
   type Inspection,
@@ -18,10 +19,9 @@ import {
   TIMER_TOPIC,
   TRANS_HALF_TOPIC,
 } from '../../protocol/index.ts';
-import { isDatabase } from '../../rocksdb/index.ts';
 import { storeDirectory } from '../../server/server-settings.ts';
 import { queueLayout } from '../../store/index.ts';
-import { layoutOf, PLACES } from '../../tables/index.ts';
+import { layoutOf, PLACES } from '../../store/tables/index.ts';
 import type { Remark } from '../findings.ts';
 import { damageOf, foldersOf, lastStopOf, libraryOf } from '../store/diagnosis.ts';
 import { openStore } from '../store/open.ts';

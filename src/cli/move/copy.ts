@@ -1,8 +1,8 @@
 // Prepares the target of a move. Every step may be repeated.
 
+import { type BrokerDefinitions, makeChange } from '../../client/definitions/index.ts';
 import { topicFields } from '../../client/index.ts';
 import { parseJson } from '../../common/index.ts';
-import { type BrokerDefinitions, makeChange } from '../../definitions/index.ts';
 import { Perm, retryTopic } from '../../protocol/index.ts';
 import { GROUP_PAGES } from '../../remoting/index.ts';
 import type { Cluster } from '../cluster.ts';

@@ -2,13 +2,13 @@
 // source. The only state is the topic's permission on each broker, so a second run continues where the first has ended.
 
 import type { Remainder } from '../../broker/index.ts';
+import { changeText, type Master } from '../../client/definitions/index.ts';
 import { type TopicShape, topicFields } from '../../client/index.ts';
 import { durationText, type JsonObject, sumBy, systemClock } from '../../common/index.ts';
-import { changeText, type Master } from '../../definitions/index.ts';
+import { ANSWER_MS } from '../../monitoring/survey/index.ts';
 import { Perm } from '../../protocol/index.ts';
 import { parseTopicRoute } from '../../remoting/index.ts';
-import { ANSWER_MS } from '../../survey/index.ts';
-import { CommandFailure, print, printJson, safeText } from '../../terminal/index.ts';
+import { CommandFailure, print, printJson, safeText } from '../../server/terminal/index.ts';
 import type { Cluster } from '../cluster.ts';
 import { masterOf } from '../drain.ts';
 import { deadlineOf, named, poll, printRemains, remainsText } from '../waiting.ts';

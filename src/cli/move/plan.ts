@@ -18,11 +18,11 @@ import {
   prefixed,
   readDefinitions,
   unmet,
-} from '../../definitions/index.ts';
+} from '../../client/definitions/index.ts';
+import { withoutMaster } from '../../monitoring/survey/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../protocol/index.ts';
 import { MASTER_ID } from '../../remoting/index.ts';
-import { withoutMaster } from '../../survey/index.ts';
-import { CommandFailure } from '../../terminal/index.ts';
+import { CommandFailure } from '../../server/terminal/index.ts';
 import type { Cluster } from '../cluster.ts';
 import type { WaitOptions } from '../waiting.ts';
 import { orderReason, type Reader, readersAt } from './readers.ts';

@@ -1,11 +1,11 @@
 // Finds the groups that read a topic on a broker, with requests that RocketMQ 4.9 knows too.
 
 import type { Remainder } from '../../broker/index.ts';
+import type { BrokerDefinitions } from '../../client/definitions/index.ts';
 import { sumBy } from '../../common/index.ts';
-import type { BrokerDefinitions } from '../../definitions/index.ts';
+import { ANSWER_MS, reportOf } from '../../monitoring/survey/index.ts';
 import { BUILT_IN_GROUP } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
-import { ANSWER_MS, reportOf } from '../../survey/index.ts';
 import type { Cluster, QueueRange } from '../cluster.ts';
 
 export interface Reader {

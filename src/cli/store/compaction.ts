@@ -1,8 +1,8 @@
 // `gantry store compaction` shows what the compaction logs of a store hold, and whether they are intact.
 
 import { nodeFileSystem } from '../../io/index.ts';
+import { CommandFailure, print } from '../../server/terminal/index.ts';
 import { type CompactionReport, verifyCompaction } from '../../store/index.ts';
-import { CommandFailure, print } from '../../terminal/index.ts';
 import { failOnFaults, faultText } from './output.ts';
 
 /**

@@ -3,7 +3,7 @@
 import { resolve } from 'node:path';
 import { countOf } from '../../common/index.ts';
 import { convertStore } from '../../offline/index.ts';
-import { print, printJson, usage } from '../../terminal/index.ts';
+import { print, printJson, usage } from '../../server/terminal/index.ts';
 import { openStore, requireOutside, type StoreOptions, withLock, withProgress } from './open.ts';
 
 interface Options extends StoreOptions {

@@ -16,8 +16,8 @@ import {
   StoreDirectory,
   storeSource,
 } from '../../offline/index.ts';
+import { CommandFailure, print, printJson, safeText, table } from '../../server/terminal/index.ts';
 import { makeStoreDirectory } from '../../store/index.ts';
-import { CommandFailure, print, printJson, safeText, table } from '../../terminal/index.ts';
 import { jsonLine } from './message-text.ts';
 import {
   givenSettings,

@@ -2,7 +2,7 @@
 
 import { countOf, countText } from '../../common/index.ts';
 import { type Difference, diffStores } from '../../offline/index.ts';
-import { type Column, CommandFailure, print, printJson, table } from '../../terminal/index.ts';
+import { type Column, CommandFailure, print, printJson, table } from '../../server/terminal/index.ts';
 import { openStore, type StoreOptions, withProgress } from './open.ts';
 import { FaultNotes } from './output.ts';
 

@@ -3,8 +3,8 @@
 import { bytesText, countOf, countText, groupBy, percentText, sumBy, timeText } from '../../common/index.ts';
 import { type Inspection, inspectStore, KIND_NAMES } from '../../offline/index.ts';
 import { folderFacts } from '../../server/log-folders.ts';
-import { PLACES } from '../../tables/index.ts';
-import { type Column, CommandFailure, facts, print, printJson, table } from '../../terminal/index.ts';
+import { type Column, CommandFailure, facts, print, printJson, table } from '../../server/terminal/index.ts';
+import { PLACES } from '../../store/tables/index.ts';
 import { openStore, type StoreOptions } from './open.ts';
 import { failOnFaults, faultText, printEach } from './output.ts';
 

@@ -4,7 +4,7 @@ import { isUtf8 } from 'node:buffer';
 import { bytesText, timeText } from '../../common/index.ts';
 import { describeRecord, MIN_RECORD_BYTES, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { messageToJson, type StoreDirectory } from '../../offline/index.ts';
-import { cutText, paint, safeText, table, textWidth } from '../../terminal/index.ts';
+import { cutText, paint, safeText, table, textWidth } from '../../server/terminal/index.ts';
 
 const BODY_WIDTH = 80;
 const HEX_BYTES = 16;

@@ -5,7 +5,7 @@ import { decompressBody } from '../../client/index.ts';
 import { bytesText, errorText } from '../../common/index.ts';
 import { type StoredMessage, SysFlag } from '../../message/index.ts';
 import { MessageFinder, type Selection, type StoreDirectory } from '../../offline/index.ts';
-import { CommandFailure, Progress, print, usage } from '../../terminal/index.ts';
+import { CommandFailure, Progress, print, usage } from '../../server/terminal/index.ts';
 import { type Format, messageFormat, recordText } from './message-text.ts';
 import { openStore, type StoreOptions } from './open.ts';
 import { FaultNotes, LineWriter } from './output.ts';

@@ -5,8 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { CheckStatus, type DoubleWriteReport } from '../../broker/index.ts';
 import { countOf } from '../../common/index.ts';
 import { type QueueKind, STORE_TYPES } from '../../offline/index.ts';
+import { CommandFailure, facts, Progress, paint, print, printJson } from '../../server/terminal/index.ts';
 import { type QueueLayout, type QueueSide, SIDE_NAMES } from '../../store/index.ts';
-import { CommandFailure, facts, Progress, paint, print, printJson } from '../../terminal/index.ts';
 import { Cluster, type ClusterOptions } from '../cluster.ts';
 import { printEach, printSettings, settingLines } from './output.ts';
 

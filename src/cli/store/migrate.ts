@@ -1,10 +1,10 @@
 // Runs `gantry store migrate`.
 
 import { countOf } from '../../common/index.ts';
+import { requireRocksDbLibrary } from '../../io/rocksdb/index.ts';
 import { KIND_NAMES, type Migration, migrateStore } from '../../offline/index.ts';
-import { requireRocksDbLibrary } from '../../rocksdb/index.ts';
-import { PLACES } from '../../tables/index.ts';
-import { Progress, print, printJson, usage } from '../../terminal/index.ts';
+import { Progress, print, printJson, usage } from '../../server/terminal/index.ts';
+import { PLACES } from '../../store/tables/index.ts';
 import type { OnlineOptions } from './migrate-online.ts';
 import { openStore, type StoreOptions, withLock, withProgress } from './open.ts';
 import { DRY_RUN, printEach, printJournal, printSettings } from './output.ts';

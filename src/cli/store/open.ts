@@ -7,8 +7,8 @@ import { lockStore, nodeFileSystem } from '../../io/index.ts';
 import { defaultSettings, StoreDirectory, type StoreSettings, type Progress as Update } from '../../offline/index.ts';
 import { furtherStores } from '../../server/container/layout.ts';
 import { resolvedFolderSettings, resolveFolders } from '../../server/log-folders.ts';
+import { CommandFailure, Progress, safeText } from '../../server/terminal/index.ts';
 import { allFolders } from '../../store/index.ts';
-import { CommandFailure, Progress, safeText } from '../../terminal/index.ts';
 
 const NUMBERS = ['maxHashSlotNum', 'maxIndexNum', 'timerPrecisionMs'] as const;
 

@@ -1,7 +1,7 @@
 // Writes the output of the store commands. Names of files and topics come from the disk, so all text is made safe.
 
 import type { Fault, StoreDirectory } from '../../offline/index.ts';
-import { CommandFailure, paint, print, type Style, safeText } from '../../terminal/index.ts';
+import { CommandFailure, paint, print, type Style, safeText } from '../../server/terminal/index.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 

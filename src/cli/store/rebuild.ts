@@ -9,7 +9,7 @@ import {
   rebuild,
   requireLogFiles,
 } from '../../offline/index.ts';
-import { print, printJson, usage } from '../../terminal/index.ts';
+import { print, printJson, usage } from '../../server/terminal/index.ts';
 import { openStore, requireEmpty, requireOutside, type StoreOptions, withLock, withProgress } from './open.ts';
 import { DRY_RUN, printEach, printJournal } from './output.ts';
 

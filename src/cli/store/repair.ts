@@ -11,7 +11,7 @@ import {
   type StoreDirectory,
   type StoreReport,
 } from '../../offline/index.ts';
-import { paint, print, printJson } from '../../terminal/index.ts';
+import { paint, print, printJson } from '../../server/terminal/index.ts';
 import { openDirectory, type StoreOptions, withLock, withProgress } from './open.ts';
 import { DRY_RUN, failOnFaults, faultText, printEach, printJournal } from './output.ts';
 import { printReport } from './verify.ts';

@@ -25,8 +25,8 @@ import {
 } from '../../common/index.ts';
 import { lockStore, nodeFileSystem } from '../../io/index.ts';
 import { brokerSettings } from '../../server/server-settings.ts';
+import { CommandFailure, facts, Progress, print, printJson, safeText } from '../../server/terminal/index.ts';
 import { makeStoreDirectory, RESTORE_STATE } from '../../store/index.ts';
-import { CommandFailure, facts, Progress, print, printJson, safeText } from '../../terminal/index.ts';
 import { furtherBackupsText } from '../further-backups.ts';
 import { givenSettings } from './open.ts';
 import { printSettings } from './output.ts';

@@ -2,7 +2,7 @@
 
 import { timeText } from '../../common/index.ts';
 import { undoLast } from '../../offline/index.ts';
-import { print, printJson } from '../../terminal/index.ts';
+import { print, printJson } from '../../server/terminal/index.ts';
 import { openDirectory, type StoreOptions, withLock } from './open.ts';
 import { DRY_RUN, printEach } from './output.ts';
 

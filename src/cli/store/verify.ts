@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { checkStore, type StoreReport } from '../../offline/index.ts';
-import { paint, print, printJson } from '../../terminal/index.ts';
+import { paint, print, printJson } from '../../server/terminal/index.ts';
 import { openDirectory, requireOutside, type StoreOptions, withProgress } from './open.ts';
 import { failOnFaults, faultText, printEach } from './output.ts';
 

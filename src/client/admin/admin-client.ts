@@ -20,7 +20,7 @@ import {
   type QuotaChange,
   retryTopic,
 } from '../../protocol/index.ts';
-import { changedQuota, mergeQuotas, quotaResource } from '../../quotas/index.ts';
+import { changedQuota, mergeQuotas, quotaResource } from '../../protocol/quotas/index.ts';
 import {
   type ClusterInfo,
   type ExtFields,

@@ -19,8 +19,8 @@ import {
   within,
   withJitter,
 } from '../../common/index.ts';
-import { NameServerList, type NameServerSource } from '../../discovery/index.ts';
 import { hostField, UniqueIds } from '../../message/index.ts';
+import { NameServerList, type NameServerSource } from '../../remoting/discovery/index.ts';
 import {
   type Channel,
   type ExtFields,

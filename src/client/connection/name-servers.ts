@@ -10,8 +10,8 @@ import {
   type Timer,
   within,
 } from '../../common/index.ts';
-import type { NameServerSource } from '../../discovery/index.ts';
 import { ZONE_MODE, ZONE_NAME, type Zone } from '../../protocol/index.ts';
+import type { NameServerSource } from '../../remoting/discovery/index.ts';
 import {
   type ExtFields,
   parseJson,

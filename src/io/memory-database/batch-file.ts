@@ -1,6 +1,6 @@
 // This is a file of numbered batches: u32 checksum, u32 length, then the batch with its number in the field `sequence`.
 
-import { checksum } from '../../database/index.ts';
+import { checksum } from '../database/index.ts';
 import type { FileHandle } from '../file-system.ts';
 
 const HEAD = 8;

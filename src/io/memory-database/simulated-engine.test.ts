@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../common/index.ts';
-import { type Database, openDatabase, WriteBatch } from '../../rocksdb/index.ts';
-import { rowsOf } from '../../rocksdb/rows.test.support.ts';
 import { MemoryFileSystem } from '../index.ts';
+import { type Database, openDatabase, WriteBatch } from '../rocksdb/index.ts';
+import { rowsOf } from '../rocksdb/rows.test.support.ts';
 
 const open = (fs: MemoryFileSystem): Database =>
   openDatabase({ fs }, '/db', { families: { other: {} }, neededBy: 'this test' });

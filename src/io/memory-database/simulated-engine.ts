@@ -15,7 +15,7 @@ import {
   type KeyRange,
   type RowIterator,
   WriteBatch,
-} from '../../database/index.ts';
+} from '../database/index.ts';
 import type { FileHandle, FileSystem } from '../file-system.ts';
 import { readWhole, writeWhole } from '../whole-file.ts';
 import { BatchFile, framed, wholeBatches } from './batch-file.ts';

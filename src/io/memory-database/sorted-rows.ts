@@ -1,5 +1,5 @@
 import { firstReached } from '../../common/index.ts';
-import type { BatchChange, KeyRange } from '../../database/index.ts';
+import type { BatchChange, KeyRange } from '../database/index.ts';
 
 export type Row = readonly [key: Buffer, value: Buffer];
 

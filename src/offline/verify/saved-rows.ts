@@ -3,7 +3,7 @@
 
 import { errorText, firstReached, peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { type Database, openDatabase } from '../../rocksdb/index.ts';
+import { type Database, openDatabase } from '../../io/rocksdb/index.ts';
 import {
   BOUND_FAMILY,
   CHECKPOINT_KEY,

@@ -12,8 +12,8 @@ import {
   type Random,
   type SharedReporters,
 } from '../../common/index.ts';
-import type { NameServerSource } from '../../discovery/index.ts';
 import { isQuotaRemark } from '../../protocol/index.ts';
+import type { NameServerSource } from '../../remoting/discovery/index.ts';
 import {
   MASTER_ID,
   PROBE_FIELD,

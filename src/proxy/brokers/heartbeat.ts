@@ -1,6 +1,6 @@
 // Builds the body of a HEART_BEAT request for a client of the proxy. RocketMQ calls this HeartbeatData.
 
-import { buildSubscription } from '../../filter/index.ts';
+import { buildSubscription } from '../../protocol/filter/index.ts';
 import type { Membership } from './brokers.ts';
 
 /**

@@ -2,7 +2,7 @@
 // Consoles such as RocketMQ Studio list the connections of that group to find the proxies of a cluster.
 
 import type { Clock, Timer } from '../../common/index.ts';
-import { buildSubscription } from '../../filter/index.ts';
+import { buildSubscription } from '../../protocol/filter/index.ts';
 import { MASTER_ID, RequestCode } from '../../remoting/index.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterTables } from './cluster-tables.ts';

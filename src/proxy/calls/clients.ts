@@ -1,7 +1,7 @@
 // Serves Heartbeat, Telemetry and NotifyClientTermination, which track clients and carry control commands. RocketMQ
 // calls this ClientActivity.
 
-import { isTagType, type SubscriptionData } from '../../filter/index.ts';
+import { isTagType, type SubscriptionData } from '../../protocol/filter/index.ts';
 import { isOrderedByKey } from '../../protocol/index.ts';
 import type { ConsumerMembership, GroupInfo, MemberSubscription } from '../brokers/brokers.ts';
 import { checkClientProperties } from '../clients/client-properties.ts';

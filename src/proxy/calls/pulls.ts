@@ -1,7 +1,7 @@
 // Serves PullMessage and the offset calls, for clients that choose their queues. RocketMQ's proxy answers these calls
 // with UNIMPLEMENTED.
 
-import { buildSubscription } from '../../filter/index.ts';
+import { buildSubscription } from '../../protocol/filter/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { readWithin } from '../messages/inflation.ts';
 import { groupName, topicName } from '../messages/names.ts';

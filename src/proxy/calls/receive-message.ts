@@ -2,8 +2,8 @@
 // calls this ReceiveMessageActivity.
 
 import { errorText, GantryError } from '../../common/index.ts';
-import { buildSubscription, type SubscriptionData } from '../../filter/index.ts';
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
+import { buildSubscription, type SubscriptionData } from '../../protocol/filter/index.ts';
 import { ANY_QUEUE, isDeadLetterTopic, isOrderedByKey } from '../../protocol/index.ts';
 import { isPopTooLate, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerRequest, GroupInfo } from '../brokers/brokers.ts';

@@ -4,7 +4,7 @@
 // doesn't grow with the number of receives.
 
 import { type Clock, pause } from '../../common/index.ts';
-import type { SubscriptionData } from '../../filter/index.ts';
+import type { SubscriptionData } from '../../protocol/filter/index.ts';
 import { ANY_QUEUE } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import type { BrokerLink } from '../brokers/brokers.ts';

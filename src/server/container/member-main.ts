@@ -6,13 +6,13 @@
 // of threads for disk work, which threads would have to share.
 
 import { errorText, FailStop, type Logger, loadKoffi, reportBroken, systemClock } from '../../common/index.ts';
-import { defaultMetricsConfig, type MetricSource, Monitoring } from '../../metrics/index.ts';
-import { ExitCode, failureLine } from '../../terminal/index.ts';
+import { defaultMetricsConfig, type MetricSource, Monitoring } from '../../monitoring/metrics/index.ts';
 import { startWatchdog } from '../health/index.ts';
 import type { LogLevel } from '../log/pino-logger.ts';
 import { listenHost, openBroker, planBroker, takeStoreOf } from '../open-broker.ts';
 import { Running, stopInOrder, tuneForServing } from '../running.ts';
 import { openDashboard } from '../start-dashboard.ts';
+import { ExitCode, failureLine } from '../terminal/index.ts';
 import { memberSettings } from './member-settings.ts';
 import type { FromMember, MemberFacts, MemberResources, MemberSpec, ToMember } from './messages.ts';
 

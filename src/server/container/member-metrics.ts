@@ -1,6 +1,14 @@
 // Joins the metrics of all members, so that one port serves them, or one exporter pushes them.
 
-import { Buckets, counter, type Family, gauge, type Labels, type MetricSource, merged } from '../../metrics/index.ts';
+import {
+  Buckets,
+  counter,
+  type Family,
+  gauge,
+  type Labels,
+  type MetricSource,
+  merged,
+} from '../../monitoring/metrics/index.ts';
 import type { Supervisor } from './supervisor.ts';
 
 export function metricsOfMembers(supervisor: Pick<Supervisor, 'members' | 'metricsOf'>, cluster: string): MetricSource {

@@ -2,7 +2,7 @@
 // between a parent and its child, so passwords in settings never appear in a command line.
 
 import type { Override } from '../../common/config/index.ts';
-import type { Family, Labels } from '../../metrics/index.ts';
+import type { Family, Labels } from '../../monitoring/metrics/index.ts';
 import type { BrokerFacts, MemberLine } from '../banner.ts';
 import type { LogLevel } from '../log/pino-logger.ts';
 import type { StopState } from '../stop-watch.ts';

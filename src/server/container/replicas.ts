@@ -17,8 +17,8 @@ import {
 } from '../../common/config/index.ts';
 import { type FailStop, GantryError, type Logger, silentLogger, systemClock } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
+import type { ControllerGroup } from '../../monitoring/survey/index.ts';
 import { MASTER_ID, parseClusterInfo, parseJson, RemotingClient, ResponseCode } from '../../remoting/index.ts';
-import type { ControllerGroup } from '../../survey/index.ts';
 import { checkPort } from '../preflight.ts';
 import type { Running } from '../running.ts';
 import { openController } from '../start-controller.ts';

@@ -1,7 +1,7 @@
 // Finds the queues of a RocksDB database at the start, and where each begins and ends.
 
 import { GantryError, viewOf } from '../../common/index.ts';
-import type { Database } from '../../rocksdb/index.ts';
+import type { Database } from '../../io/rocksdb/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import {
   BOUND_FAMILY,

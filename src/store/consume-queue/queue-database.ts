@@ -3,7 +3,7 @@
 
 import { type Clock, GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { type Compression, type Database, openDatabase } from '../../rocksdb/index.ts';
+import { type Compression, type Database, openDatabase } from '../../io/rocksdb/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { queueLayout } from './queue-layout.ts';
 import { BOUND_FAMILY, queueDatabasePath, UNIT_FAMILY } from './queue-rows.ts';

@@ -6,8 +6,8 @@ import { setImmediate } from 'node:timers/promises';
 import { CollectingLogger, FakeClock, SeededRandom } from '../../common/index.ts';
 import { MemoryFileSystem, writeWhole } from '../../io/index.ts';
 import { SimulatedEngine } from '../../io/memory-database/simulated-engine.ts';
+import { readRows } from '../../io/rocksdb/rows.test.support.ts';
 import { verifyStore } from '../../offline/verify/index.ts';
-import { readRows } from '../../rocksdb/rows.test.support.ts';
 import { MessageStore, PutResult } from '../index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
 

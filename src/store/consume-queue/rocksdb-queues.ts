@@ -15,7 +15,7 @@ import {
   viewOf,
 } from '../../common/index.ts';
 import type { DiskDependencies, Done } from '../../io/index.ts';
-import { type Database, isDamage } from '../../rocksdb/index.ts';
+import { type Database, isDamage } from '../../io/rocksdb/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';

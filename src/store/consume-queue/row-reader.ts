@@ -2,7 +2,7 @@
 // A missing row reads as zeros, like a damaged unit in a file.
 
 import { type FailStop, GantryError, guarded, setNewest } from '../../common/index.ts';
-import type { Database, Family, RowVisitor } from '../../rocksdb/index.ts';
+import type { Database, Family, RowVisitor } from '../../io/rocksdb/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import { queueOffsetOfKey, ROW_UNIT_BYTES, UNIT_FAMILY, unitRange } from './queue-rows.ts';

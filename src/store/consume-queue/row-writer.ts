@@ -5,7 +5,7 @@
 // again.
 
 import { type FailStop, Fifo, SharedRun, viewOf, writeI64 } from '../../common/index.ts';
-import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
+import { type Database, type Family, WriteBatch } from '../../io/rocksdb/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import {
   BOUND_FAMILY,

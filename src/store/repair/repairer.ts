@@ -20,8 +20,8 @@ import {
   WorkQueue,
 } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
-import { contradicts, isSameRecord, WITNESS_BYTES } from '../../log-history/index.ts';
 import { BLANK_BYTES, headBytesAt, MIN_RECORD_BYTES, Verify } from '../../message/index.ts';
+import { contradicts, isSameRecord, WITNESS_BYTES } from '../log-history/index.ts';
 import { recordStarts } from '../scan/log-reader.ts';
 import { frameAt, isFiller } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';

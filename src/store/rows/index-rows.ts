@@ -3,8 +3,8 @@
 // time, so old rows can be removed as one range. RocketMQ calls this IndexRocksDBStore.
 
 import { GantryError, viewOf, writeI64 } from '../../common/index.ts';
+import { type Family, WriteBatch } from '../../io/rocksdb/index.ts';
 import { copy, decodeMessages, type RecordView, SysFlag } from '../../message/index.ts';
-import { type Family, WriteBatch } from '../../rocksdb/index.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
 import type { IndexType } from '../index-file/index.ts';
 import { LogFollower, type RowDependencies, type RowMaker, timeOfFile } from './log-follower.ts';

@@ -3,8 +3,8 @@
 // how far the log was read. If a power failure loses rows, they are made again from that position.
 
 import { type BaseDependencies, GantryError, SharedRun } from '../../common/index.ts';
+import { type Database, WriteBatch } from '../../io/rocksdb/index.ts';
 import { RecordView, Verify } from '../../message/index.ts';
-import { type Database, WriteBatch } from '../../rocksdb/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { LogWindow, type Records } from '../dispatch/log-window.ts';
 import { Found, LogReader } from '../scan/log-reader.ts';

@@ -3,7 +3,7 @@
 
 import { errorText, everyLive, SeldomWarning, type Timer } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';
-import { isDamage } from '../../rocksdb/index.ts';
+import { isDamage } from '../../io/rocksdb/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
 import { hasKey, type QueryResult } from '../read/message-reader.ts';
 import { IndexRows, type KeyQuery } from './index-rows.ts';

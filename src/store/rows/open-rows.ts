@@ -2,8 +2,8 @@
 // it.
 
 import { GantryError } from '../../common/index.ts';
+import { isDamage } from '../../io/rocksdb/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, TIMER_TOPIC } from '../../protocol/index.ts';
-import { isDamage } from '../../rocksdb/index.ts';
 import { DAMAGE_NOTE, MessageRows, type MessageRowsDependencies } from './message-rows.ts';
 import { holdsRows, openRowDatabase, ROWS_FOLDER } from './row-database.ts';
 

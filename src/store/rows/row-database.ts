@@ -4,7 +4,7 @@
 
 import { type Clock, GantryError, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { type Database, type Family, openDatabase } from '../../rocksdb/index.ts';
+import { type Database, type Family, openDatabase } from '../../io/rocksdb/index.ts';
 
 export const ROWS_FOLDER = 'rocksdbstore';
 export const HOUR_MS = 3_600_000;

@@ -2,8 +2,8 @@
 // their records: otherwise a recall or a newer copy could remove a row, and then be lost itself in a power failure.
 
 import { viewOf, WorkQueue, writeI64 } from '../../common/index.ts';
+import { type Database, type Family, WriteBatch } from '../../io/rocksdb/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
-import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
 import type { Removal, RetentionFloor } from '../retention/index.ts';
 import { type RowDependencies, syncLog } from './log-follower.ts';
 import { badRow, END_OF_ROWS, keyOf, numberAt, readPosition } from './row-database.ts';

@@ -2,9 +2,9 @@
 // record of its end removes it. The rows are in memory too. RocketMQ calls this TransMessageRocksDBStore.
 
 import { sameBytes } from '../../common/index.ts';
+import { type Family, WriteBatch } from '../../io/rocksdb/index.ts';
 import { decodeMessages, nameBytes, PropertyName, PropertyTable, type RecordView } from '../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
-import { type Family, WriteBatch } from '../../rocksdb/index.ts';
 import type { Removal, RetentionFloor } from '../retention/index.ts';
 import { LogFollower, type RowDependencies, type RowMaker } from './log-follower.ts';
 import { badRow, END_OF_ROWS, keyOf, LAST_OFFSET, numberAt, readPosition } from './row-database.ts';

@@ -18,7 +18,7 @@ import {
   position,
   serveInFront,
   world,
-} from '../../../src/dashboard/dashboard.test.support.ts';
+} from '../../../src/monitoring/dashboard/dashboard.test.support.ts';
 import type { TestBroker } from '../../../src/testing/index.ts';
 import { Gantry } from '../../monitoring/gantry.ts';
 import { launchBrowser } from '../browser.ts';

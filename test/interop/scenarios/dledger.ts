@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, renameSync } from 'node:fs';
-import { LedgerCode, LedgerRequest } from '../../../src/replication/dledger/protocol.ts';
+import { LedgerCode, LedgerRequest } from '../../../src/cluster/replication/dledger/protocol.ts';
 import { GANTRY_ENTRY } from '../gantry-system.ts';
 import { call } from '../probe.ts';
 import { Member } from '../replicas.ts';

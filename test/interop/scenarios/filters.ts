@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Sql92Filter } from '../../../src/filter/index.ts';
+import { Sql92Filter } from '../../../src/protocol/filter/index.ts';
 import type { Child, Row } from '../child.ts';
 import { indexOf, received } from '../rows.ts';
 import type { Env, Suite } from '../runner.ts';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { nodeFileSystem } from '../../../src/io/index.ts';
-import { readRows } from '../../../src/rocksdb/rows.test.support.ts';
+import { readRows } from '../../../src/io/rocksdb/rows.test.support.ts';
 import { goldenFiles, goldenManifest, unpack } from '../../compat/golden.ts';
 import { splitAddress } from '../probe.ts';
 import { indexesOf } from '../rows.ts';

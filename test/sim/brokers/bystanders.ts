@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import type { Broker } from '../../../src/broker/index.ts';
 import { Producer, PushConsumer } from '../../../src/client/index.ts';
 import { errorText, getOrCreate, LOSS_KINDS } from '../../../src/common/index.ts';
-import { gatherEvents } from '../../../src/survey/index.ts';
+import { gatherEvents } from '../../../src/monitoring/survey/index.ts';
 import { addressOf } from './cluster.ts';
 import { Deployments } from './deployments.ts';
 import { Machine } from './machine.ts';

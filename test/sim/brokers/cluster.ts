@@ -5,6 +5,8 @@ import { Broker, defaultBrokerConfig } from '../../../src/broker/index.ts';
 import { AdaptedBucket, type Bucket } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import { type DrawnProvider, drawProvider } from '../../../src/bucket/target/provider.test.support.ts';
+import { Controller } from '../../../src/cluster/controller/index.ts';
+import { NameServer } from '../../../src/cluster/namesrv/index.ts';
 import {
   editProperties,
   FAILOVER_TIMES,
@@ -14,9 +16,7 @@ import {
   type Settings,
   type SettingTexts,
 } from '../../../src/common/config/index.ts';
-import { Controller } from '../../../src/controller/index.ts';
 import { readWhole, saveDurably } from '../../../src/io/index.ts';
-import { NameServer } from '../../../src/namesrv/index.ts';
 import { brokerIdOf, haPortOption } from '../../../src/server/start-replication.ts';
 import { defaultStoreConfig, type MessageStore, type MessageStoreConfig } from '../../../src/store/index.ts';
 import { backupOf, restore } from '../cluster/backup.ts';

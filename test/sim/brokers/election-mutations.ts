@@ -6,10 +6,10 @@
 
 import type { Mutation } from '../mutation-list.ts';
 
-const FOLLOWER = 'replication/ha/follower.js';
-const SERVICE = 'replication/ha/auto-switch-ha-service.js';
-const CANDIDATES = 'controller/candidates.js';
-const SYNC_STATE = 'replication/ha/sync-state.js';
+const FOLLOWER = 'cluster/replication/ha/follower.js';
+const SERVICE = 'cluster/replication/ha/auto-switch-ha-service.js';
+const CANDIDATES = 'cluster/controller/candidates.js';
+const SYNC_STATE = 'cluster/replication/ha/sync-state.js';
 
 function fault(name: string, file: string, find: string, replace: string, from = 0): Mutation {
   return { name: `replication: ${name}`, histories: '--cluster', from, changes: [{ file, find, replace }] };
@@ -25,7 +25,7 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
   fault('append to a log that differs', FOLLOWER, '!(await comparer.matches(offset, known))', 'false'),
   fault(
     'cut at the start of the common epoch',
-    'log-history/epochs.js',
+    'store/log-history/epochs.js',
     'Math.min(own.endOffset, other.endOffset)',
     'own.startOffset',
   ),
@@ -40,11 +40,11 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
   fault('wait for a slave only once it is a member', SYNC_STATE, '|| mayBeMember || joinsAt !== undefined', ''),
   fault(
     'elect a broker that is not in sync',
-    'controller/controller-core.js',
+    'cluster/controller/controller-core.js',
     'this.#rules.enableElectUncleanMaster ? candidates',
     'true ? candidates',
   ),
   fault('elect a restored store at once', CANDIDATES, "gantryTrust === 'current'", 'true'),
   fault('elect a restored store without the absent', CANDIDATES, 'this.absent.length > 0', 'false'),
-  fault('a controller does not relearn', 'controller/controller-core.js', 'forMs >= RELEARN_MS', 'false'),
+  fault('a controller does not relearn', 'cluster/controller/controller-core.js', 'forMs >= RELEARN_MS', 'false'),
 ];

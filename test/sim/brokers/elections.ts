@@ -11,9 +11,9 @@
 //   fixed    no elections; with SYNC_FLUSH nothing that was acknowledged is lost
 
 import assert from 'node:assert/strict';
+import { electable } from '../../../src/cluster/controller/eligible.ts';
+import { ControllerCore } from '../../../src/cluster/controller/index.ts';
 import { type Random, SeededRandom } from '../../../src/common/index.ts';
-import { electable } from '../../../src/controller/eligible.ts';
-import { ControllerCore } from '../../../src/controller/index.ts';
 import { type MessageStore, PutMessageStatus } from '../../../src/store/index.ts';
 import { checkQueue, checkSameEpochs, checkSameLog, type Replica } from '../cluster/checks.ts';
 import { send } from '../cluster/machine.ts';

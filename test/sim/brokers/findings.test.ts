@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { PushConsumer } from '../../../src/client/index.ts';
-import type { NameServer } from '../../../src/namesrv/index.ts';
+import type { NameServer } from '../../../src/cluster/namesrv/index.ts';
 import { RequestCode, ResponseCode, toJsonBytes } from '../../../src/remoting/index.ts';
 import { addressOf, BROKER_PORT } from './cluster.ts';
 import { createGroup } from './model/feature.ts';

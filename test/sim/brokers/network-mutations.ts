@@ -36,10 +36,10 @@ export const NETWORK_MUTATIONS: readonly Mutation[] = [
       find: 'this.addresses.filter((address) => address !== current)',
       replace: '[]',
     },
-    { file: 'namesrv/cut-off.js', find: 'if (wasPaused)', replace: 'if (true)' },
+    { file: 'cluster/namesrv/cut-off.js', find: 'if (wasPaused)', replace: 'if (true)' },
   ),
   fault('slaves with every acknowledged message cannot be elected', 'loses only the other brokers', {
-    file: 'controller/eligible.js',
+    file: 'cluster/controller/eligible.js',
     find: 'if (!isShort || ids.length === 0)',
     replace: 'if (true)',
   }),

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import type { Finding, HandoverState } from '../../../src/broker/index.ts';
 import { AdminClient, AdminRequests, ClientInstance, type ClientOptions } from '../../../src/client/index.ts';
 import { errorText, GantryError } from '../../../src/common/index.ts';
-import { type ExtFields, MASTER_ID, RemotingClient, type RemotingResponse } from '../../../src/remoting/index.ts';
 import {
   askControllers,
   diagnoseCluster,
@@ -12,7 +11,8 @@ import {
   type Survey,
   type SurveyOptions,
   surveyCluster,
-} from '../../../src/survey/index.ts';
+} from '../../../src/monitoring/survey/index.ts';
+import { type ExtFields, MASTER_ID, RemotingClient, type RemotingResponse } from '../../../src/remoting/index.ts';
 import { addressOf, type Cluster } from './cluster.ts';
 import { Machine, type ProcessDependencies, type Surroundings } from './machine.ts';
 import { ADMIN, BROKER_NAME, CLUSTER_NAME } from './set-up.ts';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { MAX_OPEN_KEYS } from '../../../src/broker/consume/pop/keys/key-queue.ts';
 import { Producer } from '../../../src/client/index.ts';
-import { clusterLag } from '../../../src/survey/index.ts';
+import { clusterLag } from '../../../src/monitoring/survey/index.ts';
 import { addressOf } from './cluster.ts';
 import { createGroup } from './model/feature.ts';
 import { type Popped, RawPops } from './raw-pops.ts';

@@ -14,7 +14,7 @@ import type { Finding } from '../../../src/broker/index.ts';
 import { type ClientOptions, Producer } from '../../../src/client/index.ts';
 import type { SettingTexts } from '../../../src/common/config/index.ts';
 import { type Random, SeededRandom } from '../../../src/common/index.ts';
-import { diagnoseCluster, surveyCluster } from '../../../src/survey/index.ts';
+import { diagnoseCluster, surveyCluster } from '../../../src/monitoring/survey/index.ts';
 import { addressOf, Cluster } from './cluster.ts';
 import { isolated } from './isolation.ts';
 import { forkRandom, Machine, type Surroundings } from './machine.ts';

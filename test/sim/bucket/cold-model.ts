@@ -1,8 +1,8 @@
 // What the brokers of a group have stored, and which of those messages they still owe to a reader. The model knows
 // nothing of catalogs and sections. It follows only sends, deletions, retention times and full disks.
 
-import type { Epoch } from '../../../src/log-history/index.ts';
 import { ENTRY_HEAD_BYTES } from '../../../src/message/index.ts';
+import type { Epoch } from '../../../src/store/log-history/index.ts';
 import { type Frame, Replica, type Surroundings } from './replica.ts';
 
 export const COLD_FILE_BYTES = 2048;

@@ -1,9 +1,9 @@
 // A machine with a disk, on which a store is started, killed and started again.
 
+import type { HAOptions } from '../../../src/cluster/replication/ha/index.ts';
 import { GantryError, type Logger, NO_FAIL_STOP } from '../../../src/common/index.ts';
 import { type FileSystem, MemoryFileSystem } from '../../../src/io/index.ts';
 import { hostField } from '../../../src/message/index.ts';
-import type { HAOptions } from '../../../src/replication/ha/index.ts';
 import {
   MessageStore,
   type MessageStoreConfig,

@@ -1,7 +1,7 @@
 // A network between named hosts. A connection keeps its bytes in order, but splits and delays them, and may end or
 // fall silent at any byte.
 
-import type { HANetwork, HAReceiver, HASocket } from '../../../src/replication/ha/index.ts';
+import type { HANetwork, HAReceiver, HASocket } from '../../../src/cluster/replication/ha/index.ts';
 import type { Life, Timeline } from './timeline.ts';
 
 /** One end of a connection. */

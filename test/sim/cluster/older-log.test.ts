@@ -3,9 +3,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { AutoSwitchHAService, DefaultHAService, type ReadOlder } from '../../../src/cluster/replication/ha/index.ts';
 import { GantryError } from '../../../src/common/index.ts';
 import { readWhole } from '../../../src/io/index.ts';
-import { AutoSwitchHAService, DefaultHAService, type ReadOlder } from '../../../src/replication/ha/index.ts';
 import { type OlderMessages, PutMessageStatus as Status } from '../../../src/store/index.ts';
 import { LOG_FILE_BYTES as FILE, ROOT } from '../engine.ts';
 import { segmentNames } from '../store-files.ts';

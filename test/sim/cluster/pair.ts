@@ -1,6 +1,6 @@
 // Two simulated machines, for tests that arrange one situation.
 
-import { DefaultHAService, type HASocket } from '../../../src/replication/ha/index.ts';
+import { DefaultHAService, type HASocket } from '../../../src/cluster/replication/ha/index.ts';
 import type { MessageStoreConfig, PutResult } from '../../../src/store/index.ts';
 import { checkQueue, checkSameLog } from './checks.ts';
 import { Machine } from './machine.ts';

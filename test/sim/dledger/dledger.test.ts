@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LedgerCode, LedgerRequest, type Packet } from '../../../src/cluster/replication/dledger/protocol.ts';
+import { decodePacket } from '../../../src/cluster/replication/dledger/wire.ts';
 import { readWhole, writeWhole } from '../../../src/io/index.ts';
-import { LedgerCode, LedgerRequest, type Packet } from '../../../src/replication/dledger/protocol.ts';
-import { decodePacket } from '../../../src/replication/dledger/wire.ts';
 import { PutMessageStatus } from '../../../src/store/index.ts';
 import { Group, type Node, type Sent, TOPIC } from './group.ts';
 import { assertSameEverywhere, isAcknowledged, runLedgerHistory } from './history.ts';

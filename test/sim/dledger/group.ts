@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
+import { LedgerMember } from '../../../src/cluster/replication/dledger/ledger-member.ts';
+import { LedgerCode, type Packet, type Reply } from '../../../src/cluster/replication/dledger/protocol.ts';
+import { decodePacket, encodePacket } from '../../../src/cluster/replication/dledger/wire.ts';
 import { FakeClock, type Logger, NO_FAIL_STOP, SeededRandom } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { encodeBatch } from '../../../src/message/index.ts';
-import { LedgerMember } from '../../../src/replication/dledger/ledger-member.ts';
-import { LedgerCode, type Packet, type Reply } from '../../../src/replication/dledger/protocol.ts';
-import { decodePacket, encodePacket } from '../../../src/replication/dledger/wire.ts';
 import {
   type Ledger,
   MessageStore,

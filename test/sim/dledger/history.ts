@@ -2,10 +2,10 @@
 // It tests the protocol alone. Roles and routes are left to the simulation of real brokers.
 
 import assert from 'node:assert/strict';
+import { LedgerRequest } from '../../../src/cluster/replication/dledger/protocol.ts';
 import { viewOf } from '../../../src/common/index.ts';
 import { readWhole } from '../../../src/io/index.ts';
 import { decodeMessages, readEntryHead } from '../../../src/message/index.ts';
-import { LedgerRequest } from '../../../src/replication/dledger/protocol.ts';
 import { PutMessageStatus } from '../../../src/store/index.ts';
 import { type Backup, backupOf, restore } from '../cluster/backup.ts';
 import { Group, type Node, type Sent, TOPIC } from './group.ts';

@@ -2,9 +2,9 @@
 
 import type { Mutation } from '../mutation-list.ts';
 
-const LEADER = 'replication/dledger/leader.js';
-const FOLLOWER = 'replication/dledger/follower.js';
-const MEMBER = 'replication/dledger/ledger-member.js';
+const LEADER = 'cluster/replication/dledger/leader.js';
+const FOLLOWER = 'cluster/replication/dledger/follower.js';
+const MEMBER = 'cluster/replication/dledger/ledger-member.js';
 const STANDING = 'store/replica/standing.js';
 const LEDGER = 'store/ledger/ledger.js';
 
@@ -14,10 +14,10 @@ const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, 
   ['entries count before they are synced', LEDGER, 'isSync ?', 'false ?'],
   ['answers do not wait for a majority', 'store/engine.js', 'isLedger ? 1 : 0', '0'],
   ['any entry with the same index is equal', FOLLOWER, 'return entry.equals(', 'return Boolean('],
-  ['a longer log is not cut', 'replication/dledger/pusher.js', '|| theirEnd > common', ''],
+  ['a longer log is not cut', 'cluster/replication/dledger/pusher.js', '|| theirEnd > common', ''],
   [
     'a vote ignores the logs',
-    'replication/dledger/votes.js',
+    'cluster/replication/dledger/votes.js',
     '?? term, lastIndex, lastTerm',
     '?? term, lastIndex, lastTerm: 1e9',
   ],

@@ -1,10 +1,17 @@
 // Raft members with the controller's real file on disks in memory. The caller decides what happens when.
 
 import assert from 'node:assert/strict';
+import { RaftFile, readRaftFile } from '../../../src/cluster/controller/raft-file.ts';
+import {
+  afterWrite,
+  type Envelope,
+  firstSaved,
+  type Members,
+  RaftNode,
+  type Saved,
+} from '../../../src/cluster/raft/index.ts';
 import { type Random, silentLogger } from '../../../src/common/index.ts';
-import { RaftFile, readRaftFile } from '../../../src/controller/raft-file.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
-import { afterWrite, type Envelope, firstSaved, type Members, RaftNode, type Saved } from '../../../src/raft/index.ts';
 import { Safety, stateAfter } from './safety.ts';
 
 export const ELECTION_TICKS = 5;

@@ -2,11 +2,11 @@
 
 import type { Mutation } from '../mutation-list.ts';
 
-const ELECTION = 'raft/election.js';
-const LEADER = 'raft/leadership.js';
-const LOG = 'raft/raft-log.js';
-const NODE = 'raft/raft-node.js';
-const FILE = 'controller/raft-file.js';
+const ELECTION = 'cluster/raft/election.js';
+const LEADER = 'cluster/raft/leadership.js';
+const LOG = 'cluster/raft/raft-log.js';
+const NODE = 'cluster/raft/raft-node.js';
+const FILE = 'cluster/controller/raft-file.js';
 
 const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, replace: string, from?: number]> = [
   ['a member votes twice in a term', ELECTION, '&& isFree', ''],

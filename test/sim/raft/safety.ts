@@ -1,9 +1,9 @@
 // What must hold of a Raft group at every moment: the properties of the paper's figure 3, and linearizable reads.
 
 import assert from 'node:assert/strict';
+import type { Entry, Envelope, Saved } from '../../../src/cluster/raft/index.ts';
+import { RaftLog } from '../../../src/cluster/raft/raft-log.ts';
 import { crc32 } from '../../../src/common/index.ts';
-import type { Entry, Envelope, Saved } from '../../../src/raft/index.ts';
-import { RaftLog } from '../../../src/raft/raft-log.ts';
 
 /** The state is a checksum of all entries so far. */
 export function stateAfter(state: string, { term, command }: Entry): string {

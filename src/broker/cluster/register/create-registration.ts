@@ -1,7 +1,7 @@
 // Connects the registration to the broker's settings, tables and list of name servers. Settings that may change while
 // the broker runs are passed as getters, so each request reads them anew.
 
-import type { NameServerList } from '../../../discovery/index.ts';
+import type { NameServerList } from '../../../remoting/discovery/index.ts';
 import { addressText, type RemotingClient } from '../../../remoting/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { NameServerRegistration } from './name-server-registration.ts';

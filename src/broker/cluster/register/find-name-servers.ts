@@ -1,7 +1,7 @@
 // Turns the broker's settings into its list of name servers, and keeps the list in step when they change.
 
 import { addressServerUrl, lookupOf, splitEntries } from '../../../common/index.ts';
-import { type LookupNetwork, NameServerList } from '../../../discovery/index.ts';
+import { type LookupNetwork, NameServerList } from '../../../remoting/discovery/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 
 export type FindNameServersDependencies = Pick<

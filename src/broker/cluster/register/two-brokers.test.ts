@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { NameServer } from '../../../cluster/namesrv/index.ts';
 import { CollectingLogger, FakeClock } from '../../../common/index.ts';
 import { until } from '../../../common/until.test.support.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
-import { NameServer } from '../../../namesrv/index.ts';
 import { parseJson, RemotingClient, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { DataVersion } from '../../base/data-version.ts';
 import { TopicConfig } from '../../state/topic/topic-config.ts';

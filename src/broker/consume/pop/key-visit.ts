@@ -7,7 +7,6 @@
 //   scan     new messages, and only when no key is ready, so that few keys are open
 
 import { type GantryError, viewOf } from '../../../common/index.ts';
-import { MATCH_ALL } from '../../../filter/index.ts';
 import {
   addItem,
   messageOffsetsItem,
@@ -22,6 +21,7 @@ import {
   startOffsetItem,
   Verify,
 } from '../../../message/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type TagFilter } from '../../../store/index.ts';
 import type { GuardedRead } from '../../state/filter/guarded-read.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';

@@ -6,7 +6,7 @@
 //                └ the same queue again when they are there
 
 import type { Clock, GantryError } from '../../../common/index.ts';
-import { MATCH_ALL } from '../../../filter/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { type ExtFields, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { GetResult, type TagFilter } from '../../../store/index.ts';
 import { reportFailure } from '../../base/longpolling/failed-request.ts';

@@ -2,7 +2,7 @@
 // RocketMQ calls this PeekMessageProcessor.
 
 import { sumBy } from '../../../common/index.ts';
-import { MATCH_ALL } from '../../../filter/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { type ExtFields, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { GetMessageStatus } from '../../../store/index.ts';
 import { reportFailure } from '../../base/longpolling/failed-request.ts';

@@ -2,7 +2,7 @@
 // and SQL92 works without `enablePropertyFilter`. RocketMQ does this in PopMessageProcessor.
 
 import type { Clock } from '../../../common/index.ts';
-import { MATCH_ALL } from '../../../filter/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import type { TagFilter } from '../../../store/index.ts';
 import { restAfter } from '../../state/filter/heavy-expressions.ts';

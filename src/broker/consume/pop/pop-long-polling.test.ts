@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { type Clock, FakeClock, queueOffset } from '../../../common/index.ts';
-import { buildSubscription, MATCH_ALL, type TagFilter, tagFilterOf } from '../../../filter/index.ts';
+import { buildSubscription, MATCH_ALL, type TagFilter, tagFilterOf } from '../../../protocol/filter/index.ts';
 import { Arrivals } from '../../base/longpolling/arrivals.ts';
 import { Polling } from '../../base/longpolling/waiting-request.ts';
 import type { WaitingPop } from './pop-long-polling.ts';

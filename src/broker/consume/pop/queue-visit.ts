@@ -7,8 +7,8 @@
 // continues.
 
 import type { GantryError } from '../../../common/index.ts';
-import { MATCH_ALL } from '../../../filter/index.ts';
 import { addItem, messageOffsetsItem, type PopCheckPoint, startOffsetItem } from '../../../message/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { MAX_ANSWER_BYTES } from '../../../remoting/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from '../../../store/index.ts';
 import { reportFailure } from '../../base/longpolling/failed-request.ts';

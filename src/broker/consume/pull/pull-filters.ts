@@ -1,7 +1,7 @@
 // Finds the filter of a pull: the expression in the request, or else the subscription from a heartbeat. When a waiting
 // pull is woken, the filter is looked up again. RocketMQ calls this PullMessageProcessor.
 
-import { isTagType, MATCH_ALL } from '../../../filter/index.ts';
+import { isTagType, MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { retryTopic, SUB_ALL } from '../../../protocol/index.ts';
 import { type Channel, ResponseCode } from '../../../remoting/index.ts';
 import type { TagFilter } from '../../../store/index.ts';

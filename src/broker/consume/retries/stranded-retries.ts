@@ -7,7 +7,6 @@
 // A failure in between repeats a retry. What has nowhere to go, as for ordered pops, stays and counts as lag.
 
 import { type BaseDependencies, type Findings, Rounds, TimeSlice } from '../../../common/index.ts';
-import { MATCH_ALL } from '../../../filter/index.ts';
 import {
   DELIVERY_PROPERTIES,
   normalTopicOf,
@@ -15,6 +14,7 @@ import {
   popRetryTopic,
   type StoredMessage,
 } from '../../../message/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { popRetryTopicV1, popRetryTopicV2, retryTopic } from '../../../protocol/index.ts';
 import { type MessageStore, PutMessageStatus } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';

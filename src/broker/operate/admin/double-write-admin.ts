@@ -3,8 +3,8 @@
 
 import { GantryError } from '../../../common/index.ts';
 import { nodeFileSystem } from '../../../io/index.ts';
+import { requireRocksDbLibrary } from '../../../io/rocksdb/index.ts';
 import { RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
-import { requireRocksDbLibrary } from '../../../rocksdb/index.ts';
 import { checkedDatabasePath, type QueueLayout, queueLayout, SIDE_NAMES } from '../../../store/index.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';

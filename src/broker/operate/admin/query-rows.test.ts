@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { loadRows, readRows } from '../../../io/rocksdb/rows.test.support.ts';
 import { decodeMessages, type StoredMessage } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
-import { loadRows, readRows } from '../../../rocksdb/rows.test.support.ts';
 import { type Answer, messageWith } from '../../broker-fixture.test.support.ts';
 import { ClockWorld, numbered } from '../../clock-world.test.support.ts';
 import { registerQueryMessage } from './query-message.ts';

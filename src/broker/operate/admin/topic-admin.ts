@@ -1,7 +1,7 @@
 // These admin requests create, change, delete and show topics. RocketMQ has them in AdminBrokerProcessor.
 
+import { parseAttributes } from '../../../client/definitions/index.ts';
 import { GantryError } from '../../../common/index.ts';
-import { parseAttributes } from '../../../definitions/index.ts';
 import { KEEP_ATTRIBUTE, topicNameFault } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson } from '../../../remoting/index.ts';
 import { bytesInTurns, mapPieces } from '../../base/in-turns.ts';

@@ -2,8 +2,8 @@
 // the delay levels only when a snapshot asks, and each record only once, so sends and pulls pay nothing for it.
 
 import { type Clock, innerList, nextTurn, SharedRun, within } from '../../../common/index.ts';
-import { MATCH_ALL } from '../../../filter/index.ts';
 import { nameBytes, PropertyName, PropertyTable } from '../../../message/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { isRetryTopic, SCHEDULE_TOPIC, SCHEDULE_TOPIC_QUEUES } from '../../../protocol/index.ts';
 import type { MessageStore, TagFilter } from '../../../store/index.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';

@@ -1,9 +1,9 @@
 // Samples the broker once a second, for the figures that a single snapshot can't give: how fast totals grow, and for
 // how long a watermark has been lagging.
 
+import type { HARuntimeInfo } from '../../../cluster/replication/ha/index.ts';
 import { type Clock, sumBy, type Timer } from '../../../common/index.ts';
 import type { Traffic } from '../../../remoting/index.ts';
-import type { HARuntimeInfo } from '../../../replication/ha/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerStats } from '../../base/broker-stats.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';

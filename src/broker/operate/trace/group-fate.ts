@@ -5,8 +5,8 @@
 //     popped or passed   │ or in flight      │
 
 import { timeText } from '../../../common/index.ts';
-import { buildSubscription } from '../../../filter/index.ts';
 import { normalTopicOf, PropertyName, propertiesText, reviveTimeOf } from '../../../message/index.ts';
+import { buildSubscription } from '../../../protocol/filter/index.ts';
 import { type GroupFinding, isDeadLetterTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';

@@ -26,8 +26,8 @@ import {
   TimeSlice,
   viewOf,
 } from '../../../common/index.ts';
-import { MATCH_ALL } from '../../../filter/index.ts';
 import { RecordOutcome, RecordView, readRecord, toMessage, Verify } from '../../../message/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { SCHEDULE_TOPIC } from '../../../protocol/index.ts';
 import {
   GetMessageStatus,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { loadRows, readRows } from '../../../io/rocksdb/rows.test.support.ts';
 import { RequestCode } from '../../../remoting/index.ts';
-import { loadRows, readRows } from '../../../rocksdb/rows.test.support.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../clock-world.test.support.ts';

@@ -1,8 +1,8 @@
 // Reads the messages of the timer's topic in order, and puts them into the timer wheel.
 
 import { assert, errorText, RETRY_MS, type Timer } from '../../../common/index.ts';
-import { MATCH_ALL } from '../../../filter/index.ts';
 import { nameBytes, PropertyName } from '../../../message/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { GetMessageStatus, GetResult, type RecoveredTimer } from '../../../store/index.ts';
 import { RolledCopies } from './rolled-copies.ts';

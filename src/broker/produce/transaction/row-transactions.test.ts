@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../../common/index.ts';
+import { readRows } from '../../../io/rocksdb/rows.test.support.ts';
 import {
   ROCKSDB_TRANS_HALF_TOPIC,
   ROCKSDB_TRANS_OP_HALF_TOPIC,
   TRANS_CHECK_MAX_TIME_TOPIC,
 } from '../../../protocol/index.ts';
-import { readRows } from '../../../rocksdb/rows.test.support.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { transactionState } from '../../operate/diagnosis/waiting-messages.ts';

@@ -2,7 +2,7 @@
 // ClientManageProcessor.
 
 import { errorText } from '../../../common/index.ts';
-import { isTagType } from '../../../filter/index.ts';
+import { isTagType } from '../../../protocol/filter/index.ts';
 import { isSystemPullGroup, retryTopic } from '../../../protocol/index.ts';
 import { type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
 import { readObject, readText } from '../../base/json-fields.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock, loggedFindings, noHistory } from '../../../common/index.ts';
-import { buildSubscription, type SubscriptionData } from '../../../filter/index.ts';
+import { buildSubscription, type SubscriptionData } from '../../../protocol/filter/index.ts';
 import type { MessageQueue } from '../../../protocol/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { type BrokerConfig, defaultBrokerConfig } from '../../base/broker-config.ts';

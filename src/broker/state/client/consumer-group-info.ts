@@ -3,7 +3,7 @@
 
 import type { Caller } from '../../../auth/index.ts';
 import type { Findings, Logger } from '../../../common/index.ts';
-import { type SubscriptionData, type TagFilter, tagFilterOf } from '../../../filter/index.ts';
+import { type SubscriptionData, type TagFilter, tagFilterOf } from '../../../protocol/filter/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import { filterKey } from '../filter/member-filters.ts';

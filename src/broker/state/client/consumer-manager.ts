@@ -13,8 +13,8 @@ import {
   type RecordEvent,
   type Timer,
 } from '../../../common/index.ts';
-import type { SubscriptionData } from '../../../filter/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
+import type { SubscriptionData } from '../../../protocol/filter/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { ChannelGroups, CLIENT_SCAN_INTERVAL_MS } from './channel-groups.ts';

@@ -2,7 +2,7 @@
 // numbers as text, and leave out empty sets. RocketMQ has this in HeartbeatData, ConsumerData and ProducerData.
 
 import { GantryError, isJsonObject } from '../../../common/index.ts';
-import { buildSubscription, isTagType, type SubscriptionData } from '../../../filter/index.ts';
+import { buildSubscription, isTagType, type SubscriptionData } from '../../../protocol/filter/index.ts';
 import { type JsonObject, parseJson } from '../../../remoting/index.ts';
 import { readBoolean, readInteger, readList, readObject, readStringMap, readText } from '../../base/json-fields.ts';
 import { CONSUME_FROM, CONSUME_TYPES, type ConsumeBehaviour, MESSAGE_MODELS } from './consumer-group-info.ts';

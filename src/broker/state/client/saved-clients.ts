@@ -4,7 +4,7 @@
 // RocketMQ saves neither.
 
 import { type Clock, errorText, InTurns, type JsonObject, type Logger, type Timer } from '../../../common/index.ts';
-import { groupAt } from '../../../tables/index.ts';
+import { groupAt } from '../../../store/tables/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { EntryTable } from '../../base/entry-table.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';

@@ -1,7 +1,7 @@
 // The subscriptions of one group to one topic, while its members differ in them. RocketMQ keeps only the newest.
 
 import type { Clock } from '../../../common/index.ts';
-import type { SubscriptionData, TagFilter } from '../../../filter/index.ts';
+import type { SubscriptionData, TagFilter } from '../../../protocol/filter/index.ts';
 import { GuardedRead, type ReadGuard } from '../filter/guarded-read.ts';
 import { filterKey, MATCH_NONE, matchesAll, memberFilter, unionOf } from '../filter/member-filters.ts';
 

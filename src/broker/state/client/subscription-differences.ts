@@ -11,7 +11,7 @@ import {
   removeInner,
   type Timer,
 } from '../../../common/index.ts';
-import type { SubscriptionData } from '../../../filter/index.ts';
+import type { SubscriptionData } from '../../../protocol/filter/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import { filterKey } from '../filter/member-filters.ts';
 import type { ConsumerGroupInfo } from './consumer-group-info.ts';

@@ -3,6 +3,7 @@
 // held meanwhile, and handled again in their order of arrival on each connection.
 
 import { isDeepStrictEqual } from 'node:util';
+import { type Attribute, GROUP_ATTRIBUTES, TOPIC_ATTRIBUTES } from '../../../client/definitions/index.ts';
 import {
   type Clock,
   errorText,
@@ -14,7 +15,6 @@ import {
   SeldomWarning,
   within,
 } from '../../../common/index.ts';
-import { type Attribute, GROUP_ATTRIBUTES, TOPIC_ATTRIBUTES } from '../../../definitions/index.ts';
 import { BUILT_IN_GROUP, isRetryOrDeadLetterTopic, Perm } from '../../../protocol/index.ts';
 import {
   LoopbackChannel,

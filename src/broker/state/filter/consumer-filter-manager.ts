@@ -22,7 +22,7 @@ import {
   type SubscriptionData,
   setBits,
   type TagFilter,
-} from '../../../filter/index.ts';
+} from '../../../protocol/filter/index.ts';
 import { isRetryTopic, RETRY_GROUP_TOPIC_PREFIX } from '../../../protocol/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type ConfigDependencies, ConfigManager } from '../../base/config-manager.ts';

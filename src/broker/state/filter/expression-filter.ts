@@ -2,14 +2,14 @@
 // ExpressionMessageFilter and ExpressionForRetryMessageFilter.
 
 import { GantryError } from '../../../common/index.ts';
+import { parsePropertyBytes } from '../../../message/index.ts';
 import {
   type BloomFilterData,
   hasBits,
   type RecordFilter,
   Sql92Filter,
   type TagFilter,
-} from '../../../filter/index.ts';
-import { parsePropertyBytes } from '../../../message/index.ts';
+} from '../../../protocol/filter/index.ts';
 
 const NO_CODES: ReadonlySet<number> = new Set();
 /** This property names the original topic of a retried message. */

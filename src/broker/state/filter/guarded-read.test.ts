@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { buildSubscription, MATCH_ALL, tagFilterOf } from '../../../filter/index.ts';
+import { buildSubscription, MATCH_ALL, tagFilterOf } from '../../../protocol/filter/index.ts';
 import { GetResult } from '../../../store/index.ts';
 import { messagesOf, repeated } from '../../base/store-reads.ts';
 import { ColdWorld } from '../../cluster/replication/backup/cold-world.test.support.ts';

@@ -4,7 +4,7 @@
 // request threads.
 
 import { type Clock, nextTurn } from '../../../common/index.ts';
-import { isTagType, type Sql92Filter, type SubscriptionData } from '../../../filter/index.ts';
+import { isTagType, type Sql92Filter, type SubscriptionData } from '../../../protocol/filter/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import type { ConsumerFilterManager } from './consumer-filter-manager.ts';
 import { compileExpression, type Prepared, preparedKey } from './expression-filter.ts';

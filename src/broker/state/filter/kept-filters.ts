@@ -1,6 +1,6 @@
 // Caches the filters of expressions that come with pulls and pops, so that each text is compiled only once.
 
-import { buildSubscription, isTagType, MATCH_ALL, tagFilterOf } from '../../../filter/index.ts';
+import { buildSubscription, isTagType, MATCH_ALL, tagFilterOf } from '../../../protocol/filter/index.ts';
 import { SUB_ALL } from '../../../protocol/index.ts';
 import type { TagFilter } from '../../../store/index.ts';
 import { compileExpression, ExpressionFilter } from './expression-filter.ts';

@@ -1,8 +1,14 @@
 // Combines the filters of a group's members.
 
 import { attempt, javaStringHash } from '../../../common/index.ts';
-import { isTagType, MATCH_ALL, type SubscriptionData, type TagFilter, tagFilterOf } from '../../../filter/index.ts';
 import { nameBytes, PropertyName, PropertyTable } from '../../../message/index.ts';
+import {
+  isTagType,
+  MATCH_ALL,
+  type SubscriptionData,
+  type TagFilter,
+  tagFilterOf,
+} from '../../../protocol/filter/index.ts';
 import { compileExpression, ExpressionFilter } from './expression-filter.ts';
 
 export const MATCH_NONE: TagFilter = { all: false, codes: new Set() };

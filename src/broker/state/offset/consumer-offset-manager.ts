@@ -21,7 +21,7 @@ import {
   toJson,
 } from '../../../common/index.ts';
 import { isLightQueue } from '../../../protocol/index.ts';
-import { groupAt, tableFileName } from '../../../tables/index.ts';
+import { groupAt, tableFileName } from '../../../store/tables/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Adoption, type ConfigDependencies, ConfigManager, type ConfigSource } from '../../base/config-manager.ts';
 import { DataVersion } from '../../base/data-version.ts';

@@ -13,7 +13,7 @@ import {
   type OffsetRange,
 } from '../../../common/index.ts';
 import { normalTopicOf, retryFlagOf } from '../../../message/index.ts';
-import { groupAt } from '../../../tables/index.ts';
+import { groupAt } from '../../../store/tables/index.ts';
 import { EntryTable } from '../../base/entry-table.ts';
 
 /** The keys are made by `placeOf`. */

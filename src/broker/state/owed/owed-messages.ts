@@ -2,7 +2,7 @@
 // findings, metrics, drains and the record of losses all ask here.
 
 import { attempt, type Clock, getOrCreate } from '../../../common/index.ts';
-import { MATCH_ALL } from '../../../filter/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { dlqTopic, isLightQueue, isRetryTopic, REPLAY_GROUP_PREFIX } from '../../../protocol/index.ts';
 import type { MessageStore, TagFilter } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { buildSubscription } from '../../../filter/index.ts';
 import { decodeMessages } from '../../../message/index.ts';
+import { buildSubscription } from '../../../protocol/filter/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { type Answer, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../clock-world.test.support.ts';

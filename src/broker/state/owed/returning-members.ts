@@ -2,7 +2,7 @@
 // back would be the whole group: it would take the queues in which the others still work, and skip what only they want.
 
 import { attempt, type Clock, getOrCreate, type Timer } from '../../../common/index.ts';
-import { buildSubscription, type SubscriptionData } from '../../../filter/index.ts';
+import { buildSubscription, type SubscriptionData } from '../../../protocol/filter/index.ts';
 import { BUILT_IN_GROUP } from '../../../protocol/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { type AwaitedVariant, RECONNECT_MS } from '../client/subscription-differences.ts';

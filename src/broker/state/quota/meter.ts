@@ -3,7 +3,7 @@
 // come. So a batch of any size can pass, and those after it wait until it is paid for.
 
 import type { QuotaUse } from '../../../protocol/index.ts';
-import { DEFAULT_BURST_MS, ratesText } from '../../../quotas/index.ts';
+import { DEFAULT_BURST_MS, ratesText } from '../../../protocol/quotas/index.ts';
 
 /** A resource counts as limited for this long after a request of it was held back. */
 export const LIMITED_MS = 15_000;

@@ -1,7 +1,7 @@
 // Answers GANTRY_SET_QUOTA, GANTRY_DELETE_QUOTA and GANTRY_GET_QUOTAS.
 
 import type { BrokerQuotas } from '../../../protocol/index.ts';
-import { quotaResource } from '../../../quotas/index.ts';
+import { quotaResource } from '../../../protocol/quotas/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { answerJson, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';

@@ -2,7 +2,7 @@
 
 import type { JsonObject } from '../../../common/index.ts';
 import type { Quota, QuotaKind, QuotaLimit } from '../../../protocol/index.ts';
-import { DEFAULT_BURST_MS, isLimit } from '../../../quotas/index.ts';
+import { DEFAULT_BURST_MS, isLimit } from '../../../protocol/quotas/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { EntryTable } from '../../base/entry-table.ts';
 

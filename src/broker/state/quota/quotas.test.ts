@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { decodeMessages } from '../../../message/index.ts';
 import type { QuotaChange } from '../../../protocol/index.ts';
-import { mergeQuotas } from '../../../quotas/index.ts';
+import { mergeQuotas } from '../../../protocol/quotas/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { PullRequestHold } from '../../base/longpolling/pull-request-hold.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';

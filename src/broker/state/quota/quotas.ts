@@ -10,7 +10,7 @@ import {
   type QuotaUse,
   type SystemTopics,
 } from '../../../protocol/index.ts';
-import { changedQuota, isLimit, quotaResource } from '../../../quotas/index.ts';
+import { changedQuota, isLimit, quotaResource } from '../../../protocol/quotas/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';

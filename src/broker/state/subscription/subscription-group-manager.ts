@@ -4,6 +4,7 @@
 // Unlike Gantry, RocketMQ creates a group whenever an unknown name is looked up, so mistyped names stay and deleted
 // groups come back. Here only requests that consume create a group (`findOrCreate`); other requests use `find`.
 
+import { alterAttributes, GROUP_ATTRIBUTES } from '../../../client/definitions/index.ts';
 import {
   innerMap,
   type JsonObject,
@@ -14,7 +15,6 @@ import {
   removeInner,
   toJson,
 } from '../../../common/index.ts';
-import { alterAttributes, GROUP_ATTRIBUTES } from '../../../definitions/index.ts';
 import { ANY_NAME, holdsAnyName, nameFault } from '../../../io/index.ts';
 import {
   groupNameFault,
@@ -26,7 +26,7 @@ import {
   retryTopic,
 } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
-import { tableFileName } from '../../../tables/index.ts';
+import { tableFileName } from '../../../store/tables/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { DataVersion } from '../../base/data-version.ts';

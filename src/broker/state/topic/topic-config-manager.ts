@@ -8,6 +8,7 @@
 //
 // Unlike Gantry, RocketMQ saves the whole table before it continues, and reports success even if the save failed.
 
+import { alterAttributes, TOPIC_ATTRIBUTES } from '../../../client/definitions/index.ts';
 import {
   type GantryError,
   InTurns,
@@ -20,10 +21,9 @@ import {
   promised,
   toJson,
 } from '../../../common/index.ts';
-import { alterAttributes, TOPIC_ATTRIBUTES } from '../../../definitions/index.ts';
 import { ANY_NAME, nameFault } from '../../../io/index.ts';
 import { isLightQueue, isRetryTopic, topicNames as names, replyTopic, SystemTopics } from '../../../protocol/index.ts';
-import { tableFileName } from '../../../tables/index.ts';
+import { tableFileName } from '../../../store/tables/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { DataVersion } from '../../base/data-version.ts';

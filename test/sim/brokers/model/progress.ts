@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict';
 import { GantryError } from '../../../../src/common/index.ts';
+import { applyReset, planReset } from '../../../../src/monitoring/survey/index.ts';
 import { ResponseCode } from '../../../../src/remoting/index.ts';
-import { applyReset, planReset } from '../../../../src/survey/index.ts';
 import { createGroup, createTopic, type Feature, type World } from './feature.ts';
 
 const [GROUP, TOPIC] = ['billing', 'invoices'];

@@ -11,6 +11,7 @@ import {
   readStoreNote,
   type StoreNote,
 } from '../../../../bucket/index.ts';
+import { EpochFile, epochFilePath, type ReadOlder } from '../../../../cluster/replication/ha/index.ts';
 import { BROKER_SETTINGS, STORE_SETTINGS } from '../../../../common/config/index.ts';
 import {
   errorText,
@@ -25,7 +26,6 @@ import {
 } from '../../../../common/index.ts';
 import type { DiskDependencies } from '../../../../io/index.ts';
 import { keepOf } from '../../../../protocol/index.ts';
-import { EpochFile, epochFilePath, type ReadOlder } from '../../../../replication/ha/index.ts';
 import type { TopicConfigManager } from '../../../state/topic/topic-config-manager.ts';
 import type { Member } from '../role/member.ts';
 import type { PrimaryState } from '../state/primary-state.ts';

@@ -7,8 +7,8 @@
 
 import type { Uploader } from '../../../../bucket/backup/index.ts';
 import type { BucketLog, Manifest } from '../../../../bucket/index.ts';
+import type { ReadOlder } from '../../../../cluster/replication/ha/index.ts';
 import { errorText, type Findings, GantryError } from '../../../../common/index.ts';
-import type { ReadOlder } from '../../../../replication/ha/index.ts';
 
 export interface OlderLogDependencies {
   readonly uploader: Pick<Uploader, 'manifest' | 'status'>;

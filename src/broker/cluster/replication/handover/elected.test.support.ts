@@ -1,9 +1,9 @@
 // Groups whose master is elected, on disks in memory.
 
 import type { TestContext } from 'node:test';
+import { Controller } from '../../../../cluster/controller/index.ts';
 import { readNamesrvSettings } from '../../../../common/config/index.ts';
 import { onlyLogging, silentLogger } from '../../../../common/index.ts';
-import { Controller } from '../../../../controller/index.ts';
 import type { MemoryFileSystem } from '../../../../io/index.ts';
 import { type ExtFields, RemotingServer, RequestCode } from '../../../../remoting/index.ts';
 import type { MessageStoreConfig } from '../../../../store/index.ts';

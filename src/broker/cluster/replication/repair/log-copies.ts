@@ -3,7 +3,7 @@
 
 import type { Bucket, BucketLog } from '../../../../bucket/index.ts';
 import { errorText, type Findings, splitEntries } from '../../../../common/index.ts';
-import { type LookupNetwork, NameServerList } from '../../../../discovery/index.ts';
+import { type LookupNetwork, NameServerList } from '../../../../remoting/discovery/index.ts';
 import type { Invoke } from '../../../../remoting/index.ts';
 import { addressText } from '../../../../remoting/index.ts';
 import type { LogSource, StoreDependencies } from '../../../../store/index.ts';

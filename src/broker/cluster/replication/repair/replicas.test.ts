@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { Controller } from '../../../../cluster/controller/index.ts';
 import { readBrokerSettings, readNamesrvSettings } from '../../../../common/config/index.ts';
 import {
   onlyLogging,
@@ -11,7 +12,6 @@ import {
   systemClock,
   systemRandom,
 } from '../../../../common/index.ts';
-import { Controller } from '../../../../controller/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { decodeMessages } from '../../../../message/index.ts';
 import { RemotingClient, RemotingServer, RequestCode, ResponseCode } from '../../../../remoting/index.ts';

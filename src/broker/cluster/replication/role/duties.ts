@@ -1,10 +1,10 @@
 // The services that write messages by themselves: delay levels, timer, transaction checks and the return of popped
 // messages. Only one broker of a group may run them. RocketMQ calls this changeSpecialServiceStatus.
 
+import type { DutySet } from '../../../../cluster/replication/index.ts';
 import { errorText, type Findings, type Rounds } from '../../../../common/index.ts';
 import { reviveTopic } from '../../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../../protocol/index.ts';
-import type { DutySet } from '../../../../replication/index.ts';
 import type { OwnLog } from '../../../base/own-log.ts';
 import type { PopState } from '../../../consume/pop/pop-state.ts';
 import type { PopReviveService } from '../../../consume/pop/revive/pop-revive-service.ts';

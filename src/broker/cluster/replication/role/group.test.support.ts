@@ -4,11 +4,11 @@
 import type { TestContext } from 'node:test';
 import { innerCredentials, tlsOf } from '../../../../auth/index.ts';
 import { MemoryBucket } from '../../../../bucket/target/memory-bucket.test.support.ts';
+import { NameServer } from '../../../../cluster/namesrv/index.ts';
 import type { Settings } from '../../../../common/config/index.ts';
 import { type Clock, CollectingLogger, onlyLogging } from '../../../../common/index.ts';
 import { MemoryFileSystem } from '../../../../io/index.ts';
 import { propertiesTextInJavaOrder } from '../../../../message/index.ts';
-import { NameServer } from '../../../../namesrv/index.ts';
 import {
   type ExtFields,
   RemotingClient,

@@ -1,9 +1,9 @@
 // Makes a broker's role follow its DLedger group: the leader is the master, all others are slaves.
 
+import { LedgerCode, LedgerServer, type LedgerServerOptions } from '../../../../cluster/replication/dledger/index.ts';
 import { parsePeers } from '../../../../common/config/index.ts';
 import { errorText, GantryError, Rounds, SeldomWarning, waitFor } from '../../../../common/index.ts';
 import { MASTER_ID } from '../../../../remoting/index.ts';
-import { LedgerCode, LedgerServer, type LedgerServerOptions } from '../../../../replication/dledger/index.ts';
 import type { Elector, Replica } from './elector.ts';
 import type { Member, Registration } from './member.ts';
 import { OwnLogStart } from './own-log-start.ts';

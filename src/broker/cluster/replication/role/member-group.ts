@@ -3,10 +3,10 @@
 // master take back the progress of the slave that stood in for it. RocketMQ calls this syncBrokerMemberGroup and
 // BrokerPreOnlineService.
 
+import { type AutoSwitchHAService, DefaultHAService } from '../../../../cluster/replication/ha/index.ts';
 import { GantryError, Rounds, type Timer, waitFor } from '../../../../common/index.ts';
 import { SYNC_BROKER_MEMBER_PREFIX } from '../../../../protocol/index.ts';
 import { MASTER_ID, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
-import { type AutoSwitchHAService, DefaultHAService } from '../../../../replication/ha/index.ts';
 import { type NameServers, topicRoute } from '../../../base/name-servers.ts';
 import type { HandlerRegistry } from '../../../base/requests/handler-registry.ts';
 import type { Member, Registration } from './member.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { Controller } from '../../../../cluster/controller/index.ts';
 import { readNamesrvSettings } from '../../../../common/config/index.ts';
 import { onlyLogging, systemClock, systemRandom } from '../../../../common/index.ts';
-import { Controller } from '../../../../controller/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../../../io/index.ts';
 import { parseJson, RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import type { Broker } from '../../../broker.ts';

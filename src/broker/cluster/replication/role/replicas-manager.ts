@@ -2,6 +2,13 @@
 // gives it. The controller announces each election; the broker also asks regularly, in case that news was lost. Only an
 // election with a higher number (epoch) changes anything. RocketMQ calls this ReplicasManager.
 
+import {
+  AutoSwitchHAService,
+  type HANetwork,
+  PASSING_TROUBLE_MS,
+  type ReadOlder,
+  type SyncStateSet,
+} from '../../../../cluster/replication/ha/index.ts';
 import { GantryError, type JsonObject, Rounds, type Timer, within } from '../../../../common/index.ts';
 import {
   type ExtFields,
@@ -14,13 +21,6 @@ import {
   toJsonBytes,
   withBodyLimit,
 } from '../../../../remoting/index.ts';
-import {
-  AutoSwitchHAService,
-  type HANetwork,
-  PASSING_TROUBLE_MS,
-  type ReadOlder,
-  type SyncStateSet,
-} from '../../../../replication/ha/index.ts';
 import { readBoolean, readInteger, readList, readObject, readText, toInteger } from '../../../base/json-fields.ts';
 import { refused } from '../../../base/name-servers.ts';
 import { answerLater, type HandlerRegistry } from '../../../base/requests/handler-registry.ts';

@@ -3,8 +3,12 @@
 // replication port.
 
 import type { ReplicaAccess } from '../../../../auth/index.ts';
+import {
+  type AutoSwitchHAService,
+  DefaultHAService,
+  guardedNetwork,
+} from '../../../../cluster/replication/ha/index.ts';
 import { errorText, Rounds, waitFor } from '../../../../common/index.ts';
-import type { EpochEntry } from '../../../../log-history/index.ts';
 import {
   addressText,
   type ExtFields,
@@ -14,7 +18,7 @@ import {
   ResponseCode,
   toJsonBytes,
 } from '../../../../remoting/index.ts';
-import { type AutoSwitchHAService, DefaultHAService, guardedNetwork } from '../../../../replication/ha/index.ts';
+import type { EpochEntry } from '../../../../store/log-history/index.ts';
 import { readInteger, readList, readObject, toInteger } from '../../../base/json-fields.ts';
 import { answerLater, type HandlerRegistry } from '../../../base/requests/handler-registry.ts';
 import type { Elector } from './elector.ts';

@@ -1,7 +1,6 @@
 // Holds a broker's role in its group, master or slave. Whoever has a say in that role tells this class, the state machine
 // in role-machine.ts decides, and this class carries out its actions. Nothing else sets the role or the broker's id.
 
-import { errorText, type FailStop, type Logger, type RecordEvent, reportBroken } from '../../../../common/index.ts';
 import {
   type Assignment,
   type Authority,
@@ -11,7 +10,8 @@ import {
   type RoleAction,
   type RoleEvent,
   type RoleState,
-} from '../../../../replication/index.ts';
+} from '../../../../cluster/replication/index.ts';
+import { errorText, type FailStop, type Logger, type RecordEvent, reportBroken } from '../../../../common/index.ts';
 import type { MessageStore } from '../../../../store/index.ts';
 
 /** Work that only the real master does; an acting master does not. */

@@ -3,7 +3,7 @@
 // go on sending clients here. A master that has lost only its controllers, or only its slaves, stays in the routes.
 // DLedger needs no such watch: its leader steps down under the same condition, and then registers as a slave.
 
-import { type AutoSwitchHAService, PASSING_TROUBLE_MS } from '../../../../replication/ha/index.ts';
+import { type AutoSwitchHAService, PASSING_TROUBLE_MS } from '../../../../cluster/replication/ha/index.ts';
 import type { MessageStore } from '../../../../store/index.ts';
 import type { Member, Registration } from './member.ts';
 

@@ -3,6 +3,7 @@
 // message. By contrast, a RocketMQ master writes new messages at the offsets of the lost ones. start-rules.ts decides,
 // and this file asks the slaves and copies.
 
+import type { DefaultHAService } from '../../../../cluster/replication/ha/index.ts';
 import {
   type Clock,
   errorText,
@@ -13,7 +14,6 @@ import {
   Rounds,
 } from '../../../../common/index.ts';
 import type { Invoke } from '../../../../remoting/index.ts';
-import type { DefaultHAService } from '../../../../replication/ha/index.ts';
 import type { BrokerRole } from '../../../../store/index.ts';
 import type { BrokerConfig } from '../../../base/broker-config.ts';
 import type { DataVersion } from '../../../base/data-version.ts';

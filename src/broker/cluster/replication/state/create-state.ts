@@ -1,4 +1,4 @@
-// Declares all primary state of a broker. To add a kind, add it here, and its files to src/tables/store-files.ts.
+// Declares all primary state of a broker. To add a kind, add it here, and its files to src/store/tables/store-files.ts.
 
 import type { AccessControl, AccountStore } from '../../../../auth/index.ts';
 import { toJson } from '../../../../common/index.ts';

@@ -3,7 +3,7 @@
 import { type Clock, type JsonObject, parseJson, toJson, toJsonBytes } from '../../../../common/index.ts';
 import { TIMER_TOPIC } from '../../../../protocol/index.ts';
 import type { MessageStore } from '../../../../store/index.ts';
-import { encodeRow, ROWS } from '../../../../tables/index.ts';
+import { encodeRow, ROWS } from '../../../../store/tables/index.ts';
 import type { Adoption } from '../../../base/config-manager.ts';
 import { forEachInTurns } from '../../../base/in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject, readText } from '../../../base/json-fields.ts';

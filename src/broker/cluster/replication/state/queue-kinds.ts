@@ -5,7 +5,7 @@ import type { TableSource } from '../../../../bucket/backup/index.ts';
 import type { Findings } from '../../../../common/index.ts';
 import { type FileSystem, readWhole } from '../../../../io/index.ts';
 import { isLightQueue, type QueueEnd } from '../../../../store/index.ts';
-import { QUEUE_ENDS } from '../../../../tables/index.ts';
+import { QUEUE_ENDS } from '../../../../store/tables/index.ts';
 import { bytesInTurns, mapPieces } from '../../../base/in-turns.ts';
 import { readInteger, readIntegerMap, readObject } from '../../../base/json-fields.ts';
 import type { PeerDependencies } from '../../../state/dependencies.ts';

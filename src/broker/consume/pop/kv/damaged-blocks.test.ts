@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { CollectingLogger, systemClock } from '../../../../common/index.ts';
 import { nodeFileSystem } from '../../../../io/index.ts';
-import { withLibrary } from '../../../../rocksdb/rows.test.support.ts';
+import { withLibrary } from '../../../../io/rocksdb/rows.test.support.ts';
 import { PopRows } from './pop-rows.ts';
 
 const FIRST_MS = 1_700_000_000_000;

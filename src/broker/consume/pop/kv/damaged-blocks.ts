@@ -1,7 +1,7 @@
 // A damaged block of RocksDB ends every scan that reaches it, and the error doesn't say which keys the block has.
 // Keys begin with a deadline, so a search over deadlines can find the place at which to resume reading.
 
-import { type Database, type Family, isDamage } from '../../../../rocksdb/index.ts';
+import { type Database, type Family, isDamage } from '../../../../io/rocksdb/index.ts';
 import { timeKey } from './pop-row.ts';
 
 /** Returns the first deadline after `damagedMs` at which a scan can begin, or `toMs` if there is none before that. */

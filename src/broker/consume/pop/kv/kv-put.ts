@@ -5,6 +5,7 @@
 // the messages of earlier pops again.
 
 import { errorText } from '../../../../common/index.ts';
+import { isDatabase } from '../../../../io/rocksdb/index.ts';
 import {
   type AckMsg,
   type BatchAckMsg,
@@ -12,7 +13,6 @@ import {
   type ReceiptHandle,
   retryFlagOf,
 } from '../../../../message/index.ts';
-import { isDatabase } from '../../../../rocksdb/index.ts';
 import { type AckTarget, type MessageStore, PutMessageStatus } from '../../../../store/index.ts';
 import { OwnLog } from '../../../base/own-log.ts';
 import type { PoppedRange, PopQueue } from '../pop-queue.ts';

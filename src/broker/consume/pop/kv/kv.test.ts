@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { loadRows, readRows } from '../../../../rocksdb/rows.test.support.ts';
+import { loadRows, readRows } from '../../../../io/rocksdb/rows.test.support.ts';
 import type { BrokerConfig } from '../../../base/broker-config.ts';
 import { numbered } from '../../../clock-world.test.support.ts';
 import { type Popped, PopWorld } from '../pop-world.test.support.ts';

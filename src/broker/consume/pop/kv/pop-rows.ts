@@ -10,7 +10,7 @@ import {
   type KeyRange,
   openDatabase,
   WriteBatch,
-} from '../../../../rocksdb/index.ts';
+} from '../../../../io/rocksdb/index.ts';
 import { readableAfter } from './damaged-blocks.ts';
 import { decodeRow, dueOf, keysOf, type PopRow, timeKey, timeOfKey } from './pop-row.ts';
 

@@ -2,8 +2,8 @@
 // at a time.
 
 import { errorText } from '../../../../common/index.ts';
-import { MATCH_ALL } from '../../../../filter/index.ts';
 import { normalTopicOf, type PopCheckPoint, type StoredMessage } from '../../../../message/index.ts';
+import { MATCH_ALL } from '../../../../protocol/filter/index.ts';
 import { GetResult, isLightQueue } from '../../../../store/index.ts';
 import { messagesOf, repeated } from '../../../base/store-reads.ts';
 import { remoteMessage } from './remote-message.ts';

@@ -3,7 +3,6 @@
 // set aside and logged, and what can't be done now is stored again for later.
 
 import { assert, nextTurn, TimeSlice, viewOf } from '../../../../common/index.ts';
-import { MATCH_ALL } from '../../../../filter/index.ts';
 import {
   ACK_TAG,
   type AckMsg,
@@ -22,6 +21,7 @@ import {
   readRecord,
   Verify,
 } from '../../../../message/index.ts';
+import { MATCH_ALL } from '../../../../protocol/filter/index.ts';
 import { GetMessageStatus, GetResult, getStatusName, PutMessageStatus } from '../../../../store/index.ts';
 import { repeated } from '../../../base/store-reads.ts';
 import { GONE, MessageReviver } from './message-reviver.ts';

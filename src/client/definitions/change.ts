@@ -1,0 +1,148 @@
+// Works out what a broker lacks of a definition, and sends it. Nothing is ever removed.
+
+import { toJson } from '../../common/index.ts';
+import { ORDER_ATTRIBUTE } from '../../protocol/index.ts';
+import { type AdminRequests, topicFields } from '../index.ts';
+import {
+  ACL,
+  type AclEntry,
+  ATTRIBUTE,
+  type BrokerDefinitions,
+  type Definition,
+  fitted,
+  GROUP_FIELDS,
+  type Kind,
+  prefixed,
+  subjectText,
+  TOPIC_FIELDS,
+  unkept,
+  unmet,
+  valueText,
+} from './model.ts';
+
+export interface Change {
+  readonly broker: BrokerDefinitions;
+  readonly kind: Kind;
+  readonly name: string;
+  /** It is undefined for something new. */
+  readonly before: Definition | undefined;
+  readonly fields: Definition;
+  /** A new topic or group takes its remaining settings from this broker. */
+  readonly model: BrokerDefinitions | undefined;
+}
+
+/** Returns no change if the broker has all of `wanted` that it can keep. */
+export function changesFor(
+  broker: BrokerDefinitions,
+  kind: Kind,
+  name: string,
+  wanted: Definition,
+  model?: BrokerDefinitions,
+): Change[] {
+  if (unkept(broker, kind, name) !== undefined) return [];
+  const before = broker[kind].get(name);
+  const fields = unmet(fitted(wanted, broker.product), before);
+  return before !== undefined && Object.keys(fields).length === 0
+    ? []
+    : [{ broker, kind, name, before, fields, model }];
+}
+
+/** Says what the broker can't keep of a definition, if there is anything. */
+export function lossesAt(broker: BrokerDefinitions, kind: Kind, name: string, wanted: Definition): string[] {
+  const { brokerName, product } = broker;
+  const lacking = unkept(broker, kind, name);
+  if (lacking !== undefined) return [`${brokerName} keeps no ${lacking}, so they are left out there.`];
+  const lost = Object.entries(unmet(wanted, fitted(wanted, product)))
+    .filter(([field, value]) => value && value !== 'default' && field !== 'consumeTimeoutMinutes')
+    .map(([field, value]) => `${field} ${valueText(field, value)}`);
+  return lost.length === 0
+    ? []
+    : [`${brokerName} is ${product}, where the ${subjectText(kind, name)} cannot have ${lost.join(', ')}.`];
+}
+
+export function changeText({ before, broker, fields, kind, name }: Change): string {
+  const parts = Object.entries(fields).map(([field, value]) => {
+    const old = before === undefined || field === 'password' ? '' : `${valueText(field, before[field])} -> `;
+    return `${field} ${old}${valueText(field, value)}`;
+  });
+  const details = parts.length === 0 ? '' : `: ${parts.join(', ')}`;
+  return `${before === undefined ? 'create' : 'change'} ${subjectText(kind, name)} on ${broker.brokerName}${details}`;
+}
+
+/** @throws GantryError if the broker refuses, or does not answer. */
+export async function makeChange(requests: AdminRequests, change: Change): Promise<void> {
+  await { topics: saveTopic, groups: saveGroup, users: saveUser, quotas: saveQuota }[change.kind](requests, change);
+}
+
+function storedForm({ broker, fields, model, name }: Change, kind: 'topics' | 'groups'): Record<string, unknown> {
+  const json = { ...(broker.stored[kind].get(name) ?? model?.stored[kind].get(name)) };
+  for (const [field, own] of Object.entries(kind === 'topics' ? TOPIC_FIELDS : GROUP_FIELDS)) {
+    if (field in fields) json[own] = fields[field];
+  }
+  return json;
+}
+
+async function saveTopic(requests: AdminRequests, change: Change): Promise<void> {
+  const { broker, fields, name } = change;
+  const attributes = prefixed(fields, ATTRIBUTE).map(([key, value]) => `+${key}=${value}`);
+  const header = { ...topicFields(name, storedForm(change, 'topics')), attributes: attributes.join() };
+  await requests.ask(broker.address, 'UPDATE_AND_CREATE_TOPIC', header, { what: `saving the topic ${name}` });
+}
+
+async function saveGroup(requests: AdminRequests, change: Change): Promise<void> {
+  const { before, broker, fields, name } = change;
+  const { handlerMinutes, orderly, retryDelaysMs } = fields;
+  const attributes = Object.fromEntries(prefixed(fields, ATTRIBUTE).map(([key, value]) => [`+${key}`, value]));
+  const storedAttributes = broker.stored.groups.get(name)?.['attributes'] as Definition | undefined;
+  if (orderly === 'key') attributes[`+${ORDER_ATTRIBUTE}`] = 'key';
+  else if (orderly === 'queue' && storedAttributes?.[ORDER_ATTRIBUTE]) attributes[`-${ORDER_ATTRIBUTE}`] = '';
+  const body = toJson({
+    ...storedForm(change, 'groups'),
+    ...(orderly !== undefined && { consumeMessageOrderly: orderly !== false }),
+    ...(retryDelaysMs !== undefined && { groupRetryPolicy: retryPolicy(retryDelaysMs) }),
+    groupName: name,
+    attributes,
+  });
+  const what = `saving the group ${name}`;
+  await requests.ask(broker.address, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { body, what });
+  if (handlerMinutes === undefined || (before === undefined && handlerMinutes === 0)) return;
+  const handlerMs = Math.round(Number(handlerMinutes) * 60_000);
+  await requests.ask(broker.address, 'GANTRY_SET_HANDLER_TIME', { group: name, handlerMs }, { what });
+}
+
+function retryPolicy(delays: unknown): object {
+  if (delays === 'default') return { type: 'CUSTOMIZED' };
+  if (Array.isArray(delays)) return { type: 'CUSTOMIZED', customizedRetryPolicy: { next: delays } };
+  return { type: 'EXPONENTIAL', exponentialRetryPolicy: delays };
+}
+
+async function saveUser(requests: AdminRequests, { before, broker, fields, name }: Change): Promise<void> {
+  const [all, what, subject] = [{ ...before, ...fields }, `saving the user ${name}`, `User:${name}`];
+  const body = JSON.stringify({
+    username: name,
+    password: fields['password'],
+    userType: all['super'] ? 'Super' : 'Normal',
+    userStatus: all['enabled'] === false ? 'disable' : 'enable',
+  });
+  if (before === undefined) await requests.ask(broker.address, 'AUTH_CREATE_USER', { username: name }, { body, what });
+  const entries = prefixed(fields, ACL).map(([, entry]) => entry as AclEntry);
+  const policies = [...new Set(entries.map(({ policyType }) => policyType))].map((policyType) => ({
+    policyType,
+    entries: entries.filter((entry) => entry.policyType === policyType),
+  }));
+  if (entries.length > 0)
+    await requests.ask(
+      broker.address,
+      'AUTH_UPDATE_ACL',
+      { subject },
+      { body: JSON.stringify({ subject, policies }), what },
+    );
+  // This comes last, because it may change the caller's own password.
+  if (before !== undefined && Object.keys(fields).length > entries.length)
+    await requests.ask(broker.address, 'AUTH_UPDATE_USER', { username: name }, { body, what });
+}
+
+async function saveQuota(requests: AdminRequests, { broker, fields, name }: Change): Promise<void> {
+  const more = { body: JSON.stringify(fields), what: `saving the quota ${name}` };
+  await requests.ask(broker.address, 'GANTRY_SET_QUOTA', { resource: name }, more);
+}

@@ -1,0 +1,50 @@
+// Decides which process owns the id of a replica, when a store has been cloned. A broker that restarts or moves differs
+// from a clone only in that its earlier process is gone. So an id belongs to the process whose heartbeats arrive, and
+// passes to another only after those have ended.
+
+import { type Clock, setNewest } from '../../common/index.ts';
+import type { BrokerHeartbeat, Claim, Rival } from './protocol.ts';
+
+/** A refused broker asks again within 5 s. One that has been quiet for this long has stopped. */
+const RIVAL_MS = 12_000;
+const MAX_RIVALS = 1000;
+
+/**
+ * Tells whether `claim` comes from another process than `holder`, the living broker with that id, and loses to it.
+ * `registered` is the address that the controller has on record for the id.
+ */
+export function losesTo(holder: BrokerHeartbeat, claim: Omit<Claim, 'brokerId'>, registered?: string): boolean {
+  if (holder.brokerAddr !== claim.brokerAddress) return claim.brokerAddress !== registered;
+  // A Java broker has no run id, so at the same address it counts as restarted.
+  return ![holder.gantryRunId, claim.gantryRunId].includes(undefined) && holder.gantryRunId !== claim.gantryRunId;
+}
+
+/** Remembers the refused brokers, for `gantry doctor`. */
+export class Rivals {
+  readonly #clock: Pick<Clock, 'monotonic'>;
+  readonly #refused = new Map<string, { brokerName: string; rival: Rival; at: number }>();
+
+  constructor(clock: Pick<Clock, 'monotonic'>) {
+    this.#clock = clock;
+  }
+
+  add(brokerName: string, claim: Claim, owner: string): void {
+    const rival = { brokerId: claim.brokerId, address: claim.brokerAddress, from: claim.from, owner };
+    setNewest(this.#refused, keyOf(brokerName, claim), { brokerName, rival, at: this.#clock.monotonic() }, MAX_RIVALS);
+  }
+
+  delete(brokerName: string, claim: Claim): void {
+    this.#refused.delete(keyOf(brokerName, claim));
+  }
+
+  of(brokerName: string): Rival[] {
+    const since = this.#clock.monotonic() - RIVAL_MS;
+    return [...this.#refused.values()].flatMap((one) =>
+      one.brokerName === brokerName && one.at > since ? one.rival : [],
+    );
+  }
+}
+
+function keyOf(brokerName: string, { brokerAddress, brokerId }: Claim): string {
+  return `${brokerId} ${brokerAddress} ${brokerName}`;
+}

@@ -1,0 +1,283 @@
+// Decides who owns an address, a broker name and the master's id, when two running brokers claim the same.
+//
+// A broker that has restarted or moved differs from a second claimant only in that its earlier process is gone. So the
+// owner is asked over its connection, and loses what it has if it doesn't answer. Unlike RocketMQ, where the latest
+// registration wins and the route flips between the two, the second claimant is refused with the reason.
+
+import type { Clock } from '../../common/index.ts';
+import { type Channel, MASTER_ID, RequestCode } from '../../remoting/index.ts';
+import type { BrokerIdentity } from './route-info.ts';
+
+/** What a registration says about its sender. Only a Gantry broker sends the optional fields. */
+export interface Claimant extends BrokerIdentity {
+  readonly channel: Channel;
+  /** The epoch or term of its election. */
+  readonly epoch: number;
+  /** A random number that the broker draws at each start. */
+  readonly runId?: number | undefined;
+  /** Whether its settings give it its role, so that no election can replace it. */
+  readonly hasFixedRole?: boolean | undefined;
+  /** The addresses of its controllers, or of the members of its DLedger group. */
+  readonly electors?: readonly string[] | undefined;
+  /** For how long it has been registered with any name server. */
+  readonly heldMs?: number | undefined;
+  /** Whether its last registration at this address was refused for a conflict. */
+  readonly wasRefused?: boolean | undefined;
+}
+
+type Kind = 'address' | 'brokerName' | 'brokerId';
+
+/** `from` is the other end of the broker's connection, which tells two brokers with one address apart. */
+export type Party = BrokerIdentity & { readonly from: string };
+
+export interface Conflict {
+  /** What both claim. */
+  readonly kind: Kind;
+  readonly first: Party;
+  readonly second: Party;
+  /** If this is false, each registration takes the route from the other. */
+  readonly isRefused: boolean;
+}
+
+export interface ClaimsDependencies {
+  readonly clock: Pick<Clock, 'monotonic'>;
+  isRouted(who: BrokerIdentity): boolean;
+  /** Removes the brokers of this connection from the routes, and closes it. */
+  evict(channel: Channel, reason: string): void;
+}
+
+interface Claim {
+  who: Claimant;
+  /** When it first registered here under its present id, and when it last showed that it runs. */
+  firstAt: number;
+  seenAt: number;
+  /** Since when it has been registered with any name server. It is Infinity if it never was. */
+  since: number;
+  isAdmitted: boolean;
+  /** The refusal of a broker of another cluster lasts while the owner's brokers restart. */
+  barred?: { readonly reason: string; readonly until: number };
+}
+
+const PROBE_MS = 3000;
+/** Two times of first registration that differ by less say nothing about who was first. */
+const SAME_AGE_MS = 1000;
+/** After its start, a name server has heard from all running brokers within this time. */
+const SETTLE_MS = 60_000;
+const KEEP_MS = 120_000;
+
+export class Claims {
+  readonly #deps: ClaimsDependencies;
+  readonly #claims = new Map<string, Claim>();
+  /** The elected master with the highest epoch, by broker name. It is kept when that master has gone. */
+  readonly #newest = new Map<string, Pick<Claim, 'who' | 'firstAt' | 'seenAt'>>();
+  readonly #startedAt: number;
+
+  constructor(deps: ClaimsDependencies) {
+    this.#deps = deps;
+    this.#startedAt = deps.clock.monotonic();
+  }
+
+  /**
+   * Calls `decided` once, with the reason if the registration is refused. Without a conflict, that happens immediately.
+   */
+  admit(who: Claimant, decided: (refusal: string | undefined) => void): void {
+    this.#decide(this.#note(who), who, decided);
+  }
+
+  #decide(claim: Claim, who: Claimant, decided: (refusal: string | undefined) => void): void {
+    const now = claim.seenAt;
+    const owners = this.#ownersOf(claim);
+    if (owners.length === 0 || owners.every(({ since }) => claim.since < since - SAME_AGE_MS)) {
+      // A name server that has restarted may have heard the second claimant first.
+      for (const owner of owners) this.#evict(owner, `${nameOf(who)} has been registered for longer`);
+      return decided(this.#unlessBarred(claim, now));
+    }
+    claim.isAdmitted = false;
+    void Promise.all(owners.map((owner) => this.#probe(owner))).then(() => {
+      const [owner] = this.#ownersOf(claim);
+      if (!who.channel.isOpen) return decided('its connection has ended');
+      if (owner === undefined) return decided(this.#unlessBarred(claim, now));
+      // A claimant that was admitted during the probes may have died since it registered.
+      if (!owners.includes(owner)) return this.#decide(claim, who, decided);
+      const kind = clashOf(owner.who, who)!;
+      const elsewhere = mayShareElectors(owner.who, who) ? '' : ` and is elected by ${owner.who.electors!.join(';')}`;
+      const reason = `${subjectOf(kind, who)} belongs to ${nameOf(owner.who)}, which still runs${elsewhere}`;
+      if (kind === 'brokerName') claim.barred = { reason, until: now + KEEP_MS };
+      decided(reason);
+    });
+  }
+
+  /**
+   * Notes an admitted master, and tells whether a later one was elected while it ran. Such a master is cut off from its
+   * electors. If it got the route back when its successor fails, clients would use a log that is about to be truncated.
+   */
+  isDeposed(who: Claimant): boolean {
+    if (who.brokerId !== MASTER_ID || who.runId === undefined || who.hasFixedRole) return false;
+    const now = this.#deps.clock.monotonic();
+    const newest = this.#newest.get(who.brokerName);
+    // A group that was set up anew begins with low epochs, but its brokers have started since.
+    const hasOutlived = newest !== undefined && now - (who.heldMs ?? 0) < newest.firstAt;
+    if (hasOutlived && who.epoch < newest.who.epoch && clashOf(newest.who, who) === 'brokerId') return true;
+    const firstAt = newest?.who.epoch === who.epoch ? newest.firstAt : now;
+    this.#newest.set(who.brokerName, { who, firstAt, seenAt: now });
+    return false;
+  }
+
+  /** Probes the other Gantry brokers of a group. Resolves with whether one was silent, and so has been evicted. */
+  async evictSilent({ brokerAddr, brokerName }: BrokerIdentity): Promise<boolean> {
+    const others = [...this.#claims.values()].filter(
+      ({ who }) => who.brokerName === brokerName && who.brokerAddr !== brokerAddr && who.runId !== undefined,
+    );
+    return (await Promise.all(others.map((other) => this.#probe(other)))).includes(false);
+  }
+
+  /** Ends the claims of a broker that unregisters. Returns false if it was refused, and so has no route to remove. */
+  release(who: BrokerIdentity, channel: Channel): boolean {
+    const isIt = (one: Claimant): boolean => one.channel === channel && one.brokerAddr === who.brokerAddr;
+    return this.#drop(({ who }) => isIt(who)).every(({ isAdmitted }) => isAdmitted);
+  }
+
+  /**
+   * Closes the connection of a Gantry broker that another peer has unregistered, so that it registers again. A Java
+   * broker is left to its next period, since the brokers of a container share one connection.
+   */
+  notifyHolder({ brokerAddr, clusterName }: BrokerIdentity): void {
+    for (const { isAdmitted, who } of [...this.#claims.values()]) {
+      if (isAdmitted && who.runId !== undefined && who.brokerAddr === brokerAddr && who.clusterName === clusterName)
+        who.channel.close('another peer has unregistered its broker');
+    }
+  }
+
+  channelClosed(channel: Channel): void {
+    this.#drop(({ who }) => who.channel === channel);
+  }
+
+  /** Forgets the brokers that have no route and no longer ask for one. */
+  expire(): void {
+    const before = this.#deps.clock.monotonic() - KEEP_MS;
+    this.#drop((claim) => claim.seenAt < before && !this.#owns(claim));
+    for (const [name, { seenAt }] of this.#newest) if (seenAt < before) this.#newest.delete(name);
+  }
+
+  /** Lists the pairs of brokers that claim the same, and have both been seen running since the second came. */
+  conflicts(): Conflict[] {
+    const claims = [...this.#claims.values()].sort((a, b) => a.firstAt - b.firstAt);
+    return claims.flatMap((later, at) =>
+      claims.slice(0, at).flatMap((earlier) => {
+        const kind = clashOf(earlier.who, later.who);
+        if (kind === undefined || earlier.seenAt < later.firstAt || !(earlier.isAdmitted || later.isAdmitted))
+          return [];
+        if (kind === 'brokerId' && isSuccession(earlier.who, later.who)) return [];
+        const [first, second] = earlier.isAdmitted ? [earlier, later] : [later, earlier];
+        return { kind, first: partyOf(first.who), second: partyOf(second.who), isRefused: !second.isAdmitted };
+      }),
+    );
+  }
+
+  #note(who: Claimant): Claim {
+    const now = this.#deps.clock.monotonic();
+    const key = [who.clusterName, who.brokerName, who.brokerAddr, who.runId].join('\n');
+    const claim = this.#claims.get(key) ?? { who, firstAt: now, seenAt: now, since: Infinity, isAdmitted: false };
+    if (claim.who.brokerId !== who.brokerId) claim.firstAt = now;
+    claim.who = who;
+    claim.seenAt = now;
+    if (who.heldMs !== undefined) claim.since = now - who.heldMs;
+    else if (!claim.isAdmitted) claim.since = Infinity;
+    this.#claims.set(key, claim);
+    return claim;
+  }
+
+  #unlessBarred(claim: Claim, now: number): string | undefined {
+    const isEarly = claim.who.wasRefused === true && claim.firstAt === now && now < this.#startedAt + SETTLE_MS;
+    if (isEarly) {
+      const reason = 'this name server has just started, and waits for the broker that it preferred before';
+      claim.barred = { reason, until: this.#startedAt + SETTLE_MS };
+    }
+    claim.isAdmitted = claim.barred === undefined || claim.barred.until <= now;
+    if (!claim.isAdmitted) return claim.barred!.reason;
+    claim.since = Math.min(claim.since, now);
+    return undefined;
+  }
+
+  #ownersOf(claim: Claim): Claim[] {
+    return [...this.#claims.values()].filter((one) => excludes(one.who, claim.who) && this.#owns(one));
+  }
+
+  #owns({ isAdmitted, who }: Claim): boolean {
+    return isAdmitted && this.#deps.isRouted(who);
+  }
+
+  /** Any answer counts. A broker serves no requests on this connection, and says so. */
+  async #probe(owner: Claim): Promise<boolean> {
+    const { channel } = owner.who;
+    try {
+      await channel.invoke(RequestCode.BROKER_HEARTBEAT, null, null, PROBE_MS);
+      owner.seenAt = this.#deps.clock.monotonic();
+      return true;
+    } catch {
+      if (owner.who.channel === channel) this.#evict(owner, 'it does not answer, and another broker takes its place');
+      return false;
+    }
+  }
+
+  #evict({ who: { channel } }: Claim, reason: string): void {
+    this.channelClosed(channel);
+    this.#deps.evict(channel, reason);
+  }
+
+  #drop(test: (claim: Claim) => boolean): Claim[] {
+    const dropped = [...this.#claims].filter(([, claim]) => test(claim));
+    for (const [key] of dropped) this.#claims.delete(key);
+    return dropped.map(([, claim]) => claim);
+  }
+}
+
+/** Returns what two registrations both claim, unless they may come from the same process. */
+function clashOf(a: Claimant, b: Claimant): Kind | undefined {
+  const isSameName = a.brokerName === b.brokerName;
+  const isSameGroup = isSameName && a.clusterName === b.clusterName && mayShareElectors(a, b);
+  if (a.brokerAddr === b.brokerAddr) {
+    // Without a run id, a broker with the same names counts as restarted.
+    const isSameRun = a.runId === b.runId || a.runId === undefined || b.runId === undefined;
+    return a.channel === b.channel || (isSameGroup && isSameRun) ? undefined : 'address';
+  }
+  if (!isSameGroup) return isSameName ? 'brokerName' : undefined;
+  return a.brokerId === b.brokerId && a.brokerId >= MASTER_ID ? 'brokerId' : undefined;
+}
+
+/** Two clusters may both have the default name. One address in common is enough, since controllers come and go. */
+function mayShareElectors({ electors: ours }: Claimant, { electors: theirs }: Claimant): boolean {
+  return ours === undefined || theirs === undefined || ours.some((address) => theirs.includes(address));
+}
+
+/** Tells whether only one of the two may be registered. */
+function excludes(a: Claimant, b: Claimant): boolean {
+  const kind = clashOf(a, b);
+  if (kind !== 'brokerId') return kind !== undefined;
+  // Two slaves with one id both copy their master, and need the answer that names it.
+  if (a.brokerId !== MASTER_ID) return false;
+  // An elected master replaces one that still runs. Of a Java broker, it is not known whether it was elected.
+  return (
+    a.hasFixedRole === true ||
+    b.hasFixedRole === true ||
+    (a.runId !== undefined && b.runId !== undefined && a.epoch === b.epoch)
+  );
+}
+
+/** Tells whether two masters of a group were elected one after the other. The later epoch has the route for good. */
+function isSuccession(a: Claimant, b: Claimant): boolean {
+  return a.brokerId === MASTER_ID && a.runId !== undefined && b.runId !== undefined && !excludes(a, b);
+}
+
+function subjectOf(kind: Kind, { brokerAddr, brokerName }: BrokerIdentity): string {
+  if (kind === 'address') return `the address ${brokerAddr}`;
+  return kind === 'brokerName' ? `the brokerName ${brokerName}` : `the master's role in ${brokerName}`;
+}
+
+function partyOf({ brokerAddr, brokerId, brokerName, channel, clusterName }: Claimant): Party {
+  return { clusterName, brokerName, brokerAddr, brokerId, from: channel.remoteAddress };
+}
+
+export function nameOf(who: BrokerIdentity): string {
+  return `broker ${who.brokerName} (${who.brokerAddr}, id ${who.brokerId}, cluster ${who.clusterName})`;
+}

@@ -1,0 +1,387 @@
+// These types describe the JSON that server and page exchange. Times are ms since 1970. Unknown or hidden values are
+// left out. "This broker" is the one in the dashboard's process. A dashboard that runs by itself for a whole cluster
+// has no such broker.
+
+import type { CancelledMessage, ClusterQuota, MessageTrace, MovedMessage } from '../../protocol/index.ts';
+
+export type {
+  ClusterQuota,
+  FateEvent,
+  GroupFate,
+  MessageFate,
+  MessageTrace,
+  QuotaLimit,
+} from '../../protocol/index.ts';
+
+type Maybe<T> = T | undefined;
+
+/** The answers to GET /api/NAME, by name. */
+export interface Reads {
+  session: Session;
+  overview: Overview;
+  cluster: ClusterPage;
+  topics: Listing<TopicRow>;
+  topic: TopicDetail;
+  groups: Listing<GroupRow>;
+  group: GroupDetail;
+  messages: MessageList;
+  message: MessageDetail;
+  body: { base64: string };
+  waiting: Waiting;
+  deadLetters: DeadLetterList;
+  quotas: QuotaList;
+  events: Listing<EventRow>;
+}
+
+/** The answers to POST /api/NAME, by name. */
+export interface Writes {
+  login: { token: string };
+  logout: object;
+  send: Sent;
+  resend: Sent;
+  replay: Replayed;
+  move: MovedMessage;
+  cancel: CancelledMessage;
+  reset: Reset;
+  setQuota: object;
+  setOrder: object;
+}
+
+export interface Session {
+  /** Whether people log in as users of the broker's ACL. Otherwise there is one password. */
+  acl: boolean;
+  user?: Maybe<string>;
+  /**
+   * Absent while the visitor may read nothing. If the dashboard's process has no broker, it names the cluster and its
+   * name servers.
+   */
+  broker?: Maybe<{ name: string; cluster: string; address: string }>;
+}
+
+export type Mark = 'wrote' | 'committed' | 'flushed' | 'confirmed' | 'dispatched' | 'minimum';
+
+/** Something that `gantry doctor` would report. */
+export interface Problem {
+  id: string;
+  severity: 'error' | 'warning' | 'note';
+  text: string;
+  advice: string;
+  /** The path of its runbook within the package, with an anchor. */
+  runbook: string;
+  watermark?: string;
+  /** The server or group of servers that it is about, unless that is this broker. */
+  place?: string;
+  figures: Record<string, Maybe<string | number>>;
+}
+
+/** A time, and the rates per second since the previous sample. */
+export type Sample = [time: number, messagesIn: number, messagesOut: number, bytesIn: number];
+
+/** A group of brokers whose part is missing in an answer. */
+export interface Missing {
+  broker: string;
+  reason: string;
+}
+
+/** An answer that is put together from all brokers. */
+export interface Joined {
+  missing?: Maybe<Missing[]>;
+}
+
+/** One broker of a group. */
+export interface Copy {
+  address: string;
+  /** The id that the controller has given it, or else its brokerId. */
+  id?: Maybe<number>;
+  /**
+   * A `replaced` broker believes that it is the master, but another one is. The role of a silent broker is `unknown`.
+   */
+  role: 'master' | 'slave' | 'replaced' | 'unknown';
+  /** Whether the controller may elect it. Absent without a controller. */
+  inSync?: Maybe<boolean>;
+  /** Whether a slave is connected to its master. */
+  following?: Maybe<boolean>;
+  logEnd?: Maybe<number>;
+  /** The bytes by which its log is shorter than its master's. */
+  behindBytes?: Maybe<number>;
+  diskUsed?: Maybe<number>;
+  /** False for a Java broker. */
+  gantry?: Maybe<boolean>;
+  /** Why it does not answer. */
+  error?: Maybe<string>;
+}
+
+/** The brokers of one brokerName. */
+export interface BrokerGroup {
+  name: string;
+  cluster: string;
+  /** The number of the last election. Absent without a controller. */
+  epoch?: Maybe<number>;
+  copies: Copy[];
+}
+
+export interface ClusterMap {
+  groups: BrokerGroup[];
+  controllers: Array<{ address: string; leader: boolean; error?: Maybe<string> }>;
+  nameServers: Array<{ address: string; error?: Maybe<string> }>;
+}
+
+export interface ClusterPage extends ClusterMap, Joined {
+  now: number;
+  problems: Problem[];
+  /** When the problems were found. Absent until that has happened once. */
+  examinedAt?: Maybe<number>;
+}
+
+/** The state of a log's copy in a bucket. */
+export interface BucketView {
+  url: string;
+  state: 'standby' | 'starting' | 'uploading' | 'failing' | 'refused';
+  problem?: Maybe<string>;
+  /** The bucket has the log up to this offset. */
+  end: number;
+  /** The bytes of the log and of the cold tier together. */
+  bytes: number;
+  behindBytes: number;
+  behindMs: number;
+  /** Requests and failures are counted since the broker's start. */
+  requests: number;
+  failures: number;
+}
+
+/** The log of one broker. */
+export interface LogView {
+  now: number;
+  startedAt: number;
+  role: string;
+  flush: string;
+  marks: Record<Mark, number>;
+  fileBytes: number;
+  keptHours: number;
+  /** Absent without a backup. */
+  bucket?: Maybe<BucketView>;
+  /** The used fraction of the disk, from 0 to 1. */
+  diskUsed?: Maybe<number>;
+  problems: Problem[];
+}
+
+export interface Overview extends LogView, Joined {
+  /** The broker whose log this is. The query parameter `member` chooses another broker by its address. */
+  drawn: { name: string; address: string };
+  /** Absent for a broker that is alone. */
+  cluster?: Maybe<ClusterMap>;
+  samples: Sample[];
+  lag: number;
+  topics: TopicRow[];
+  groups: GroupRow[];
+}
+
+export interface Listing<Row> extends Joined {
+  rows: Row[];
+  total: number;
+  page: number;
+  pages: number;
+}
+
+export interface TopicRow {
+  name: string;
+  system: boolean;
+  type: string;
+  queues: number;
+  messages: number;
+  /** Messages per second, over the last minute. */
+  rate: number;
+}
+
+export interface TopicDetail
+  extends Listing<{ broker?: Maybe<string>; queue: number; min: number; max: number; lastAt?: Maybe<number> }> {
+  now: number;
+  topic: TopicRow;
+  /** The number of messages that were ever stored. */
+  stored: number;
+  groups: Array<{ name: string; lag: number }>;
+}
+
+export interface GroupRow {
+  name: string;
+  system: boolean;
+  clients: number;
+  disabled: boolean;
+  state: 'stuck' | 'failing' | 'falling-behind' | 'suspended' | 'unknown' | 'keeping-up' | 'offline';
+  silenced: boolean;
+  lag: number;
+  /** The age of the oldest message that is not finished. Absent if there is none, or if it is unknown. */
+  ageMs?: Maybe<number>;
+  /** The lag in each of the last 15 minutes. Absent if there was none. */
+  lagByMinute?: Maybe<readonly number[]>;
+  deadLetters: number;
+  /** The dead letters that were not replayed. */
+  deadLettersWaiting: number;
+  /** Whether at least ten of those have come in the last ten minutes. */
+  manyNewDeadLetters?: Maybe<boolean>;
+}
+
+/** An entry of a broker's history. */
+export interface EventRow {
+  id: string;
+  time: number;
+  kind: string;
+  address: string;
+  /** All that has happened, in English. The next four fields are its parts, for other languages. */
+  text: string;
+  cause: string;
+  finding?: Maybe<string>;
+  ranges?: Maybe<ReadonlyArray<{ queueId: number; from: number; to: number }>>;
+  msgIds?: Maybe<readonly string[]>;
+  topic?: Maybe<string>;
+  group?: Maybe<string>;
+  count?: Maybe<number>;
+  by?: Maybe<string>;
+  /** Absent unless the event is a loss. */
+  loss?: Maybe<'open' | 'acknowledged'>;
+}
+
+export interface GroupQueue {
+  /** Absent for a queue of this broker. */
+  broker?: Maybe<string>;
+  topic: string;
+  queue: number;
+  offset: number;
+  max: number;
+  lag: number;
+  /** The number of messages that are delivered, but not finished. */
+  inFlight: number;
+  blockedKeys?: Maybe<
+    ReadonlyArray<{ key: string; offset: number; failures: number; waiting: number; lastError?: Maybe<string> }>
+  >;
+  /** The age of the message at `offset`. */
+  ageMs?: Maybe<number>;
+}
+
+export interface GroupDetail extends Listing<GroupQueue> {
+  order?: Maybe<'key' | 'queue' | 'none'>;
+  now: number;
+  group: GroupRow;
+  topics: string[];
+  /** The messages that consumers have, and the failed ones that wait for their next attempt. */
+  running: number;
+  retrying: number;
+  /** The retries among the running ones, where retries have a topic of their own. */
+  runningRetries: number;
+  /** What `gantry doctor` says about the group. */
+  problems: Problem[];
+  clients: Array<{ id: string; address: string; language: string }>;
+}
+
+/** Where a message is stored. `broker` is absent for this broker. */
+export type Place = { broker?: Maybe<string>; topic: string; queue: number; offset: number };
+
+export interface MessageRow {
+  place: Place;
+  id: string;
+  storedAt: number;
+  bytes: number;
+  tag: string;
+  keys: string;
+  /** The start of the body, if that is text. */
+  preview?: Maybe<string>;
+}
+
+export interface MessageList extends Joined {
+  rows: MessageRow[];
+  /** The `cursor` of the next page. */
+  next?: Maybe<string>;
+  /** Whether the search ended early, so that there may be more messages with this key. */
+  cut?: boolean;
+  /** Whether a list without a topic covers only the busiest topics. */
+  someTopics?: Maybe<boolean>;
+}
+
+export interface DeadLetterRow extends MessageRow {
+  /** The topic that it was sent to. */
+  origin: string;
+  error: string;
+  /** The error with `#` for its ids and numbers, or `–` if none was recorded. */
+  kind: string;
+}
+
+/** The rows are those that match the query's `kind` and `filter`. */
+export interface DeadLetterList extends Listing<DeadLetterRow> {
+  /** Of the `waiting` dead letters, which were not replayed, the oldest `read` were looked at. */
+  waiting: number;
+  read: number;
+  kinds: Array<{ kind: string; count: number; lastAt: number }>;
+  /** A replay passes each of these, until its count is 0. */
+  brokers: Array<{ broker: string; until: number }>;
+}
+
+export interface Replayed {
+  count: number;
+}
+
+export interface RecordField {
+  name: string;
+  start: number;
+  length: number;
+  value: string;
+  /** The first bytes, in hexadecimal. */
+  hex: string;
+}
+
+export interface MessageDetail extends MessageRow {
+  offsetId: string;
+  bornHost: string;
+  retries: number;
+  properties: Array<[string, string]>;
+  body: { bytes: number; compressed: boolean; cut: boolean; text?: Maybe<string>; fault?: Maybe<string> };
+  fields: RecordField[];
+  /** `passed` is false while the group may still get the message. `trace` says more. */
+  groups: Array<{ name: string; passed: boolean }>;
+  /** It has this message only, or none if the message could not be looked up. */
+  trace: MessageTrace;
+  deadLetter?: Maybe<{ group: string; topic?: Maybe<string> }>;
+}
+
+export interface WaitingMessage extends MessageRow {
+  /** The topic that it was sent to. */
+  target: string;
+  /** For a delayed message this is when it is due, and for a half message when it was sent. */
+  time: number;
+  producerGroup: string;
+  checks: number;
+}
+
+export interface WaitingList {
+  count: number;
+  rows: WaitingMessage[];
+}
+
+export interface Waiting extends Joined {
+  now: number;
+  delayed: WaitingList;
+  timed: WaitingList;
+  half: WaitingList;
+  /** Half messages that the broker no longer checks. */
+  parked: WaitingList;
+}
+
+export type QuotaList = Listing<ClusterQuota>;
+
+export interface Sent {
+  id: string;
+  offsetId: string;
+  /** This is SUCCESS, or says why the stored message is not yet as safe as configured. */
+  status: string;
+}
+
+export interface Reset {
+  /** A request that applies this preview must pass this `time`. */
+  time: number;
+  /** `broker` is absent for the queues of this broker. */
+  moves: Array<{ broker?: string; queue: number; from?: Maybe<number>; to: number }>;
+  /**
+   * If the group broadcasts, `from` is the offset of its slowest member, and this says for each broker which members are
+   * moved. `unmoved` has the client ids of those that are known not to hear of the reset.
+   */
+  broadcasts?: Array<{ broker: string; moved: 'connected' | 'first' | 'none'; unmoved: string[] }>;
+}

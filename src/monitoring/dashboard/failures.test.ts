@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { replayDeadLetters, Worker } from '../../client/index.ts';
+import { silentLogger } from '../../common/index.ts';
+import { until } from '../../common/until.test.support.ts';
+import { guardedWorld, PASSWORD, position, world } from './dashboard.test.support.ts';
+
+const name = 'billing';
+const POLL = { everyMs: 10 };
+
+for (const order of [undefined, 'key'] as const) {
+  test(`with the order ${order}, the page and the command together replay each dead letter once`, async (t) => {
+    let worker: Worker | undefined;
+    t.after(() => worker?.close());
+    const { mq, api } = await world(t);
+    const options = { namesrvAddr: mq.namesrvAddress, logger: silentLogger, group: name, requestTimeoutMs: 30_000 };
+    const errors = ['HTTP 404', 'no order 17', 'HTTP 503', 'no order a-18', 'HTTP 500'];
+    const handled: string[] = [];
+    let isFixed = false;
+    worker = new Worker({
+      ...options,
+      order,
+      maxReconsumeTimes: 0,
+      handler(message) {
+        if (!isFixed) throw new Error(message.text());
+        handled.push(message.text());
+      },
+    });
+    for (const body of errors) await mq.publish('orders', { body, shardingKey: 'k' });
+    worker.subscribe('orders');
+    await worker.start();
+    await until(async () => (await api.get('deadLetters', { name })).total === 5, POLL);
+    isFixed = true;
+    const { kinds, brokers, rows } = await api.get('deadLetters', { name, filter: 'http 503' });
+    assert.deepEqual([kinds.length, kinds[0]!.kind, kinds[0]!.count, rows.length], [4, 'Error: no order #', 2, 1]);
+
+    await api.logIn();
+    await api.post('resend', rows[0]!.place);
+    const chosen = { name, kind: kinds[0]!.kind, ...brokers[0] };
+    assert.deepEqual(await api.post('replay', { ...chosen, until: 1 }), { count: 0 });
+    assert.deepEqual(
+      [await api.post('replay', chosen), await api.post('replay', chosen)],
+      [{ count: 2 }, { count: 0 }],
+    );
+    assert.equal((await api.get('group', { name })).group.deadLettersWaiting, 2);
+    await until(() => handled.length === 3, POLL);
+    await mq.waitUntilConsumed(name, { timeoutMs: 60_000 });
+    await mq.restart();
+    assert.equal(await replayDeadLetters(options), 2);
+    await until(() => handled.length >= 5, POLL);
+    assert.deepEqual(handled.sort(), errors.sort());
+    assert.equal(mq.broker.internals.replayed.size, 0);
+  });
+}
+
+test('a blocking message is moved to the dead letters, and delayed ones are cancelled', async (t) => {
+  const { mq, api } = await world(t, { topics: { orders: { readQueueNums: 1, writeQueueNums: 1 } } });
+  await mq.publish('orders', 'poison');
+  position(mq.broker, name, 'orders', 0);
+  await api.logIn();
+  await api.post('move', { group: name, topic: 'orders', queue: 0, offset: 0 });
+  assert.equal((await api.get('deadLetters', { name })).rows[0]!.preview, 'poison');
+
+  for (const delay of [{ delaySeconds: 300 }, { delayLevel: 9 }])
+    await mq.publish('orders', { body: 'never', ...delay });
+  const listed = async () => {
+    const { delayed, timed } = await api.get('waiting');
+    return [...delayed.rows, ...timed.rows];
+  };
+  await until(async () => (await listed()).length === 2, POLL);
+  for (const { place } of await listed()) await api.post('cancel', place);
+  await until(async () => (await listed()).length === 0, POLL);
+  await mq.advance('6m');
+  assert.equal((await mq.messages('orders')).length, 1);
+  assert.match(await api.raw({ path: '/runbooks.html' }), /<h2 id="disk-full">/);
+});
+
+test('a user who may only look can neither move nor cancel, nor read the dead letters of others', async (t) => {
+  const { api } = await guardedWorld(t);
+  await api.logIn(PASSWORD, 'reader');
+  const place = { topic: 'orders', queue: 0, offset: 0 };
+  await assert.rejects(api.post('move', { ...place, group: name }), /403 .* Update on Group/);
+  await assert.rejects(api.post('cancel', place), /403 .* Update on Topic/);
+  await assert.rejects(api.get('deadLetters', { name: 'secret-group' }), /403 /);
+  await assert.rejects(api.post('replay', { name: 'secret-group', until: 1 }), /403 /);
+});

@@ -1,0 +1,32 @@
+// Defines the arguments of the dashboard's two kinds of functions: those that work on one broker, and those of the API.
+
+import type { Broker, BrokerContext } from '../../../broker/index.ts';
+import type { Brokers } from './brokers.ts';
+import type { ClusterView } from './cluster-view.ts';
+import type { Deployment } from './deployment.ts';
+import type { Input } from './input.ts';
+import type { RateHistory } from './rate-history.ts';
+import type { Roll } from './roster.ts';
+import type { ShelfCall } from './shelf.ts';
+import type { Snapshots } from './snapshots.ts';
+import type { Visitor } from './visitor.ts';
+
+/** A function that works on one broker gets this as its argument. It runs in that broker's process. */
+export interface Call extends ShelfCall {
+  readonly broker: Pick<Broker, 'connectLoopback' | 'internals' | 'server'>;
+  readonly context: BrokerContext;
+  readonly snapshots: Snapshots;
+  readonly history: RateHistory;
+}
+
+/** A function of the API gets this as its argument. It asks the brokers for their parts, and joins the results. */
+export interface SiteCall {
+  readonly input: Input;
+  readonly visitor: Visitor;
+  readonly deployment: Deployment;
+  readonly roll: Roll;
+  readonly brokers: Brokers;
+  readonly cluster: ClusterView;
+  /** These belong to the broker in the dashboard's process, if there is one. */
+  readonly snapshots: Snapshots | undefined;
+}

@@ -1,0 +1,114 @@
+// Makes the changes that a visitor asks for. Each is a request to the broker like that of any client, so the same rules
+// hold.
+
+import { type Broker, topicNames } from '../../../broker/index.ts';
+import { type EncodedMessage, encodeMessage, sendHeader } from '../../../client/index.ts';
+import { errorText, type Logger } from '../../../common/index.ts';
+import { UniqueIds } from '../../../message/index.ts';
+import {
+  addressText,
+  type ExtFields,
+  hostBytes,
+  LanguageCode,
+  MQ_VERSION,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+} from '../../../remoting/index.ts';
+import type { Sent } from '../api.ts';
+import type { Call } from './call.ts';
+import { MAX_QUEUE_ID, Refusal } from './input.ts';
+import type { Visitor } from './visitor.ts';
+
+const NO_LIMIT = Number.POSITIVE_INFINITY;
+const NEW_TOPIC_QUEUES = 4;
+const STORED = ['SUCCESS', 'FLUSH_DISK_TIMEOUT', 'FLUSH_SLAVE_TIMEOUT', 'SLAVE_NOT_AVAILABLE'] as const;
+
+export async function send(call: Call): Promise<Sent> {
+  const { context, input, visitor } = call;
+  const topic = input.required('topic').trim();
+  visitor.requireChange('Pub', 'Topic', topic);
+  const delaySeconds = input.whole('delay');
+  const message = {
+    topic,
+    body: input.required('body', NO_LIMIT),
+    tags: input.text('tag')?.trim() ?? '',
+    keys: input.text('keys')?.trim() ?? '',
+    properties: propertiesOf(input.text('properties', NO_LIMIT) ?? ''),
+    ...(delaySeconds ? { delaySeconds } : {}),
+  };
+  const limits = { maxMessageSize: context.store.config.maxMessageSize, compressOverBytes: NO_LIMIT };
+  const encoded = await encodeMessage(message, newId(call), limits).catch((error) => {
+    throw new Refusal(400, errorText(error));
+  });
+  return sendEncoded(call, encoded, input.whole('queue', MAX_QUEUE_ID));
+}
+
+/**
+ * Makes a message id as a producer would. The id must contain the time, because mqadmin starts its search at that time.
+ */
+function newId({ context: { clock, random, storeHost } }: Call): string {
+  return new UniqueIds({ ip: storeHost.subarray(0, -4), pid: process.pid, salt: random.int(2 ** 31) }).next(
+    clock.now(),
+  );
+}
+
+function propertiesOf(text: string): Record<string, string> {
+  const pairs = text
+    .replace(/\r\n?/g, '\n')
+    .split('\n')
+    .flatMap((line, i) => {
+      if (line.trim() === '') return [];
+      const at = line.indexOf('=');
+      if (at < 0) throw new Refusal(400, `Line ${i + 1} of the properties must be name=value.`);
+      return [[line.slice(0, at).trim(), line.slice(at + 1).trim()]];
+    });
+  return Object.fromEntries(pairs);
+}
+
+export async function sendEncoded(call: Call, message: EncodedMessage, queueId = -1): Promise<Sent> {
+  const { clock, config } = call.context;
+  const header = sendHeader(message, {
+    producerGroup: 'gantry-dashboard',
+    defaultTopic: topicNames.AUTO_CREATE_TOPIC_KEY_TOPIC,
+    defaultTopicQueueNums: NEW_TOPIC_QUEUES,
+    queue: { topic: message.topic, brokerName: config.brokerName, queueId },
+    bornTimestamp: clock.now(),
+  });
+  const { code, ext } = await ask(call, RequestCode.SEND_MESSAGE_V2, header, message.body);
+  logChange(call.context.logger, call.visitor, `sent a message to ${message.topic}`);
+  return {
+    id: message.msgId,
+    offsetId: ext['msgId'] ?? '',
+    status: STORED.find((name) => ResponseCode[name] === code)!,
+  };
+}
+
+/** The broker does not check permissions on this channel: callers do that first. */
+export async function ask(
+  { broker, visitor }: Pick<Call, 'broker' | 'visitor'>,
+  code: number,
+  header: ExtFields,
+  body?: Uint8Array,
+): Promise<RemotingResponse> {
+  const channel = loopbackFrom(broker, visitor.ip, visitor.port);
+  const response = await channel.ask(code, header, body).finally(() => channel.close());
+  if (STORED.some((name) => ResponseCode[name] === response.code)) return response;
+  throw new Refusal(409, response.remark ?? `The broker refused with code ${response.code}.`);
+}
+
+export function logChange(logger: Logger, visitor: Visitor, what: string): void {
+  logger.info(`a visitor of the dashboard ${what}`, { user: visitor.user ?? '', from: visitor.ip });
+}
+
+/** Opens a connection inside this process, which the broker sees as coming from the given address. */
+export function loopbackFrom(broker: Call['broker'], ip: string, port: number): ReturnType<Broker['connectLoopback']> {
+  return broker.connectLoopback({
+    remoteAddress: addressText(ip, port),
+    remoteHost: hostBytes(ip, port),
+    localAddress: broker.internals.brokerAddress,
+    languageCode: LanguageCode.HTTP,
+    version: MQ_VERSION,
+    asked: () => undefined,
+  });
+}

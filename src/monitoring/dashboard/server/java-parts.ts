@@ -1,0 +1,104 @@
+// Builds parts of a page for a Java broker or an older Gantry, which don't know the dashboard's own request. RocketMQ's
+// requests are enough for the queues of one topic and for its messages. Messages are read the way mqadmin reads them,
+// and no group's offset moves.
+
+import type { AdminRequests, QueueRange } from '../../../client/index.ts';
+import { askForTrace } from '../../../client/index.ts';
+import { getOrCreate } from '../../../common/index.ts';
+import { decodeMessages, PropertyName } from '../../../message/index.ts';
+import { isDeadLetterTopic, isRetryTopic, TOOLS_GROUP } from '../../../protocol/index.ts';
+import { ResponseCode } from '../../../remoting/index.ts';
+import { type Input, Refusal } from './input.ts';
+import { body, message } from './message-detail.ts';
+import { search } from './message-search.ts';
+import type { Part, PartName } from './parts.ts';
+import { foundIn } from './records.ts';
+import type { Shelf } from './shelf.ts';
+import type { Visitor } from './visitor.ts';
+
+export interface JavaBroker {
+  /** These requests are signed with the visitor's key. */
+  readonly requests: AdminRequests;
+  readonly name: string;
+  readonly address: string;
+  /** The addresses of all brokers of its group, any of which an offset id may name. */
+  readonly copies: readonly string[];
+}
+
+/** Returns undefined for a part that such a broker can't give. @throws Refusal, GantryError */
+export async function javaPart(broker: JavaBroker, part: PartName, input: Input, visitor: Visitor): Promise<unknown> {
+  const call = { input, visitor, shelf: shelfAt(broker) };
+  if (part === 'message') return message(call);
+  if (part === 'trace') {
+    const found = await askForTrace(broker, input.required('key'), input.required('topic'));
+    for (const one of found.messages) one.groups = one.groups.filter(({ group }) => visitor.sees('Group', group));
+    return found;
+  }
+  if (part === 'body') return body(call);
+  if (part === 'messages') return (input.text('topic') ?? input.text('id')) === undefined ? undefined : search(call);
+  return part === 'topic' ? topic(broker, input.required('name'), visitor) : undefined;
+}
+
+async function topic({ address, requests }: JavaBroker, name: string, visitor: Visitor): Promise<Part<'topic'>> {
+  visitor.requireVisible('Topic', name);
+  const queues = await requests.queuesAt(address, name);
+  if (queues.length === 0) throw new Refusal(404, 'There is no such topic.');
+  const config = await requests.topicConfig<{ attributes?: Record<string, string> }>(address, name);
+  const rows = queues.map(({ queueId: queue, minOffset: min, maxOffset: max, lastMs: lastAt }) => ({
+    queue,
+    min,
+    max,
+    lastAt,
+  }));
+  const messages = rows.reduce((sum, { min, max }) => sum + max - min, 0);
+  const type = config?.attributes?.['message.type'] ?? 'NORMAL';
+  const system = isRetryTopic(name) || isDeadLetterTopic(name);
+  // The rate can be 0 here, because the topic's page works it out from the end offsets of the queues.
+  return { rows, topic: { name, system, type, queues: rows.length, messages, rate: 0 } };
+}
+
+/** Returns a `Shelf` for one request of the page. It asks only once for the queues of a topic. */
+function shelfAt({ address, copies, requests }: JavaBroker): Shelf {
+  const ranges = new Map<string, Promise<QueueRange[]>>();
+  const queuesOf = (topic: string): Promise<QueueRange[]> =>
+    getOrCreate(ranges, topic, () => requests.queuesAt(address, topic));
+  return {
+    async endsOf(topic) {
+      const queues = await queuesOf(topic);
+      return queues.length === 0 ? undefined : queues.map(({ maxOffset }) => maxOffset);
+    },
+    async readFrom({ topic, queue: queueId, offset }) {
+      // Stay within the queue's range, because a Java broker logs a pull outside it as a consumer's error.
+      const range = (await queuesOf(topic))[queueId];
+      const queueOffset = Math.max(offset, range?.minOffset ?? 0);
+      if (range === undefined || queueOffset >= range.maxOffset) return undefined;
+      const fields = { consumerGroup: TOOLS_GROUP, topic, queueId, queueOffset, maxMsgNums: 1 };
+      const { records, next } = await requests.pull(address, fields);
+      return foundIn(records, queueOffset, next);
+    },
+    async offsetAt(topic, queueId, timestamp) {
+      const { ext } = await requests.ask(address, 'SEARCH_OFFSET_BY_TIMESTAMP', { topic, queueId, timestamp });
+      return Number(ext['offset']);
+    },
+    async indexed(topic, by, key, maxNum) {
+      const times = { beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER };
+      const kind = { indexType: by === 'id' ? 'U' : 'K', _UNIQUE_KEY_QUERY: by === 'id' };
+      const found = await requests.find(address, 'QUERY_MESSAGE', { topic, key, maxNum, ...times, ...kind });
+      // Java's index compares only hashes, so check the real topic and key here.
+      const name = by === 'id' ? PropertyName.UNIQ_KEY : PropertyName.KEYS;
+      return decodeMessages(found ?? new Uint8Array())
+        .filter((one) => one.topic === topic && one.properties.get(name)?.split(' ').includes(key))
+        .sort((a, b) => a.physicalOffset - b.physicalOffset);
+    },
+    async recordAt({ address: named, offset }) {
+      if (!copies.includes(named)) return undefined;
+      const answer = await requests.ask(
+        address,
+        'VIEW_MESSAGE_BY_ID',
+        { offset },
+        { allowed: [ResponseCode.SYSTEM_ERROR] },
+      );
+      return answer.code === ResponseCode.SUCCESS ? answer.body : undefined;
+    },
+  };
+}

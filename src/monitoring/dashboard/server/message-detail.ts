@@ -1,0 +1,44 @@
+// Builds what the page shows of one message, and the download of its body.
+
+import { copyIn, traceOnBroker } from '../../../broker/index.ts';
+import { describeRecord, SysFlag } from '../../../message/index.ts';
+import type { BrokerTrace } from '../../../protocol/index.ts';
+import type { MessageDetail } from '../api.ts';
+import type { Call } from './call.ts';
+import { deadLetterOrigin } from './dead-letters.ts';
+import { messageRow, requested, textOf, unpacked } from './records.ts';
+import type { ShelfCall } from './shelf.ts';
+
+const MAX_UNPACKED_BYTES = 16 * 1024 * 1024;
+const SHOWN_BODY_BYTES = 64 * 1024;
+const SHOWN_FIELD_BYTES = 256;
+
+export async function message(call: ShelfCall): Promise<Omit<MessageDetail, 'groups' | 'trace'> & { sentTo?: string }> {
+  const { record, message: stored } = await requested(call);
+  const { bytes, fault } = unpacked(stored, MAX_UNPACKED_BYTES);
+  const text = textOf(bytes, SHOWN_BODY_BYTES);
+  const compressed = (stored.sysFlag & SysFlag.COMPRESSED) !== 0;
+  return {
+    ...messageRow(stored),
+    offsetId: stored.offsetMessageId,
+    bornHost: stored.bornHost,
+    retries: stored.reconsumeTimes,
+    properties: [...stored.properties],
+    body: { bytes: bytes.length, compressed, cut: bytes.length > SHOWN_BODY_BYTES, text, fault },
+    fields: describeRecord(record).map((field) => {
+      const shown = record.subarray(field.start, field.start + Math.min(field.length, SHOWN_FIELD_BYTES));
+      return { ...field, value: field.value.slice(0, SHOWN_FIELD_BYTES), hex: Buffer.from(shown).toString('hex') };
+    }),
+    sentTo: copyIn(stored).sentTo,
+    deadLetter: deadLetterOrigin(stored),
+  };
+}
+
+export function trace({ context, input, visitor }: Call): Promise<BrokerTrace> {
+  return traceOnBroker(context, input.required('key'), input.required('topic'), (need) => visitor.has(need));
+}
+
+export async function body(call: ShelfCall): Promise<{ base64: string }> {
+  const { bytes } = unpacked((await requested(call)).message, MAX_UNPACKED_BYTES);
+  return { base64: Buffer.from(bytes).toString('base64') };
+}

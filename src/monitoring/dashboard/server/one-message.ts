@@ -1,0 +1,30 @@
+// Does what `gantry dead-letters move` and `gantry cancel` do, with the same requests, to the message at a place.
+
+import { PropertyName } from '../../../message/index.ts';
+import type { CancelledMessage, MovedMessage } from '../../../protocol/index.ts';
+import { RequestCode } from '../../../remoting/index.ts';
+import type { Call } from './call.ts';
+import { ask, logChange } from './changes.ts';
+import { requested } from './records.ts';
+
+export async function move(call: Call): Promise<MovedMessage> {
+  const { context, input, visitor } = call;
+  const group = input.required('group');
+  visitor.requireChange('Update', 'Group', group);
+  const { message } = await requested(call);
+  const fields = { group, msgId: message.offsetMessageId, apply: true };
+  const { body } = await ask(call, RequestCode.GANTRY_DEAD_LETTER_MESSAGE, fields);
+  logChange(context.logger, visitor, `moved message ${message.messageId} to the dead letters of ${group}`);
+  return JSON.parse(Buffer.from(body).toString());
+}
+
+export async function cancel(call: Call): Promise<CancelledMessage> {
+  const { context, visitor } = call;
+  const { message } = await requested(call);
+  const topic = message.properties.get(PropertyName.REAL_TOPIC) ?? message.topic;
+  visitor.requireChange('Update', 'Topic', topic);
+  const fields = { topic, msgId: message.offsetMessageId, apply: true };
+  const { body } = await ask(call, RequestCode.GANTRY_CANCEL_MESSAGE, fields);
+  logChange(context.logger, visitor, `cancelled message ${message.messageId} of ${topic}`);
+  return JSON.parse(Buffer.from(body).toString());
+}

@@ -1,0 +1,95 @@
+// Works out one broker's part of a page, or makes a change on it. The dashboard calls this directly for the broker in
+// its own process, and by a request (serve-parts.ts) for all others. Each part checks the visitor's permissions itself.
+
+import type { Broker } from '../../../broker/index.ts';
+import type { Clock } from '../../../common/index.ts';
+import { log, pulse, topic, topics } from './broker-views.ts';
+import type { Call } from './call.ts';
+import { send } from './changes.ts';
+import { deadLetters, replay, resend } from './dead-letters.ts';
+import { brokerEvents } from './events.ts';
+import { setOrderPart } from './group-order.ts';
+import { type Input, Refusal } from './input.ts';
+import { body, message, trace } from './message-detail.ts';
+import { messages } from './message-search.ts';
+import { cancel, move } from './one-message.ts';
+import { quotasPart, setQuotaPart } from './quotas.ts';
+import type { RateHistory } from './rate-history.ts';
+import { shelfOf } from './shelf.ts';
+import { Snapshots } from './snapshots.ts';
+import type { Visitor } from './visitor.ts';
+import { waiting } from './waiting.ts';
+
+interface Table {
+  log: typeof log;
+  pulse: typeof pulse;
+  topics: typeof topics;
+  topic: typeof topic;
+  messages: typeof messages;
+  message: typeof message;
+  trace: typeof trace;
+  body: typeof body;
+  waiting: typeof waiting;
+  events: typeof brokerEvents;
+  send: typeof send;
+  resend: typeof resend;
+  deadLetters: typeof deadLetters;
+  replay: typeof replay;
+  move: typeof move;
+  cancel: typeof cancel;
+  quotas: typeof quotasPart;
+  setOrder: typeof setOrderPart;
+  setQuota: typeof setQuotaPart;
+}
+
+export type PartName = keyof Table;
+export type Part<Name extends PartName> = Awaited<ReturnType<Table[Name]>>;
+
+const TABLE: Table = {
+  log,
+  pulse,
+  topics,
+  topic,
+  messages,
+  message,
+  trace,
+  body,
+  waiting,
+  send,
+  resend,
+  deadLetters,
+  replay,
+  move,
+  cancel,
+  events: brokerEvents,
+  quotas: quotasPart,
+  setOrder: setOrderPart,
+  setQuota: setQuotaPart,
+};
+const CHANGING: ReadonlySet<string> = new Set(['send', 'resend', 'replay', 'move', 'cancel']);
+const MAX_RUNNING = 64;
+
+export class Parts {
+  readonly snapshots: Snapshots;
+  readonly #shared: Omit<Call, 'input' | 'visitor'>;
+  #running = 0;
+
+  constructor(broker: Broker, clock: Clock, history: RateHistory) {
+    this.snapshots = new Snapshots(broker, clock);
+    const { internals: context } = broker;
+    this.#shared = { broker, context, shelf: shelfOf(context), snapshots: this.snapshots, history };
+  }
+
+  /** @throws Refusal */
+  async run(name: string, input: Input, visitor: Visitor): Promise<unknown> {
+    if (!Object.hasOwn(TABLE, name)) throw new Refusal(400, 'This broker does not know what the dashboard asks for.');
+    if (this.#running >= MAX_RUNNING) throw new Refusal(503, 'The broker is busy with other visitors. Try again.');
+    this.#running++;
+    try {
+      return await TABLE[name as PartName]({ ...this.#shared, input, visitor });
+    } finally {
+      this.#running--;
+      if (CHANGING.has(name)) this.snapshots.forget();
+    }
+  }
+}

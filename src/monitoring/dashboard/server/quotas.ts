@@ -1,0 +1,60 @@
+// Lists and changes quotas: on one broker as a part (parts.ts), and on the masters of all groups for the API.
+
+import { brokerQuotas } from '../../../broker/index.ts';
+import { attempt } from '../../../common/index.ts';
+import { type BrokerQuotas, QUOTA_LIMITS, type QuotaChange } from '../../../protocol/index.ts';
+import { mergeQuotas, quotaResource } from '../../../protocol/quotas/index.ts';
+import { RequestCode } from '../../../remoting/index.ts';
+import type { QuotaList } from '../api.ts';
+import { named } from './brokers.ts';
+import type { Call, SiteCall } from './call.ts';
+import { ask, logChange } from './changes.ts';
+import { type Input, Refusal } from './input.ts';
+
+/** A visitor sees the defaults, and the quotas of the topics and groups that it sees, and of its own user. */
+export function quotasPart({ context, visitor }: Call): BrokerQuotas {
+  const { brokerName, quotas, uses } = brokerQuotas(context);
+  const isOperator = visitor.has({ type: 'Cluster', name: context.config.brokerClusterName, actions: ['Get'] });
+  const isVisible = ({ resource }: { resource: string }): boolean => {
+    if (isOperator) return true;
+    const [kind, name] = [resource.split(':', 1)[0], resource.slice(resource.indexOf(':') + 1)];
+    return name === '*' || (kind === 'Topic' || kind === 'Group' ? visitor.sees(kind, name) : name === visitor.user);
+  };
+  return { brokerName, quotas: quotas.filter(isVisible), uses: uses.filter(isVisible) };
+}
+
+/** Replaces all limits of a quota. One that is left empty is removed, and so is a quota without any. */
+export async function setQuotaPart(call: Call): Promise<object> {
+  const { context, input, visitor } = call;
+  visitor.requireChange('Update', 'Cluster', context.config.brokerClusterName);
+  const resource = input.required('resource', 2048).trim();
+  const given = limitsIn(input);
+  if (Object.keys(given).length === 0) await ask(call, RequestCode.GANTRY_DELETE_QUOTA, { resource });
+  else {
+    const old = context.quotas.table.entry(attempt(() => quotaResource(resource).resource) ?? '') ?? {};
+    const change = { ...Object.fromEntries(Object.keys(old).map((limit) => [limit, null])), ...given };
+    await ask(call, RequestCode.GANTRY_SET_QUOTA, { resource }, Buffer.from(JSON.stringify(change)));
+  }
+  logChange(context.logger, visitor, `changed the quota of ${JSON.stringify(resource)}`);
+  return {};
+}
+
+function limitsIn(input: Input): QuotaChange {
+  const given = QUOTA_LIMITS.filter((limit) => input.text(limit) !== undefined);
+  return Object.fromEntries(
+    given.map((limit) => [limit, input.text(limit) === 'unlimited' ? 'unlimited' : input.whole(limit)]),
+  );
+}
+
+export async function quotas(call: SiteCall): Promise<QuotaList> {
+  const { answers, missing } = await call.brokers.all(call, 'quotas');
+  return { ...call.input.pageOf(mergeQuotas(answers.map(({ value }) => value))), missing: named(missing) };
+}
+
+export async function setQuota(call: SiteCall): Promise<object> {
+  const { answers, missing } = await call.brokers.all(call, 'setQuota');
+  if (missing.length === 0) return {};
+  const left = missing.map(({ broker, reason }) => `${broker} (${reason})`);
+  const done = answers.map(({ name }) => name);
+  throw new Refusal(503, `The quota is changed on ${done.join(', ')}, but not on ${left.join(', ')}.`);
+}

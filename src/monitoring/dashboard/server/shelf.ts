@@ -1,0 +1,55 @@
+// Defines `Shelf`, the interface through which searches read one broker's messages. This file implements it on the
+// store of a broker in this process, and java-parts.ts implements it with requests to a Java broker.
+
+import { type BrokerContext, isRecall, Search } from '../../../broker/index.ts';
+import { nextTurn } from '../../../common/index.ts';
+import type { StoredMessage } from '../../../message/index.ts';
+import type { Place } from '../api.ts';
+import { type Input, Refusal } from './input.ts';
+import { type Found, readFrom } from './records.ts';
+import type { Visitor } from './visitor.ts';
+
+export interface Shelf {
+  /** Returns the end of each queue, or undefined if the broker does not have the topic. */
+  endsOf(topic: string): Promise<number[] | undefined>;
+  /** Reads the first message at or after a place. */
+  readFrom(place: Place): Promise<Found | undefined>;
+  offsetAt(topic: string, queue: number, time: number): Promise<number>;
+  /** Returns at most `count` messages from the index, the oldest first. */
+  indexed(topic: string, by: 'id' | 'key', key: string, count: number): Promise<StoredMessage[]>;
+  /** Returns what looks like a record at the place that an offset id names. */
+  recordAt(id: { address: string; offset: number }): Promise<Uint8Array | undefined>;
+}
+
+export interface ShelfCall {
+  readonly input: Input;
+  readonly visitor: Visitor;
+  readonly shelf: Shelf;
+}
+
+export function shelfOf(context: BrokerContext): Shelf {
+  const { clock, store, topics } = context;
+  return {
+    async endsOf(topic) {
+      const config = topics.select(topic);
+      if (config === undefined || !topics.has(topic)) return undefined;
+      const length = Math.max(config.readQueueNums, config.writeQueueNums);
+      return Array.from({ length }, (_, queue) => store.maxOffsetInQueue(topic, queue));
+    },
+    async readFrom(place) {
+      // A page reads many messages, so yield to the event loop before each one to let the broker serve its clients.
+      await nextTurn(clock);
+      return readFrom(store, place);
+    },
+    offsetAt: async (topic, queue, time) => store.offsetInQueueByTime(topic, queue, time, 'LOWER'),
+    async indexed(topic, _by, key, count) {
+      const search = new Search(context);
+      const copies = (await search.copies(key, topic)).filter((copy) => copy.group === undefined && !isRecall(copy));
+      if (!search.isComplete && copies.length === 0) throw new Refusal(503, [...search.notes].join(' '));
+      // A message that is not in its topic yet is listed with its newest copy.
+      const newest = new Map(copies.map((copy) => [copy.messageId, copy]));
+      return copies.filter((copy) => copy.topic === topic || newest.get(copy.messageId) === copy).slice(-count);
+    },
+    recordAt: ({ offset }) => store.recordAt(offset),
+  };
+}

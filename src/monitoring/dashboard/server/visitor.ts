@@ -1,0 +1,105 @@
+// Decides what one visitor may see and do. Under ACL each view needs the permission of the matching mqadmin command.
+
+import { type AccessControl, type Action, type Need, topicNeed } from '../../../auth/index.ts';
+import { topicNames } from '../../../broker/index.ts';
+import { PropertyName, type StoredMessage } from '../../../message/index.ts';
+import type { Credentials } from '../../../remoting/index.ts';
+import { Refusal } from './input.ts';
+import type { Login } from './logins.ts';
+
+const { SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC } = topicNames;
+const SEE: Action[] = ['Get'];
+const READ: Action[] = ['Sub', 'Get'];
+const WAITING_TOPICS = new Set([
+  SCHEDULE_TOPIC,
+  TIMER_TOPIC,
+  TRANS_HALF_TOPIC,
+  topicNames.ROCKSDB_TRANS_HALF_TOPIC,
+  TRANS_CHECK_MAX_TIME_TOPIC,
+]);
+
+export class Visitor {
+  /** Undefined before a login. */
+  readonly user: string | undefined;
+  /** Requests to other brokers are signed with these, so that they are made in the visitor's name. */
+  readonly credentials: Credentials | undefined;
+  readonly ip: string;
+  readonly port: number;
+  readonly #access: AccessControl;
+  readonly #via: string | undefined;
+
+  /**
+   * If the visitor's address was passed on by a process that is not a trusted proxy, `via` is the address of that
+   * process. The rules must then allow both addresses.
+   */
+  constructor(
+    access: AccessControl,
+    login: Login | undefined,
+    peer: { ip: string; port: number; via?: string | undefined },
+  ) {
+    this.#via = peer.via;
+    this.#access = access;
+    this.user = login?.user;
+    this.credentials = login && this.isUnderAcl ? { accessKey: login.user, secretKey: login.password } : undefined;
+    this.ip = peer.ip;
+    this.port = peer.port;
+  }
+
+  get isUnderAcl(): boolean {
+    return this.#access.enabled;
+  }
+
+  get mayRead(): boolean {
+    return this.user !== undefined || !this.isUnderAcl;
+  }
+
+  sees(type: Need['type'], name: string): boolean {
+    return this.has(needOf(type, name, SEE));
+  }
+
+  /** Reading a delayed or half message needs the permission for the topic that it was sent to. */
+  reads({ topic, properties }: StoredMessage): boolean {
+    const name = (WAITING_TOPICS.has(topic) && properties.get(PropertyName.REAL_TOPIC)) || topic;
+    return this.has(topicNeed(name, READ, properties.get(PropertyName.ORIGIN_GROUP)));
+  }
+
+  readsTopic(topic: string): boolean {
+    return this.has(topicNeed(topic, READ));
+  }
+
+  requireVisible(type: Need['type'], name: string): void {
+    if (!this.sees(type, name)) throw this.#lacks(needOf(type, name, SEE));
+  }
+
+  requireMessages(topic: string): void {
+    const need = topicNeed(topic, READ);
+    if (!this.has(need)) throw this.#lacks(need);
+  }
+
+  /**
+   * Checks the permission for a change, and writes to the audit log. Reads are not logged, because the page repeats
+   * them every second.
+   */
+  requireChange(action: Action, type: Need['type'], name: string, group?: string): void {
+    const need = needOf(type, name, [action], group);
+    for (const ip of new Set([this.#via ?? this.ip, this.ip]))
+      if (this.#access.refusal(this.user!, [need], ip, 'dashboard') !== undefined) throw this.#lacks(need);
+  }
+
+  has(need: Need): boolean {
+    const user = this.user ?? '';
+    return (
+      this.#access.allows(user, need, this.ip) &&
+      (this.#via === undefined || this.#access.allows(user, need, this.#via))
+    );
+  }
+
+  #lacks({ type, name, actions }: Need): Refusal {
+    return new Refusal(403, `The user ${this.user} needs the permission ${actions.join(' or ')} on ${type}:${name}.`);
+  }
+}
+
+/** If `group` is given, a pop retry topic of that group needs the same permission as the original topic. */
+function needOf(type: Need['type'], name: string, actions: Action[], group?: string): Need {
+  return type === 'Topic' ? topicNeed(name, actions, group) : { type, name, actions };
+}

@@ -1,0 +1,120 @@
+// Counts the delayed, timed and half messages that wait, and lists some of them.
+
+import { brokerSnapshot, topicNames } from '../../../broker/index.ts';
+import { PropertyName, type StoredMessage } from '../../../message/index.ts';
+import { REVIVE_TOPIC_PREFIX } from '../../../protocol/index.ts';
+import type { MessageStore } from '../../../store/index.ts';
+import type { Place, Waiting, WaitingMessage } from '../api.ts';
+import type { Call } from './call.ts';
+import { messageRow, readFrom } from './records.ts';
+
+const { SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC } = topicNames;
+export const MAX_ROWS = 25;
+const ROWS_PER_LEVEL = 5;
+/** One list reads only this much, because the page asks again and again. */
+const MAX_READ_MESSAGES = 200;
+const MAX_READ_BYTES = 4 * 1024 * 1024;
+
+export async function waiting(call: Call): Promise<Waiting> {
+  const { context, visitor } = call;
+  const { config, schedule, store } = context;
+  visitor.requireVisible('Cluster', config.brokerClusterName);
+  const { atMs, delayLevels, timer, transactions } = await brokerSnapshot(context);
+  const born = (message: StoredMessage): number => message.bornTimestamp;
+  const due = (message: StoredMessage): number | undefined =>
+    schedule.cancelled.atMs(message) === undefined
+      ? message.storeTimestamp + schedule.delayOf(message.queueId + 1)
+      : undefined;
+  const timed = timer === undefined ? 0 : timer.waiting + timer.unread;
+  const inRows = await context.transactions.rows?.open(MAX_ROWS);
+  const parked = TRANS_CHECK_MAX_TIME_TOPIC;
+  return {
+    now: atMs,
+    delayed: {
+      count: delayLevels.reduce((sum, level) => sum + level.waiting, 0),
+      rows: await rowsAt(call, nextOfLevels(call), due),
+    },
+    timed: { count: timed, rows: timed === 0 ? [] : await timedRows(call) },
+    half: { count: transactions.open, rows: await rowsAt(call, openHalves(call), born, inRows?.halves) },
+    parked: {
+      count: store.maxOffsetInQueue(parked, 0) - store.minOffsetInQueue(parked, 0),
+      rows: await rowsAt(call, newestFirst(store, parked, MAX_ROWS), born),
+    },
+  };
+}
+
+/**
+ * Reads the messages at `places`, and returns those with the earliest times. `timeOf` returns undefined for a message
+ * that is not waiting.
+ */
+async function rowsAt(
+  { context, visitor }: Call,
+  places: Iterable<Place>,
+  timeOf: (message: StoredMessage) => number | undefined,
+  further: readonly StoredMessage[] = [],
+): Promise<WaitingMessage[]> {
+  const found = further.filter((one) => visitor.reads(one)).map((message) => ({ message, time: timeOf(message) ?? 0 }));
+  let bytes = 0;
+  for (const place of places) {
+    const message = (await readFrom(context.store, place))?.message;
+    if (message?.queueOffset !== place.offset) continue;
+    const time = timeOf(message);
+    if (time !== undefined && visitor.reads(message)) found.push({ message, time });
+    bytes += message.storeSize;
+    if (bytes >= MAX_READ_BYTES) break;
+  }
+  return found
+    .sort((a, b) => a.time - b.time)
+    .slice(0, MAX_ROWS)
+    .map(({ message, time }) => ({
+      ...messageRow(message),
+      time,
+      target: message.properties.get(PropertyName.REAL_TOPIC) ?? '',
+      producerGroup: message.properties.get(PropertyName.PGROUP) ?? '',
+      checks: Number(message.properties.get(PropertyName.TRANSACTION_CHECK_TIMES)) || 0,
+    }));
+}
+
+function timedRows(call: Call): Promise<WaitingMessage[]> {
+  const { store, timer } = call.context;
+  const { readMs = 0, queueOffset: unreadFrom = 0 } = timer.position ?? {};
+  // A recall, or a newer copy of a message with a long delay, has the same id and hides the older record.
+  const seen = new Set<string>();
+  return rowsAt(call, newestFirst(store, TIMER_TOPIC, MAX_READ_MESSAGES), ({ messageId, properties, queueOffset }) => {
+    const slotMs = Number(properties.get(PropertyName.TIMER_OUT_MS));
+    const topic = properties.get(PropertyName.REAL_TOPIC) ?? '';
+    const key = `${topic} ${slotMs} ${messageId}`;
+    if (seen.has(key)) return undefined;
+    seen.add(key);
+    if (properties.has(PropertyName.TIMER_DEL_UNIQKEY) || topic.startsWith(REVIVE_TOPIC_PREFIX)) return undefined;
+    return slotMs >= readMs || queueOffset >= unreadFrom ? slotMs + timer.precisionMs : undefined;
+  });
+}
+
+function* newestFirst(store: MessageStore, topic: string, count: number): Iterable<Place> {
+  const end = store.maxOffsetInQueue(topic, 0);
+  const first = Math.max(store.minOffsetInQueue(topic, 0), end - count);
+  for (let offset = end - 1; offset >= first; offset--) yield { topic, queue: 0, offset };
+}
+
+function* nextOfLevels({ context: { schedule, store } }: Call): Iterable<Place> {
+  const topic = SCHEDULE_TOPIC;
+  for (let queue = 0; queue < schedule.maxDelayLevel; queue++) {
+    const first = Math.max(schedule.offsets.of(queue + 1), store.minOffsetInQueue(topic, queue));
+    const end = Math.min(first + ROWS_PER_LEVEL, store.maxOffsetInQueue(topic, queue));
+    for (let offset = first; offset < end; offset++) yield { topic, queue, offset };
+  }
+}
+
+function* openHalves({ context: { store, transactions } }: Call): Iterable<Place> {
+  const topic = TRANS_HALF_TOPIC;
+  for (const { queueId: queue, half, open } of transactions.progress()) {
+    const state = transactions.queue(queue);
+    const end = store.maxOffsetInQueue(topic, queue);
+    for (let offset = half, left = Math.min(open, MAX_ROWS); offset < end && left > 0; offset++) {
+      if (!state.isOpen(offset)) continue;
+      left--;
+      yield { topic, queue, offset };
+    }
+  }
+}

@@ -1,0 +1,102 @@
+// Finds out what a reset does to a broadcasting group. Each of its members keeps its own offsets, so the broker's
+// offsets of the group say nothing, and only the members that hear of the reset are moved.
+
+import type { AdminRequests } from '../../client/index.ts';
+import { ResponseCode } from '../../remoting/index.ts';
+import { BROADCAST_SUFFIX } from '../../store/tables/index.ts';
+import type { ResetSpec } from './reset.ts';
+
+const NO_OFFSET = [
+  ResponseCode.QUERY_NOT_FOUND,
+  ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
+  ResponseCode.TOPIC_NOT_EXIST,
+];
+
+export interface BroadcastReset {
+  /**
+   * Which members are moved: the connected ones, only the first to pull because none is connected, or none because they
+   * are Java's pull consumers.
+   */
+  readonly moved: 'connected' | 'first' | 'none';
+  /** The client ids of the members that are known not to hear of the reset. */
+  readonly unmoved: string[];
+  /** The offset of the slowest member, by queue id, where it is known. */
+  readonly offsets: ReadonlyMap<number, number>;
+}
+
+interface Place {
+  readonly address: string;
+  readonly brokerName: string;
+  readonly queueIds: readonly number[];
+}
+
+interface Connections {
+  readonly messageModel?: string;
+  readonly consumeType?: string;
+  readonly connectionSet?: ReadonlyArray<{ readonly clientId: string }>;
+}
+
+/**
+ * Returns undefined unless the group is known to broadcast, or to have done so. Ask each broker, because a new master may
+ * not know the members until their next heartbeat.
+ * @param suspectsNew Whether a group without members and offsets counts too. Broadcasting pull consumers leave no offsets.
+ */
+export async function reviewBroadcast(
+  requests: AdminRequests,
+  place: Place,
+  { group, topic }: ResetSpec,
+  suspectsNew = false,
+): Promise<BroadcastReset | undefined> {
+  const { address, brokerName } = place;
+  const online = await requests.json<Connections>(address, 'GET_CONSUMER_CONNECTION_LIST', { consumerGroup: group });
+  if (online !== undefined && online.messageModel !== 'BROADCASTING') return undefined;
+  const offsets = await storedOffsets(requests, place, group + BROADCAST_SUFFIX, topic);
+  if (online === undefined) {
+    if (offsets.size === 0 && !suspectsNew) return undefined;
+    const own = await storedOffsets(requests, place, group, topic);
+    if (offsets.size === 0 && own.size > 0) return undefined;
+    // The group may have changed its model. The offsets of the former one have stood still since.
+    for (const [queueId, offset] of own) offsets.set(queueId, Math.max(offset, offsets.get(queueId) ?? 0));
+    return { moved: 'first', unmoved: await absentMembers(requests, address, group, topic), offsets };
+  }
+  const told = await requests.memberOffsets(address, group, topic).catch(() => []);
+  for (const [queue, offset] of told.sort(([, a], [, b]) => b - a))
+    if (queue.brokerName === brokerName) offsets.set(queue.queueId, offset);
+  const absent = await absentMembers(requests, address, group, topic);
+  if (online.consumeType !== 'CONSUME_ACTIVELY') return { moved: 'connected', unmoved: absent, offsets };
+  const connected = online.connectionSet?.map(({ clientId }) => clientId) ?? [];
+  return { moved: 'none', unmoved: [...connected, ...absent], offsets };
+}
+
+async function storedOffsets(
+  requests: AdminRequests,
+  { address, queueIds }: Place,
+  consumerGroup: string,
+  topic: string,
+): Promise<Map<number, number>> {
+  const offsets = new Map<number, number>();
+  for (const queueId of queueIds) {
+    const fields = { consumerGroup, topic, queueId, setZeroIfNotFound: false, lo: false };
+    const answer = await requests.ask(address, 'QUERY_CONSUMER_OFFSET', fields, { allowed: NO_OFFSET });
+    if (answer.code === ResponseCode.SUCCESS) offsets.set(queueId, Number(answer.ext['offset']));
+  }
+  return offsets;
+}
+
+/** RocketMQ and earlier versions name none. */
+async function absentMembers(
+  requests: AdminRequests,
+  address: string,
+  group: string,
+  topic: string,
+): Promise<string[]> {
+  const fields = { group, topic, gantryAbsent: true };
+  const answer = requests.json<{ gantryAbsent?: string[] }>(address, 'INVOKE_BROKER_TO_GET_CONSUMER_STATUS', fields);
+  return (await answer.catch(() => undefined))?.gantryAbsent ?? [];
+}
+
+/** Returns where the slowest member reads on in a queue that begins at `minOffset`, if that is known. */
+export function slowestIn({ offsets }: BroadcastReset, queueId: number, minOffset: number): number | undefined {
+  const offset = offsets.get(queueId);
+  return offset === undefined ? undefined : Math.max(minOffset, offset);
+}

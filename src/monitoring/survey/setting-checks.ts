@@ -1,0 +1,74 @@
+// Compares the settings of a group's members. Their files are not replicated, and neither is a live setting that was
+// changed on RocketMQ's broker or an early Gantry. So a failover, as in an upgrade, can change a value.
+
+import type { Finding } from '../../broker/index.ts';
+import { BROKER_TABLES, MACHINE_SETTINGS } from '../../common/config/index.ts';
+import { advertised, type MemberState } from './survey.ts';
+
+/** These decide who is let in, and which stored messages are delivered and when. A member's file is not replicated. */
+const SHARED_SETTINGS = [
+  'authenticationEnabled',
+  'authorizationEnabled',
+  'timerWheelEnable',
+  'timerRocksDBEnable',
+  'timerPrecisionMs',
+  'timerRollWindowSlot',
+  'recallMessageEnable',
+  'messageDelayLevel',
+  'transRocksDBEnable',
+  'popConsumerKVServiceEnable',
+  'reviveQueueNum',
+  'enablePropertyFilter',
+  'enableCompaction',
+  'enableLmq',
+  'enableMultiDispatch',
+  'gantrySendDeduplicationEnable',
+];
+
+/** A lower value removes messages. */
+const RETENTION_SETTINGS = ['fileReservedTime', 'gantryBucketReservedHours', 'gantryRetentionGraceHours'];
+
+export function* differingSettings(present: readonly MemberState[]): Iterable<Finding> {
+  const valuesOf = (setting: string, members: readonly MemberState[]): string =>
+    members.map((member) => `"${member.settings.get(setting)}" on ${advertised(member)}`).join(', ');
+  for (const setting of SHARED_SETTINGS) {
+    // RocketMQ's broker has a finding of its own, and other defaults.
+    const members = present.filter(({ report, settings }) => report !== undefined && settings.has(setting));
+    if (new Set(members.map(({ settings }) => settings.get(setting))).size < 2) continue;
+    const values = valuesOf(setting, members);
+    yield {
+      id: 'settings-differ',
+      severity: 'warning',
+      figures: { setting, values },
+      text: `${setting} is ${values}. A failover would change what clients get.`,
+      advice: 'Give all members the same value in their files, and restart those that you have changed.',
+    };
+  }
+  for (const row of BROKER_TABLES.flatMap(({ settings }) => settings)) {
+    const { key: setting } = row;
+    if (!row.live || row.secret || MACHINE_SETTINGS.includes(setting) || SHARED_SETTINGS.includes(setting)) continue;
+    const members = present.filter(({ settings }) => settings.has(setting));
+    const chosen = members.map(({ report, settings }) => {
+      const [value, usual] = [
+        settings.get(setting),
+        report === undefined ? (row.rocketmq ?? row.default) : row.default,
+      ];
+      return plain(value) === plain(usual) ? plain(row.default) : plain(value);
+    });
+    if (new Set(chosen).size < 2) continue;
+    const [values, isRetention] = [valuesOf(setting, members), RETENTION_SETTINGS.includes(setting)];
+    yield {
+      id: 'live-settings-differ',
+      severity: isRetention ? 'warning' : 'note',
+      figures: { setting, values },
+      text: `${setting} is ${values}. ${isRetention ? 'A member with the lower value removes messages earlier.' : "The master's value is in force, so a failover changes it."}`,
+      advice: `Run "gantry config set ${setting} VALUE -b ADDRESS" for the master, and for each member that still differs then.`,
+    };
+  }
+}
+
+/** Java writes 1 as 1.0 if the setting is a fraction. */
+function plain(value: unknown): string {
+  const text = String(value ?? '').trim();
+  return text !== '' && Number.isFinite(Number(text)) ? String(Number(text)) : text;
+}

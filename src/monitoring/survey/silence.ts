@@ -1,0 +1,18 @@
+// Advises on a server that has not answered. The advice for an absent server, to start or to replace it, would harm one
+// that is merely cut off.
+
+import { type Silence, silenceOf } from '../../remoting/index.ts';
+
+const ADVICE: Readonly<Record<Exclude<Silence, 'absent'>, string>> = {
+  unreachable:
+    'It cannot be reached from here, and may well run. Check its machine and the network to it, or ask from another machine.',
+  slow: 'It takes connections, so it runs. Ask again with a longer --timeout. If it stays silent, it hangs: run "gantry profile" on its machine.',
+  refusing: 'It runs, but refuses this command. Check ROCKETMQ_ACCESS_KEY, ROCKETMQ_SECRET_KEY and GANTRY_TLS.',
+};
+
+/** Returns the advice about a server that has not answered. `ifGone` says how to retire it. */
+export function adviceFor(reason: string, ifGone: string): string {
+  const silence = silenceOf(reason);
+  if (silence === 'absent') return `Start it. ${ifGone}`;
+  return silence === 'unreachable' ? `${ADVICE.unreachable} ${ifGone}` : ADVICE[silence];
+}

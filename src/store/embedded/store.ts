@@ -1,0 +1,291 @@
+// The store for programs. Every argument is checked, and every wait is a promise. `MessageStore` does the work.
+
+import {
+  bufferOf,
+  checkArgument,
+  checkFields,
+  GantryError,
+  guardedLogger,
+  is,
+  type Rules,
+  systemClock,
+  type Warn,
+  warningLogger,
+} from '../../common/index.ts';
+import { nodeFileSystem } from '../../io/index.ts';
+import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
+import { MATCH_ALL } from '../../protocol/filter/index.ts';
+import {
+  GetMessageStatus,
+  GetResult,
+  getStatusName,
+  MessageStore,
+  type MessageStoreConfig,
+  refuseHalfChangedStore,
+  repeated,
+  type StoreDependencies,
+  UNCONFIGURED_FREE_BYTES,
+} from '../index.ts';
+import { type Appended, Appender, MAX_QUEUE_ID, type NewMessage } from './appender.ts';
+
+/** A message that was read from a `Store`. */
+export interface StoreMessage extends Appended {
+  readonly topic: string;
+  readonly queueId: number;
+  /** The bytes as they are stored. A broker's client may have compressed them, which `sysFlag` then says. */
+  readonly body: Buffer;
+  readonly sysFlag: number;
+  readonly keys: readonly string[];
+  readonly tags: string | undefined;
+  readonly properties: Readonly<Record<string, string>>;
+}
+
+/** Chooses the queue of a topic, and the first message to read. */
+export interface ReadOptions {
+  /** The default is 0. */
+  readonly queueId?: number | undefined;
+  /** The first offset. By default, and if that message has expired, it is the oldest one. */
+  readonly from?: number | undefined;
+  /** Ends the iteration, without an error. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Unlike a broker, this store syncs before it answers, and deletes nothing unless it is told to. */
+const DEFAULTS: Partial<MessageStoreConfig> = {
+  flushDiskType: 'SYNC_FLUSH',
+  fileReservedTime: 2 ** 31 - 1,
+  cleanFileForciblyEnable: false,
+  gantryDiskMinFreeBytes: UNCONFIGURED_FREE_BYTES,
+};
+const QUEUE_ID = is.whole(0, MAX_QUEUE_ID);
+const READ_RULES: Rules<ReadOptions> = {
+  queueId: QUEUE_ID,
+  // A Date must not be taken for an offset.
+  from: { ...is.whole(0), correct: () => undefined },
+  signal: is.having('an AbortSignal', 'addEventListener'),
+};
+const PAGE = { maxMessages: 256, maxBytes: 1 << 20, filter: MATCH_ALL };
+
+/**
+ * Durable queues of messages in a directory, in RocketMQ's format.
+ *
+ * ```ts
+ * const store = await Store.open('./my-store');
+ * await store.append({ topic: 'notes', body: 'hello' });
+ * for await (const { body } of store.read('notes')) console.log(body.toString());
+ * await store.close();
+ * ```
+ */
+export class Store {
+  readonly #store: MessageStore;
+  readonly #appender: Appender;
+  readonly #warn: Warn;
+  /** Each follower that waits has a function here, which ends its wait if there is a reason. */
+  readonly #followers = new Set<() => void>();
+  readonly #reads = new Set<Promise<unknown>>();
+  #closing: Promise<void> | undefined;
+
+  private constructor(store: MessageStore, appender: Appender, warn: Warn) {
+    this.#store = store;
+    this.#appender = appender;
+    this.#warn = warn;
+    store.onProgress(() => this.#wake());
+    store.watchLog({ cut: () => this.#wake() });
+    void store.failed.then(() => this.#wake());
+  }
+
+  /**
+   * Opens or creates a directory, takes its lock, and recovers it after a crash. `settings` have RocketMQ's names. By
+   * default, appends are synced and no message expires. Without `deps.logger`, warnings go to `process.emitWarning`.
+   * @throws GantryError STORE_LOCKED if the directory is open elsewhere, and the others of `MessageStore.open`.
+   */
+  static async open(
+    directory: string,
+    settings: Partial<Omit<MessageStoreConfig, 'storePathRootDir'>> = {},
+    deps: Pick<StoreDependencies, 'clock' | 'fs' | 'logger'> = {},
+  ): Promise<Store> {
+    checkArgument('the directory', directory, is.text);
+    const given = Object.entries(checkArgument('the settings', settings, is.object));
+    const set = Object.fromEntries(given.filter(([, value]) => value !== undefined && value !== null));
+    const logger = guardedLogger(deps.logger ?? warningLogger);
+    refuseHalfChangedStore(deps.fs ?? nodeFileSystem, directory);
+    const store = await MessageStore.open({ ...DEFAULTS, ...set, storePathRootDir: directory }, { ...deps, logger });
+    return new Store(store, new Appender(store, deps.clock ?? systemClock), logger.warn);
+  }
+
+  /**
+   * Appends one message or several, in the order of the calls. The bytes are copied during the call.
+   *
+   * When the promise resolves, these messages and all before them are in the log, and the log is synced to disk. So they
+   * survive a power failure, and every later read finds them. Queues and index are not synced then, but `open` rebuilds
+   * them from the log. With `flushDiskType: 'ASYNC_FLUSH'` the log is only written: that survives the end of the process,
+   * but not a power failure. With `transientStorePoolEnable` as well, it survives neither.
+   *
+   * Concurrent calls share one sync. A list is checked as a whole, but is not atomic: a crash before the promise has
+   * resolved may keep only its first messages. No message is ever kept in part.
+   * @throws GantryError MESSAGE, STORE_CLOSED or STORE_UNWRITABLE if nothing was stored. The last stands for a full or
+   * failed disk, or for 256 MiB that wait for it. After IO, the messages may or may not be stored.
+   */
+  append(message: NewMessage): Promise<Appended>;
+  append(messages: readonly NewMessage[]): Promise<Appended[]>;
+  append(given: NewMessage | readonly NewMessage[]): Promise<Appended | Appended[]> {
+    try {
+      this.#requireOpen();
+      return Array.isArray(given) ? this.#appender.many(given) : this.#appender.one(given as NewMessage);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /**
+   * Yields the messages that a queue has when the iteration begins. A corrupt one is skipped with a warning.
+   * @throws GantryError STORE_CLOSED if the store closes before the end.
+   */
+  read(topic: string, options: ReadOptions = {}): AsyncGenerator<StoreMessage, void> {
+    return this.#messages(topic, options, false);
+  }
+
+  /**
+   * Works like `read`, but then waits for new messages, until the store closes or `signal` is aborted. The wait does not
+   * keep the process alive.
+   */
+  follow(topic: string, options: ReadOptions = {}): AsyncGenerator<StoreMessage, void> {
+    return this.#messages(topic, options, true);
+  }
+
+  /** Returns the newest messages with a key, oldest first. `maxMsgsNumBatch`, by default 64, limits their number. */
+  findByKey(topic: string, key: string): Promise<StoreMessage[]> {
+    return this.#reading(async (store) => {
+      checkArgument('topic', topic, is.text);
+      checkArgument('key', key, is.text);
+      const { maxMsgsNumBatch, messageIndexEnable } = store.config;
+      if (!messageIndexEnable) throw new GantryError('CONFIG_VALUE', 'findByKey needs messageIndexEnable');
+      const { records } = await store.queryMessage(topic, key, maxMsgsNumBatch, 0, Number.MAX_SAFE_INTEGER, 'K');
+      return records.flatMap((record) => decodeMessages(record)).map(messageOf);
+    });
+  }
+
+  /** Returns the message with an id of this store, or undefined. @throws GantryError MESSAGE for a text that is no id. */
+  findById(id: string): Promise<StoreMessage | undefined> {
+    return this.#reading(async (store) => {
+      const { offset } = decodeOffsetMessageId(id);
+      const record = offset < store.watermarks.confirmed ? await store.recordAt(offset) : undefined;
+      const message = record && decodeMessages(record)[0];
+      return message?.offsetMessageId === id.toUpperCase() ? messageOf(message) : undefined;
+    });
+  }
+
+  /** Returns the first message of a queue that was stored at `time` or later, or undefined. */
+  async findByTime(topic: string, time: Date | number, queueId = 0): Promise<StoreMessage | undefined> {
+    checkArgument('topic', topic, is.text);
+    checkArgument('queueId', queueId, QUEUE_ID);
+    const ms = checkArgument('time', time?.valueOf(), is.finite);
+    const from = await this.#reading((store) => store.offsetInQueueByTime(topic, queueId, ms, 'LOWER'));
+    for await (const message of this.read(topic, { queueId, from })) if (message.storeTimestamp >= ms) return message;
+    return undefined;
+  }
+
+  /**
+   * Ends all followers, finishes the appends under way, syncs everything and releases the lock. It is safe to repeat.
+   * @throws GantryError if the log could not be synced.
+   */
+  close(): Promise<void> {
+    this.#closing ??= Promise.allSettled(this.#reads).then(async () => {
+      await this.#store.close();
+      if (this.#store.failure !== undefined) throw this.#store.failure;
+    });
+    this.#wake();
+    return this.#closing;
+  }
+
+  #requireOpen(): void {
+    if (this.#closing !== undefined) throw new GantryError('STORE_CLOSED', 'the store is closed');
+  }
+
+  /** Runs a read once all acknowledged messages are in their queues. `close` waits for it. */
+  async #reading<T>(read: (store: MessageStore) => Promise<T> | T): Promise<T> {
+    this.#requireOpen();
+    const store = this.#store;
+    const work = store.whenDispatched(store.watermarks.confirmed).then(() => read(store));
+    this.#reads.add(work);
+    return work.finally(() => this.#reads.delete(work));
+  }
+
+  async *#messages(topic: string, options: ReadOptions, follows: boolean): AsyncGenerator<StoreMessage, void> {
+    checkArgument('topic', topic, is.text);
+    const {
+      from = 0,
+      queueId = 0,
+      signal,
+    } = checkFields(options, READ_RULES, { what: 'the options of a read', warn: this.#warn });
+    const store = this.#store;
+    const end = await this.#reading(() => (follows ? Infinity : store.maxOffsetInQueue(topic, queueId)));
+    const result = new GetResult();
+    let offset = from;
+    const hasMore = (): boolean => offset < store.maxOffsetInQueue(topic, queueId);
+    const isOver = (): boolean => signal?.aborted === true || (follows && this.#closing !== undefined);
+    while (offset < end && !isOver()) {
+      if (follows && !hasMore()) {
+        if (store.failure !== undefined) throw store.failure;
+        await this.#until(() => isOver() || hasMore() || store.failure !== undefined, signal);
+        continue;
+      }
+      for (const message of await this.#reading(() => this.#page(topic, queueId, offset, result))) {
+        if (message.queueOffset >= end || isOver()) return;
+        yield messageOf(message);
+      }
+      offset = result.nextBeginOffset;
+    }
+  }
+
+  async #page(topic: string, queueId: number, offset: number, result: GetResult): Promise<StoredMessage[]> {
+    await repeated((ready) => this.#store.select({ ...PAGE, topic, queueId, offset }, result, ready));
+    if (result.nextBeginOffset <= offset) {
+      const place = `queue ${queueId} of ${topic} at offset ${offset}`;
+      throw new GantryError('STORE_DAMAGED', `cannot read ${place}: ${getStatusName(result.status)}`);
+    }
+    if (result.status !== GetMessageStatus.FOUND) return [];
+    const bytes = new Uint8Array(result.totalBytes);
+    await repeated((ready) => this.#store.copyRecords(result, bytes, 0, ready));
+    return decodeMessages(bytes.subarray(0, result.totalBytes));
+  }
+
+  #until(isMet: () => boolean, signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve) => {
+      const look = (): void => {
+        if (!isMet()) return;
+        this.#followers.delete(look);
+        signal?.removeEventListener('abort', look);
+        resolve();
+      };
+      this.#followers.add(look);
+      signal?.addEventListener('abort', look);
+    });
+  }
+
+  #wake(): void {
+    for (const look of this.#followers) look();
+  }
+}
+
+function messageOf(message: StoredMessage): StoreMessage {
+  const { offsetMessageId: id, queueId, queueOffset: offset, storeTimestamp, sysFlag, topic } = message;
+  const {
+    [PropertyName.KEYS]: keys,
+    [PropertyName.TAGS]: tags,
+    ...properties
+  } = Object.fromEntries(message.properties);
+  const body = bufferOf(message.body);
+  return {
+    id,
+    topic,
+    queueId,
+    offset,
+    storeTimestamp,
+    body,
+    sysFlag,
+    keys: keys?.match(/[^ ]+/g) ?? [],
+    tags,
+    properties,
+  };
+}
