@@ -243,6 +243,10 @@ test("no service knows the broker's context, and only the assembly takes it whol
   assert.deepEqual(linesWith(/: BrokerContext\b(?!\[)/, whole), []);
 });
 
+test('one function says whether a role is that of a slave', () => {
+  assert.deepEqual(linesWith(/== 'SLAVE'/, /^src\/common\/broker-role\.ts/), []);
+});
+
 test('time, randomness and the console are passed in', () => {
   assert.deepEqual(linesWith(BANNED, MAY_REACH), []);
 });

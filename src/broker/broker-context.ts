@@ -8,6 +8,7 @@ import {
   type Clock,
   type FailStop,
   GantryError,
+  isSlaveRole,
   type Random,
   type RecordEvent,
   type StandingFindings,
@@ -285,7 +286,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const failing = new FailingGroups({
     ...shared,
     isWatched: (group, topic) =>
-      store.config.brokerRole !== 'SLAVE' && subscriptions.isOwed(group, topic) && !history.isSilenced(group),
+      !isSlaveRole(store.config.brokerRole) && subscriptions.isOwed(group, topic) && !history.isSilenced(group),
   });
   const pop = new PopState({ ...shared, failing, fs, timer, arrivals, orders });
   const revive = new PopReviveService({
@@ -382,7 +383,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
         key === 'brokerRole' &&
         options.hasHaPort === true &&
         !isConfirmedByOthers(store.config) &&
-        ![role, store.config.brokerRole].includes('SLAVE'),
+        ![role, store.config.brokerRole].some(isSlaveRole),
     }),
     brokerAddress,
   };

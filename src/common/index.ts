@@ -1,6 +1,7 @@
 export { checkArgument, checkFields, is, isRecord, type Rule, type Rules, shown, type Warn } from './arguments.ts';
 export { assert, FailStop, guarded, guardedClock, InvariantError, NO_FAIL_STOP, reportBroken } from './assert.ts';
 export { BackOff, type BackOffRange, BackOffs, backOffMs, RETRY_MS, SLOW_RETRY_MS, withJitter } from './back-off.ts';
+export { isSlaveRole } from './broker-role.ts';
 export { ByteTable } from './byte-table.ts';
 export {
   bufferOf,

@@ -3,7 +3,7 @@
 import { credentialsIn, innerCredentials, tlsOf } from '../auth/index.ts';
 import type { Master } from '../client/definitions/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { GantryError, type Logger, loggedFindings, systemClock, waitFor } from '../common/index.ts';
+import { GantryError, isSlaveRole, type Logger, loggedFindings, systemClock, waitFor } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { EnvironmentVariables } from './server-settings.ts';
 
@@ -24,7 +24,7 @@ export async function planDefinitions(
   const { MASTER_ID, RemotingClient } = await import('../remoting/index.ts');
   const { routesAt } = await import('../monitoring/survey/index.ts');
   const entries = await loadDefinitions(path, { fs: nodeFileSystem, environment });
-  if (settings.value('brokerRole') === 'SLAVE')
+  if (isSlaveRole(settings.value('brokerRole')))
     throw new GantryError('CONFIG_VALUE', '--definitions needs a master; a slave copies what its master has');
   return async (nameServer, names, logger) => {
     const deps = { clock: systemClock, logger, findings: loggedFindings(logger) };

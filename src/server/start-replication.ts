@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
+import { isSlaveRole } from '../common/index.ts';
 import { resolveFolders } from './log-folders.ts';
 
 /**
@@ -36,7 +37,7 @@ export function isEmptyMaster(settings: Settings, store: string): boolean {
   const hasSlaves = settings.number('totalReplicas') > 1 || settings.number('inSyncReplicas') > 1;
   const folders = resolveFolders(settings.text('storePathCommitLog'))?.split(',') ?? [`${store}/commitlog`];
   const hasLog = folders.some((folder) => existsSync(folder));
-  return hasSlaves && !isElected && !hasLog && settings.value('brokerRole') !== 'SLAVE';
+  return hasSlaves && !isElected && !hasLog && !isSlaveRole(settings.value('brokerRole'));
 }
 
 /** Returns the banner's line about the role, or undefined for a broker that is in no group. */
@@ -47,5 +48,5 @@ export function roleText({ internals: { config, role, store }, haAddress }: Brok
 }
 
 export function brokerIdOf(settings: Settings): number {
-  return settings.value('brokerRole') === 'SLAVE' ? settings.number('brokerId') : 0;
+  return isSlaveRole(settings.value('brokerRole')) ? settings.number('brokerId') : 0;
 }

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { HARuntimeInfo } from '../../cluster/replication/ha/index.ts';
+import { isSlaveRole } from '../../common/index.ts';
 import type { ReplicaSet } from '../../monitoring/survey/index.ts';
 import { BrokerError, ResponseCode } from '../../remoting/index.ts';
 import { CommandFailure, print, printJson, safeText, usage } from '../../server/terminal/index.ts';
@@ -133,7 +134,7 @@ interface HaStatus {
 async function statusByLogEnds(cluster: Cluster, master: string): Promise<HaStatus> {
   const { routesAt } = await import('../../monitoring/survey/index.ts');
   const settings = await cluster.settings(master);
-  if (settings.get('brokerRole') === 'SLAVE') return { master: false };
+  if (isSlaveRole(settings.get('brokerRole'))) return { master: false };
   const { brokers } = await Promise.any((await cluster.nameServers()).map((one) => routesAt(cluster, one))).catch(
     () => {
       throw new CommandFailure(`${master} is RocketMQ 4, whose slaves only a name server knows; name one with -n`);

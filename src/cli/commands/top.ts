@@ -6,6 +6,7 @@ import {
   countOf,
   durationText,
   firstFindings,
+  isSlaveRole,
   percentText,
   rateText,
   sumBy,
@@ -107,7 +108,7 @@ function screenOf(all: readonly Reported[]): string {
   const reports = all.flatMap(({ report }) => report ?? []);
   const brokers = reports.map(({ broker }) => broker);
   const queues = reports
-    .filter(({ broker }) => broker.replication.role !== 'SLAVE')
+    .filter(({ broker }) => !isSlaveRole(broker.replication.role))
     .flatMap((report) => lagRows(report, true))
     .filter(({ lag }) => lag > 0)
     .sort((a, b) => b.lag - a.lag);

@@ -1,6 +1,6 @@
 // Checks that the settings about masters, slaves and controllers agree with each other.
 
-import { GantryError } from '../index.ts';
+import { GantryError, isSlaveRole } from '../index.ts';
 import type { Settings } from './settings.ts';
 
 /** @throws GantryError CONFIG_VALUE. */
@@ -18,9 +18,9 @@ export function checkReplication(settings: Settings): void {
     return;
   }
   if (isDLedger) return;
-  if (role === 'SLAVE' && settings.number('brokerId') <= 0) refuse('brokerRole', 'needs a brokerId of 1 or more');
+  if (isSlaveRole(role) && settings.number('brokerId') <= 0) refuse('brokerRole', 'needs a brokerId of 1 or more');
   // A master's brokerId is always 0. RocketMQ overrides any other value silently, while Gantry warns.
-  if (role !== 'SLAVE' && settings.number('brokerId') !== 0) {
+  if (!isSlaveRole(role) && settings.number('brokerId') !== 0) {
     settings.warnings.push(`${named('brokerId')} is ignored: a master's id is 0. A slave needs brokerRole=SLAVE`);
   }
   if (role === 'SYNC_MASTER' && settings.number('inSyncReplicas') <= 1) {

@@ -5,7 +5,7 @@
 import type { Finding } from '../../broker/index.ts';
 import type { AdminRequests } from '../../client/index.ts';
 import type { Rival } from '../../cluster/controller/index.ts';
-import { type Clock, errorText, pause } from '../../common/index.ts';
+import { type Clock, errorText, isSlaveRole, pause } from '../../common/index.ts';
 import { type LogExtent, lacksOldLog, logExtentOf } from '../../protocol/index.ts';
 import { parseJson } from '../../remoting/index.ts';
 import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
@@ -268,7 +268,7 @@ async function askMember(requests: AdminRequests, place: BrokerPlace): Promise<M
       cluster: own?.cluster ?? settings.get('brokerClusterName') ?? place.cluster,
       brokerName: own?.name ?? settings.get('brokerName') ?? place.brokerName,
       settings,
-      isMaster: (own?.replication.role ?? settings.get('brokerRole')) !== 'SLAVE',
+      isMaster: !isSlaveRole(own?.replication.role ?? settings.get('brokerRole')),
     };
     if (own === undefined || own.address === address) return state;
     const there = await promptReport(requests, own.address).catch(() => undefined);

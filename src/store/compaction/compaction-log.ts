@@ -12,6 +12,7 @@ import {
   type BaseDependencies,
   errorText,
   GantryError,
+  isSlaveRole,
   nextTurn,
   SeldomWarning,
   viewOf,
@@ -276,7 +277,7 @@ export class CompactionLog {
   #skipRemoved(minOffset: number): void {
     if (this.taken >= minOffset) return;
     // On a new replica the queue begins where the copied log does, and the older messages come with the snapshot.
-    const isNewCopy = this.taken === 0 && this.host.config.brokerRole === 'SLAVE';
+    const isNewCopy = this.taken === 0 && isSlaveRole(this.host.config.brokerRole);
     this.host.logger[isNewCopy ? 'info' : 'warn'](
       `${this.topic} queue ${this.queueId}: the messages from ${this.taken} to ${minOffset - 1} were deleted from the CommitLog before they were copied to the compaction log`,
     );

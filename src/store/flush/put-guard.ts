@@ -1,7 +1,7 @@
 // Decides whether the store accepts a message at all, before its content is looked at, and whether heavy senders should
 // pause. The checks come in the order of RocketMQ's checkBeforePutMessage.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, isSlaveRole } from '../../common/index.ts';
 import { isRetryTopic, MAX_RETRY_TOPIC_LENGTH, MAX_TOPIC_LENGTH } from '../../protocol/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ReplicaState } from '../commit-log/replica-state.ts';
@@ -128,7 +128,7 @@ export class PutGuard {
     if (unwritable !== undefined) {
       return this.#refuse(unwritable, result, this.#inWords(unwritable), PutMessageStatus.SERVICE_NOT_AVAILABLE);
     }
-    if (config.brokerRole === 'SLAVE') {
+    if (isSlaveRole(config.brokerRole)) {
       return this.#refuse('slave', result, 'this broker is a slave', PutMessageStatus.SERVICE_NOT_AVAILABLE);
     }
     const { shortage } = replicas;

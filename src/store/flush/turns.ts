@@ -8,7 +8,15 @@
 // The watermarks keep their order (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is
 // flushed under SYNC_FLUSH, otherwise committed. Replication can keep it lower (replication/replication.ts).
 
-import { assert, errorText, everyLive, type FailStop, guarded, SeldomWarning } from '../../common/index.ts';
+import {
+  assert,
+  errorText,
+  everyLive,
+  type FailStop,
+  guarded,
+  isSlaveRole,
+  SeldomWarning,
+} from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ReplicaState } from '../commit-log/replica-state.ts';
@@ -151,7 +159,7 @@ export class Turns {
     if (!this.#asked) return;
     // Only written bytes are replicated, acknowledged and dispatched, so the pool must not hold them back.
     const isAwaited =
-      this.#deps.replicas.needed > 0 || this.#deps.config.brokerRole === 'SLAVE' || this.#waits.length > 0;
+      this.#deps.replicas.needed > 0 || isSlaveRole(this.#deps.config.brokerRole) || this.#waits.length > 0;
     if (this.#deps.pool === undefined || isAwaited) this.#log.commit();
     else this.#deps.pool.endTurn();
     this.#afterCommit();

@@ -1,4 +1,4 @@
-import type { FailStop, Findings, RecordEvent } from '../../common/index.ts';
+import { type FailStop, type Findings, isSlaveRole, type RecordEvent } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import { type Durable, DurableMark, StoreCheckpoint } from '../checkpoint/index.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
@@ -116,7 +116,7 @@ export async function findQueues(
   saved.onFailure(() => kinds.close());
   // A replica may have built queues of the wrong kind before it had their topic's config. They can be removed only if
   // Gantry ran last, because the saved bounds are what makes the start build them again.
-  const mayRebuild = isOurs && (config.brokerRole === 'SLAVE' || isConfirmedByOthers(config));
+  const mayRebuild = isOurs && (isSlaveRole(config.brokerRole) || isConfirmedByOthers(config));
   kinds.checkKinds((topic) => deleted.endOf(topic) > 0, mayRebuild);
   return { ...saved, loader, plain, kinds };
 }

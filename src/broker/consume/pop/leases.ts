@@ -1,7 +1,7 @@
 // A lease is a pop whose consumer renews it for as long as its handler runs. No consumer can do that while there is no
 // master. So a broker that begins to lead grants a grace period, in which the leases of before don't expire.
 
-import type { Clock, Timer } from '../../../common/index.ts';
+import { type Clock, isSlaveRole, type Timer } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 
 const GRACE_MS = 5000;
@@ -25,7 +25,7 @@ export class Leases {
     this.#clock = clock;
     this.#store = store;
     this.#onGraceEnd = onGraceEnd;
-    this.#knowsAllPops = store.recovery.clean && store.config.brokerRole !== 'SLAVE';
+    this.#knowsAllPops = store.recovery.clean && !isSlaveRole(store.config.brokerRole);
   }
 
   start(): void {

@@ -7,6 +7,7 @@
 //
 // This path allocates one object for each pop and each queue visit, and none for a message.
 
+import { isSlaveRole } from '../../../common/index.ts';
 import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
 import { isOrderedByKey, isSystemGroup, ORDER_ATTRIBUTE } from '../../../protocol/index.ts';
 import {
@@ -136,7 +137,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   #orderByKey(group: SubscriptionGroupConfig): void {
     const { groups, store } = this.context;
     if (group.consumeMessageOrderly || group.attributes.has('lite.bind.topic')) return;
-    if (isSystemGroup(group.groupName) || store.config.brokerRole === 'SLAVE') return;
+    if (isSystemGroup(group.groupName) || isSlaveRole(store.config.brokerRole)) return;
     groups.update([{ ...group, consumeMessageOrderly: true, attributes: new Map([[`+${ORDER_ATTRIBUTE}`, 'key']]) }]);
   }
 

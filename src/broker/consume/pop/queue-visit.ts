@@ -6,7 +6,7 @@
 // A visit waits only for data from disk. If it has to wait, the queue stays locked until the data arrives and the pop
 // continues.
 
-import type { GantryError } from '../../../common/index.ts';
+import { type GantryError, isSlaveRole } from '../../../common/index.ts';
 import { addItem, messageOffsetsItem, type PopCheckPoint, startOffsetItem } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { MAX_ANSWER_BYTES } from '../../../remoting/index.ts';
@@ -433,7 +433,7 @@ export class QueueVisit implements PoppedMessages {
       }
     } else if (!pops.buffer.add(ck, pop.reviveQueueId, queue, nextBeginOffset)) {
       if (!pops.revive.checkPoint(ck, pop.reviveQueueId, pop.wants)) {
-        const lacksEscape = store.config.brokerRole === 'SLAVE' && !config.enableRemoteEscape;
+        const lacksEscape = isSlaveRole(store.config.brokerRole) && !config.enableRemoteEscape;
         pop.refused = lacksEscape ? 'this slave acts as master, and enableRemoteEscape is false' : pops.revive.reason;
         return false;
       }

@@ -1,6 +1,6 @@
 // Says what is wrong with a broker, from its snapshot alone.
 
-import { type Clock, TimeSlice } from '../../../common/index.ts';
+import { type Clock, isSlaveRole, TimeSlice } from '../../../common/index.ts';
 import { backupBehind, withOneBucketFinding } from './bucket-checks.ts';
 import { noMaster, noSnapshot, notRegistered, openToAll, replicas, wrongAddress } from './cluster-checks.ts';
 import {
@@ -104,7 +104,7 @@ export async function diagnoseInTurns(
 }
 
 function checksOf({ replication }: BrokerSnapshot): readonly Check[] {
-  return replication.role === 'SLAVE' ? CHECKS : MASTER_CHECKS;
+  return isSlaveRole(replication.role) ? CHECKS : MASTER_CHECKS;
 }
 
 function ranked(findings: Finding[]): Finding[] {

@@ -1,6 +1,6 @@
 // Checks of the log and the disk.
 
-import { bytesText, countOf, countText, durationText, percentText } from '../../../common/index.ts';
+import { bytesText, countOf, countText, durationText, isSlaveRole, percentText } from '../../../common/index.ts';
 import { isWriteable } from '../../state/topic/topic-config.ts';
 import type { BrokerSnapshot, Finding } from './types.ts';
 
@@ -19,7 +19,7 @@ const MIN_OTHER_KEYS = 20;
 const LONG_START_MS = 10_000;
 
 export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
-  if (broker.replication.role === 'SLAVE') return;
+  if (isSlaveRole(broker.replication.role)) return;
   const isReadOnly = !isWriteable(broker.permission);
   const reason = isReadOnly ? `brokerPermission is ${broker.permission}` : broker.unwritableReason;
   const { refused } = broker.lastMinute;

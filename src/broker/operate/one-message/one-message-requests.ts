@@ -1,5 +1,6 @@
 // Registers the requests with which an operator acts on single messages.
 
+import { isSlaveRole } from '../../../common/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
@@ -19,7 +20,7 @@ export function registerOneMessage(
     const { replayed, store } = context;
     const [group, queueId] = [request.header.required('group'), request.header.intOr('queueId', -1)];
     // Adding nothing drops the entries that the replay's offset has passed.
-    if (queueId >= 0 && store.config.brokerRole !== 'SLAVE') replayed.add(group, queueId, []);
+    if (queueId >= 0 && !isSlaveRole(store.config.brokerRole)) replayed.add(group, queueId, []);
     const target = {
       ...replayTarget(context, group, request.header.required('origin')),
       replayed: queueId < 0 ? undefined : [...replayed.singles(group, queueId).values()],

@@ -8,6 +8,7 @@ import {
   type Clock,
   errorText,
   isJsonObject,
+  isSlaveRole,
   type JsonObject,
   type Logger,
   nextTurn,
@@ -122,7 +123,7 @@ export class ClusterDefinitions {
   }
 
   get #mayChange(): boolean {
-    return !this.#isStopped && this.#deps.store.config.brokerRole !== 'SLAVE';
+    return !this.#isStopped && !isSlaveRole(this.#deps.store.config.brokerRole);
   }
 
   get #knowsMasters(): boolean {

@@ -11,7 +11,14 @@
 // limit-rules.ts has the rules of a single limit, and limit-checks.ts applies them. Pops need none, because the broker
 // keeps their offsets.
 
-import { type BaseDependencies, type Findings, listText, type RecordEvent, TimeSlice } from '../../../common/index.ts';
+import {
+  type BaseDependencies,
+  type Findings,
+  isSlaveRole,
+  listText,
+  type RecordEvent,
+  TimeSlice,
+} from '../../../common/index.ts';
 import { isLightQueue, isRetryTopic, isSystemPullGroup, LIGHT_QUEUE_PREFIX } from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import { LOSS_CAUSES, type MessageStore, type ShortenedQueues } from '../../../store/index.ts';
@@ -337,7 +344,7 @@ export class OffsetLimits {
   #limitUnnoticed(owner: string, topic: string, queueId: number): void {
     const { logger, offsets, store } = this.#deps;
     const isLimited = offsets.starts.limitsOf(owner, topic)?.some((one) => one.queueId === queueId && !one.checked);
-    if (store.config.brokerRole === 'SLAVE' || isLimited || offsets.hasReset(owner, topic, queueId)) return;
+    if (isSlaveRole(store.config.brokerRole) || isLimited || offsets.hasReset(owner, topic, queueId)) return;
     const endOf = (_: string, id: number): number => store.offsetAtPosition(topic, id, this.#ledFrom);
     const { committed, flows } = offsets.find(owner, topic) ?? {};
     const queueIds = this.#queueIds(owner, topic).filter(

@@ -2,7 +2,7 @@
 // first read, and outlasts its members. Only `gantry groups unsubscribe`, or the deletion of the group or the topic, ends
 // it. Its filters are the last step of the group's history. RocketMQ knows only the subscriptions of connected clients.
 
-import { innerMap, type JsonObject, removeInner } from '../../../common/index.ts';
+import { innerMap, isSlaveRole, type JsonObject, removeInner } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { BUILT_IN_GROUP, isLightQueue, isRetryTopic, retryTopic } from '../../../protocol/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
@@ -105,7 +105,7 @@ export class Subscriptions extends EntryTable {
   /** Saves what a master has learned from clients. The table of a slave is a copy. */
   note(group: string, topic: string, fields: SavedSubscription): void {
     const { groups, store } = this.#tables;
-    if (store.config.brokerRole === 'SLAVE' || !groups.has(group)) return;
+    if (isSlaveRole(store.config.brokerRole) || !groups.has(group)) return;
     this.#isRoutine = true;
     try {
       this.change(group, topic, fields);

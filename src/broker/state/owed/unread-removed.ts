@@ -7,6 +7,7 @@ import {
   getOrCreate,
   InTurns,
   innerList,
+  isSlaveRole,
   type OffsetRange,
   type RecordEvent,
   SeldomWarning,
@@ -123,7 +124,7 @@ export class UnreadRemoved implements RetentionFloor {
 
   /** A slave's offsets trail its master's. */
   #isLoss({ group, topic }: Unread): boolean {
-    if (this.#deps.store.config.brokerRole === 'SLAVE') return false;
+    if (isSlaveRole(this.#deps.store.config.brokerRole)) return false;
     return !isSystemPullGroup(group) && !BUILT_IN_GROUP.test(group) && !isInternalTopic(topic);
   }
 

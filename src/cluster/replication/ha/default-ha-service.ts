@@ -6,7 +6,7 @@
 // offsets are called forks. A slave truncates its log only at a fork. A master on an empty or restored store has no
 // forks.
 
-import type { Clock } from '../../../common/index.ts';
+import { type Clock, isSlaveRole } from '../../../common/index.ts';
 import type { BrokerRole } from '../../../store/index.ts';
 import type { Objection } from './follower.ts';
 import { type HAOptions, HAService } from './ha-service.ts';
@@ -109,7 +109,7 @@ export class DefaultHAService extends HAService {
   }
 
   protected override get isMaster(): boolean {
-    return this.store.config.brokerRole !== 'SLAVE';
+    return !isSlaveRole(this.store.config.brokerRole);
   }
 
   protected override isInSync({ hasAcknowledged, reported }: SlaveFeed): boolean {

@@ -11,6 +11,7 @@ import {
   errorText,
   type FailStop,
   GantryError,
+  isSlaveRole,
   reportBroken,
   viewOf,
 } from '../../../common/index.ts';
@@ -207,7 +208,7 @@ export class SlaveFeed implements HAReceiver {
     const lastFile = committed - (committed % config.mappedFileSizeCommitLog);
     // As in RocketMQ, a slave that names no place gets the last file. But if this broker is a slave itself, the peer is a master that
     // copies its log back, and it gets the whole log.
-    const first = (this.hello?.syncFromLastFile ?? config.brokerRole !== 'SLAVE') ? lastFile : minimum;
+    const first = (this.hello?.syncFromLastFile ?? !isSlaveRole(config.brokerRole)) ? lastFile : minimum;
     this.next = offset === 0 ? first : offset;
     this.reported = offset;
     this.hasAcknowledged = offset === committed;

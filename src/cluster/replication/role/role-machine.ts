@@ -4,6 +4,7 @@
 // An event only notes what is wanted. `advance` then takes the next step towards that, and at most one piece of slow
 // work is under way at a time. So the newest assignment always wins, and a step-down never waits in a queue.
 
+import { isSlaveRole } from '../../../common/index.ts';
 import type { BrokerRole } from '../../../store/index.ts';
 
 /**
@@ -85,7 +86,7 @@ type Draft = { -readonly [Field in keyof RoleState]: RoleState[Field] };
 export function initialRoleState(brokerRole: BrokerRole): RoleState {
   return {
     life: 'new',
-    isFenced: brokerRole === 'SLAVE',
+    isFenced: isSlaveRole(brokerRole),
     awaited: [],
     change: undefined,
     epoch: 0,
@@ -235,7 +236,7 @@ function wantedDuties({ awaited, isFenced, isResting, standIn }: RoleState): Dut
 }
 
 function isMaster(assignment: Assignment | undefined): boolean {
-  return assignment !== undefined && assignment.brokerRole !== 'SLAVE';
+  return assignment !== undefined && !isSlaveRole(assignment.brokerRole);
 }
 
 function fence(state: Draft, actions: RoleAction[]): void {

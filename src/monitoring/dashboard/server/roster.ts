@@ -3,7 +3,7 @@
 // so the page can follow a failover by the second.
 
 import type { AdminRequests } from '../../../client/index.ts';
-import { type Clock, errorText } from '../../../common/index.ts';
+import { type Clock, errorText, isSlaveRole } from '../../../common/index.ts';
 import { MASTER_ID } from '../../../remoting/index.ts';
 import {
   ANSWER_MS,
@@ -131,7 +131,7 @@ export class Roster {
       this.#met.set(address, { ...place, boot, at: this.#clock.monotonic() });
       return {
         ...place,
-        isMaster: (own?.replication.role ?? settings.get('brokerRole')) !== 'SLAVE',
+        isMaster: !isSlaveRole(own?.replication.role ?? settings.get('brokerRole')),
         gantry: own !== undefined,
         logEnd: own?.log.watermarks.wrote ?? numberIn(table['commitLogMaxOffset']),
         following: own?.replication.master?.connected,

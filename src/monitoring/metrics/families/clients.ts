@@ -1,7 +1,7 @@
 // Builds RocketMQ's metrics of producers and consumers.
 
 import { type Lag, topicNames } from '../../../broker/index.ts';
-import { getOrCreate, TimeSlice } from '../../../common/index.ts';
+import { getOrCreate, isSlaveRole, TimeSlice } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { type Buckets, counter, type Family, gauge, histogram, type Labels, type Point, Sums } from '../family.ts';
 import { subscriptions } from '../start-counters.ts';
@@ -128,7 +128,7 @@ export async function lagMetrics(reading: Reading): Promise<Family[]> {
 async function lagRows(reading: Reading): Promise<Array<[Labels, Partial<Lag>]>> {
   const { broker, config, context, groups } = reading;
   // A slave has its master's node_id, so a sum over both would count the lag twice.
-  if (broker.replication.role === 'SLAVE') return [];
+  if (isSlaveRole(broker.replication.role)) return [];
   const rows: Array<[Labels, Partial<Lag>]> = [];
   const slice = new TimeSlice(context.clock);
   for (const { group, topics } of groups.filter(({ isSystem }) => !isSystem)) {

@@ -2,7 +2,7 @@
 // rocketmq-exporter fetches from clients (rocketmq_client_*) are left out.
 
 import { runtimeTable, type TopicSnapshot, topicNames, topicSnapshots } from '../../../broker/index.ts';
-import { innerList } from '../../../common/index.ts';
+import { innerList, isSlaveRole } from '../../../common/index.ts';
 import { type Family, gauge, type Labels, type Point } from '../family.ts';
 import type { Reading } from './reading.ts';
 
@@ -46,7 +46,7 @@ export async function exporterMetrics(reading: Reading): Promise<Family[]> {
     innerList(families, name).push([labels, value]);
   };
   addRuntime(reading, add);
-  if (reading.broker.replication.role !== 'SLAVE') {
+  if (!isSlaveRole(reading.broker.replication.role)) {
     addBroker(reading, add);
     addTopics(reading, await topicSnapshots(reading.context), add);
     addGroups(reading, add);

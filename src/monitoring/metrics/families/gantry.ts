@@ -1,7 +1,7 @@
 // Builds the metrics that RocketMQ does not have.
 
 import { diagnoseInTurns } from '../../../broker/index.ts';
-import { LOSS_KINDS } from '../../../common/index.ts';
+import { isSlaveRole, LOSS_KINDS } from '../../../common/index.ts';
 import { counter, type Family, gauge, type Point, summed } from '../family.ts';
 import { bucketMetrics } from './bucket.ts';
 import { MS, type Reading } from './reading.ts';
@@ -19,7 +19,7 @@ export async function gantryMetrics({ broker, context, groups }: Reading): Promi
   // Each kind is there from the start, so that a rule sees its first increase. Only a master reports open losses.
   const losses = (figure: 'openEvents' | 'total'): Point[] =>
     LOSS_KINDS.map((kind) => {
-      const isReported = figure === 'total' || replication.role !== 'SLAVE';
+      const isReported = figure === 'total' || !isSlaveRole(replication.role);
       return [{ kind }, (isReported && broker.losses?.find((one) => one.kind === kind)?.[figure]) || 0];
     });
   const replicas = replication.replicas.map(({ address, behindBytes }): Point => [{ replica: address }, behindBytes]);

@@ -11,7 +11,14 @@ import {
   type RoleEvent,
   type RoleState,
 } from '../../../../cluster/replication/index.ts';
-import { errorText, type FailStop, type Logger, type RecordEvent, reportBroken } from '../../../../common/index.ts';
+import {
+  errorText,
+  type FailStop,
+  isSlaveRole,
+  type Logger,
+  type RecordEvent,
+  reportBroken,
+} from '../../../../common/index.ts';
 import type { MessageStore } from '../../../../store/index.ts';
 
 /** Work that only the real master does; an acting master does not. */
@@ -102,7 +109,7 @@ export class Role {
   }
 
   get isSlave(): boolean {
-    return this.#deps.store.config.brokerRole === 'SLAVE';
+    return isSlaveRole(this.#deps.store.config.brokerRole);
   }
 
   /** Returns false while the broker waits for its first role, or for the checks before it registers. */

@@ -2,7 +2,7 @@
 // (docs/formats/replica-requests.md). RocketMQ sends whole tables; here the cost depends only on how much has changed.
 // So a slave can ask five times a second, however large the tables are.
 
-import { type Clock, type Timer, toJson } from '../../../../common/index.ts';
+import { type Clock, isSlaveRole, type Timer, toJson } from '../../../../common/index.ts';
 import { type Channel, type Request, ResponseCode } from '../../../../remoting/index.ts';
 import type { MessageStore } from '../../../../store/index.ts';
 import { bytesInTurns } from '../../../base/in-turns.ts';
@@ -189,7 +189,7 @@ export class ChangeFeed {
     // replica joins, and a new one needs this answer to do so.
     const isHeld = store.config.enableControllerMode && store.replication.shortage !== undefined;
     const [logStart, logEnd] = [store.older.minimum, isHeld ? dispatched : logWritten];
-    const isMaster = store.config.brokerRole !== 'SLAVE';
+    const isMaster = !isSlaveRole(store.config.brokerRole);
     yield `,${toJson({ hasMore, isMaster, logEnd, logStart, logWritten, page, reader: id }).slice(1)}`;
   }
 }

@@ -1,7 +1,7 @@
 // Declares all primary state of a broker. To add a kind, add it here, and its files to src/store/tables/store-files.ts.
 
 import type { AccessControl, AccountStore } from '../../../../auth/index.ts';
-import { toJson } from '../../../../common/index.ts';
+import { isSlaveRole, toJson } from '../../../../common/index.ts';
 import type { Request } from '../../../../remoting/index.ts';
 import { isConfirmedByOthers } from '../../../../store/index.ts';
 import type { ConfigDependencies } from '../../../base/config-manager.ts';
@@ -48,7 +48,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
   const note = new CopyNote(files, root);
   const table = new EntryTable(files, 'gantrySettings.json');
   const versions = new EntryTable(files, 'gantryUserVersions.json');
-  const isMaster = (): boolean => store.config.brokerRole !== 'SLAVE';
+  const isMaster = (): boolean => !isSlaveRole(store.config.brokerRole);
   const settings = new SettingKind({
     ...deps,
     table,

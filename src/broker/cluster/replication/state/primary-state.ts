@@ -2,7 +2,7 @@
 // copies from a master, and completes the state before this broker leads.
 
 import type { TableSource } from '../../../../bucket/backup/index.ts';
-import { errorText, GantryError, type RecordEvent, toJsonBytes } from '../../../../common/index.ts';
+import { errorText, GantryError, isSlaveRole, type RecordEvent, toJsonBytes } from '../../../../common/index.ts';
 import { type Invoke, MASTER_ID, type Request, RequestCode, type RequestHandler } from '../../../../remoting/index.ts';
 import { isConfirmedByOthers } from '../../../../store/index.ts';
 import type { ConfigManager } from '../../../base/config-manager.ts';
@@ -265,7 +265,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   }
 
   get #isMaster(): boolean {
-    return this.#deps.store.config.brokerRole !== 'SLAVE';
+    return !isSlaveRole(this.#deps.store.config.brokerRole);
   }
 
   get #isLogEmpty(): boolean {
