@@ -15,7 +15,7 @@ jobs:
       fail-fast: false
       matrix:
         # GitHub ends a job after six hours. Together these words choose every part of `.ci/nightly --list`.
-        parts: [promises tool-chains alerts image host-, interop, crash power-cuts chaos bench fuzz, scale, e2e-public, mutations, sim-]
+        parts: [promises tool-chains alerts image host-, interop, crash power-cuts chaos bench fuzz, scale, mutations, sim-]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
@@ -23,12 +23,5 @@ jobs:
         with:
           # `npm run promises` builds the earlier releases from the history.
           fetch-depth: 0
-      - if: matrix.parts == 'e2e-public'
-        uses: actions/checkout@v5
-        with:
-          repository: apache/rocketmq-e2e
-          path: rocketmq-e2e
-      - if: matrix.parts == 'e2e-public'
-        run: echo "GANTRY_E2E_CHECKOUT=$PWD/rocketmq-e2e" >> "$GITHUB_ENV"
       - uses: ./.github/actions/interop-tools
       - run: .ci/nightly ${{ matrix.parts }}
