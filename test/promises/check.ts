@@ -21,6 +21,8 @@ export interface Check {
   /** Why the check can't run on this machine. */
   readonly skipped?: string | undefined;
   /** `folder` is empty, and is removed afterwards. */
+  /** Of the checks for which this returns the same, only that of the latest release runs. */
+  identity?(): string;
   run(folder: string): Promise<Outcome>;
 }
 

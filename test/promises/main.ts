@@ -85,7 +85,9 @@ const chosen = (kinds: ReadonlyArray<(subject: Subject) => Check[]>) =>
     );
 
 const blocking = chosen([declarations]);
-const queue = chosen([stores, rollbacks, commandLine, manual, oldTests, typedPrograms, releasedCalls]);
+const all = chosen([stores, rollbacks, commandLine, manual, oldTests, typedPrograms, releasedCalls]);
+const queue = [...new Map(all.map((one) => [one.check.identity?.() ?? one, one])).values()];
+const repeats = all.length - queue.length;
 if (values.list) {
   for (const { commit, check } of [...blocking, ...queue]) console.log(`${commit} ${check.name}`);
   process.exit(0);
@@ -98,6 +100,7 @@ const workers = Array.from({ length: Math.min(availableParallelism() + 1, 6) }, 
 });
 await Promise.all(workers);
 
+if (repeats > 0) console.log(`${repeats} files of tests are the same in a later release, and ran only there`);
 if (counts.skipped > 0) console.log(`${counts.skipped} skipped`);
 console.log(`${counts.passed} passed, ${counts.failed} failed`);
 process.exit(counts.failed === 0 && counts.passed > 0 ? 0 : 1);

@@ -6,6 +6,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { transformSync } from 'esbuild';
 import type { Check, Outcome, Subject } from './check.ts';
 import { CHANGED_TESTS } from './exceptions.ts';
 import { Run } from './process.ts';
@@ -20,7 +21,29 @@ const PUBLIC_USE =
 
 /** These take many seconds, or test the broker more than the calls of a program. */
 const SLOW =
-  /^(dead-letters|restarts|start-broker|start-cluster|wrong-values|grpc-faults|message-rows|queue-kinds|sql-filter|static-topics|transactions-by-proxy)\./;
+  /^(dead-letters|restarts|start-broker|start-cluster|wrong-values|grpc-faults|message-rows|queue-kinds|sql-filter|static-topics|transactions-by-proxy|worker)\./;
+
+function sourceOf(subject: Subject, path: string): string {
+  let text = readFileSync(path, 'utf8');
+  for (const { release, source, instead = source.replace('test', 'test.skip') } of CHANGED_TESTS) {
+    if (release === subject.release.commit) text = text.replace(source, instead);
+  }
+  return text;
+}
+
+/** Returns the code of a test file and its helpers, without comments, layout and imports. */
+function codeOf(subject: Subject, file: string): string {
+  const paths = new Set([file]);
+  const codes: string[] = [];
+  for (const path of paths) {
+    const text = sourceOf(subject, path);
+    for (const [specifier] of text.matchAll(IMPORT)) {
+      if (isTestFile(specifier)) paths.add(resolve(dirname(path), specifier));
+    }
+    codes.push(transformSync(text.replaceAll(/^import [^;]+;/gm, ''), { minifyWhitespace: true }).code);
+  }
+  return codes.sort().join();
+}
 
 class Redirection {
   readonly #subject: Subject;
@@ -53,12 +76,9 @@ class Redirection {
   }
 
   async #redirected(path: string): Promise<string> {
-    let text = readFileSync(path, 'utf8')
+    const text = sourceOf(this.#subject, path)
       .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path).href))
       .replaceAll('import.meta.dirname', JSON.stringify(dirname(path)));
-    for (const { release, source, instead = source.replace('test', 'test.skip') } of CHANGED_TESTS) {
-      if (release === this.#subject.release.commit) text = text.replace(source, instead);
-    }
     const urls = new Map<string, string>();
     for (const [specifier] of text.matchAll(IMPORT)) {
       urls.set(specifier, pathToFileURL(await this.#copy(resolve(dirname(path), specifier))).href);
@@ -97,6 +117,7 @@ export function oldTests(subject: Subject): Check[] {
   return files.sort().map((file) => ({
     name: `tests ${relative(join(root, 'dist/src'), file).replace(/\.test\.js$/, '')}`,
     isSlow: SLOW.test(basename(file)),
+    identity: () => codeOf(subject, file),
     async run(folder) {
       const copy = await new Redirection(subject, folder).of(file);
       const run = new Run(process.execPath, ['--test-reporter=tap', copy], { cwd: root });

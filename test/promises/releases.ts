@@ -19,6 +19,7 @@ export interface Release {
   /**
    * 1: files. 2: replicas, the controller's log and RocksDB. 3: checksums of the log, the bucket and the cold tier.
    * 4: the journal, snapshots and deletions. 5: quotas, the history of events, limits of offsets and changes of tables.
+   * 6: order by key, and leases.
    */
   readonly storeFormat: number;
 }
@@ -29,6 +30,7 @@ export const RELEASES: readonly Release[] = [
   { commit: '2dfedd74', storeFormat: 3 },
   { commit: '4327c724', storeFormat: 4 },
   { commit: '516793fa', storeFormat: 5 },
+  { commit: '48ef251a', storeFormat: 6 },
 ];
 
 /** It lies inside the checkout, so that the releases find today's `node_modules`. */
