@@ -12,6 +12,8 @@ import { type ConfigManager, saveInTurn } from './base/config-manager.ts';
 
 /** A stop waits this long for requests in progress. */
 const STOP_GRACE_MS = 1500;
+/** A step of a stop is logged each time that it has taken this much longer. */
+const SLOW_STEP_MS = 3000;
 /** As in RocketMQ, filters that no group uses any more are removed this often. */
 const FILTER_PERIOD_MS = 10_000;
 
@@ -26,7 +28,7 @@ interface Service {
 export class BrokerLifecycle {
   readonly #parts: BrokerParts;
   /** The services start in this order, and stop in reverse. */
-  readonly #services: readonly Service[];
+  readonly #services = new Map<string, Service>();
   readonly #timers: Timer[] = [];
   #stopping: Promise<void> | undefined;
   #halting: Promise<void> | undefined;
@@ -36,25 +38,27 @@ export class BrokerLifecycle {
   constructor(parts: BrokerParts) {
     const { context, hold } = parts;
     this.#parts = parts;
-    this.#services = [
-      context.consumers,
-      context.producers,
-      context.stats,
-      context.watch,
-      context.traffic,
-      context.role,
-      context.coldData,
-      context.keeping,
-      ...(context.backup === undefined ? [] : [context.backup.cold]),
-      context.broadcasts,
-      context.doubleWriteCheck,
-      context.slowConsumers,
-      context.lite,
-      context.mappingCleaner,
-      ...(parts.superUsers === undefined ? [] : [parts.superUsers]),
-      hold,
-      context.orders,
-    ];
+    const services: Record<string, Service | undefined> = {
+      'the table of consumers': context.consumers,
+      'the table of producers': context.producers,
+      'the statistics': context.stats,
+      'the watch of groups': context.watch,
+      'the traffic figures': context.traffic,
+      'the services of its role': context.role,
+      'the limit of cold reads': context.coldData,
+      'the retention of topics': context.keeping,
+      'the cold tier': context.backup?.cold,
+      'the broadcast offsets': context.broadcasts,
+      'the check of double writes': context.doubleWriteCheck,
+      'the check for slow consumers': context.slowConsumers,
+      'the lite topics': context.lite,
+      'the cleaner of static topics': context.mappingCleaner,
+      'the super users': parts.superUsers,
+      'the waiting pulls': hold,
+      'the ordered pops': context.orders,
+    };
+    for (const [name, service] of Object.entries(services))
+      if (service !== undefined) this.#services.set(name, service);
   }
 
   get stopSteps(): number {
@@ -71,14 +75,13 @@ export class BrokerLifecycle {
     const { client, context, hold, registration, server } = this.#parts;
     if (context.settings.value('enableShutdownGracefully') === true && context.failStop.failure === undefined) {
       // Replication keeps running during this wait, so that a master learns if an election has replaced it.
-      await registration.stop();
+      await this.#step('the name servers', registration.stop());
       await waitForClientsToLeave(context.settings, { ...context, clock: context.peerClock }, () => this.#stopSteps++);
     }
     this.#parts.replication?.stop();
     this.#parts.ledger?.stop();
     this.#parts.nameServerList.stop();
-    await registration.stop();
-    this.#stopSteps++;
+    await this.#step('the name servers', registration.stop());
     // Requests that wait for messages are dropped first, so that closing the server need not wait for them.
     hold.stop();
     context.orders.stop();
@@ -87,25 +90,33 @@ export class BrokerLifecycle {
     context.quotas.deliveries.stop();
     context.coldData.stop();
     context.members.stop();
-    await server.close(STOP_GRACE_MS);
-    this.#stopSteps++;
-    await context.backup?.uploadLast();
+    await this.#step('the requests in progress', server.close(STOP_GRACE_MS));
+    await this.#step('the last upload to the bucket', context.backup?.uploadLast());
     await (this.#halting ?? this.stopServices());
-    this.#stopSteps++;
-    await this.#parts.replication?.close();
-    await this.#parts.ledger?.close();
-    await context.state.idle();
-    await context.store.close();
-    this.#stopSteps++;
+    await this.#step('the replication', this.#parts.replication?.close());
+    await this.#step('the DLedger group', this.#parts.ledger?.close());
+    await this.#step('the changes of primary state', context.state.idle());
+    await this.#step('the store', context.store.close());
     if (context.failStop.failure === undefined) await this.#saveLast();
     else {
       context.timer.release();
-      await context.pop.close();
+      await this.#step('the pops', context.pop.close());
     }
     context.backup?.close();
-    await this.#parts.tables.close();
-    await client.close();
+    await this.#step('the database of the tables', this.#parts.tables.close());
+    await this.#step('its connections to other servers', client.close());
     requireSaved(context.findings);
+  }
+
+  async #step(name: string, work: unknown): Promise<void> {
+    const { logger, peerClock } = this.#parts.context;
+    const timer = peerClock.every(SLOW_STEP_MS, () => logger.info(`the shutdown waits for ${name}`));
+    try {
+      await work;
+      this.#stopSteps++;
+    } finally {
+      timer.cancel();
+    }
   }
 
   /** Ends all background work after a broken invariant. The port stays open, so that clients learn the reason. */
@@ -118,9 +129,9 @@ export class BrokerLifecycle {
   /** Progress and offsets are saved last: they must not be ahead of the messages that are on disk (I5). */
   async #saveLast(): Promise<void> {
     const { context } = this.#parts;
-    for (const service of this.#services) await service.close?.();
+    for (const [name, service] of this.#services) await this.#step(name, service.close?.());
     context.orders.clean();
-    await Promise.all(context.state.tables.map((table) => table.persistLast()));
+    await this.#step('the saving of the tables', Promise.all(context.state.tables.map((table) => table.persistLast())));
   }
 
   startServices(): void {
@@ -130,7 +141,7 @@ export class BrokerLifecycle {
     // A master's duties save these. They stop when it becomes a slave, which a full disk can cause.
     const { timer, transactions } = this.#parts.context;
     const ofDuties: ConfigManager[] = [schedule.offsets, timer.metrics, transactions.metrics];
-    for (const service of this.#services) service.start();
+    for (const service of this.#services.values()) service.start();
     this.#timers.push(
       ...watchCertificates(this.#parts.server.tls, peerClock, findings),
       clock.every(config.flushConsumerOffsetInterval, () => {
@@ -154,9 +165,6 @@ export class BrokerLifecycle {
     this.#parts.spread.stop();
     this.#parts.context.definitions.stop();
     this.#parts.routes.stop();
-    for (const service of this.#services.toReversed()) {
-      await service.stop();
-      this.#stopSteps++;
-    }
+    for (const [name, service] of [...this.#services].reverse()) await this.#step(name, service.stop());
   }
 }
