@@ -25,6 +25,13 @@ const REQUEST_TURNS = 20;
 const PAUSE_SHARE = 0.02;
 const MAX_PAUSE_MS = 20;
 
+/** A test on simulated time replaces these. */
+export const waiting: { now(): number; turn(): Promise<void>; delay(ms: number): Promise<void> } = {
+  now: () => performance.now(),
+  turn,
+  delay,
+};
+
 type Answer<T> = T | undefined | null | false;
 
 /** Asks `condition` until it answers with something other than undefined, null or false, and returns that. */
@@ -33,18 +40,18 @@ export async function until<T>(
   options: UntilOptions = {},
 ): Promise<T> {
   const { what = String(condition), limitMs = 90_000, step, everyMs = step && 0 } = options;
-  const start = performance.now();
+  const start = waiting.now();
   for (let turns = 0; ; ) {
     const answer = condition();
     const value = answer instanceof Promise ? await answer : answer;
     if (value !== undefined && value !== null && value !== false) return value as T;
-    const waitedMs = performance.now() - start;
+    const waitedMs = waiting.now() - start;
     if (waitedMs > limitMs) {
       throw new Error(`waited ${limitMs / 1000} s in vain for: ${typeof what === 'string' ? what : what()}`);
     }
     step?.();
     turns += answer instanceof Promise ? REQUEST_TURNS : 1;
-    if (everyMs === 0 || (everyMs === undefined && turns < EAGER_TURNS)) await turn();
-    else await delay(everyMs ?? Math.min(MAX_PAUSE_MS, Math.ceil(PAUSE_SHARE * waitedMs)));
+    if (everyMs === 0 || (everyMs === undefined && turns < EAGER_TURNS)) await waiting.turn();
+    else await waiting.delay(everyMs ?? Math.min(MAX_PAUSE_MS, Math.ceil(PAUSE_SHARE * waitedMs)));
   }
 }

@@ -7,8 +7,8 @@
 // A connection that is held loses nothing, like TCP over a network that is down for a while: its bytes, and also the
 // news that one end has closed it, arrive when the way is open again.
 
-import { type AddressInfo, createConnection, createServer, type Server, type Socket } from 'node:net';
-import { type Dial, dial } from '../remoting/index.ts';
+import type { AddressInfo, Server, Socket } from 'node:net';
+import { type Dial, systemNetwork } from '../remoting/index.ts';
 import { HOST } from './start-parts.ts';
 
 /** Says whether bytes pass between a caller and a port now. */
@@ -30,7 +30,7 @@ export class Switchboard<Caller> {
 
   private constructor(wayOf: WayOf<Caller>) {
     this.#wayOf = wayOf;
-    this.#server = createServer({ noDelay: true, allowHalfOpen: true }, (socket) => this.#accept(socket));
+    this.#server = systemNetwork.createServer({ noDelay: true, allowHalfOpen: true }, (socket) => this.#accept(socket));
   }
 
   static async start<Caller>(wayOf: WayOf<Caller>): Promise<Switchboard<Caller>> {
@@ -43,8 +43,8 @@ export class Switchboard<Caller> {
   dialFor(caller: Caller): Dial {
     const own = (this.#server.address() as AddressInfo).port;
     return (options, tls, connected) => {
-      if (options.host !== HOST) return dial(options, tls, connected);
-      const socket = dial({ ...options, port: own }, tls, connected);
+      if (options.host !== HOST) return systemNetwork.dial(options, tls, connected);
+      const socket = systemNetwork.dial({ ...options, port: own }, tls, connected);
       return socket.prependOnceListener('connect', () => {
         this.#dialled.set(socket.localPort!, { caller, port: options.port });
       });
@@ -128,7 +128,8 @@ class Line {
 
   #join(): void {
     const near = this.#near;
-    this.#far ??= createConnection({ host: HOST, port: this.#port, noDelay: true, allowHalfOpen: true })
+    this.#far ??= systemNetwork
+      .dial({ host: HOST, port: this.#port, noDelay: true, allowHalfOpen: true }, undefined, () => {})
       .on('error', () => {})
       .on('close', () => this.update());
     const far = this.#far;

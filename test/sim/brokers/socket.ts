@@ -69,6 +69,7 @@ export class SimulatedSocket extends EventEmitter {
   #retry: Timer | undefined;
   #keepAlive: Timer | undefined;
   #connected: (() => void) | undefined;
+  #unpipe: (() => void) | undefined;
   #isOpen = false;
   #isPaused = false;
   #isReadDue = false;
@@ -129,6 +130,24 @@ export class SimulatedSocket extends EventEmitter {
   resume(): this {
     this.#isPaused = false;
     this.#readSoon();
+    return this;
+  }
+
+  destroySoon(): void {
+    this.write(Buffer.alloc(0), () => this.destroy());
+  }
+
+  /** Unlike Node's, it does not pause for a full target. */
+  pipe(target: SimulatedSocket): SimulatedSocket {
+    const write = (bytes: Buffer): void => void target.write(bytes);
+    const end = (): void => void target.end();
+    this.#unpipe = () => this.off('data', write).off('end', end);
+    this.on('data', write).on('end', end).resume();
+    return target;
+  }
+
+  unpipe(): this {
+    this.#unpipe?.();
     return this;
   }
 
@@ -330,6 +349,7 @@ export class SimulatedSocket extends EventEmitter {
     this.process.after(0, () => {
       if (this.destroyed) return;
       this.#takeWrites();
+      this.emit('connect');
       this.#connected?.();
       this.open();
     });

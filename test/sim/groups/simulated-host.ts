@@ -29,16 +29,29 @@ function hostOn(time: Timeline): Host {
 }
 
 export function test(title: string, run: (t: TestContext) => unknown): void {
+  simulatedTest(title, run);
+}
+
+/** `enter` is called before the test, and what it returns after it. */
+export function simulatedTest(
+  title: string,
+  run: (t: TestContext) => unknown,
+  enter?: (deps: Host['deps'], time: Timeline) => () => void,
+): void {
   nodeTest(title, (t) =>
     isolated(() => {
       const time = new Timeline();
       // Servers can stop only while the simulated time runs, which is over when Node calls its own hooks.
       const hooks: Array<() => unknown> = [];
-      Object.assign(t, { host: hostOn(time), after: (hook: () => unknown) => hooks.push(hook) });
-      const story = Promise.resolve(run(t)).then(async () => {
-        for (const hook of hooks) await hook();
-      });
-      return time.run(story, MAX_TEST_MS);
+      const host = hostOn(time);
+      const leave = enter?.(host.deps, time);
+      Object.assign(t, { host, after: (hook: () => unknown) => hooks.push(hook) });
+      const story = Promise.resolve(t)
+        .then(run)
+        .then(async () => {
+          for (const hook of hooks) await hook();
+        });
+      return time.run(story, MAX_TEST_MS).finally(leave);
     }),
   );
 }

@@ -1,7 +1,7 @@
 // Ordinary operations on a real broker make our client skip no message, and what it can't get it names.
 
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
+import type { TestContext } from 'node:test';
 import {
   AdminClient,
   Producer,
@@ -10,11 +10,12 @@ import {
   type PushConsumerOptions,
   SimpleConsumer,
   TransactionProducer,
-} from '../client/index.ts';
-import { CollectingLogger } from '../common/index.ts';
-import { until } from '../common/until.test.support.ts';
-import { MemoryFileSystem } from '../io/index.ts';
-import { startBroker } from './index.ts';
+} from '../../../src/client/index.ts';
+import { CollectingLogger } from '../../../src/common/index.ts';
+import { until } from '../../../src/common/until.test.support.ts';
+import { MemoryFileSystem } from '../../../src/io/index.ts';
+import { startBroker } from '../../../src/testing/index.ts';
+import { test } from './simulated-process.ts';
 
 const WAIT = { timeoutMs: 20_000 };
 const queues = (count: number) => ({ readQueueNums: count, writeQueueNums: count });

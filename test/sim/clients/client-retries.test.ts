@@ -1,9 +1,8 @@
 // What a handler can decide about a failed message, and what the message then tells of its error.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { FakeClock } from '../common/index.ts';
-import { until } from '../common/until.test.support.ts';
+import { FakeClock, systemClock } from '../../../src/common/index.ts';
+import { until } from '../../../src/common/until.test.support.ts';
 import {
   type HandlerFailedEvent,
   Producer,
@@ -13,9 +12,10 @@ import {
   type StandardSchema,
   TypedTopic,
   UnrecoverableError,
-} from '../entry/client.ts';
-import type { TestBroker } from './index.ts';
-import { PATIENT, withClients } from './with-clients.test.support.ts';
+} from '../../../src/entry/client.ts';
+import type { TestBroker } from '../../../src/testing/index.ts';
+import { PATIENT, withClients } from '../../../src/testing/with-clients.test.support.ts';
+import { test } from './simulated-process.ts';
 
 const POLL = { everyMs: 5 };
 
@@ -48,7 +48,8 @@ function deadLetters(broker: TestBroker, count: number): Promise<ReceivedMessage
 }
 
 test('a handler chooses each delay, and every retry and the dead letter carry the last error', async (t) => {
-  const { broker, consumer, started } = await withClients(t, { clock: new FakeClock() });
+  const clock = Object.assign(new FakeClock(), { soon: systemClock.soon });
+  const { broker, consumer, started } = await withClients(t, { clock });
   const seen: Array<string | undefined> = [];
   const errors = [
     new RetryLaterError(437_000, 'too many requests'),

@@ -1,8 +1,8 @@
 // A message belongs to its running handler: across deployments, pauses, restarts and time limits.
 
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
-import { until } from '../common/until.test.support.ts';
+import type { TestContext } from 'node:test';
+import { until } from '../../../src/common/until.test.support.ts';
 import {
   Producer,
   type ReceivedMessage,
@@ -12,9 +12,10 @@ import {
   UnrecoverableError,
   Worker,
   type WorkerOptions,
-} from '../entry/client.ts';
-import { type StartBrokerOptions, startCluster } from './index.ts';
-import { PATIENT, withClients } from './with-clients.test.support.ts';
+} from '../../../src/entry/client.ts';
+import { type StartBrokerOptions, startCluster } from '../../../src/testing/index.ts';
+import { PATIENT, withClients } from '../../../src/testing/with-clients.test.support.ts';
+import { test } from './simulated-process.ts';
 
 const POLL = { everyMs: 5 };
 

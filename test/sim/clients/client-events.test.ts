@@ -1,8 +1,7 @@
 // What a client tells its program: events, readiness, and warnings of mistakes.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
-import { until } from '../common/until.test.support.ts';
+import { until } from '../../../src/common/until.test.support.ts';
 import {
   AdminClient,
   Producer,
@@ -10,8 +9,9 @@ import {
   type Readiness,
   SimpleConsumer,
   TransactionProducer,
-} from '../entry/client.ts';
-import { PATIENT, withClients } from './with-clients.test.support.ts';
+} from '../../../src/entry/client.ts';
+import { PATIENT, withClients } from '../../../src/testing/with-clients.test.support.ts';
+import { test } from './simulated-process.ts';
 
 const POLL = { everyMs: 5 };
 const summary = ({ ready, problems }: Readiness): string => [ready, ...problems.map(({ code }) => code)].join(' ');
