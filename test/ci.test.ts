@@ -55,3 +55,11 @@ test('every script of package.json that checks something is in .ci/run or .ci/ni
     [],
   );
 });
+
+test('each suite of .ci/run is in a shard, and the workflow runs them all', options, () => {
+  const shards = spawnSync('bash', ['.ci/run', '--list'], { encoding: 'utf8' }).stdout.trim().split('\n');
+  const suites = [...read('.ci/run').matchAll(/^ *(?:shard (\S+) )?(?:suite|background|in_spare_time) /gm)];
+  assert.deepEqual(new Set(suites.map(([, shard]) => shard)), new Set(shards));
+  assert.ok(read('.github/workflows/ci.yml').includes(`shard: [${shards.join(', ')}]`));
+  assert.equal(spawnSync('bash', ['.ci/run', 'no-such-shard']).status, 2);
+});

@@ -14,16 +14,20 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  all-checks:
+  checks:
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [tests, long-tests, simulations, promises, interop, chaos]
     runs-on: ubuntu-24.04
-    timeout-minutes: 75
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
           # `npm run promises` builds the earlier releases from the history.
           fetch-depth: 0
       - uses: ./.github/actions/interop-tools
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.shard }}
 
   test:
     strategy:
