@@ -4,38 +4,29 @@
 //   npm run test:long               the listed ones
 //   npm test -- WORD…               all files whose path holds a word, long or not
 //   npm run test:watch [-- WORD…]   after each change: the files of the words, or the tests beside what changed
+//
+// --jobs N runs so many files at a time. --record saves how long they took, so that later runs begin with the longest.
 
 import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, watch } from 'node:fs';
-import { posix, sep } from 'node:path';
+import { existsSync, watch } from 'node:fs';
+import { posix } from 'node:path';
 import { parseArgs } from 'node:util';
-import { runTests } from './run-tests.ts';
+import { runTests } from './runner/run-tests.ts';
+import { builtOf, FOLDERS, LONG_TESTS, pathIn, recordDurations, secondsOf, testFiles } from './runner/test-files.ts';
 
-const FOLDERS = ['src', 'test', 'bench', 'examples'];
 /** An editor saves in several steps, and a formatter may follow. */
 const SETTLE_MS = 200;
 
 const { values, positionals: words } = parseArgs({
   allowPositionals: true,
-  options: { long: { type: 'boolean' }, watch: { type: 'boolean' } },
+  options: {
+    long: { type: 'boolean' },
+    watch: { type: 'boolean' },
+    record: { type: 'boolean' },
+    jobs: { type: 'string' },
+  },
 });
-const long = readFileSync('test/long-tests.txt', 'utf8')
-  .split(/\r?\n/)
-  .filter((line) => line !== '' && !line.startsWith('#'));
-
-const pathIn = (folder: string, name: string): string => posix.join(folder, ...name.split(sep));
-
-function testFiles(): string[] {
-  return FOLDERS.flatMap((folder) =>
-    readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => pathIn(folder, name)),
-  )
-    .filter((path) => path.endsWith('.test.ts') && existsSync(builtOf(path)))
-    .sort();
-}
-
-function builtOf(path: string): string {
-  return `dist/${path.replace(/\.ts$/, '.js')}`;
-}
+const jobs = values.jobs === undefined ? undefined : Number(values.jobs);
 
 function hasWord(path: string): boolean {
   return words.some((word) => path.includes(word));
@@ -46,7 +37,11 @@ async function run(files: string[]): Promise<number> {
     console.error(`no test file matches ${words.join(' ') || 'the change'}`);
     return 2;
   }
-  return await runTests(files.map(builtOf), words.length > 0);
+  const durations = new Map<string, number>();
+  const longestFirst = files.toSorted((a, b) => secondsOf(b) - secondsOf(a));
+  const exitCode = await runTests(longestFirst.map(builtOf), { isVerbose: words.length > 0, jobs, durations });
+  if (values.record) recordDurations(durations);
+  return exitCode;
 }
 
 function runAfterChanges(): void {
@@ -56,7 +51,7 @@ function runAfterChanges(): void {
     [...changed].some((other) =>
       other.endsWith('.test.ts')
         ? other === path
-        : posix.dirname(other) === posix.dirname(path) && !long.includes(path),
+        : posix.dirname(other) === posix.dirname(path) && !LONG_TESTS.includes(path),
     );
   const runAndSay = async (files: string[] | undefined): Promise<void> => {
     if (files !== undefined) await run(files);
@@ -82,12 +77,15 @@ function runAfterChanges(): void {
   }
 }
 
-const gone = long.filter((path) => !existsSync(path));
+const gone = LONG_TESTS.filter((path) => !existsSync(path));
 if (gone.length > 0) {
   console.error(`test/long-tests.txt lists files that don't exist: ${gone.join(', ')}`);
   process.exitCode = 2;
+} else if (jobs !== undefined && !(jobs >= 1)) {
+  console.error('--jobs takes a number from 1');
+  process.exitCode = 2;
 } else if (values.watch) runAfterChanges();
 else {
-  const isChosen = (path: string): boolean => long.includes(path) === (values.long ?? false);
+  const isChosen = (path: string): boolean => LONG_TESTS.includes(path) === (values.long ?? false);
   process.exitCode = await run(testFiles().filter(words.length > 0 ? hasWord : isChosen));
 }

@@ -3,8 +3,9 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test } from 'node:test';
-import { runTests } from '../scripts/run-tests.ts';
+import { type TestContext, test } from 'node:test';
+import { runTests } from '../scripts/runner/run-tests.ts';
+import { TestProcess } from '../scripts/runner/test-process.ts';
 
 // Under `node --test`, this would make the children report in a binary format.
 delete process.env['NODE_TEST_CONTEXT'];
@@ -16,14 +17,46 @@ const FILES: ReadonlyArray<[what: string, code: string, exitCode: number]> = [
   ['throws after its first test', "await test('a', () => {}); throw new Error('no');", 1],
   ['imports a name that does not exist', "import { no } from '../../src/common/random.js'; test('a', () => {});", 1],
   ['exits before its tests', "process.exit(0); test('a', () => {});", 1],
+  ['exits in its second test', "test('a', () => {}); test('b', () => process.exit(0));", 1],
+  ['has no test', '', 1],
+  ['has a hook that throws', "test('a', () => {}); after(() => { throw new Error('no'); });", 1],
+  ['throws after its tests have ended', "test('a', () => { setTimeout(() => { throw new Error('no'); }, 50); });", 1],
 ];
+
+function sample(t: TestContext, code: string): string {
+  const folder = mkdtempSync(join(import.meta.dirname, 'sample-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  writeFileSync(join(folder, 'a.js'), `import { after, test } from 'node:test'; ${code}`);
+  return join(folder, 'a.js');
+}
 
 for (const [what, code, exitCode] of FILES) {
   test(`the run ends with ${exitCode} if a file ${what}`, async (t) => {
-    const folder = mkdtempSync(join(import.meta.dirname, 'sample-'));
-    t.after(() => rmSync(folder, { recursive: true }));
     t.mock.method(console, 'log', () => {});
-    writeFileSync(join(folder, 'a.js'), `import { test } from 'node:test'; ${code}`);
-    assert.equal(await runTests([join(folder, 'a.js')], false), exitCode);
+    assert.equal(await runTests([sample(t, "test('a', () => {});"), sample(t, code)], { jobs: 1 }), exitCode);
   });
 }
+
+test('files share a process until one leaves a timer behind', async (t) => {
+  const child = new TestProcess();
+  t.after(() => child.close());
+  const pidOf = async (body: string): Promise<string> => {
+    const code = `import timers from 'node:timers'; test(String(process.pid), () => { ${body} });`;
+    return /✔ (\d+)/.exec((await child.run({ file: sample(t, code) })).output)![1]!;
+  };
+  const first = await pidOf('');
+  assert.equal(await pidOf('timers.setInterval(() => {}, 1000).unref();'), first);
+  assert.notEqual(await pidOf(''), first);
+});
+
+test('a test that hangs is named, with what is pending', async (t) => {
+  const code =
+    "import net from 'node:net'; test('stuck', () => new Promise(() => net.createServer().listen(0, '127.0.0.1')));";
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const { failed, output } = await new TestProcess().run(
+    { file: sample(t, code) },
+    { maxTestMs: 100_000, listen: ({ kind }) => kind === 'begun' && setImmediate(() => t.mock.timers.tick(100_000)) },
+  );
+  assert.equal(failed, 1);
+  assert.match(output, /the test "stuck" has not ended within 100 s\n {2}pending: a server at .*127\.0\.0\.1/);
+});

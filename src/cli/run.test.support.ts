@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { after } from 'node:test';
+import { type Outcome, runCommand } from './commands.test.support.ts';
 
 export const program: string = new URL('../../lib/gantry.js', import.meta.url).pathname;
 export const base: string = fs.mkdtempSync(`${tmpdir()}/gantry-cli-`);
@@ -73,7 +74,17 @@ export class Run {
   }
 }
 
+/** Runs a command that needs no input and no signal, which is much quicker than a `Run`. */
+export function complete(args: readonly string[], environment: Record<string, string> = {}): Promise<Outcome> {
+  return runCommand(args, { PATH: process.env['PATH'], HOME: base, ...environment }, base);
+}
+
 export async function succeed(args: readonly string[], input?: string): Promise<string> {
+  if (input === undefined) {
+    const { code, stdout, stderr } = await complete(args);
+    assert.equal(code, 0, stderr);
+    return stdout;
+  }
   const run = new Run(args);
   run.child.stdin.end(input);
   assert.equal(await run.end(), 0, run.stderr);

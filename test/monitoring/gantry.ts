@@ -1,10 +1,9 @@
 // Runs the command line as a user does.
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { runCommand } from '../../src/cli/commands.test.support.ts';
 
-export const PROGRAM: string = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
+export { PROGRAM } from '../../src/cli/commands.test.support.ts';
 
 export class Gantry {
   /** What the last command wrote to stderr. */
@@ -17,12 +16,7 @@ export class Gantry {
 
   /** Checks the exit code. Returns stdout, or stderr if that is empty. */
   async run(words: string, exitCode = 0): Promise<string> {
-    const [code, stdout, stderr] = await new Promise<[unknown, string, string]>((resolve) => {
-      const env = this.#environment;
-      execFile(process.execPath, [PROGRAM, ...words.split(' ')], { env }, (error, ...output) =>
-        resolve([error === null ? 0 : error.code, ...output]),
-      );
-    });
+    const { code, stdout, stderr } = await runCommand(words.split(' '), this.#environment);
     this.stderr = stderr;
     assert.equal(code, exitCode, `gantry ${words}\n${stdout}${stderr}`);
     assert.doesNotMatch(stderr, /\n +at /);

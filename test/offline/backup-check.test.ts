@@ -1,7 +1,6 @@
 // `gantry backup check` and sealed users, as the real program, with a broker of this process and a directory as its bucket.
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,18 +8,14 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { Broker } from '../../src/broker/index.ts';
 import { readTable } from '../../src/bucket/index.ts';
+import { runCommand } from '../../src/cli/commands.test.support.ts';
 
 const PASSWORD = 'password-of-the-admin';
 
-function gantry(exitCode: number, ...words: string[]): Promise<string> {
-  return new Promise<[number | string, string]>((resolve) => {
-    execFile(process.execPath, ['dist/lib/gantry.js', ...words], (error, stdout, stderr) =>
-      resolve([error?.code ?? 0, stdout + stderr]),
-    );
-  }).then(([code, output]) => {
-    assert.equal(code, exitCode, output);
-    return output;
-  });
+async function gantry(exitCode: number, ...words: string[]): Promise<string> {
+  const { code, stdout, stderr } = await runCommand(words);
+  assert.equal(code, exitCode, stdout + stderr);
+  return stdout + stderr;
 }
 
 test('passwords are sealed before their upload, and only their key restores them', async (t) => {

@@ -1,25 +1,20 @@
 // `gantry backup`, as the real program, with a broker of this process and a directory as its bucket.
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { Broker } from '../../src/broker/index.ts';
+import { runCommand } from '../../src/cli/commands.test.support.ts';
 import { PutResult } from '../../src/store/index.ts';
 import { putRequest } from '../../src/store/put/put-request.test.support.ts';
 
-function backup(exitCode: number, ...words: string[]): Promise<string> {
-  return new Promise<[number | string, string]>((resolve) => {
-    execFile(process.execPath, ['dist/lib/gantry.js', 'backup', ...words], (error, stdout, stderr) =>
-      resolve([error?.code ?? 0, stdout + stderr]),
-    );
-  }).then(([code, output]) => {
-    assert.equal(code, exitCode, output);
-    return output;
-  });
+async function backup(exitCode: number, ...words: string[]): Promise<string> {
+  const { code, stdout, stderr } = await runCommand(['backup', ...words]);
+  assert.equal(code, exitCode, stdout + stderr);
+  return stdout + stderr;
 }
 
 test('status asks the broker or the bucket, and verify names a piece that is cut', async (t) => {

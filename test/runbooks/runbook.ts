@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
-import { base, Run } from '../../src/cli/run.test.support.ts';
+import { base, complete, Run } from '../../src/cli/run.test.support.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { commandsOf, SECTIONS } from './page.ts';
 
@@ -52,16 +52,15 @@ export class Runbook {
 
   /** Runs any command, as one that plants a trouble. Returns all that it has printed. */
   async gantry(words: string, exitCode = 0): Promise<string> {
-    const run = new Run(words.split(' '), this.environment);
-    const code = await run.end();
+    const run = await complete(words.split(' '), this.environment);
+    const { code } = run;
     const isExpected = exitCode === ANY ? code === 0 || code === 1 : code === exitCode;
     assert.ok(isExpected, `gantry ${words} has ended with ${code}\n${run.stdout}${run.stderr}`);
     return run.stdout + run.stderr;
   }
 
   async findings(words = ''): Promise<Finding[]> {
-    const run = new Run(`doctor --json ${words}`.trim().split(' '), this.environment);
-    await run.end();
+    const run = await complete(`doctor --json ${words}`.trim().split(' '), this.environment);
     assert.match(run.stdout, /^\[/, run.stderr);
     return JSON.parse(run.stdout).flatMap(({ findings }: { findings: Finding[] }) => findings);
   }

@@ -1,4 +1,4 @@
-// Runs one built test file: node --experimental-vm-modules load-test.js FILE
+// Loads built test files. It needs --experimental-vm-modules.
 //
 // Node's loader checks the path and the package of each of the thousands of imports behind a broker, which takes longer
 // than most tests. This one reads our own compiled modules directly, and leaves all others to Node. Unlike in a bundle,
@@ -10,13 +10,20 @@ import { dirname, join, resolve, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import vm from 'node:vm';
 
-const DIST = dirname(import.meta.dirname) + sep;
+const DIST = resolve(import.meta.dirname, '../..') + sep;
 /** Tests also reach the bundles by the package's name, and must get the same instances both ways. */
 const BUNDLES = `${DIST}lib${sep}`;
 
+const PRODUCT = `${DIST}src${sep}`;
+
+/** Texts that are loaded in place of the files at these paths. */
+export const replacedSources: Record<string, string> = {};
+/** Exports that are imported in place of those of a library or of Node. */
+export const standIns: Map<string, Record<string, unknown>> = new Map();
+
 /** Our modules by their paths, and the others by their specifiers. */
 const modules = new Map<string, vm.Module | Promise<vm.Module>>();
-const folders = new Map<vm.Module, string>();
+const folders = new WeakMap<vm.Module, string>();
 const copies: Array<() => void> = [];
 /** Two graphs that share a module can't be linked at the same time. */
 let linking: Promise<unknown> = Promise.resolve();
@@ -40,7 +47,7 @@ function pathOf(specifier: string, importer: vm.Module | undefined): string | un
 
 function ownModule(filename: string): vm.Module {
   const url = pathToFileURL(filename).href;
-  const module: vm.Module = new vm.SourceTextModule(readFileSync(filename, 'utf8'), {
+  const module: vm.Module = new vm.SourceTextModule(replacedSources[filename] ?? readFileSync(filename, 'utf8'), {
     identifier: url,
     initializeImportMeta: (meta) => Object.assign(meta, { url, filename, dirname: dirname(filename) }),
     importModuleDynamically: (specifier) => load(specifier, module),
@@ -50,7 +57,7 @@ function ownModule(filename: string): vm.Module {
 }
 
 async function foreignModule(specifier: string): Promise<vm.Module> {
-  const exported: Record<string, unknown> = await import(specifier);
+  const exported: Record<string, unknown> = standIns.get(specifier) ?? (await import(specifier));
   const copy = (): void => {
     for (const [name, value] of Object.entries(exported))
       module.setExport(name, value === syncBuiltinESMExports ? syncExports : value);
@@ -68,7 +75,7 @@ function syncExports(): void {
   for (const copy of copies) copy();
 }
 
-async function load(specifier: string, importer?: vm.Module): Promise<vm.Module> {
+export async function load(specifier: string, importer?: vm.Module): Promise<vm.Module> {
   const module = await moduleOf(specifier, importer);
   if (module.status !== 'evaluated') {
     const linked = linking.then(() => (module.status === 'unlinked' ? module.link(moduleOf) : undefined));
@@ -79,7 +86,10 @@ async function load(specifier: string, importer?: vm.Module): Promise<vm.Module>
   return module;
 }
 
-// The test and its children see the arguments of `node FILE`.
-process.argv.splice(1, 2, resolve(process.argv[2]!));
-process.execArgv.length = 0;
-await load(pathToFileURL(process.argv[1]!).href);
+/** Makes the next file load its helpers again, since those keep state and declare hooks. The product does neither. */
+export function forgetTests(): void {
+  for (const path of modules.keys()) {
+    const isProduct = path.startsWith(BUNDLES) || (path.startsWith(PRODUCT) && !path.includes('.test.', DIST.length));
+    if (path.startsWith(DIST) && !isProduct) modules.delete(path);
+  }
+}
