@@ -169,6 +169,11 @@ export const CHANGED_TESTS: ReadonlyArray<{ release: string; source: string; ins
     source: "test('a listener that ends after the invisible time",
     reason: 'It waits until the success of a slow listener is discarded, which was wrong. Its lease is renewed now.',
   })),
+  ...['be74fbf', '323cf92', '2dfedd74', '4327c724', '516793fa', '48ef251a'].map((release) => ({
+    release,
+    source: "test('several topics and brokers are all asked before any is waited at",
+    reason: 'It demands that only one topic is waited at, which made the messages of the others seconds late.',
+  })),
   {
     release: '323cf92',
     source: 'test(`a restart (',

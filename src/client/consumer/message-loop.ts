@@ -17,6 +17,8 @@ export class MessageLoop {
   #surplusTimer: Timer | undefined;
   #takenAt = 0;
   #handled = 0;
+  /** Whether the body has postponed an ordered message, and not acknowledged it since. */
+  #isPostponed = false;
 
   constructor(client: ClientInstance, group: string, leaseMs: number) {
     this.#client = client;
@@ -43,6 +45,7 @@ export class MessageLoop {
   /** Returns the message for the next run of the body. The last one, if it is not settled, comes again. */
   next(): ReceivedMessage | undefined {
     const { clock } = this.#client;
+    if (this.#isPostponed) this.#giveBackRest();
     this.#endBody();
     // After a blocked event loop, the rest may be with another member already.
     if (this.#inHand[0] !== undefined && this.#inHand[0].expiresAt <= clock.monotonic()) {
@@ -69,6 +72,11 @@ export class MessageLoop {
     const lease = this.#current!;
     await this.#leases.release(lease);
     await this.#leases.repeat(lease, () => request(lease.message));
+  }
+
+  /** Keeps the successors of the body's message from overtaking it. */
+  postponed(): void {
+    this.#isPostponed = true;
   }
 
   /** Notes that the body has acknowledged its message. */
@@ -105,6 +113,7 @@ export class MessageLoop {
   #endBody(): void {
     if (this.#current !== undefined) void this.#leases.release(this.#current);
     this.#current = undefined;
+    this.#isPostponed = false;
     this.#bodyEnded?.();
   }
 

@@ -10,6 +10,7 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
 import { type Lease, Leases, START_WITHIN_MS } from '../fetch/leases.ts';
 import type { PopKernel, PopOrder, PopResult } from '../fetch/pop-kernel.ts';
+import type { PopDemand } from '../fetch/pop-sources.ts';
 import { type PopSource, PopSources } from '../fetch/pop-sources.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { queueKey } from '../message/queues.ts';
@@ -118,9 +119,7 @@ export class PopService {
     });
     this.sources = new PopSources(client, {
       ...options,
-      invisibleMs,
-      maxPerPop: options.popBatchNums ?? MAX_POP_MESSAGES,
-      maxWaiting: options.popThresholdForQueue ?? Number.POSITIVE_INFINITY,
+      demand: (source, share) => this.#demand(source, share),
       room: () => (this.#pool.isOpen ? (concurrency - this.#pool.size) * batchSize + this.#prefetch : 0),
       popped: (from, result) => this.#submit(from, result),
     });
@@ -150,6 +149,14 @@ export class PopService {
     this.calls.stop();
     this.#leases.stop();
     await endsWithin(clock, settings.requestTimeoutMs, this.#leases.settled());
+  }
+
+  #demand({ pops, waiting }: PopSource, share: number): PopDemand | undefined {
+    const { order, popBatchNums = MAX_POP_MESSAGES, popInvisibleTime, popThresholdForQueue } = this.#options;
+    // Several pops at once must not carry a source far past its limit.
+    if (waiting + pops * popBatchNums > (popThresholdForQueue ?? Number.POSITIVE_INFINITY)) return undefined;
+    const maxMessages = Math.min(share, popBatchNums);
+    return { maxMessages, invisibleMs: popInvisibleTime, inOrder: order !== undefined, isLeased: true };
   }
 
   #submit(from: PopSource, { messages, unwanted, isGroupOrderly }: PopResult): void {

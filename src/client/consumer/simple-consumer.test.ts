@@ -228,7 +228,7 @@ test('one place is waited at; a message that comes meanwhile ends the wait', asy
   assert.deepEqual(texts(await waiting), ['late']);
 });
 
-test('several topics and brokers are all asked before any is waited at, each for a moment', async (t) => {
+test('several topics and brokers are all asked before any is waited at, and then all are waited at', async (t) => {
   const { cluster, consumer } = await rig(t, {}, 'a', 'b');
   await consumer.subscribe('T');
   await consumer.subscribe('Other');
@@ -239,13 +239,29 @@ test('several topics and brokers are all asked before any is waited at, each for
   assert.ok(pops().every((ext) => ext['pollTime'] === '0'));
   const waiting = consumer.receive();
   const held = (): number => cluster.brokers.reduce((sum, broker) => sum + broker.pops.waiting, 0);
-  await cluster.until('one place is waited at', () => held() === 1);
-  assert.equal(pops().filter((ext) => ext['pollTime'] === '1000').length, 1);
-  cluster.clock.advance(1000);
-  for (const broker of cluster.brokers) broker.pops.expire();
-  await cluster.until('the next is waited at', () => held() === 1);
-  for (const broker of cluster.brokers) for (const topic of ['T', 'Other']) broker.append(topic, 0, 'now');
+  await cluster.until('every place is waited at', () => held() === 4);
+  cluster.broker.append('T', 0, 'now');
   assert.deepEqual(texts(await waiting), ['now']);
+  assert.deepEqual(await consumer.receive(1, 1000, 0), [], 'the open polls hold up no shorter call');
+
+  const { pops: other } = cluster.brokers[1]!;
+  const next = consumer.receive(1, 5000);
+  cluster.brokers[1]!.append('T', 0, 'for a call with another invisible time');
+  assert.equal((await next).length, 1);
+  assert.deepEqual(other.changed, ['G T 0 0: 5000']);
+  cluster.brokers[1]!.append('Other', 0, 'for nobody');
+  await cluster.until('it is given back', () => other.changed.at(-1) === 'G Other 0 1: 1', 100);
+});
+
+test('a broker that refuses batches gets single acknowledgements, and no further batch', async (t) => {
+  const { cluster, consumer } = await rig(t);
+  cluster.broker.answer = ({ code }) =>
+    code === RequestCode.BATCH_ACK_MESSAGE ? { code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED } : undefined;
+  for (const body of ['m0', 'm1', 'm2', 'm3']) cluster.broker.append('T', 0, body);
+  await consumer.subscribe('T');
+  await consumer.ackAll(await consumer.receive(2));
+  await consumer.ackAll(await consumer.receive(2));
+  assert.deepEqual([cluster.broker.pops.acked.length, cluster.broker.of(RequestCode.BATCH_ACK_MESSAGE).length], [4, 1]);
 });
 
 test('receive ends empty when its time is over, and at close', async (t) => {

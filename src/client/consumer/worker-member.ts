@@ -1,11 +1,11 @@
 // Makes a Worker a member of its group, and tells its PopService which brokers have its topics.
 
-import { RETRY_MS } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { Events } from '../connection/events.ts';
 import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
 import type { OwnProblem } from '../connection/readiness.ts';
+import type { PopSources } from '../fetch/pop-sources.ts';
 import { ConcurrentContext, type MessageListener } from './consume-service.ts';
 import type { RunningState } from './consumer-running-info.ts';
 import { HandlerHost, MINUTE_MS } from './handler-host.ts';
@@ -48,21 +48,13 @@ export class WorkerMember extends PopMember {
     this.#service.setPaused(isPaused);
   }
 
-  async rebalance(): Promise<boolean> {
-    if (!this.isRunning()) return true;
-    const { routes } = this.client;
-    const missing = (): string[] => this.topics().filter((topic) => routes.subscribeQueues(topic).length === 0);
-    await Promise.all(missing().map((topic) => routes.refreshIfOlder(topic, RETRY_MS)));
-    if (!this.isRunning()) return true;
-    const { sources } = this.#service;
-    sources.retain(new Set(this.topics()));
-    for (const topic of this.topics()) {
-      const targets = this.popTargets(topic);
-      if (typeof targets === 'string') this.client.warn(targets);
-      else if (targets.length > 0) sources.assign(topic, targets);
-      else this.client.warn(`${this.group}: the topic ${topic} has no route yet`);
-    }
-    return missing().length === 0;
+  protected get sources(): PopSources {
+    return this.#service.sources;
+  }
+
+  protected override assignSources(): void {
+    super.assignSources();
+    for (const topic of this.unroutedTopics()) this.client.warn(`${this.group}: the topic ${topic} has no route yet`);
   }
 
   override consumeDirectly(stored: StoredMessage, brokerName: string): Promise<object> {

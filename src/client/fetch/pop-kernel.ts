@@ -28,7 +28,7 @@ import {
   RequestCode,
   ResponseCode,
 } from '../../remoting/index.ts';
-import { BrokerError, expectSuccess } from '../connection/client-errors.ts';
+import { BrokerError, expectSuccess, isTemporary } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
@@ -50,13 +50,6 @@ const NEVER_LATE_MS = 365 * 24 * 3_600_000;
  * from that offset is acknowledged by a request of its own.
  */
 const BATCH_SPAN = 0x1_0000;
-
-/**
- * A broker whose clock is far off from ours answers pops immediately instead of waiting for messages. An empty answer
- * within this many ms is treated as such a case, and the next pop comes after a pause.
- */
-export const AT_ONCE_MS = 20;
-export const AT_ONCE_PAUSE_MS = 50;
 
 export type PopStatus = 'FOUND' | 'NOTHING' | 'POLLING_FULL';
 
@@ -104,6 +97,8 @@ export class PopKernel {
   readonly #group: string;
   /** Maps the unanswered pops to the addresses of their brokers. */
   readonly #open = new Map<Promise<unknown>, string>();
+  /** The names of the brokers that don't know BATCH_ACK_MESSAGE. */
+  readonly #withoutBatches = new Set<string>();
 
   constructor(client: ClientInstance, group: string) {
     this.#client = client;
@@ -159,38 +154,41 @@ export class PopKernel {
 
   /** Sends one request to each broker. @throws as `ack`; some messages may be acknowledged then. */
   async ackAll(messages: Iterable<ReceivedMessage>, timeoutMs?: number): Promise<void> {
-    const brokers = new Map<string, { first: ReceivedMessage; handle: Handle; acks: BatchAcks; count: number }>();
+    const batches = new Map<string, BatchAcks>();
     const alone: ReceivedMessage[] = [];
+    const newBatch = (): BatchAcks => new BatchAcks(this.#group);
     for (const message of messages) {
       const handle = handleOf(message);
-      if (handle.queueOffset - handle.startOffset >= BATCH_SPAN) {
-        alone.push(message);
-        continue;
-      }
-      const broker = getOrCreate(brokers, handle.brokerName, () => ({
-        first: message,
-        handle,
-        acks: new BatchAcks(this.#group),
-        count: 0,
-      }));
-      broker.acks.add(message.topic, handle);
-      broker.count++;
+      if (handle.queueOffset - handle.startOffset >= BATCH_SPAN) alone.push(message);
+      else getOrCreate(batches, handle.brokerName, newBatch).add(message, handle);
     }
     await Promise.all([
       ...alone.map((message) => this.ack(message, timeoutMs)),
-      ...Array.from(brokers, async ([brokerName, { first, handle, acks, count }]) => {
-        if (count === 1) return this.ack(first, timeoutMs);
-        const body = Buffer.from(encodeBatchAcks({ brokerName, acks: acks.list() }));
-        const { address, response } = await this.#client.invokeMaster(
-          queueOf(first, handle),
-          RequestCode.BATCH_ACK_MESSAGE,
-          null,
-          body,
-          timeoutMs,
-        );
-        expectSuccess(`the acknowledgement of ${count} messages`, address, response);
-      }),
+      ...Array.from(batches.values(), (batch) => this.#ackBatch(batch, timeoutMs)),
     ]);
+  }
+
+  /** Java's proxy and RocketMQ 5.1.0 refuse batches, so the messages of a refused one go singly. */
+  async #ackBatch(batch: BatchAcks, timeoutMs: number | undefined): Promise<void> {
+    const { messages } = batch;
+    const queue = queueOf(messages[0]!, handleOf(messages[0]!));
+    const { brokerName } = queue;
+    if (messages.length > 1 && !this.#withoutBatches.has(brokerName)) {
+      const body = Buffer.from(encodeBatchAcks({ brokerName, acks: batch.list() }));
+      const code = RequestCode.BATCH_ACK_MESSAGE;
+      const { address, response } = await this.#client.invokeMaster(
+        queue,
+        code,
+        { bname: brokerName },
+        body,
+        timeoutMs,
+      );
+      if (response.code === ResponseCode.SUCCESS) return;
+      const refusal = new BrokerError(`the acknowledgement of ${messages.length} messages`, address, response);
+      if (isTemporary(refusal)) throw refusal;
+      if (response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#withoutBatches.add(brokerName);
+    }
+    await Promise.all(messages.map((message) => this.ack(message, timeoutMs)));
   }
 
   /** Sets how long a message stays invisible from now on. It gets a new handle. @throws as `ack` */
@@ -387,6 +385,7 @@ function handleOf({ receiptHandle, msgId }: ReceivedMessage): Handle {
 
 /** Collects the acknowledgements for one broker, with one entry for each pop. */
 class BatchAcks {
+  readonly messages: ReceivedMessage[] = [];
   readonly #group: string;
   readonly #pops = new Map<string, BatchAck>();
 
@@ -394,7 +393,8 @@ class BatchAcks {
     this.#group = group;
   }
 
-  add(topic: string, handle: Handle): void {
+  add(message: ReceivedMessage, handle: Handle): void {
+    const { topic } = message;
     const { retryFlag, startOffset, queueId, reviveQueueId, popTime, invisibleTimeMs } = handle;
     const key = `${topic} ${retryFlag} ${queueId} ${startOffset} ${popTime}`;
     let ack = this.#pops.get(key);
@@ -403,6 +403,7 @@ class BatchAcks {
       ack = { group, topic, retryFlag, startOffset, queueId, reviveQueueId, popTime, invisibleTimeMs, bits: [] };
       this.#pops.set(key, ack);
     }
+    this.messages.push(message);
     ack.bits.push(handle.queueOffset - startOffset);
   }
 

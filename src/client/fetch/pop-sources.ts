@@ -6,16 +6,23 @@
 
 import { errorText, RETRY_MS, type Waiter } from '../../common/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
-import { isResponse, isTemporary } from '../connection/client-errors.ts';
+import { isMasterAway, isResponse, isTemporary } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { type MessageQueue, queueKey } from '../message/queues.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
-import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, type PopKernel, type PopOrder, type PopResult, popText } from './pop-kernel.ts';
+import type { PopRequest } from './pop-kernel.ts';
+import { type PopKernel, type PopOrder, type PopResult, popText } from './pop-kernel.ts';
 
 /** A broker may hold a pop for this long. RocketMQ calls this BROKER_SUSPEND_MAX_TIME_MILLIS. */
 const POLL_MS = 15_000;
 /** By default, a Java broker wakes no waiting pop when the retry of an ordered message is due. */
 const ORDERED_POLL_MS = 2000;
+/**
+ * A broker whose clock is far off from ours answers pops immediately instead of waiting for messages. An empty answer
+ * within this many ms is treated as such a case, and the next pop comes after a pause.
+ */
+const AT_ONCE_MS = 20;
+const AT_ONCE_PAUSE_MS = 50;
 const BROKER_FLOW_CONTROL_MS = 20;
 const MAX_POPS_PER_SOURCE = 4;
 /** The room that a pop has reserved is freed after this time, so that a silent broker does not hold up the others. */
@@ -24,13 +31,17 @@ const RESERVATION_MS = 500;
 /** A queue, or all queues of a topic on one broker. RocketMQ calls this PopProcessQueue. */
 export interface PopSource {
   readonly queue: MessageQueue;
+  /** A source is replaced with its filter, so that the new one need not wait for a long poll with the old one. */
+  readonly expression: string | undefined;
   dropped: boolean;
   /** The number of messages that are not consumed yet. */
   waiting: number;
   /** The time of the last pop, on the monotonic clock. */
   lastPopAt: number;
-  /** The pops under way, each with the pause that may follow it. */
+  /** The pops under way. */
   pops: number;
+  /** No pop begins while this is set. */
+  pause: Promise<unknown> | undefined;
   hasBacklog: boolean;
   /** The order that the broker has confirmed. It then hands out one message of a key or queue at a time. */
   order: PopOrder | undefined;
@@ -38,21 +49,26 @@ export interface PopSource {
   refusal: string | undefined;
 }
 
+/** What a consumer wants of one pop. */
+export interface PopDemand extends Pick<PopRequest, 'inOrder' | 'invisibleMs' | 'isLeased' | 'maxMessages'> {
+  readonly maxPollMs?: number;
+  /** Is called when the pop has brought no message. A consumer that has this reports the error itself. */
+  missed?(error?: unknown): void;
+}
+
 export interface PopSourcesOptions {
   readonly group: string;
   readonly kernel: PopKernel;
   readonly initMode: 0 | 1;
   readonly order: PopOrder | undefined;
-  readonly invisibleMs: number;
-  readonly maxPerPop: number;
-  /** A source is left out while more than this many of its messages are unconsumed. */
-  readonly maxWaiting: number;
   readonly waiter: Waiter;
   subscription(topic: string): SubscriptionData | undefined;
   /** Returns how many more messages the consumer can start soon. */
   room(): number;
+  /** `share` is the source's part of the room. With undefined, the source is left out for now. */
+  demand(source: PopSource, share: number): PopDemand | undefined;
   /** A pop can't be cancelled, so this is also called for a dropped source, and when there is no room. */
-  popped(source: PopSource, result: PopResult): void;
+  popped(source: PopSource, result: PopResult, demand: PopDemand): void;
 }
 
 export class PopSources {
@@ -75,15 +91,20 @@ export class PopSources {
   /** Sets the sources of a topic, replacing the earlier set. */
   assign(topic: string, queues: readonly MessageQueue[]): void {
     const missing = new Map(queues.map((queue) => [queueKey(queue), queue]));
-    this.#keep(({ queue }) => queue.topic !== topic || missing.delete(queueKey(queue)));
+    const expression = this.#options.subscription(topic)?.subString;
+    this.#keep(
+      (one) => one.queue.topic !== topic || (one.expression === expression && missing.delete(queueKey(one.queue))),
+    );
     for (const queue of missing.values()) {
       this.#client.logger.info(`${this.#options.group} pops from ${popText(queue)}`);
       this.#sources.push({
         queue,
+        expression,
         dropped: false,
         waiting: 0,
         lastPopAt: this.#client.clock.monotonic(),
         pops: 0,
+        pause: undefined,
         hasBacklog: this.#sources.length + missing.size > 1,
         order: undefined,
         refusal: undefined,
@@ -107,77 +128,97 @@ export class PopSources {
     });
   }
 
+  /** Ends the pauses of sources. They take turns, so that what has piled up in them does not come all at once. */
+  lookAgain(sources: readonly PopSource[]): void {
+    for (const source of sources) {
+      source.pause = undefined;
+      source.hasBacklog ||= this.#sources.length > 1 || source.pops > 0;
+    }
+    this.#fill();
+  }
+
   #keep(isWanted: (source: PopSource) => boolean): void {
     for (const source of this.#sources) source.dropped = !isWanted(source);
     this.#sources = this.#sources.filter(({ dropped }) => !dropped);
   }
 
   #fill(): void {
-    const { room, maxWaiting } = this.#options;
+    const { room } = this.#options;
     const sources = this.#sources;
     for (let skipped = 0; skipped < sources.length; ) {
       const free = room() - this.#reserved;
       if (free <= 0) return;
       this.#turn = (this.#turn + 1) % sources.length;
       const source = sources[this.#turn]!;
-      // Several pops at once must not carry a source far past its limit.
-      const expected = source.waiting + source.pops * this.#options.maxPerPop;
-      if (source.pops >= (source.hasBacklog ? MAX_POPS_PER_SOURCE : 1) || expected > maxWaiting) {
+      const isBusy = source.pause !== undefined || source.pops >= (source.hasBacklog ? MAX_POPS_PER_SOURCE : 1);
+      const share = source.hasBacklog ? free : Math.ceil(free / sources.length);
+      const demand = isBusy ? undefined : this.#options.demand(source, share);
+      if (demand === undefined) {
         skipped++;
         continue;
       }
       skipped = 0;
-      void this.#takeTurn(source, source.hasBacklog ? free : Math.ceil(free / sources.length));
+      void this.#takeTurn(source, demand);
     }
   }
 
-  async #takeTurn(source: PopSource, room: number): Promise<void> {
-    const { group, waiter } = this.#options;
+  async #takeTurn(source: PopSource, demand: PopDemand): Promise<void> {
     const changes = this.#client.masterChanges;
+    let pause: Promise<unknown> | undefined;
     source.pops++;
     try {
-      const pauseMs = await this.#pop(source, room);
-      if (pauseMs > 0 && !source.dropped) await waiter.sleep(pauseMs);
+      const pauseMs = await this.#pop(source, demand);
+      if (pauseMs > 0 && !source.dropped) pause = this.#options.waiter.sleep(pauseMs);
     } catch (error) {
-      source.hasBacklog = false;
-      source.order = undefined;
-      source.refusal = isTemporary(error) ? undefined : errorText(error);
-      if (source.dropped) return;
-      if (isResponse(error, ResponseCode.FLOW_CONTROL)) await waiter.sleep(BROKER_FLOW_CONTROL_MS);
-      else {
-        this.#client.warn(`${group}: ${errorText(error)}`);
-        await this.#client.pauseAfterFailure(changes, RETRY_MS);
-      }
+      if (!source.dropped) pause = this.#failed(source, demand, error, changes);
     }
     source.pops--;
+    if (pause !== undefined) {
+      source.pause = pause;
+      await pause;
+      if (source.pause === pause) source.pause = undefined;
+    }
     this.fillSoon();
   }
 
+  /** Resolves when the source may be asked again. `changes` is the count of master changes before the pop. */
+  #failed(source: PopSource, demand: PopDemand, error: unknown, changes: number): Promise<unknown> {
+    const { group, waiter } = this.#options;
+    const isThrottled = isResponse(error, ResponseCode.FLOW_CONTROL);
+    const hasNewMaster = isMasterAway(error) && changes !== this.#client.masterChanges;
+    source.hasBacklog = false;
+    source.order = undefined;
+    source.refusal = isTemporary(error) ? undefined : errorText(error);
+    if (demand.missed !== undefined) demand.missed(hasNewMaster ? undefined : error);
+    else if (!isThrottled) this.#client.warn(`${group}: ${errorText(error)}`);
+    return isThrottled ? waiter.sleep(BROKER_FLOW_CONTROL_MS) : this.#client.pauseAfterFailure(changes, RETRY_MS);
+  }
+
   /** Returns the pause before the source's next pop. */
-  async #pop(source: PopSource, room: number): Promise<number> {
-    const { initMode, order, invisibleMs, maxPerPop, popped } = this.#options;
+  async #pop(source: PopSource, demand: PopDemand): Promise<number> {
+    const { initMode, order, popped } = this.#options;
     const { clock } = this.#client;
     const { queue, hasBacklog } = source;
     const subscription = this.#options.subscription(queue.topic);
     if (subscription === undefined) return RETRY_MS;
     // A Java broker would hand out successors together with their predecessor, and count an attempt for each.
     const isUnconfirmed = order !== undefined && source.order === undefined;
-    const maxMessages = isUnconfirmed ? 1 : Math.min(room, maxPerPop);
-    const pollMs = hasBacklog ? 0 : isUnconfirmed ? ORDERED_POLL_MS : POLL_MS;
+    const maxMessages = isUnconfirmed ? 1 : demand.maxMessages;
+    const pollMs = hasBacklog ? 0 : (demand.maxPollMs ?? (isUnconfirmed ? ORDERED_POLL_MS : POLL_MS));
     const began = clock.monotonic();
     source.lastPopAt = began;
     const unreserve = hasBacklog ? this.#reserve(source, maxMessages) : undefined;
-    const inOrder = order !== undefined;
-    const request = { queue, subscription, maxMessages, invisibleMs, pollMs, initMode, inOrder, order, isLeased: true };
+    const request = { ...demand, queue, subscription, maxMessages, pollMs, initMode, order };
     try {
       const result = await this.#options.kernel.pop(request);
       source.refusal = undefined;
       source.hasBacklog = result.messages.length + result.unwanted.length >= maxMessages;
+      if (result.messages.length === 0) demand.missed?.();
       if (result.status === 'POLLING_FULL') return RETRY_MS;
       if (result.status === 'NOTHING')
         return pollMs > 0 && clock.monotonic() - began < AT_ONCE_MS ? AT_ONCE_PAUSE_MS : 0;
-      this.#noteOrder(source, result);
-      popped(source, result);
+      this.#noteOrder(source, result, demand);
+      popped(source, result, demand);
       return 0;
     } finally {
       unreserve?.();
@@ -201,10 +242,10 @@ export class PopSources {
     return unreserve;
   }
 
-  #noteOrder(source: PopSource, { order: confirmed, isGroupOrderly }: PopResult): void {
+  #noteOrder(source: PopSource, { order: confirmed, isGroupOrderly }: PopResult, { inOrder }: PopDemand): void {
     const { group, order } = this.#options;
     source.order = confirmed;
-    if (order === undefined && isGroupOrderly)
+    if (!inOrder && isGroupOrderly)
       this.#client.warn(
         `${group} is an ordered group, but this consumer keeps no order; use a Worker with the option order`,
       );
