@@ -126,8 +126,8 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   SEND_MESSAGE: SEND,
   SEND_MESSAGE_V2: { ...SEND, hasShortHeader: true },
   SEND_BATCH_MESSAGE: { ...SEND, hasShortHeader: true },
-  SEND_REPLY_MESSAGE: { ...CLIENT, maxBodyBytes: ANY_BODY },
-  SEND_REPLY_MESSAGE_V2: { ...CLIENT, maxBodyBytes: ANY_BODY, hasShortHeader: true },
+  SEND_REPLY_MESSAGE: { ...CLIENT, proxy: 'to-broker', maxBodyBytes: ANY_BODY },
+  SEND_REPLY_MESSAGE_V2: { ...CLIENT, proxy: 'to-broker', maxBodyBytes: ANY_BODY, hasShortHeader: true },
   END_TRANSACTION: { ...AT_MASTER, role: 'master', maxBodyBytes: ANY_BODY },
   RECALL_MESSAGE: { ...AT_MASTER, role: 'master' },
 
@@ -136,11 +136,11 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   LITE_PULL_MESSAGE: PULL,
   POP_MESSAGE: POP,
   POP_LITE_MESSAGE: { ...POP, proxy: 'no' },
-  PEEK_MESSAGE: { ...CLIENT, kind: 'look' },
+  PEEK_MESSAGE: { ...CLIENT, kind: 'look', proxy: 'to-broker' },
   NOTIFICATION: { ...CLIENT, kind: 'look', isRelayed: true, waitField: 'pollTime', repeats: 'always' },
   ACK_MESSAGE: { ...AT_MASTER, role: 'pop', maxBodyBytes: ANY_BODY },
   CHANGE_MESSAGE_INVISIBLETIME: { ...AT_MASTER, role: 'pop', maxBodyBytes: ANY_BODY },
-  BATCH_ACK_MESSAGE: { ...AT_MASTER, role: 'pop', proxy: 'no' },
+  BATCH_ACK_MESSAGE: { ...AT_MASTER, role: 'pop', proxy: 'own' },
   CONSUMER_SEND_MSG_BACK: { ...AT_MASTER, role: 'send' },
   QUERY_CONSUMER_OFFSET: AT_MASTER,
   UPDATE_CONSUMER_OFFSET: { ...AT_MASTER, sequence: 'offsets' },
@@ -154,7 +154,7 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   CHECK_CLIENT_CONFIG: { ...CLIENT, proxy: 'own' },
   GET_CONSUMER_LIST_BY_GROUP: { ...CLIENT, proxy: 'own' },
   LITE_SUBSCRIPTION_CTL: { ...CLIENT, maxBodyBytes: MAX_LIST_BYTES },
-  QUERY_ASSIGNMENT: CLIENT,
+  QUERY_ASSIGNMENT: { ...CLIENT, proxy: 'own' },
   POLLING_INFO: CLIENT,
   GANTRY_IS_RELAYING: CLIENT,
 
@@ -277,7 +277,7 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   NOTIFY_UNSUBSCRIBE_LITE: CALLBACK,
   RESET_CONSUMER_CLIENT_OFFSET: CALLBACK,
   GET_CONSUMER_STATUS_FROM_CLIENT: CALLBACK,
-  PUSH_REPLY_MESSAGE_TO_CLIENT: { ...CALLBACK, proxy: 'no' },
+  PUSH_REPLY_MESSAGE_TO_CLIENT: CALLBACK,
 
   // Name servers and controllers
   GET_ROUTEINFO_BY_TOPIC: { ...LOOKUP, proxy: 'own', repeats: 'always' },

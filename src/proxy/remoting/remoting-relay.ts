@@ -112,8 +112,18 @@ export class RemotingRelay {
       case RequestCode.UNLOCK_BATCH_MQ: {
         // All queues of such a request belong to the same broker.
         const kept = this.#kept(request);
-        const queue = (parseJson(kept.body) as { mqSet?: Array<{ brokerName?: string }> } | null)?.mqSet?.[0];
+        const queue = bodyOf(kept.body).mqSet?.[0];
         return this.#staysHere(queue?.brokerName) ? undefined : this.#lock(client, kept, queue?.brokerName);
+      }
+      case RequestCode.BATCH_ACK_MESSAGE: {
+        // Java's client and released versions of ours name the broker only in the body.
+        const brokerName = header.get('bname') ?? bodyOf(request.bodyCopy()).brokerName;
+        return this.#staysHere(brokerName) ? undefined : this.#forward(client, this.#kept(request), brokerName);
+      }
+      case RequestCode.QUERY_ASSIGNMENT: {
+        if (own?.isMaster && this.#otherBrokers().length === 0) return undefined;
+        const kept = this.#kept(request);
+        return this.#askAny(client, kept, [String(bodyOf(kept.body).topic)]);
       }
       case RequestCode.GET_CONSUMER_LIST_BY_GROUP:
       case RequestCode.GET_CONSUMER_CONNECTION_LIST:
@@ -258,10 +268,10 @@ export class RemotingRelay {
     return { ...answer, body: toJsonBytes({ consumerIdList: [...new Set([...consumerIdList, ...others])] }) };
   }
 
-  /** Asks for the members of a group, at one broker after the other. */
-  async #askAny(client: Client, request: KeptRequest): Answer {
+  /** Asks about a group, at one broker after the other. */
+  async #askAny(client: Client, request: KeptRequest, topics = topicsOfGroup(client, request)): Answer {
     let refusal: RemotingResponse | undefined;
-    for (const brokerName of await this.#brokersOfGroup(client, request.ext['consumerGroup'] ?? '')) {
+    for (const brokerName of await this.#brokersOf(topics)) {
       const asking = this.#staysHere(brokerName)
         ? this.#askOwn(client, request)
         : this.#ask(client, request, brokerName);
@@ -272,14 +282,9 @@ export class RemotingRelay {
     return refusal ?? answerOf(ResponseCode.SYSTEM_ERROR, 'no broker knows the group');
   }
 
-  /**
-   * Only the brokers of a group's topics know all of its members, including those behind other proxies, so they come
-   * first. If the client is not a member (mqadmin, for example), the brokers are found through the group's retry topic.
-   */
-  async #brokersOfGroup({ heartbeat }: Client, group: string): Promise<string[]> {
+  /** Only the brokers of a group's topics know its members behind other proxies too, so they come first. */
+  async #brokersOf(names: readonly string[]): Promise<string[]> {
     const { cluster, topics } = this.#deps;
-    const subscribed = heartbeat === undefined ? [] : topicsIn(heartbeat.body, group);
-    const names = subscribed.length > 0 ? subscribed : [retryTopic(group)];
     const found = await Promise.all(names.map((name) => topics.get(name).catch(() => undefined)));
     const ofGroup = found.flatMap((topic) => topic?.queues.map(({ brokerName }) => brokerName) ?? []);
     const isAway = (name: string): number => Number(!this.#staysHere(name) && cluster!.presenceOf(name) !== 'here');
@@ -331,6 +336,18 @@ function withoutGroups(heartbeat: KeptRequest, { ext }: KeptRequest): KeptReques
   for (const role of ['consumer', 'producer'])
     data[`${role}DataSet`] &&= data[`${role}DataSet`]!.filter(({ groupName }) => groupName !== ext[`${role}Group`]);
   return { ...heartbeat, body: toJsonBytes(data) };
+}
+
+/** Returns the fields of a JSON body that say which broker it is for. */
+function bodyOf(body: Uint8Array): { brokerName?: string; topic?: string; mqSet?: Array<{ brokerName?: string }> } {
+  return (parseJson(body) ?? {}) as object;
+}
+
+/** For a client that is not a member (mqadmin, for example), the group's retry topic stands in for its topics. */
+function topicsOfGroup({ heartbeat }: Client, { ext }: KeptRequest): string[] {
+  const group = ext['consumerGroup'] ?? '';
+  const subscribed = heartbeat === undefined ? [] : topicsIn(heartbeat.body, group);
+  return subscribed.length > 0 ? subscribed : [retryTopic(group)];
 }
 
 /** Returns the topics that a group subscribes to in a heartbeat, without its retry topic. */

@@ -19,6 +19,7 @@ import { type Request, RequestCode, type Responder, ResponseCode } from '../../.
 import { PutMessageStatus } from '../../../store/index.ts';
 import { ackCode, ConnectionAnswersPool, lacksOnlyReplicas } from '../../base/requests/connection-answers.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
+import { refuse } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
@@ -28,7 +29,7 @@ import { ackKeyNow, ackOrderly, OrderlyBatch } from './orderly-acks.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'groups' | 'lite' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'
+  'clock' | 'config' | 'groups' | 'lite' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'
 >;
 
 /** One record names at most this many messages, because readers reject records above 64 KiB. */
@@ -108,6 +109,7 @@ export class AckMessageProcessor {
       request.respond(ResponseCode.SYSTEM_ERROR, handle);
       return;
     }
+    expectOwnHandle(this.#context, handle);
     const { invisibleTimeMs, popTime, reviveQueueId } = handle;
     if (isOrderHandle(handle)) {
       if (ackKeyNow(this.#context, topic, group, queueId, offset, popTime)) {
@@ -159,6 +161,7 @@ export class AckMessageProcessor {
       request.respond(ResponseCode.NO_MESSAGE);
       return;
     }
+    expectOwnHandle(this.#context, body);
     const odd = acks.find((ack) => realTopicOf(ack.topic, ack.group, ack.retryFlag) === undefined);
     if (odd !== undefined) {
       request.respond(ResponseCode.SYSTEM_ERROR, 'getRetry fail, format is wrong');
@@ -264,6 +267,15 @@ function refuseOffset(
 ): void {
   const remark = `offset is illegal, key:${topic}@${queueId}, commit:${offset}, store:${min}~${max}`;
   request.respond(ResponseCode.NO_MESSAGE, remark);
+}
+
+/** Unlike RocketMQ, we refuse the handle of another broker. Its offset would name a different message here. */
+export function expectOwnHandle(
+  { config }: Pick<Context, 'config'>,
+  { brokerName }: { brokerName?: string | undefined },
+): void {
+  if (brokerName && brokerName !== config.brokerName)
+    refuse(ResponseCode.MESSAGE_ILLEGAL, `the receipt handle is from ${brokerName}, but this is ${config.brokerName}`);
 }
 
 export function noReviveQueue(reviveQueueId: number): string {

@@ -29,7 +29,7 @@ import type { BrokerContext } from '../../broker-context.ts';
 import type { ChangeReason } from '../../state/offset/order-info.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
 import { changeLiteInvisible, isAboutLite } from '../lite/ack-lite.ts';
-import { noReviveQueue } from './ack-message.ts';
+import { expectOwnHandle, noReviveQueue } from './ack-message.ts';
 import { whenKnown } from './adoption.ts';
 import { changeOrderly } from './orderly-changes.ts';
 import { MAX_AHEAD_MS } from './revive-put.ts';
@@ -145,6 +145,7 @@ export class ChangeInvisibleTimeProcessor {
       request.respond(ResponseCode.SYSTEM_ERROR, handle);
       return;
     }
+    expectOwnHandle(this.#context, handle);
     const { channel } = request;
     const caller = this.#context.rights.callerOf(request);
     const reason = this.#reasonOf(request, group);

@@ -80,19 +80,16 @@ test('forged handles: a revive queue that there is not, a time that the timer ca
   await assertUnharmed(w, numbered(3));
 });
 
-test('foreign handles are taken and name nothing of ours', async () => {
+test('the handle of another broker is refused, and that of another group names nothing of ours', async () => {
   const { w, popped } = await withPopped();
   const foreign = { ...popped, handle: popped.handle.replace('broker-a', 'broker-z') };
-  assert.equal((await w.ack(foreign)).code, 0);
+  assert.equal((await w.ack(foreign)).code, 13);
   // The check point of another group is not touched.
   assert.equal((await w.ack(popped, { consumerGroup: 'Nobody' })).code, 0);
   const acks = (await w.waiting()).filter((body) => body.includes('"ao"')).map((body) => JSON.parse(body));
   assert.deepEqual(
     acks.map(({ bn, c }) => [bn, c]),
-    [
-      ['broker-z', 'G'],
-      ['broker-a', 'Nobody'],
-    ],
+    [['broker-a', 'Nobody']],
   );
   assert.equal(w.context.groups.has('Nobody'), false);
   await assertUnharmed(w, numbered(3));
@@ -104,14 +101,10 @@ test('names that would end their property and begin another are refused', async 
   w.context.topics.createInSend('Elsewhere', 'TBW102', 'test', 1, 0);
   w.context.topics.persistIfChanged();
   const inHandle = { ...popped, handle: popped.handle.replace('broker-a', forged) };
-  for (const [ack, fields] of [
-    [inHandle, {}],
-    [popped, { consumerGroup: forged }],
-  ] as const) {
-    const refused = await w.ack(ack, fields);
-    assert.deepEqual([refused.code, refused.remark?.includes('separator of properties')], [13, true]);
-    assert.equal((await w.change(ack, 1000, fields)).code, 1);
-  }
+  assert.deepEqual([(await w.ack(inHandle)).code, (await w.change(inHandle, 1000)).code], [13, 13]);
+  const refused = await w.ack(popped, { consumerGroup: forged });
+  assert.deepEqual([refused.code, refused.remark?.includes('separator of properties')], [13, true]);
+  assert.equal((await w.change(popped, 1000, { consumerGroup: forged })).code, 1);
   const acks = [{ c: forged, t: 'T', r: '0', so: 0, q: 0, rq: 0, pt: 1, it: 1, b: 'AQ==' }];
   assert.equal((await w.ask(200151, {}, JSON.stringify({ acks }))).code, 13);
   assert.equal((await w.waiting()).length, 1);
