@@ -404,6 +404,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       void announce();
     },
   });
+  role.addMasterDuty(definitions.joining());
   role.addMasterDuty(members);
   role.addMasterDuty(context.savedClients);
   role.addMasterDuty(new StrandedRetries(context));

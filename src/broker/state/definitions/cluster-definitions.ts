@@ -1,6 +1,7 @@
 // Before a broker creates a group or topic by itself, it asks the cluster's other masters how they define it. Otherwise
 // an added broker would make an orderly group unordered, as RocketMQ's does. The requests that need the definition are
-// held meanwhile, and handled again in their order of arrival on each connection.
+// held meanwhile, and handled again in their order of arrival on each connection. A master that has no groups yet
+// takes all of them when it joins, since the others may be down when it needs one.
 
 import { isDeepStrictEqual } from 'node:util';
 import { type Attribute, GROUP_ATTRIBUTES, TOPIC_ATTRIBUTES } from '../../../client/definitions/index.ts';
@@ -13,6 +14,7 @@ import {
   type Logger,
   nextTurn,
   parseJson,
+  Rounds,
   SeldomWarning,
   within,
 } from '../../../common/index.ts';
@@ -30,6 +32,7 @@ import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import { askNameServers, type NameServers } from '../../base/name-servers.ts';
+import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import { ALL_TOPICS, type Subscriptions } from '../owed/subscriptions.ts';
 import { defaultGroupConfig, readGroupConfig } from '../subscription/subscription-group-config.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
@@ -45,16 +48,19 @@ export interface ClusterDefinitionsDependencies {
   readonly reach: NameServers;
   readonly topics: TopicConfigManager;
   readonly groups: SubscriptionGroupManager;
+  readonly offsets: ConsumerOffsetManager;
   readonly subscriptions: Subscriptions;
 }
 
 /** These functions are called when a look-up ends. */
 type Lookup = Array<() => void>;
+type GroupsAnswer = Record<string, JsonObject | undefined>;
 
 /** Clients give up after three seconds. */
 const MAX_WAIT_MS = 1000;
 /** A slow master's answer about a group is still taken after the wait, up to this time. */
 const MAX_ANSWER_MS = 30_000;
+const MIN_JOIN_PAUSE_MS = 20;
 const MASTERS_VALID_MS = 1000;
 /** Beyond either limit, a connection is paused until its held request is handled. */
 const MAX_HELD_BYTES = 16 * 1024 * 1024;
@@ -79,6 +85,40 @@ export class ClusterDefinitions {
     this.#deps = deps;
     this.#requests = new ServerRequests((...request) => deps.reach.invoke(...request), MAX_ANSWER_MS);
     this.#warnings = new SeldomWarning(deps.peerClock, deps.logger);
+  }
+
+  /** Returns the duty of a new master: it asks each other master for its groups until that has answered. */
+  joining(): { start(): void; stop(): void } {
+    const { config, groups, logger, peerClock: clock } = this.#deps;
+    const answered = new Set<string>();
+    let rounds: Rounds | undefined;
+    const ask = async (address: string): Promise<void> => {
+      const answer = await this.#groupsOf(address);
+      const names = Object.keys(answer['subscriptionGroupTable'] ?? {}).filter(isUsersGroup);
+      await forEachInTurns(clock, names, (name) => {
+        if (!groups.has(name) && this.#deps.offsets.starts.deletedMs(name) < 0)
+          this.#adoptGroup(answer, address, name, true);
+      });
+      answered.add(address);
+    };
+    const work = async (): Promise<void> => {
+      const masters = await this.#listMasters();
+      await Promise.all((masters ?? []).filter((address) => !answered.has(address)).map(ask));
+      if (masters !== undefined) rounds?.stop();
+    };
+    return {
+      start() {
+        if (!config.autoCreateSubscriptionGroup) return;
+        for (const { groupName } of groups.all()) if (isUsersGroup(groupName)) return;
+        // The name servers can be asked only when the broker has registered, which usually takes a moment.
+        const sinceMs = clock.monotonic();
+        const pauseMs = (): number => Math.min(MAX_ANSWER_MS, MIN_JOIN_PAUSE_MS + clock.monotonic() - sinceMs);
+        const failure = "the cluster's groups are not copied yet";
+        rounds = new Rounds({ clock, logger, failure, work, pauseMs });
+        rounds.start();
+      },
+      stop: () => rounds?.stop(),
+    };
   }
 
   /** Returns true if it has taken the request over. It allocates nothing for a group that exists. */
@@ -213,7 +253,9 @@ export class ClusterDefinitions {
   /** While the name servers are silent, the last list is used. */
   async #otherMasters(): Promise<readonly string[]> {
     if (this.#knowsMasters) return this.#masters;
-    this.#listing ??= this.#listMasters().finally(() => {
+    this.#listing ??= this.#listMasters().then((masters) => {
+      this.#masters = masters ?? this.#masters;
+      this.#mastersAtMs = this.#deps.peerClock.monotonic();
       this.#listing = undefined;
     });
     if (this.#masters.length === 0) await this.#listing;
@@ -221,9 +263,12 @@ export class ClusterDefinitions {
     return this.#masters;
   }
 
-  /** All name servers are asked, because that of the broker's own process may know no other broker. */
-  async #listMasters(): Promise<void> {
-    const { config, peerClock, reach } = this.#deps;
+  /**
+   * Returns undefined if no name server answers. All are asked, because that of the broker's own process may know no
+   * other broker.
+   */
+  async #listMasters(): Promise<string[] | undefined> {
+    const { config, reach } = this.#deps;
     let hasAnswer = false;
     const listed = reach.nameServers().map(async (address) => {
       const one = { invoke: reach.invoke, nameServers: () => [address] };
@@ -234,22 +279,28 @@ export class ClusterDefinitions {
       hasAnswer = true;
       return masters.length > 0 ? masters : Promise.reject(new Error('no other master'));
     });
-    this.#masters = await Promise.any(listed).catch(() => (hasAnswer ? [] : this.#masters));
-    this.#mastersAtMs = peerClock.monotonic();
+    return await Promise.any(listed).catch(() => (hasAnswer ? [] : undefined));
   }
 
   /** RocketMQ ignores `gantryGroup` and sends all groups. Asking it for a single one would create that group there. */
+  async #groupsOf(address: string, gantryGroup?: string): Promise<GroupsAnswer> {
+    const { body } = await this.#requests.ask(address, 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG', { gantryGroup });
+    return parseJson(body) as GroupsAnswer;
+  }
+
   async #takeGroup(address: string, name: string): Promise<boolean> {
+    return this.#adoptGroup(await this.#groupsOf(address, name), address, name, this.#groups.has(name));
+  }
+
+  #adoptGroup(answer: GroupsAnswer, address: string, name: string, mayCreate: boolean): boolean {
     const { groups, logger, subscriptions } = this.#deps;
-    const { body } = await this.#requests.ask(address, 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG', { gantryGroup: name });
-    const answer = parseJson(body) as Record<string, JsonObject | undefined>;
     const json = answer['subscriptionGroupTable']?.[name];
     if (!isJsonObject(json)) return false;
     const [group, usual] = [readGroupConfig(json, name), defaultGroupConfig(name)];
     const handlerMs = Number(answer['gantryHandlerMs']?.[name]) || undefined;
     // That master may have invented its defaults too, so another one's answer may still count.
     if (isDeepStrictEqual(group, usual) && handlerMs === undefined) return false;
-    const present = this.#groups.has(name) ? groups.findOrDefault(name) : groups.find(name);
+    const present = mayCreate ? groups.findOrDefault(name) : groups.find(name);
     if (!this.#mayChange || !isDeepStrictEqual(present, usual)) return true;
     groups.update([{ ...group, attributes: additions(group.attributes, GROUP_ATTRIBUTES) }]);
     if (handlerMs !== undefined) subscriptions.change(name, ALL_TOPICS, { handlerMs });
@@ -271,6 +322,10 @@ export class ClusterDefinitions {
     logger.info(`topic ${name} has taken its settings from ${address}`);
     return true;
   }
+}
+
+function isUsersGroup(name: string): boolean {
+  return !BUILT_IN_GROUP.test(name);
 }
 
 function additions(
