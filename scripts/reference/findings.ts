@@ -90,7 +90,8 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'transactions-parked':
     'the broker has stopped checking transactions, and nobody has had them checked again or [acknowledged](events.md#losses) that',
   'hanging-transactions': 'a transaction is open after three check intervals',
-  'key-order-pulled': 'a member of a group that is ordered by key pulls',
+  'order-not-in-force':
+    'an ordered group is popped without order; or one that is ordered by key is pulled (a note), gets messages without a key, or gets one key from two brokers',
   'fifo-topic-read-without-order': 'a group that is not orderly reads a FIFO topic (a note for push consumers)',
   'message-not-taken': 'a slave that acts as master has due messages or retries that no other master takes',
   'retry-topic-shared': 'the retry topics of two groups would have the same name (a note)',

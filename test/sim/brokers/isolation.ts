@@ -4,18 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 
 const SOURCES = new URL('../../../src/', import.meta.url);
-const FOLDERS = [
-  'auth',
-  'broker',
-  'bucket',
-  'client',
-  'controller',
-  'log-history',
-  'proxy',
-  'replication',
-  'store',
-  'tables',
-];
+const FOLDERS = ['auth', 'broker', 'bucket', 'client', 'cluster', 'proxy', 'store'];
 
 let loaded: Promise<unknown> | undefined;
 

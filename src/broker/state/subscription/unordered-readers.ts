@@ -1,6 +1,5 @@
-// Warns of groups that read a FIFO topic without keeping its order. Whether messages are consumed in order is a setting
-// of the group, not of the topic. A group that was created automatically for its first consumer is not orderly, so
-// messages that should be handled one after the other may reach it simultaneously. RocketMQ gives no warning.
+// Warns where an order has no effect: a group that is not orderly reads a FIFO topic, or the clients of an ordered group
+// don't do their part. RocketMQ gives no warning.
 
 import { type BaseDependencies, type Findings, setNewest } from '../../../common/index.ts';
 import { topicTypeOf } from '../../../message/index.ts';
@@ -19,6 +18,29 @@ const FINDING_MS = 300_000;
  */
 const RENEW_MS = 30_000;
 const MAX_READERS = 1000;
+const NOT_IN_FORCE = 'order-not-in-force';
+/** What keeps the order of a group from being in force. */
+const CAUSES = {
+  pops: {
+    severity: 'warning',
+    text: (topic: string) => `a member pops ${topic} without order, so its messages overtake each other`,
+    advice:
+      'Use a Worker with the option order, a SimpleConsumer with fifo, or a gRPC client. A remoting push consumer keeps an order only if it pulls and has an orderly listener.',
+  },
+  pulls: {
+    severity: 'note',
+    text: (topic: string) => `a member pulls ${topic}, and so gets at most order by queue`,
+    advice: 'Use consumers that pop, such as Workers or gRPC clients, for all its members.',
+  },
+  keyless: {
+    severity: 'warning',
+    text: (topic: string) =>
+      `${topic} has messages without a key. They are ordered by queue, so one failure stops all of them in its queue`,
+    advice:
+      'Let the producers set the property __SHARDINGKEY, which gRPC calls the message group. A queue selector alone sets no key.',
+  },
+} as const;
+type Cause = keyof typeof CAUSES;
 
 interface Dependencies extends BaseDependencies {
   readonly findings: Findings;
@@ -37,6 +59,8 @@ export class UnorderedReaders {
   }
 
   popped(group: string, topic: TopicConfig, isOrder: boolean): void {
+    if (!isOrder && this.#deps.groups.find(group)?.consumeMessageOrderly)
+      return this.notInForce(group, topic.topicName, 'pops');
     if (!isFifo(topic)) return;
     const subject = `${topic.topicName}@${group}`;
     if (isOrder) return this.#end(subject);
@@ -56,7 +80,7 @@ export class UnorderedReaders {
    * the finding is only a note.
    */
   pulled(group: string, topic: TopicConfig): void {
-    if (isOrderedByKey(this.#deps.groups.find(group))) this.#pulledByKey(group, topic);
+    if (isOrderedByKey(this.#deps.groups.find(group))) this.notInForce(group, topic.topicName, 'pulls');
     if (!isFifo(topic)) return;
     const { consumers, locks, findings } = this.#deps;
     const info = consumers.find(group);
@@ -76,20 +100,17 @@ export class UnorderedReaders {
     });
   }
 
-  #pulledByKey(group: string, { topicName }: TopicConfig): void {
-    if (isRetryTopic(topicName) || this.#note(`@${group}`) < RENEW_MS) return;
-    this.#deps.findings.raise({
-      id: 'key-order-pulled',
-      subject: group,
-      severity: 'note',
-      text: `Group ${group} is ordered by key, but a member pulls ${topicName}, and so gets at most order by queue.`,
-      advice: 'Use consumers that pop, such as gRPC clients, for all its members.',
-      forMs: FINDING_MS,
-    });
+  notInForce(group: string, topic: string, cause: Cause): void {
+    const subject = `${group} (${cause})`;
+    if (isRetryTopic(topic) || this.#note(subject) < RENEW_MS) return;
+    const { advice, severity } = CAUSES[cause];
+    const order = isOrderedByKey(this.#deps.groups.find(group)) ? 'key' : 'queue';
+    const text = `Group ${group} is ordered by ${order}, but ${CAUSES[cause].text(topic)}.`;
+    this.#deps.findings.raise({ id: NOT_IN_FORCE, subject, severity, text, advice, forMs: FINDING_MS });
   }
 
   groupDeleted(group: string): void {
-    this.#deps.findings.clear('key-order-pulled', group);
+    for (const cause of Object.keys(CAUSES)) this.#end(`${group} (${cause})`, NOT_IN_FORCE);
     for (const subject of this.#notedMs.keys()) if (subject.endsWith(`@${group}`)) this.#end(subject);
   }
 
@@ -102,8 +123,8 @@ export class UnorderedReaders {
     return sinceMs;
   }
 
-  #end(subject: string): void {
-    if (this.#notedMs.delete(subject)) this.#deps.findings.clear(ID, subject);
+  #end(subject: string, id = ID): void {
+    if (this.#notedMs.delete(subject)) this.#deps.findings.clear(id, subject);
   }
 }
 

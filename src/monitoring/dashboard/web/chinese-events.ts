@@ -158,7 +158,7 @@ export const CHINESE_FINDINGS: Readonly<Record<string, string>> = {
   'consumers-may-skip': '消费者可能跳过消息',
   'keys-blocked': '部分 Key 被阻塞',
   'too-many-open-keys': '未完成的 Key 达到上限',
-  'key-order-pulled': '按 Key 保序的消费组中有成员使用拉取模式',
+  'order-not-in-force': '消费组的顺序未生效',
   'fifo-topic-read-without-order': 'FIFO 主题未按顺序消费',
   'retry-topic-shared': '两个消费组的重试主题同名',
   'namespace-ignored': '客户端的命名空间不起隔离作用',
