@@ -4,7 +4,11 @@ import type { CopyLane } from './file-system.ts';
 
 const MAX_WRITES = 4;
 
-export function simulatedCopyLane(takes: () => boolean): CopyLane {
+/** `partOf` says how many bytes of a write the system takes. */
+export function simulatedCopyLane(
+  takes: () => boolean,
+  partOf: (length: number) => number = (length) => length,
+): CopyLane {
   /** The first one is under way. Each is told whether the one before it has failed. */
   const writes: Array<(isSkipped: boolean) => void> = [];
   return {
@@ -14,14 +18,15 @@ export function simulatedCopyLane(takes: () => boolean): CopyLane {
       return writes.length < MAX_WRITES;
     },
     write(file, source, at, length, position, done) {
-      const end = (hasFailed: boolean): void => {
+      const end = (written: number): void => {
         writes.shift();
-        done(undefined, hasFailed ? 0 : length);
-        writes[0]?.(hasFailed);
+        done(undefined, written);
+        writes[0]?.(written < length);
       };
       writes.push((isSkipped) => {
-        if (isSkipped) end(true);
-        else file.write(source, at, length, position, (error) => end(error !== undefined));
+        const part = isSkipped ? 0 : partOf(length);
+        if (isSkipped) end(0);
+        else file.write(source, at, part, position, (error) => end(error === undefined ? part : 0));
       });
       if (writes.length === 1) writes[0]!(false);
     },

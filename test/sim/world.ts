@@ -45,7 +45,11 @@ export class World {
       directories: ['/store'],
     });
     const cores = new SeededRandom(disk);
-    (this.fs as FileSystem).openCopyLane = () => simulatedCopyLane(() => cores.int(2) === 0);
+    (this.fs as FileSystem).openCopyLane = () =>
+      simulatedCopyLane(
+        () => cores.int(2) === 0,
+        (length) => (cores.int(8) === 0 ? 1 + cores.int(length) : length),
+      );
     this.fs.onOperation = (operation, path) => {
       this.#stall?.(operation, path);
       this.watch?.(operation, path);

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { FakeClock, NO_FAIL_STOP, silentLogger } from '../../common/index.ts';
+import { reaching } from '../../common/marks.test.support.ts';
 import { until } from '../../common/until.test.support.ts';
 import { simulatedCopyLane } from '../../io/copy-lane.test.support.ts';
 import { MemoryFileSystem, type SyncLane } from '../../io/index.ts';
@@ -195,4 +196,24 @@ test('a write that fails only in the copy lane is repeated on the loop, with tho
 test('a disk that fills up under the copy lane keeps the earlier writes, and none of the later ones', async () => {
   const outcome = await queueThreeWrites((fs) => fs.fillAfter(4096));
   assert.deepEqual(outcome, { committed: 4096, errors: ['DISK_FULL'], marks: [1, 0, 0] });
+});
+
+test('a write of which the copy lane has made only a part is repeated', async () => {
+  const fs = new MemoryFileSystem({ directories: ['/store', '/store/commitlog'] });
+  const log = await openLog(fs, undefined, undefined, {
+    copyLane: simulatedCopyLane(
+      () => true,
+      (length) => length - 1,
+    ),
+  });
+  await reaching('the copy lane has written a part', async () => {
+    const chunk = log.reserve(4096);
+    chunk.bytes.fill(1, 0, 4096);
+    log.appended(chunk, 4096);
+    log.commit();
+    await until(() => log.committed === log.wrote);
+  });
+  const bytes = new Uint8Array(4096);
+  log.files[0]!.handle().readSync(bytes, 0, bytes.length, 0);
+  assert.equal(bytes.at(-1), 1);
 });

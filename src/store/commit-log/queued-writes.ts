@@ -8,7 +8,7 @@
 // others, so the file never has bytes behind a hole. The log then repeats the write in its ordinary way, which finds the
 // cause and deals with it.
 
-import { assert, type Clock, type FailStop, guarded } from '../../common/index.ts';
+import { assert, type Clock, type FailStop, guarded, mark } from '../../common/index.ts';
 import type { CopyLane, DoneBytes, FileHandle } from '../../io/index.ts';
 import type { Chunk } from '../segment/index.ts';
 
@@ -74,6 +74,7 @@ export class QueuedWrites {
       const length = start + used - offset;
       const ended: DoneBytes = (_, written) => {
         this.#pending--;
+        if (written > 0 && written < length) mark('the copy lane has written a part');
         this.#hasFailed ||= written < length;
         if (!this.#willTell) this.#deps.clock.soon(this.#tell);
         this.#willTell = true;

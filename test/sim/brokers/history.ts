@@ -20,7 +20,7 @@ import { SimulatedNetwork } from './network.ts';
 import { drawOdds } from './odds.ts';
 import { Operator } from './operator.ts';
 import { OUTAGES } from './outages.ts';
-import { drawSetUp, drawVariants, HOUR_MS, MODES, type Mode, SETTLE_MS, STORE } from './set-up.ts';
+import { drawSetUp, drawTinyLimits, drawVariants, HOUR_MS, MODES, type Mode, SETTLE_MS, STORE } from './set-up.ts';
 import { SLOW_PARTS } from './slow-parts.ts';
 import { type Episode, isGroup, type Stage } from './stage.ts';
 import { Timeline } from './timeline.ts';
@@ -93,7 +93,7 @@ function modeOf(seed: number): Mode {
 function setStage(seed: number, mode: Mode, time: Timeline, trace: Trace, draw = drawSetUp): Stage {
   const random = new SeededRandom(seed * MODES.length + MODES.indexOf(mode));
   const choices = forkRandom(random);
-  const setUp = drawVariants(draw(mode, choices), choices);
+  const setUp = drawTinyLimits(drawVariants(draw(mode, choices), choices), choices);
   const odds = drawOdds(forkRandom(random));
   trace?.(JSON.stringify({ ...setUp, odds }));
   const around = { time, random, trace, network: new SimulatedNetwork(time, forkRandom(random), setUp.socketBytes) };

@@ -177,7 +177,8 @@ export class Machine {
     const schedule = (task: () => void): void => void this.process.after(random.fraction() * this.diskMs, task);
     const disk = new MemoryFileSystem({ clock: this.process.clock, random, schedule, directories: ['/etc', '/data'] });
     let offers = 0;
-    return Object.assign(disk, { openCopyLane: () => simulatedCopyLane(() => ++offers % 4 === 0) });
+    const partOf = (length: number): number => (offers % 32 === 0 ? 1 + random.int(length) : length);
+    return Object.assign(disk, { openCopyLane: () => simulatedCopyLane(() => ++offers % 4 === 0, partOf) });
   }
 
   #loggerOf(process: Process): Logger {

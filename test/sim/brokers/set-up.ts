@@ -225,3 +225,23 @@ export function drawVariants(setUp: SetUp, random: Random): SetUp {
   const drawn = VARIANTS.filter(() => random.int(2) === 0).map((list) => list[random.int(list.length)]);
   return { ...setUp, settings: Object.assign({}, setUp.settings, ...drawn) };
 }
+
+const TINY_LIMITS: Readonly<Record<string, readonly [min: number, max: number]>> = {
+  maxTransferBytesOnMessageInMemory: [1, 1500],
+  maxTransferBytesOnMessageInDisk: [1, 1500],
+  maxTransferCountOnMessageInMemory: [1, 4],
+  maxTransferCountOnMessageInDisk: [1, 4],
+  popReviveMaxReturnSizePerRead: [1, 3],
+  gantryQueuesLookedAt: [0, 3],
+  gantryReadCacheBytes: [2 ** 20, 2 ** 20],
+  gantryColdReadBytesInFlight: [2 ** 16, 2 ** 16],
+};
+
+/** Gives half of the set-ups limits that their few, short messages reach all the time. */
+export function drawTinyLimits(setUp: SetUp, random: Random): SetUp {
+  if (random.int(2) === 0) return setUp;
+  const drawn = Object.entries(TINY_LIMITS)
+    .filter(() => random.int(2) === 0)
+    .map(([name, [min, max]]) => [name, String(min + random.int(max - min + 1))]);
+  return { ...setUp, settings: { ...setUp.settings, ...Object.fromEntries(drawn) } };
+}
