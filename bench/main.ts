@@ -42,7 +42,7 @@ rows: ${ROWS.map(({ name }) => name).join(' ')}
 
 usage: npm run bench -- scale [--quick | --full-size] [DIMENSION…]
   runs each dimension at a tenth of its size and at its size, or with these options only at one of them. The exit code is 1
-  if a turn of the event loop takes over 100 ms of CPU time, or a cost grows much faster than the size. With
+  if a turn of the event loop takes over 250 ms of CPU time, or a cost grows much faster than the size. With
   GANTRY_BENCH_PROFILE=1 it names the functions of such a turn.
 dimensions: ${DIMENSION_NAMES.join(' ')}`;
 

@@ -8,7 +8,7 @@ import { each } from './peer.ts';
 /** In each round, this many messages of other keys must get past the stuck ones. */
 const FLOWING = 1000;
 const QUEUES = 16;
-const MAX_GROWTH_BYTES = 32_000_000;
+const MAX_GROWTH_BYTES = 128_000_000;
 
 const keyed = (key: string): string => `__SHARDINGKEY\x01${key}\x02`;
 

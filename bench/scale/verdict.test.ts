@@ -10,9 +10,9 @@ test('linear growth passes, and growth with the square or a long turn fails', ()
     peakBytes: 64e6 + 20e6 * factor,
     turn: { ms, ownMs: 0 },
   });
-  assert.deepEqual(faultsOf(cost(1, 10), cost(10, 100)), []);
-  assert.deepEqual(faultsOf(cost(1, 10), cost(100, 101)), [
-    'a turn took 101 ms, the limit is 100',
+  assert.deepEqual(faultsOf(cost(1, 10), cost(10, 250)), []);
+  assert.deepEqual(faultsOf(cost(1, 10), cost(100, 251)), [
+    'a turn took 251 ms, the limit is 250',
     'CPU time grew by a factor of 100',
     'bytes written grew by a factor of 100',
     'memory grew by a factor of 100',

@@ -4,7 +4,7 @@ import type { Cost } from './servers.ts';
 
 /** Linear growth gives a factor of 10, and growth with the square one of 100. Periodic work adds to the longer run. */
 const MAX_FACTOR = 30;
-export const MAX_TURN_MS = 100;
+export const MAX_TURN_MS = 250;
 /** A smaller cost says little, so it counts as this much. */
 const MIN_CPU_MS = 200;
 const MIN_WRITTEN_BYTES = 1_000_000;

@@ -4,7 +4,7 @@
 // accepted handle is moved to a new `net.Socket`. That works only on Node itself. Other runtimes, such as Bun, use the
 // 'data' event.
 
-import type { Server, Socket, SocketConstructorOpts } from 'node:net';
+import { type Server, Socket } from 'node:net';
 import {
   type Clock,
   errorText,
@@ -23,7 +23,6 @@ import { DescriptorReserve } from './descriptor-reserve.ts';
 import { type Network, systemNetwork } from './dial.ts';
 import { IMITATES_NODE } from './direct-writer.ts';
 import { type Diversion, FrameDispatcher, type FrameHandler } from './dispatcher.ts';
-import { LateEndingSocket } from './late-ending-socket.ts';
 import { LoopbackChannel, type LoopbackPeer } from './loopback-channel.ts';
 import { MemoryBudget } from './memory-budget.ts';
 import { Preamble } from './preamble.ts';
@@ -316,7 +315,7 @@ export class RemotingServer {
     };
     const options = { handle, allowHalfOpen: true, onread };
     Object.assign(accepted as unknown as AcceptedSocket, { _handle: null, _server: null });
-    const socket = new LateEndingSocket(options as SocketConstructorOpts, this.#hub);
+    const socket = new Socket(options as ConstructorParameters<typeof Socket>[0]);
     Object.assign(socket as unknown as AcceptedSocket, { _server: owner });
     channel = this.#open(socket);
   }

@@ -249,9 +249,7 @@ function makeCaches({ clock, config, failStop }: StartDependencies) {
   const reads = new ReadLane({ clock, failStop, maxBytes, bytesPerSecond, adapts });
   const cacheBytes = config.gantryReadCacheBytes;
   const logCache = new ReadCache(reads, LOG_BLOCK_BYTES, cacheBytes * 0.75, () => config.dataReadAheadEnable);
-  const queueCache = new ReadCache(reads, QUEUE_BLOCK_BYTES, cacheBytes * 0.25);
-  queueCache.dropsBehind = true;
-  return { reads, logCache, queueCache };
+  return { reads, logCache, queueCache: new ReadCache(reads, QUEUE_BLOCK_BYTES, cacheBytes * 0.25) };
 }
 
 function indexOptionsOf(saved: SavedStore, lastExitClean: boolean): IndexOptions {

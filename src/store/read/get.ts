@@ -100,11 +100,6 @@ export class GetResult {
    * not move or reuse the target before `ready`.
    */
   lendsTarget = false;
-  /**
-   * @internal Set after `select`, this keeps recent records out of the read cache. It is for a reader that skips around
-   * in its queue, whose blocks nobody would share.
-   */
-  bypassesCache = false;
   /** The plain queue that was read, or undefined for a batch queue. */
   topic: string | undefined = undefined;
   queueId = 0;

@@ -15,7 +15,6 @@ import { putRequest } from '../put/put-request.test.support.ts';
 import { settled } from './select-rules.ts';
 
 const BODIES = Array.from({ length: 12 }, (_, i) => `${i}`.padEnd(i % 4 === 0 ? 100 : 3000 + i, '.'));
-const SHORT_BODIES = Array.from({ length: 10 }, (_, i) => `short ${i}`);
 const ALL = { all: true, codes: new Set<number>() };
 const REQUEST = { topic: 'T', queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1 << 20, filter: ALL };
 
@@ -70,11 +69,6 @@ async function open(t: TestContext, limit: (length: number) => number, recycles 
     store.put(putRequest('T', body), put);
     return put.wroteOffset;
   });
-  const shortPlaces = SHORT_BODIES.map((body, i) => {
-    store.put(putRequest('Other', i === 5 ? new Uint8Array(20_000) : 'between'), put);
-    store.put(putRequest('Short', body), put);
-    return put.wroteOffset;
-  });
   // Only pages that a consumer has kept up with are recycled.
   const follow = async (topic: string): Promise<void> => {
     store.put(putRequest(topic, 'm'), put);
@@ -92,14 +86,14 @@ async function open(t: TestContext, limit: (length: number) => number, recycles 
     await store.whenDispatched(put.wroteOffset + put.wroteBytes);
     assert.deepEqual(dropped, [0]);
   }
-  return { store, lane, reads, places, shortPlaces, file: join(folder, 'commitlog', '0'.repeat(20)) };
+  return { store, lane, reads, places, file: join(folder, 'commitlog', '0'.repeat(20)) };
 }
 
-async function pull(store: MessageStore, topic = 'T', how: Partial<GetResult> = {}): Promise<string[]> {
+async function pull(store: MessageStore, topic = 'T', lendsTarget = false): Promise<string[]> {
   const result = new GetResult();
   while (!(await settled((ready) => store.select({ ...REQUEST, topic }, result, ready))));
   const bytes = new Uint8Array(7 + result.totalBytes);
-  Object.assign(result, how);
+  result.lendsTarget = lendsTarget;
   while (!(await settled((ready) => store.copyRecords(result, bytes, 7, ready))));
   return decodeMessages(bytes.subarray(7, 7 + result.totalBytes)).map(({ body }) => Buffer.from(body).toString());
 }
@@ -115,23 +109,6 @@ test('what the system has only in part, or not at all, comes from the disk', asy
     const { store, reads } = await open(t, limit);
     assert.deepEqual(await pull(store), BODIES);
     assert.ok(reads.length > 0);
-  }
-});
-
-test('a reader that bypasses the cache gets short records with one call for each stretch of the log', async (t) => {
-  const { store, reads } = await open(t, (length) => length);
-  assert.deepEqual(await pull(store, 'Short', { bypassesCache: true }), SHORT_BODIES);
-  assert.equal(reads.length, 2);
-  assert.ok(Math.max(...reads) < 2000, 'no block and no long gap is read');
-});
-
-test('such a reader uses the cache for what the system lacks, and leaves out a damaged record', async (t) => {
-  for (const limit of [() => 0, (length: number) => length - 1, (length: number) => length]) {
-    const { store, shortPlaces, file } = await open(t, limit);
-    const handle = nodeFileSystem.open(file, 'write');
-    handle.writeSync(new Uint8Array(4), 0, 4, shortPlaces[7]!);
-    handle.close();
-    assert.deepEqual(await pull(store, 'Short', { bypassesCache: true }), SHORT_BODIES.toSpliced(7, 1));
   }
 });
 
@@ -190,7 +167,7 @@ test('an invariant that breaks when bytes arrive from the disk fails the store, 
 
 test('the copy lane gathers a pull in one job, but only into a target that was lent', async (t) => {
   const { store, lane, reads } = await open(t, (length) => length);
-  assert.deepEqual(await pull(store, 'T', { lendsTarget: true }), BODIES);
+  assert.deepEqual(await pull(store, 'T', true), BODIES);
   assert.deepEqual([lane.jobs, reads], [1, []]);
   assert.deepEqual(await pull(store), BODIES);
   assert.equal(lane.jobs, 1);
@@ -199,7 +176,7 @@ test('the copy lane gathers a pull in one job, but only into a target that was l
 test('what the copy lane does not find in the page cache comes from the disk', async (t) => {
   for (const limit of [() => 0, (length: number) => length >> 1]) {
     const { store, lane } = await open(t, limit);
-    assert.deepEqual(await pull(store, 'T', { lendsTarget: true }), BODIES);
+    assert.deepEqual(await pull(store, 'T', true), BODIES);
     assert.equal(lane.jobs, 1);
   }
 });
@@ -210,12 +187,12 @@ test('no corrupt record gets past the checks through the copy lane', async (t) =
     const handle = nodeFileSystem.open(file, 'write');
     handle.writeSync(new Uint8Array(4), 0, 4, places[5]! + (isRecycled ? 1000 : 0));
     handle.close();
-    assert.deepEqual(await pull(store, 'T', { lendsTarget: true }), BODIES.toSpliced(5, 1));
+    assert.deepEqual(await pull(store, 'T', true), BODIES.toSpliced(5, 1));
   }
 });
 
 test('records that are truncated while the copy lane has them are not delivered', async (t) => {
   const { store, lane, places } = await open(t, (length) => length);
   lane.gate = until(() => lane.jobs > 0).then(() => store.truncateTo(places[3]!));
-  await assert.rejects(pull(store, 'T', { lendsTarget: true }), { code: 'REMOVED' });
+  await assert.rejects(pull(store, 'T', true), { code: 'REMOVED' });
 });

@@ -1,9 +1,8 @@
 // Copies the records that a pull has chosen straight into its answer.
 //
 // The newest records come from the log's memory. Recent long ones come straight from the system's page cache, on the
-// loop or through the copy lane, and so do recent short ones for a reader that bypasses the cache. All others come
-// through the read cache, and the CRC of old ones is checked. The cache holds whole blocks, or single records if the
-// records of the pull are far apart.
+// loop or through the copy lane. All others come through the read cache, and the CRC of old ones is checked. The cache
+// holds whole blocks, or single records if the records of the pull are far apart.
 
 import { type FailStop, guarded, peekI64, setBytes, viewOf } from '../../common/index.ts';
 import type { CopyLane, DoneBytes } from '../../io/index.ts';
@@ -30,9 +29,6 @@ const MIN_RECORD_BYTES = 68;
 const MIN_DIRECT_BYTES = 2048;
 /** Records are read singly if on average at least this many other bytes separate them. */
 const MIN_GAP_BYTES = 32 * 1024;
-/** A span is one read of several records and of the bytes between them. Copying a longer gap costs more than a call. */
-const MAX_SPAN_BYTES = 128 * 1024;
-const MAX_SPAN_GAP_BYTES = 8 * 1024;
 
 export interface RecordCopyDependencies {
   readonly failStop: FailStop;
@@ -52,7 +48,6 @@ export class RecordCopy {
   readonly #record = new RecordView();
   /** Targets are pooled, and a look-up costs less than a new view. */
   readonly #views = new WeakMap<Uint8Array, DataView>();
-  #span: Uint8Array | undefined;
 
   constructor({ failStop, log, notes, copyLane, inMemoryBytes }: RecordCopyDependencies) {
     this.#failStop = failStop;
@@ -81,7 +76,6 @@ export class RecordCopy {
           : this.#copyFromChunk(result, i, chunk, target, to);
       if (chunk === undefined && next === i && position >= recentFrom && result.copiedPart === 0) {
         next = this.#copyFromSystem(result, i, target, to, position < hotFrom);
-        if (next === i && result.bypassesCache && position >= hotFrom) next = this.#copySpan(result, i, target, to);
       }
       if (chunk !== undefined || next > i) {
         while (i < next) to += sizes[i++]!;
@@ -202,37 +196,6 @@ export class RecordCopy {
       if (to + sizes[next]! > limit || !isRecordOf(view, to, sizes[next]!, positions[next]!, queueId)) break;
       if (checksCrc && this.#faultOf(target, view, to, sizes[next]!, positions[next]!, Verify.BODY_CRC)) break;
     }
-    return next;
-  }
-
-  /** Works like `#copyFromSystem` for short records, which need not be neighbours in the log. */
-  #copySpan(result: GetResult, index: number, target: Uint8Array, at: number): number {
-    const { positions, sizes, count, queueId } = result;
-    const log = this.#log;
-    const start = positions[index]!;
-    const limit = Math.min(log.committed, start + MAX_SPAN_BYTES, start - (start % log.fileSize) + log.fileSize);
-    let spanEnd = start;
-    let end = index;
-    for (; end < count; end++) {
-      const gap = positions[end]! - spanEnd;
-      const size = sizes[end]!;
-      if (gap < 0 || gap > MAX_SPAN_GAP_BYTES || size < MIN_RECORD_BYTES || size >= MIN_DIRECT_BYTES) break;
-      if (spanEnd + gap + size > limit) break;
-      spanEnd += gap + size;
-    }
-    if (end === index || start < log.minimum) return index;
-    this.#span ??= new Uint8Array(MAX_SPAN_BYTES);
-    const got = log.reads.copyFromSystem(start, spanEnd - start, this.#span, 0);
-    const view = this.#viewOf(this.#span);
-    // The gaps are closed in place, so that one view serves for all records.
-    let length = 0;
-    let next = index;
-    for (; next < end; length += sizes[next++]!) {
-      const from = positions[next]! - start;
-      if (from + sizes[next]! > got || !isRecordOf(view, from, sizes[next]!, positions[next]!, queueId)) break;
-      this.#span.copyWithin(length, from, from + sizes[next]!);
-    }
-    setBytes(target, this.#span.subarray(0, length), at);
     return next;
   }
 

@@ -11,7 +11,6 @@ export function emptyResult(result: GetResult): void {
   result.copied = 0;
   result.copiedPart = 0;
   result.lendsTarget = false;
-  result.bypassesCache = false;
   result.suggestPullingFromSlave = false;
   result.firstPosition = -1;
   result.coldBytes = 0;

@@ -45,8 +45,6 @@ const KEY_BLOCKS = 2 ** 24;
 /** A reader that is NEAR_BLOCKS to FAR_BLOCKS behind another one can still catch up and share its blocks. */
 const NEAR_BLOCKS = 4;
 const FAR_BLOCKS = 64;
-/** Under `dropsBehind`, a reader keeps its block, the one that is read ahead, and the one before for short steps back. */
-const KEPT_BLOCKS = 3;
 
 export class ReadCache {
   /** A block has this many bytes. */
@@ -66,13 +64,6 @@ export class ReadCache {
   readonly #free: Uint8Array[] = [];
   readonly #readsAhead: () => boolean;
   #visits = 0;
-  /** For each file, the key of the last block that `dropsBehind` has dropped. It is Infinity once one was needed again. */
-  readonly #droppedTo = new Map<SegmentFile, number>();
-  /**
-   * @internal Whether a block is dropped once its reader has passed it, so that a backlog that is read once takes little
-   * memory. It ends for a file as soon as a dropped block is needed again.
-   */
-  dropsBehind = false;
   /** @deprecated Nothing uses this. */
   warmed = 0;
   /** @internal Returns the offset from which the page cache probably has the bytes. */
@@ -164,7 +155,6 @@ export class ReadCache {
     }
     this.#pieces.drop(number * KEY_BLOCKS, (number + 1) * KEY_BLOCKS);
     this.#numbers.delete(file);
-    this.#droppedTo.delete(file);
     this.#lastKey = -1;
     this.#lastBlock = undefined;
   }
@@ -230,7 +220,6 @@ export class ReadCache {
   }
 
   #load(file: SegmentFile, key: number, index: number, limit: number): Block {
-    if (this.dropsBehind) this.#dropBehind(file, key);
     this.#evict();
     this.#pieces.drop(key, key + 1);
     const start = index * this.blockBytes;
@@ -267,19 +256,6 @@ export class ReadCache {
     if (file.base + start >= this.recentFrom()) this.#lane.readRecent(file, bytes, valid, start, check);
     else this.#lane.read(file, bytes, valid, start, check);
     return block;
-  }
-
-  /** Drops an earlier block for the one that is to be loaded, unless it was read since its reader came here. */
-  #dropBehind(file: SegmentFile, key: number): void {
-    if (key <= (this.#droppedTo.get(file) ?? -1)) {
-      this.#droppedTo.set(file, Number.POSITIVE_INFINITY);
-      return;
-    }
-    const passed = this.#blocks.get(key - KEPT_BLOCKS);
-    const since = this.#blocks.get(key - 1)?.firstVisit ?? 0;
-    if (passed === undefined || passed.loading || passed.lastVisit >= since) return;
-    this.#droppedTo.set(file, key - KEPT_BLOCKS);
-    this.#drop(key - KEPT_BLOCKS, passed);
   }
 
   #evict(): void {

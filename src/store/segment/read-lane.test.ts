@@ -185,26 +185,3 @@ test('a block is read ahead for a reader in order, unless another reader can sti
   assert.deepEqual([await visit(8), await visit(9), await visit(10)], [true, false, true]);
   assert.deepEqual([await visit(50), await visit(51)], [false, false], 'one read is no order');
 });
-
-test('a backlog that is read once keeps only its last blocks, and one that is read again stays cached', async () => {
-  const { file, lane, release } = rig();
-  file.handle().writeSync(
-    Uint8Array.from({ length: 200 }, (_, at) => at),
-    0,
-    200,
-    0,
-  );
-  const cache = Object.assign(new ReadCache(lane, 10, SIZE, () => false), { dropsBehind: true });
-  const readAll = async (): Promise<number> => {
-    const byte = new Uint8Array(1);
-    for (let at = 0; at < 200; at += 5) {
-      while (cache.copy(file, at, 1, SIZE, byte, 0, () => {}) === 0) {
-        release();
-        await turn();
-      }
-      assert.equal(byte[0], at);
-    }
-    return cache.size.bytes;
-  };
-  assert.deepEqual([await readAll(), await readAll()], [30, 200]);
-});

@@ -101,7 +101,6 @@ export class KeyVisit {
       else if (this.#phase === 'select') {
         const guard = this.#read === 'take' ? this.#guard : undefined;
         if (!(guard?.select(store, request, result, ready) ?? store.select(request, result, ready))) return false;
-        result.bypassesCache = true;
         if (guard?.isBlocked) this.#leaveToOthers();
         else this.#phase = this.#makeRoom() ? 'copy' : 'over';
       } else {
