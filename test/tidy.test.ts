@@ -77,7 +77,7 @@ const FLOORS: Record<string, string[]> = {
     'replica',
     'ledger',
   ],
-  client: ['message', 'connection', 'producer', 'offsets', 'fetch', 'rebalance', 'consumer', 'admin'],
+  client: ['message', 'connection', 'producer', 'offsets', 'fetch', 'rebalance', 'consumer', 'operations', 'admin'],
   proxy: ['protocol', 'transport', 'messages', 'brokers', 'clients', 'calls', 'remoting'],
 };
 /** The layers of src/broker, lowest first. */

@@ -4,27 +4,27 @@
 import {
   AdminClient,
   AdminRequests,
+  ANSWER_MS,
+  type BrokerPlace,
+  type Choice,
   ClientInstance,
+  chosenRoutes,
+  isChosen,
   type MessageQueue,
+  NO_ROUTES,
   type QueueRange,
   ReceivedMessage,
+  type Routes,
+  routesAt,
+  type Scope,
+  scopeOf,
   TIMEOUT_MS,
 } from '../client/index.ts';
 import { silentLogger, systemClock } from '../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../message/index.ts';
-import {
-  type BrokerPlace,
-  PROMPT_MS,
-  promptReport,
-  type Reported,
-  type Routes,
-  routesAt,
-  type Survey,
-  surveyCluster,
-  withoutMaster,
-} from '../monitoring/survey/index.ts';
+import { PROMPT_MS, promptReport, type Reported, type Survey, surveyCluster } from '../monitoring/survey/index.ts';
 import { TOOLS_GROUP } from '../protocol/index.ts';
-import { MASTER_ID, MAX_TABLE_FRAME_BYTES, NOT_REPLICATED } from '../remoting/index.ts';
+import { MAX_TABLE_FRAME_BYTES, NOT_REPLICATED } from '../remoting/index.ts';
 import { CommandFailure, failureLine } from '../server/terminal/index.ts';
 import { type ClientSideOptions, clientAddress, quietLogger, timeLimits, warn, withHints } from './client-side.ts';
 
@@ -98,29 +98,31 @@ export class Cluster extends AdminRequests {
   }
 
   /** Returns the chosen brokers, as the first name server that answers knows them. */
-  async routes(timeoutMs: number = TIMEOUT_MS): Promise<Routes> {
+  async routes(timeoutMs: number = TIMEOUT_MS, choice: Choice = this.options): Promise<Routes> {
     const [addresses, requests] = [await this.nameServers(), this.within(timeoutMs)];
-    const { brokers, lost, stopped } = await Promise.any(addresses.map((address) => routesAt(requests, address))).catch(
+    return Promise.any(addresses.map((address) => routesAt(requests, address))).then(
+      (routes) => chosenRoutes(routes, choice),
       (failure: AggregateError) => Promise.reject(failure.errors[0]),
     );
-    const isChosen = (place: BrokerPlace): boolean => this.#covers(place);
-    return { brokers: brokers.filter(isChosen), lost: lost.filter(isChosen), stopped: stopped.filter(isChosen) };
   }
 
-  /**
-   * Returns the addresses of the chosen brokers. If only masters are wanted, it warns of groups that have none.
-   * @throws CommandFailure if there is no such broker.
-   */
-  async addresses(kind: 'master' | 'broker' = 'master', timeoutMs?: number): Promise<string[]> {
-    if (this.onlyAddress !== undefined) return [this.onlyAddress];
-    const routes = await this.routes(timeoutMs);
-    const chosen = routes.brokers.filter(({ brokerId }) => kind === 'broker' || brokerId === MASTER_ID);
-    if (chosen.length === 0) throw this.noneKnown(kind);
-    for (const name of kind === 'master' ? withoutMaster(routes) : []) {
-      if (this.#leftOut.has(name)) continue;
+  /** Warns of the chosen groups that have no master. @throws CommandFailure if none has one. */
+  async scope(timeoutMs?: number): Promise<Scope> {
+    const routes = this.onlyAddress ? this.routes(ANSWER_MS, {}).catch(() => NO_ROUTES) : this.routes(timeoutMs, {});
+    const scope = scopeOf(this, await routes, this.options);
+    if (scope.masters.length === 0) throw this.noneKnown('master');
+    for (const name of scope.leftOut.filter((one) => !this.#leftOut.has(one))) {
       this.#leftOut.add(name);
       warn(`${name} has no master and is left out; repeat this command when it is back`);
     }
+    return scope;
+  }
+
+  /** Returns the addresses of the chosen brokers. @throws CommandFailure if there is none. */
+  async addresses(kind: 'master' | 'broker' = 'master', timeoutMs?: number): Promise<string[]> {
+    if (this.onlyAddress !== undefined) return [this.onlyAddress];
+    const chosen = kind === 'master' ? (await this.scope(timeoutMs)).masters : (await this.routes(timeoutMs)).brokers;
+    if (chosen.length === 0) throw this.noneKnown(kind);
     return chosen.map(({ address }) => address);
   }
 
@@ -131,7 +133,7 @@ export class Cluster extends AdminRequests {
   async survey(): Promise<Survey> {
     const broker = this.onlyAddress;
     const start = broker === undefined ? { nameServers: await this.nameServers() } : { broker };
-    const covers = (place: BrokerPlace): boolean => this.#covers(place);
+    const covers = (place: BrokerPlace): boolean => isChosen(place, this.options);
     const survey = await surveyCluster({
       requests: this,
       clock: systemClock,
@@ -150,11 +152,6 @@ export class Cluster extends AdminRequests {
     const { broker, cluster } = this.options;
     const which = [kind, broker && `named ${broker}`, cluster && `in the cluster ${cluster}`].filter(Boolean).join(' ');
     return new CommandFailure(`the name server knows no ${which}`);
-  }
-
-  #covers(place: BrokerPlace): boolean {
-    const { broker = place.brokerName, cluster = place.cluster } = this.options;
-    return place.cluster === cluster && place.brokerName === broker;
   }
 
   /** Asks all masters in parallel, and joins the results. */

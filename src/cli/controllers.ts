@@ -1,7 +1,7 @@
 // Finds the controllers that a command works on: those of -a, or else those that the chosen brokers name.
 
+import { ANSWER_MS } from '../client/index.ts';
 import {
-  ANSWER_MS,
   askControllerGroups,
   askControllers,
   type ControllerGroup,

@@ -1,7 +1,7 @@
 // Says what a shorter retention takes away, when a command has shortened it.
 
-import { countOf, durationText, timeText } from '../common/index.ts';
-import { keepOf, parseKeep } from '../protocol/index.ts';
+import { graceText } from '../client/index.ts';
+import { timeText } from '../common/index.ts';
 import { CommandFailure, isConfirmed } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
 import type { Cluster } from './cluster.ts';
@@ -9,29 +9,6 @@ import type { Cluster } from './cluster.ts';
 const HOUR_MS = 3_600_000;
 
 type Settings = ReadonlyMap<string, string>;
-
-/** Call this before the change, which hides the messages. `keep` is a time or `default`. */
-export async function warnOfShorterKeep(
-  cluster: Cluster,
-  address: string,
-  { topic, keep, attributes = {} }: { topic: string; keep: string; attributes?: Record<string, string> | undefined },
-): Promise<void> {
-  const settings = await cluster.settings(address);
-  const defaultMs = HOUR_MS * Math.max(...hoursIn(settings));
-  const [oldMs, newMs] = [keepOf(new Map(Object.entries(attributes)))?.ms ?? defaultMs, parseKeep(keep) ?? defaultMs];
-  if (!(newMs < oldMs)) return;
-  const timestamp = Date.now() - newMs;
-  let count = 0;
-  for (const { queueId, minOffset } of await cluster.queuesAt(address, topic)) {
-    const { ext } = await cluster.ask(address, 'SEARCH_OFFSET_BY_TIMESTAMP', { topic, queueId, timestamp });
-    count += Math.max(0, Number(ext['offset']) - minOffset);
-  }
-  const undo = oldMs > defaultMs ? graceText(settings) : 'A longer time shows them again, until their files expire.';
-  const change = `${topic} is kept for ${durationText(newMs)} instead of ${durationText(oldMs)}`;
-  warn(
-    `${address}: ${change}, which takes away ${countOf(count, 'message')} from before ${timeText(timestamp)}. Groups skip them from now on. ${undo}`,
-  );
-}
 
 /**
  * Call this before a setting of brokers is changed. With `asks`, a change that deletes messages without a grace period
@@ -76,16 +53,4 @@ async function expiryText(cluster: Cluster, address: string, settings: Settings)
   const oldestMs = Number(figures?.['earliestMessageTimeStamp']);
   const oldest = oldestMs > 0 ? `Its oldest message is from ${timeText(oldestMs)}. ` : '';
   return `${oldest}They go whether consumed or not, and for good: at deleteWhen (${settings.get('deleteWhen')}), or at once if the disk is filling up.`;
-}
-
-function hoursIn(settings: Settings): number[] {
-  return ['fileReservedTime', ...(settings.get('gantryBucket') ? ['gantryBucketReservedHours'] : [])].map((key) =>
-    Number(settings.get(key)),
-  );
-}
-
-function graceText(settings: Settings): string {
-  const hours = Number(settings.get('gantryRetentionGraceHours') ?? 0);
-  if (hours === 0) return 'There is no grace period in which to undo that.';
-  return `To undo that, set the old value again within ${hours} h${settings.get('gantryBucket') ? '' : ', and before the disk fills up'}.`;
 }

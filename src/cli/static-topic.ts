@@ -10,8 +10,7 @@
 // MQAdminUtils.
 
 import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
-import { type TopicShape, topicFields } from '../client/index.ts';
-import { withoutMaster } from '../monitoring/survey/index.ts';
+import { type TopicShape, topicFields, withoutMaster } from '../client/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { CommandFailure } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';

@@ -2,18 +2,8 @@ export {
   AdminClient,
   type TopicSettings,
 } from './admin/admin-client.ts';
-export {
-  AdminRequests,
-  type QueueProgress,
-  type QueueRange,
-  TIMEOUT_MS,
-  type TopicShape,
-  topicFields,
-} from './admin/admin-requests.ts';
 export { replayDeadLetters } from './admin/dead-letters.ts';
 export { askForTrace, traceWith } from './admin/message-trace.ts';
-export { deadLetterCopy } from './admin/replay-sender.ts';
-export { replayWay } from './admin/replay-way.ts';
 export { BrokerError } from './connection/client-errors.ts';
 export { ClientInstance } from './connection/client-instance.ts';
 export type { ClientOptions } from './connection/client-options.ts';
@@ -35,6 +25,15 @@ export {
 export type { MessageContent, OutgoingMessage } from './message/outgoing.ts';
 export type { MessageQueue } from './message/queues.ts';
 export { MessageSelector } from './message/subscription.ts';
+export * from './operations/admin-requests.ts';
+export * from './operations/group.ts';
+export * from './operations/masters.ts';
+export * from './operations/moved-topics.ts';
+export * from './operations/replay.ts';
+export * from './operations/reset.ts';
+export { graceText } from './operations/retention.ts';
+export * from './operations/stored.ts';
+export * from './operations/topic.ts';
 export { BrokerFaults } from './producer/broker-faults.ts';
 export { Producer, type ProducerOptions, selectByShardingKey } from './producer/producer.ts';
 export {

@@ -9,7 +9,6 @@ export {
 } from '../client/admin/admin-client.ts';
 export type { ConsumerConnection, ConsumerProgress, QueueProgress, QueueStats } from '../client/admin/admin-types.ts';
 export { type ReplayOptions, replayDeadLetters } from '../client/admin/dead-letters.ts';
-export { deadLetterCopy } from '../client/admin/replay-sender.ts';
 export type { Abortable, AbortSignalLike } from '../client/connection/abort.ts';
 export { BrokerError } from '../client/connection/client-errors.ts';
 export { ClientInstance } from '../client/connection/client-instance.ts';
@@ -55,6 +54,7 @@ export type { MessageQueue } from '../client/message/queues.ts';
 export type { StandardSchema } from '../client/message/schema.ts';
 export { MessageSelector } from '../client/message/subscription.ts';
 export type { Boundary } from '../client/offsets/initial-offset.ts';
+export { deadLetterCopy } from '../client/operations/replay.ts';
 export type { TraceOptions } from '../client/producer/message-trace.ts';
 export {
   type BatchSendResult,

@@ -1,3 +1,4 @@
+export * from './group-offsets.ts';
 export * from './group-order.ts';
 export type * from './message-trace.ts';
 export { type LogExtent, type LogStart, lacksOldLog, logExtentOf, losesOldLog } from './missing-log.ts';

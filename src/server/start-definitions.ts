@@ -20,9 +20,8 @@ export async function planDefinitions(
 ): Promise<ApplyDefinitions | undefined> {
   if (path === undefined) return undefined;
   const { applyFile, changeText, loadDefinitions } = await import('../client/definitions/index.ts');
-  const { AdminRequests } = await import('../client/index.ts');
+  const { AdminRequests, routesAt } = await import('../client/index.ts');
   const { MASTER_ID, RemotingClient } = await import('../remoting/index.ts');
-  const { routesAt } = await import('../monitoring/survey/index.ts');
   const entries = await loadDefinitions(path, { fs: nodeFileSystem, environment });
   if (isSlaveRole(settings.value('brokerRole')))
     throw new GantryError('CONFIG_VALUE', '--definitions needs a master; a slave copies what its master has');
@@ -46,8 +45,9 @@ export async function planDefinitions(
     try {
       if (!(await waitFor(systemClock, areElected, { limitMs: MAX_ELECTION_MS, everyMs: 100 })))
         throw new GantryError('NO_ROUTE', `${path} cannot be applied, since a broker group has no master`);
-      const { changes, warnings } = await applyFile(requests, placed, masters, credentials?.accessKey);
-      for (const warning of warnings) logger.warn(warning);
+      const scope = { requests, masters, nowMs: systemClock.now(), caller: credentials?.accessKey };
+      const { changes, risks } = await applyFile(scope, placed);
+      for (const risk of risks) logger.warn(risk);
       for (const change of changes) logger.info(`${path}: ${changeText(change)}`);
     } finally {
       await client.close();

@@ -2,7 +2,7 @@
 
 import { type Broker, messagesOf, selectLater } from '../broker/index.ts';
 import { ReceivedMessage } from '../client/index.ts';
-import { checkArgument, is, nextTurn, systemClock, type Warn } from '../common/index.ts';
+import { checkArgument, is, nextTurn, sumBy, systemClock, type Warn } from '../common/index.ts';
 import { PropertyName } from '../message/index.ts';
 import {
   isRetryTopic,
@@ -100,6 +100,18 @@ function restOf(broker: Broker, group: string, topic: string): Rest {
     return { queueId, consumed, end };
   });
   return { broker, topic, queues, inFlight, lag: lag + inFlight };
+}
+
+/** Counts as `gantry lag` does, except that a group which has never come to the broker is owed every message. */
+export function owedOf({ broker, inFlight, lag, queues, topic }: Rest, group: string): number {
+  const { groups, owed, subscriptions } = broker.internals;
+  if (!subscriptions.isOwed(group, topic)) return lag;
+  const count = sumBy(
+    queues,
+    ({ consumed, end, queueId }) => owed.between({ group, topic, queueId }, consumed, end).count,
+  );
+  // Only a pop without order moves the offset past the messages that it hands out.
+  return groups.find(group)?.consumeMessageOrderly ? Math.max(count, inFlight) : count + inFlight;
 }
 
 /**

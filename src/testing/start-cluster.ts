@@ -2,7 +2,7 @@
 // the groups have replicas, a controller. All listen on free loopback ports, so any RocketMQ client can connect.
 
 import { Broker, type BrokerConfig, defaultBrokerConfig } from '../broker/index.ts';
-import { AdminRequests } from '../client/index.ts';
+import { AdminRequests, routesAt } from '../client/index.ts';
 import type { Controller } from '../cluster/controller/index.ts';
 import {
   type Override,
@@ -22,7 +22,6 @@ import {
   Waiter,
 } from '../common/index.ts';
 import { MemoryFileSystem, makeDirectoryDurably } from '../io/index.ts';
-import { routesAt } from '../monitoring/survey/index.ts';
 import { zoneIn } from '../protocol/index.ts';
 import { clusterBrokers, defaultProxyConfig } from '../proxy/index.ts';
 import { MASTER_ID, RemotingClient, systemNetwork } from '../remoting/index.ts';

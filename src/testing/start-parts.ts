@@ -88,7 +88,8 @@ async function define(broker: Broker, path: string, logger: Logger): Promise<voi
   const client = new RemotingClient({ clock: systemClock, logger });
   const master = { address: broker.address, brokerName: broker.internals.config.brokerName };
   try {
-    await applyFile(new AdminRequests((...request) => client.invoke(...request)), entries, [master]);
+    const requests = new AdminRequests((...request) => client.invoke(...request));
+    await applyFile({ requests, masters: [master], nowMs: systemClock.now() }, entries);
     await broker.registration.registerTopics(entries.filter(({ kind }) => kind === 'topics').map(({ name }) => name));
   } finally {
     await client.close();

@@ -26,7 +26,7 @@ import type { ClusterQuota, MessageTrace, QuotaChange } from '../protocol/index.
 import { mergeQuotas } from '../protocol/quotas/index.ts';
 import { changeQuota } from './change-quota.ts';
 import { toMs } from './duration.ts';
-import { dispatched, messagesOfTopic, type Rest, restsOf, waitingRetries } from './progress.ts';
+import { dispatched, messagesOfTopic, owedOf, type Rest, restsOf, waitingRetries } from './progress.ts';
 import type { Publisher } from './publisher.ts';
 import type { MovableClock } from './test-clock.ts';
 import { travel } from './time-travel.ts';
@@ -130,7 +130,7 @@ export abstract class TestHelpers {
   lag(group: string, topic: string): number {
     checkArgument('group', group, is.text);
     if (topic !== undefined) checkArgument('topic', topic, is.text);
-    return restsOf(this.#deps.masters(), group, topic).reduce((sum, { lag }) => sum + lag, 0);
+    return restsOf(this.#deps.masters(), group, topic).reduce((sum, rest) => sum + owedOf(rest, group), 0);
   }
 
   /**

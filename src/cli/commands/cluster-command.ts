@@ -1,8 +1,10 @@
 // These helpers serve the commands that ask running brokers.
 
 import { type Command, InvalidArgumentError } from 'commander';
+import type { Plan, Start } from '../../client/index.ts';
 import { countText } from '../../common/index.ts';
 import { type Column, print, printJson, safeText, table } from '../../server/terminal/index.ts';
+import { warn } from '../client-side.ts';
 import type { Cluster, ClusterOptions } from '../cluster.ts';
 import { clientCommand, type Help } from './frame.ts';
 
@@ -91,6 +93,19 @@ export async function changeEach(
   } finally {
     if (options.json) printJson({ changed });
   }
+}
+
+/** Warns of a plan's risks, and makes its changes. `subject` is the topic or group, with that word. */
+export async function applyPlan<Change extends Start>(
+  cluster: Cluster,
+  subject: string,
+  { changes, risks }: Plan<Change>,
+  apply: (cluster: Cluster, change: Change) => Promise<void>,
+): Promise<void> {
+  for (const risk of risks) warn(risk);
+  const at = new Map(changes.map((change) => [change.address, change]));
+  const done = (address: string): string => `${subject} is ${at.get(address)!.before ? 'saved' : 'created'}`;
+  await changeEach(cluster, [...at.keys()], done, (address) => apply(cluster, at.get(address)!));
 }
 
 export function figure<Row>(

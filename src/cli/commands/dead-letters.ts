@@ -68,11 +68,7 @@ async function notReplayed(cluster: Cluster, group: string): Promise<number> {
   const topic = dlqTopic(group);
   const queues = await cluster.fromMasters((address) => cluster.queuesAt(address, topic));
   const counts = queues.map(async ({ address, maxOffset, minOffset, queueId }) => {
-    const queue = { consumerGroup: REPLAY_GROUP_PREFIX + group, topic, queueId, setZeroIfNotFound: false };
-    const { ext } = await cluster.ask(address, 'QUERY_CONSUMER_OFFSET', queue, {
-      allowed: [ResponseCode.QUERY_NOT_FOUND],
-    });
-    const replayedTo = Number(ext['offset'] ?? 0);
+    const replayedTo = (await cluster.storedOffset(REPLAY_GROUP_PREFIX + group, { address, queueId, topic })) ?? 0;
     const fields = { group, origin: topic, queueId };
     const allowed = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION];
     const { body, code } = await cluster.ask(address, 'GANTRY_GET_REPLAY_TARGET', fields, { allowed });

@@ -1,5 +1,4 @@
 import type { Command } from 'commander';
-import type { BrokerDefinitions } from '../../client/definitions/index.ts';
 import { countOf } from '../../common/index.ts';
 import { CommandFailure, failureLine, print, printJson, safeText } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
@@ -21,14 +20,10 @@ export function addDefinitions(program: Command): void {
     .action(onCluster(apply));
 }
 
-async function readMasters(cluster: Cluster): Promise<BrokerDefinitions[]> {
-  const { readDefinitions } = await import('../../client/definitions/index.ts');
-  return cluster.fromMasters(async (address) => [await readDefinitions(cluster, { address, brokerName: address })]);
-}
-
 async function exportAll(cluster: Cluster): Promise<void> {
-  const { exportOf, yamlOf } = await import('../../client/definitions/index.ts');
-  const { content, warnings } = exportOf(await readMasters(cluster));
+  const { exportOf, readDefinitions, yamlOf } = await import('../../client/definitions/index.ts');
+  const read = async (address: string) => [await readDefinitions(cluster, { address, brokerName: address })];
+  const { content, warnings } = exportOf(await cluster.fromMasters(read));
   for (const warning of warnings) warn(warning);
   if (cluster.options.json) printJson(content);
   else print(await yamlOf(content));
@@ -39,12 +34,12 @@ async function apply(cluster: Cluster, file: string, { yes = false }: { yes?: bo
   const { nodeFileSystem } = await import('../../io/index.ts');
   const { options } = cluster;
   const entries = await loadDefinitions(file, { fs: nodeFileSystem, environment: process.env });
-  const masters = await readMasters(cluster);
+  const scope = { ...(await cluster.scope()), nowMs: Date.now(), caller: process.env['ROCKETMQ_ACCESS_KEY'] };
   for (const { brokers, place } of (options.broker ?? options.cluster) === undefined ? entries : []) {
-    const unknown = brokers?.find((name) => !masters.some(({ brokerName }) => brokerName === name));
+    const unknown = brokers?.find((name) => !scope.masters.some(({ brokerName }) => brokerName === name));
     if (unknown !== undefined) throw new CommandFailure(`${place}: the name server knows no master named ${unknown}`);
   }
-  const { changes, warnings } = planFile(entries, masters, process.env['ROCKETMQ_ACCESS_KEY']);
+  const { changes, risks: warnings } = await planFile(scope, entries);
   if (!options.json) for (const change of changes) print(safeText(changeText(change)));
   for (const warning of warnings) warn(warning);
   for (const [made, change] of yes ? changes.entries() : []) {

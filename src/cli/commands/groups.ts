@@ -1,9 +1,10 @@
 import { Argument, type Command, InvalidArgumentError } from 'commander';
 import { countOf, durationText, nearestName } from '../../common/index.ts';
-import { BUILT_IN_GROUP, isRetryTopic, ORDER_ATTRIBUTE } from '../../protocol/index.ts';
+import { BUILT_IN_GROUP, isRetryTopic } from '../../protocol/index.ts';
 import { CommandFailure, facts, print, printJson, table } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import {
+  applyPlan,
   type Cluster,
   changeEach,
   clusterCommand,
@@ -21,7 +22,6 @@ import { command } from './frame.ts';
 const FIELDS = {
   consume: 'consumeEnable',
   broadcast: 'consumeBroadcastEnable',
-  orderly: 'consumeMessageOrderly',
   retries: 'retryMaxTimes',
   retryQueues: 'retryQueueNums',
 };
@@ -173,33 +173,24 @@ function subscriptionsText({ gantrySubscriptions }: Member): string {
 }
 
 async function set(cluster: Cluster, group: string, options: Record<string, unknown>, called: Command): Promise<void> {
-  const changes = String(options['attributes'] ?? '')
-    .split(',')
-    .filter((change) => change !== '');
-  const { existingDefinition, withInherited } = await import('../existing-definitions.ts');
-  const createdAt = new Set<string>();
-  const names = new Set<string>();
-  const done = (address: string): string => `group ${group} is ${createdAt.has(address) ? 'created' : 'saved'}`;
-  await changeEach(cluster, await cluster.addresses(), done, async (brokerAddr) => {
-    const known = await cluster.groups(brokerAddr);
-    for (const name of known.keys()) names.add(name);
-    if (!known.has(group)) createdAt.add(brokerAddr);
-    const existing = known.has(group) ? undefined : await existingDefinition(cluster, brokerAddr, 'groups', group);
-    const dropsOrder = 'orderly' in options && existing?.attributes[ORDER_ATTRIBUTE] !== undefined;
-    const all = withInherited(existing, dropsOrder ? [`-${ORDER_ATTRIBUTE}`, ...changes] : changes);
-    const attributes = Object.fromEntries(all.map((change) => [change.split('=')[0], change.replace(/^[^=]*=?/, '')]));
-    // The attributes in a request are read as changes, so an empty set keeps the present ones.
-    const settings: Record<string, unknown> = { ...existing?.settings, ...known.get(group), attributes };
-    for (const [option, field] of Object.entries(FIELDS)) if (option in options) settings[field] = options[option];
-    if (options['orderly']) Object.assign(settings, { [FIELDS.orderly]: true, order: options['orderly'] });
-    await cluster.admin.createSubscriptionGroup(group, settings, { brokerAddr });
-    const handlerMs =
-      'handlerMinutes' in options ? Number(options['handlerMinutes']) * 60_000 : existing?.handlerMs || undefined;
-    if (handlerMs !== undefined) await cluster.ask(brokerAddr, 'GANTRY_SET_HANDLER_TIME', { group, handlerMs });
+  const { applyGroup, planGroup } = await import('../../client/index.ts');
+  const named = Object.entries(FIELDS).filter(([option]) => option in options);
+  const plan = await planGroup(await cluster.scope(), group, {
+    fields: Object.fromEntries(named.map(([option, field]) => [field, options[option]])),
+    order: options['orderly'] as ReturnType<typeof orderOf> | undefined,
+    attributes: String(options['attributes'] ?? '')
+      .split(',')
+      .filter(Boolean),
+    handlerMs: 'handlerMinutes' in options ? Number(options['handlerMinutes']) * 60_000 : undefined,
   });
-  if (names.has(group) || called.parent?.args[0] === 'create') return;
+  await applyPlan(cluster, `group ${group}`, plan, applyGroup);
+  if (plan.changes.some(({ before }) => before) || called.parent?.args[0] === 'create') return;
+  const names = await cluster.fromMasters(async (address) => [...(await cluster.groups(address)).keys()]);
   // Scripts create groups with `set`, so a name that may be misspelt can't be refused.
-  const nearest = nearestName(group, [...names]);
+  const nearest = nearestName(
+    group,
+    names.filter((name) => name !== group),
+  );
   const hint =
     nearest === undefined ? '' : `; did you mean ${nearest}? "gantry groups delete ${group}" removes the new one`;
   warn(`there was no group ${group}, so it is created${hint}`);

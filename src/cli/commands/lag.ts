@@ -35,7 +35,8 @@ export function addLag(program: Command): void {
 }
 
 async function lag(cluster: Cluster, group: string | undefined, { topic }: { topic?: string }): Promise<void> {
-  const { clusterLag, movedTopics, PROMPT_MS, promptReport } = await import('../../monitoring/survey/index.ts');
+  const { movedTopics } = await import('../../client/index.ts');
+  const { clusterLag, PROMPT_MS, promptReport } = await import('../../monitoring/survey/index.ts');
   const byQueue = group !== undefined;
   const chosenBrokers = await brokersToCount(cluster);
   const asked = await Promise.allSettled(
@@ -83,7 +84,8 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
 
 /** Chooses one broker of each name, and says on stderr for which names the figures are out of date or missing. */
 async function brokersToCount(cluster: Cluster): Promise<Array<{ brokerName: string; address: string }>> {
-  const { PROMPT_MS, servingBrokers, withoutMaster } = await import('../../monitoring/survey/index.ts');
+  const { servingBrokers, withoutMaster } = await import('../../client/index.ts');
+  const { PROMPT_MS } = await import('../../monitoring/survey/index.ts');
   const address = cluster.onlyAddress;
   if (address !== undefined)
     return [{ brokerName: (await cluster.within(PROMPT_MS).settings(address)).get('brokerName') ?? address, address }];

@@ -132,7 +132,7 @@ interface HaStatus {
 
 /** RocketMQ 4 doesn't list its connections, so each registered slave is asked where its log ends. */
 async function statusByLogEnds(cluster: Cluster, master: string): Promise<HaStatus> {
-  const { routesAt } = await import('../../monitoring/survey/index.ts');
+  const { routesAt } = await import('../../client/index.ts');
   const settings = await cluster.settings(master);
   if (isSlaveRole(settings.get('brokerRole'))) return { master: false };
   const { brokers } = await Promise.any((await cluster.nameServers()).map((one) => routesAt(cluster, one))).catch(

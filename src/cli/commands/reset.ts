@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import { countOf, countText, listText, sumBy, timeText } from '../../common/index.ts';
-import type { Move, ResetSpec } from '../../monitoring/survey/index.ts';
-import { CommandFailure, failureLine, print, printJson, table, usage } from '../../server/terminal/index.ts';
+import type { ResetPlan } from '../../client/index.ts';
+import { countOf, countText, listText, timeText } from '../../common/index.ts';
+import { CommandFailure, print, printJson, table, usage } from '../../server/terminal/index.ts';
 import { quietLogger, warn } from '../client-side.ts';
 import { type Cluster, clusterCommand, figure, onCluster, pointInTime, zeroOrMore } from './cluster-command.ts';
 import { yesOption } from './frame.ts';
@@ -46,16 +46,21 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   if ((options.to ?? 0) > Date.now())
     quietLogger.warn(`${timeText(options.to)} is in the future, so the reset skips every message that waits now`);
   const spec = { group, topic, to: options.to, queue: options.queue, offset: options.offset };
-  const { isLightQueue } = await import('../../protocol/index.ts');
-  const [home = ''] = isLightQueue(group) ? [] : await cluster.mastersOf(group);
-  const planned = await plan(cluster, spec);
-  const checked = await Promise.all(planned.map((moves) => review(cluster, moves, group, options.yes)));
-  const plans = checked.map(([moves]) => moves);
-  const warnings = checked.flatMap(([, ...texts]) => texts);
-  for (const text of new Set(warnings)) warn(text);
-  const moves = options.yes ? await apply(cluster, plans, spec, home) : plans.flat();
-  const skipped = sumBy(moves, ({ from, to }) => Math.max(0, to - from));
-  const repeated = sumBy(moves, ({ from, to }) => Math.max(0, from - to));
+  const { applyReset, expectMasters, planReset, resetTotals } = await import('../../client/index.ts');
+  if (cluster.onlyAddress === undefined) await expectMasters(cluster, await cluster.routes(), topic);
+  // Most groups without offsets are new, so a preview does not warn of them.
+  const plan = await planReset(cluster, await cluster.addresses(), spec, { suspectsNew: options.yes });
+  if (plan.settings === undefined) throw new CommandFailure(`there is no group ${group}; see "gantry groups"`);
+  if (plan.moves.length === 0) {
+    await cluster.queues(topic);
+    throw new CommandFailure(`${group} reads no such queue of ${topic}`);
+  }
+  if (spec.offset !== undefined && plan.moves.length > 1)
+    throw new CommandFailure('--offset moves one queue: name it with --queue and --broker');
+  const warnings = plan.broadcasts.map((broadcast) => broadcastText(group, broadcast));
+  for (const text of new Set([...plan.risks, ...warnings])) warn(text);
+  const moves = options.yes ? await applyReset(cluster, plan) : plan.moves;
+  const { repeated, skipped } = resetTotals(moves);
   if (cluster.options.json) return printJson({ written: options.yes === true, skipped, repeated, queues: moves });
   print(
     table(moves, [
@@ -63,7 +68,7 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
       figure('QUEUE', (move) => move.queueId),
       figure('FROM', (move) => move.from),
       figure('TO', (move) => move.to),
-      figure('LAG AFTER', (move) => Math.max(0, move.maxOffset - move.to)),
+      figure('LAG AFTER', (move) => move.lagAfter),
     ]),
   );
   const time = (options.to ?? 0) > 0 ? ` to ${timeText(options.to)}` : '';
@@ -72,15 +77,10 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   print(options.yes ? done : 'Nothing was changed. Add --yes to do it.');
 }
 
-/** Returns one broker's moves as a broadcasting group sees them, followed by warnings of members that are not moved. */
-async function review(cluster: Cluster, moves: Move[], group: string, yes = false): Promise<[Move[], ...string[]]> {
-  const { reviewBroadcast, slowestIn } = await import('../../monitoring/survey/index.ts');
-  const { address, brokerName, topic } = moves[0]!;
-  const place = { address, brokerName, queueIds: moves.map(({ queueId }) => queueId) };
-  // Most groups without offsets are new, so a preview does not warn of them.
-  const broadcast = await reviewBroadcast(cluster, place, { group, topic }, yes);
-  if (broadcast === undefined) return [moves];
-  const { moved, offsets, unmoved } = broadcast;
+function broadcastText(
+  group: string,
+  { brokerName, moved, offsets, unmoved }: ResetPlan['broadcasts'][number],
+): string {
   const counts = `FROM and the counts ${offsets.size > 0 ? 'are those of the slowest in each queue, as last known' : "don't apply, as no member's offsets are known"}`;
   const again = `To move them all, reset when "gantry groups show ${group} -b ${brokerName}" lists all members, which can take 30 s after a change of master`;
   const seek = 'Java pull consumers are not moved at all: call seek() in each, with the offsets under TO';
@@ -89,42 +89,5 @@ async function review(cluster: Cluster, moves: Move[], group: string, yes = fals
       ? `no member of ${group} is connected to ${brokerName}. If the group broadcasts, only the first member to pull is moved`
       : `${group} broadcasts: only its connected members are moved`;
   const names = unmoved.length > 0 ? ` The reset does not reach ${listText(unmoved)}.` : '';
-  return [
-    moves.map((move) => ({ ...move, from: slowestIn(broadcast, move.queueId, move.minOffset) ?? move.from })),
-    `${who}, and ${counts}.${names} ${moved === 'none' ? seek : again}`,
-  ];
-}
-
-/** Plans the moves on each master that has the topic. */
-async function plan(cluster: Cluster, spec: ResetSpec): Promise<Move[][]> {
-  const { expectMasters, movedTopics, planReset } = await import('../../monitoring/survey/index.ts');
-  const { group, topic } = spec;
-  if (cluster.onlyAddress === undefined) await expectMasters(cluster, await cluster.routes(), topic);
-  const addresses = new Set((await cluster.queues(topic)).map(({ address }) => address));
-  const plans = await Promise.all([...addresses].map((address) => planReset(cluster, address, spec)));
-  if (plans.flat().length === 0) throw new CommandFailure(`${group} reads no such queue of ${topic}`);
-  if (spec.offset !== undefined && plans.flat().length > 1)
-    throw new CommandFailure('--offset moves one queue: name it with --queue and --broker');
-  const moved = await Promise.all([...addresses].map((address) => movedTopics(cluster, address, topic)));
-  if (moved.some((topics) => topics.has(topic))) {
-    const text = `a queue of the static topic ${topic} has moved: queue ids, offsets and counts here are each broker's own, not those that clients see. A group with an offset on the new broker, which a reset there gives it, gets nothing more from the former one; read those messages with a new group`;
-    warn(text);
-  }
-  return plans.filter(({ length }) => length > 0);
-}
-
-/** If one broker fails, the error says where the reset is done already. */
-async function apply(cluster: Cluster, plans: readonly Move[][], spec: ResetSpec, home: string): Promise<Move[]> {
-  const { applyReset } = await import('../../monitoring/survey/index.ts');
-  const done: Move[] = [];
-  for (const one of plans) {
-    try {
-      done.push(...(await applyReset(cluster, one, spec, home)));
-    } catch (error) {
-      if (done.length === 0) throw error;
-      const names = [...new Set(done.map(({ brokerName }) => brokerName))].join(', ');
-      throw new CommandFailure(`the reset is done only on ${names}: ${failureLine(error)}`);
-    }
-  }
-  return done;
+  return `${who}, and ${counts}.${names} ${moved === 'none' ? seek : again}`;
 }

@@ -1,8 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { TopicShape } from '../../client/index.ts';
-import { countText, sumBy, timeText } from '../../common/index.ts';
+import { sumBy, timeText } from '../../common/index.ts';
 import {
-  BUILT_IN_GROUP,
   isRetryOrDeadLetterTopic,
   KEEP_ATTRIBUTE,
   KEEP_FORMS,
@@ -11,9 +10,9 @@ import {
 } from '../../protocol/index.ts';
 import { TOPIC_PAGES } from '../../remoting/index.ts';
 import { CommandFailure, Progress } from '../../server/terminal/index.ts';
-import { warn } from '../client-side.ts';
 import type { StaticTopicSpec } from '../static-topic.ts';
 import {
+  applyPlan,
   type Cluster,
   changeEach,
   clusterCommand,
@@ -176,79 +175,28 @@ async function route(cluster: Cluster, topic: string): Promise<void> {
 }
 
 async function set(cluster: Cluster, topic: string, options: SetOptions): Promise<void> {
-  const { topicFields } = await import('../../client/index.ts');
-  const { existingDefinition, withInherited } = await import('../existing-definitions.ts');
-  const createdAt = new Set<string>();
-  const done = (address: string): string => `topic ${topic} is ${createdAt.has(address) ? 'created' : 'saved'}`;
-  await changeEach(cluster, await cluster.addresses(), done, async (address) => {
-    const found = await cluster.topicConfig<TopicAnswer>(address, topic);
-    if (found === undefined) createdAt.add(address);
-    const existing = found === undefined ? await existingDefinition(cluster, address, 'topics', topic) : undefined;
-    // Another broker's permission may only say that the topic has moved away from there.
-    const old = topicFields(topic, found ?? { ...existing?.settings, perm: 6 });
-    const changes = [
-      ...(options.attributes?.split(',') ?? []),
-      keepChange(options.keep, (found ?? existing)?.attributes) ?? '',
-    ];
-    const readQueueNums = options.readQueues ?? options.queues ?? old.readQueueNums;
-    const isLowered = found !== undefined && readQueueNums < old.readQueueNums;
-    // Afterwards the broker no longer tells a group's progress in the queues that are taken away.
-    const stranded = isLowered ? await unreadFrom(cluster, address, topic, readQueueNums) : [];
-    const { keep } = options;
-    if (found !== undefined && keep !== undefined) {
-      const { warnOfShorterKeep } = await import('../shorter-retention.ts');
-      await warnOfShorterKeep(cluster, address, { topic, keep, attributes: found.attributes });
-    }
-    await cluster.ask(address, 'UPDATE_AND_CREATE_TOPIC', {
-      ...old,
-      readQueueNums,
-      writeQueueNums: options.writeQueues ?? options.queues ?? old.writeQueueNums,
-      perm: options.perm ?? old.perm,
-      order: options.order ?? old.order,
-      attributes: withInherited(existing, changes.filter(Boolean)).join(','),
-    });
-    if (stranded.length === 0) return;
-    const set = `gantry topics set ${topic}`;
-    warn(
-      `${address}: nobody reads the queues from ${readQueueNums} on any more, where messages wait: ${stranded.join(', ')}. ` +
-        `To drain them, run "${set} --read-queues ${old.readQueueNums} --write-queues ${readQueueNums}", wait 30 s and until ` +
-        `"gantry lag --topic ${topic}" shows 0, then run "${set} --queues ${readQueueNums}"`,
-    );
-  });
-}
-
-/** Describes the messages that wait in the queues from `first` on: for each group, or in all if no group reads yet. */
-async function unreadFrom(cluster: Cluster, address: string, topic: string, first: number): Promise<string[]> {
-  const queues = (await cluster.queuesAt(address, topic)).filter(({ queueId }) => queueId >= first);
-  const stored = sumBy(queues, ({ minOffset, maxOffset }) => maxOffset - minOffset);
-  if (stored === 0) return [];
-  try {
-    const readers = await cluster.json<{ groupList: string[] }>(address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic });
-    const groups = (readers?.groupList ?? []).filter((group) => !BUILT_IN_GROUP.test(group) && !group.includes('@'));
-    const waiting: string[] = [];
-    for (const group of groups) {
-      const offsets = await cluster.consumerOffsets(address, group, topic);
-      const unread = sumBy(queues, (queue) =>
-        Math.max(0, queue.maxOffset - Math.max(queue.minOffset, offsets.get(queue.queueId) ?? 0)),
-      );
-      if (unread > 0) waiting.push(`${countText(unread)} for ${group}`);
-    }
-    if (groups.length > 0) return waiting;
-  } catch {
-    // A user may be allowed to change the topic, but not to see its groups.
-  }
-  return [`up to ${countText(stored)}`];
+  const { applyTopic, planTopic } = await import('../../client/index.ts');
+  const {
+    keep,
+    order,
+    perm,
+    queues,
+    readQueues: readQueueNums = queues,
+    writeQueues: writeQueueNums = queues,
+  } = options;
+  const fields = { readQueueNums, writeQueueNums, order, perm: perm === undefined ? undefined : Number(perm) };
+  const wish = { fields, keep, attributes: (options.attributes ?? '').split(',').filter(Boolean) };
+  await applyPlan(
+    cluster,
+    `topic ${topic}`,
+    await planTopic(await cluster.scope(), topic, wish, Date.now()),
+    applyTopic,
+  );
 }
 
 function keepTime(text: string): string {
   if (text === 'default' || parseKeep(text) !== undefined) return text;
   throw new InvalidArgumentError(`It must be "default", or ${KEEP_FORMS}.`);
-}
-
-/** A broker refuses to remove an attribute that the topic does not have. */
-function keepChange(keep: string | undefined, attributes: Record<string, unknown> | undefined): string | undefined {
-  if (keep === 'default') return attributes?.[KEEP_ATTRIBUTE] === undefined ? undefined : `-${KEEP_ATTRIBUTE}`;
-  return keep && `+${KEEP_ATTRIBUTE}=${keep}`;
 }
 
 async function setStatic(cluster: Cluster, topic: string, spec: StaticTopicSpec): Promise<void> {

@@ -7,7 +7,6 @@ import { Perm, retryTopic } from '../../protocol/index.ts';
 import { GROUP_PAGES } from '../../remoting/index.ts';
 import type { Cluster } from '../cluster.ts';
 import { type MovePlan, permAt } from './plan.ts';
-import { storedOffset } from './readers.ts';
 
 export async function prepareTarget(cluster: Cluster, plan: MovePlan): Promise<void> {
   const { changes, readers, sources, stage, target, topic } = plan;
@@ -38,7 +37,7 @@ async function setStart(
 ): Promise<void> {
   const queues = await cluster.queuesAt(target.address, topic);
   const offsets = [];
-  for (const queue of queues) offsets.push(await storedOffset(cluster, consumerGroup, queue));
+  for (const queue of queues) offsets.push(await cluster.storedOffset(consumerGroup, queue));
   // On the way back, the target still holds messages from before this group's time.
   const skipsOld = permAt(target, topic) === Perm.READ && offsets.every((offset) => offset === undefined);
   for (const [at, { maxOffset, minOffset, queueId }] of queues.entries()) {

@@ -3,9 +3,8 @@
 
 import type { Remainder } from '../../broker/index.ts';
 import { changeText, type Master } from '../../client/definitions/index.ts';
-import { type TopicShape, topicFields } from '../../client/index.ts';
+import { ANSWER_MS, type TopicShape, topicFields } from '../../client/index.ts';
 import { durationText, type JsonObject, sumBy, systemClock } from '../../common/index.ts';
-import { ANSWER_MS } from '../../monitoring/survey/index.ts';
 import { Perm } from '../../protocol/index.ts';
 import { parseTopicRoute } from '../../remoting/index.ts';
 import { CommandFailure, print, printJson, safeText } from '../../server/terminal/index.ts';

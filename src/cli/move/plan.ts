@@ -19,7 +19,7 @@ import {
   readDefinitions,
   unmet,
 } from '../../client/definitions/index.ts';
-import { withoutMaster } from '../../monitoring/survey/index.ts';
+import { withoutMaster } from '../../client/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../protocol/index.ts';
 import { MASTER_ID } from '../../remoting/index.ts';
 import { CommandFailure } from '../../server/terminal/index.ts';

@@ -2,11 +2,10 @@
 
 import type { Remainder } from '../../broker/index.ts';
 import type { BrokerDefinitions } from '../../client/definitions/index.ts';
+import { ANSWER_MS, previewReset } from '../../client/index.ts';
 import { sumBy } from '../../common/index.ts';
-import { ANSWER_MS, reportOf } from '../../monitoring/survey/index.ts';
-import { BUILT_IN_GROUP } from '../../protocol/index.ts';
-import { ResponseCode } from '../../remoting/index.ts';
-import type { Cluster, QueueRange } from '../cluster.ts';
+import { reportOf } from '../../monitoring/survey/index.ts';
+import type { Cluster } from '../cluster.ts';
 
 export interface Reader {
   readonly group: string;
@@ -19,13 +18,6 @@ export interface Reader {
   readonly unread: number;
 }
 
-interface Members {
-  connectionSet: Array<{ clientId: string }>;
-  subscriptionTable?: object;
-  messageModel?: string;
-  consumeType?: string;
-}
-
 /** `end` is the sum of the queues' end offsets. */
 export async function readersAt(
   cluster: Cluster,
@@ -33,33 +25,18 @@ export async function readersAt(
   topic: string,
 ): Promise<{ readers: Reader[]; end: number }> {
   const queues = await cluster.queuesAt(source.address, topic);
-  const found = await cluster.json<{ groupList?: string[] }>(source.address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic });
-  const groups = (found?.groupList ?? []).filter((group) => !BUILT_IN_GROUP.test(group) && !group.includes('@'));
   const readers: Reader[] = [];
-  for (const group of groups.sort()) readers.push(await readerAt(cluster, source, group, topic, queues));
+  for (const group of await cluster.readersOf(source.address, topic))
+    readers.push(await readerAt(cluster, source, group, topic));
   return { readers, end: sumBy(queues, ({ maxOffset }) => maxOffset) };
 }
 
-async function readerAt(
-  cluster: Cluster,
-  source: BrokerDefinitions,
-  group: string,
-  topic: string,
-  queues: readonly QueueRange[],
-): Promise<Reader> {
+async function readerAt(cluster: Cluster, source: BrokerDefinitions, group: string, topic: string): Promise<Reader> {
   const { address, product } = source;
-  const members = await cluster.json<Members>(address, 'GET_CONSUMER_CONNECTION_LIST', { consumerGroup: group });
-  const offsets = await cluster.consumerOffsets(address, group, topic);
-  let unread = 0;
-  for (const queue of queues) {
-    const offset = offsets.get(queue.queueId) ?? (await storedOffset(cluster, group, queue)) ?? 0;
-    unread += Math.max(0, queue.maxOffset - Math.max(queue.minOffset, offset));
-  }
-  // Popped messages may lie below the offset while they are handled.
+  const members = await cluster.members(address, group);
   const own = product === 'Gantry' ? (await reportOf(cluster, address, group)).report?.groups[0] : undefined;
   const owed = own?.topics.find((one) => one.topic === topic);
-  // Gantry reports every topic in which a group has an offset, unless it owes the group nothing there.
-  const hasEnded = own !== undefined && owed === undefined && (await hasOffset(cluster, group, queues));
+  const steps = own === undefined ? await previewReset(cluster, address, { group, topic }) : [];
   const subscribes = Object.hasOwn(members?.subscriptionTable ?? {}, topic);
   return {
     group,
@@ -67,26 +44,8 @@ async function readerAt(
     clientIds: subscribes ? members!.connectionSet.map(({ clientId }) => clientId) : [],
     isBroadcasting: members?.messageModel === 'BROADCASTING',
     hasListener: members?.consumeType === 'CONSUME_PASSIVELY' && own?.mode !== 'pop',
-    unread: hasEnded ? 0 : Math.max(unread, owed?.lag ?? 0),
+    unread: owed?.lag ?? sumBy(steps, ({ skipped }) => skipped),
   };
-}
-
-async function hasOffset(cluster: Cluster, group: string, queues: readonly QueueRange[]): Promise<boolean> {
-  for (const queue of queues) if ((await storedOffset(cluster, group, queue)) !== undefined) return true;
-  return false;
-}
-
-/** RocketMQ 4 may answer 0 for a group without an offset. */
-export async function storedOffset(
-  cluster: Cluster,
-  consumerGroup: string,
-  { address, queueId, topic }: QueueRange,
-): Promise<number | undefined> {
-  const fields = { consumerGroup, topic, queueId, setZeroIfNotFound: false };
-  const { code, ext } = await cluster.ask(address, 'QUERY_CONSUMER_OFFSET', fields, {
-    allowed: [ResponseCode.QUERY_NOT_FOUND],
-  });
-  return code === ResponseCode.SUCCESS ? Number(ext['offset']) : undefined;
 }
 
 export function remainsOf(readers: readonly Reader[]): Remainder[] {

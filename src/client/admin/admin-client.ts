@@ -25,7 +25,6 @@ import {
   type ClusterInfo,
   type ExtFields,
   type JsonValue,
-  MASTER_ID,
   NOT_REPLICATED,
   parseClusterInfo,
   parseJson,
@@ -36,14 +35,18 @@ import {
   type TopicRoute,
   toJsonBytes,
 } from '../../remoting/index.ts';
-import { expectSuccess, isResponse } from '../connection/client-errors.ts';
+import { expectSuccess } from '../connection/client-errors.ts';
 import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
-import { jsonField, jsonNumber, queueEntries } from '../message/queue-json.ts';
+import { jsonField } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { checkGroup, checkTopic, NAME, QUEUE, TRUTHY } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
-import { AdminRequests, type Request, topicFields } from './admin-requests.ts';
+import { AdminRequests, type Request, topicFields } from '../operations/admin-requests.ts';
+import { applyGroup, groupChange } from '../operations/group.ts';
+import { brokersIn, downGroups, NO_ROUTES, type Routes, routesIn, type Scope, scopeOf } from '../operations/masters.ts';
+import { previewReset, resetAt } from '../operations/reset.ts';
+import { applyTopic, planTopic } from '../operations/topic.ts';
 import {
   type ConsumerConnection,
   type ConsumerProgress,
@@ -52,8 +55,6 @@ import {
   parseTopicStats,
   type QueueStats,
 } from './admin-types.ts';
-import { downGroups } from './down-groups.ts';
-import { withOrder } from './group-order.ts';
 import { traceInCluster } from './message-trace.ts';
 
 /** The settings of an AdminClient. */
@@ -163,10 +164,13 @@ const MAX_DOWN_GROUPS_MS = 1000;
  */
 export class AdminClient extends Closable {
   #running = false;
-  /** The time limit is that of the client's settings. */
-  readonly #requests = new AdminRequests((address, code, ext, body) =>
-    this.client.invokeBroker(address, code, ext, body),
-  );
+  /** With the time limit 0, that of the client's settings holds. */
+  readonly #requests = new AdminRequests(async (address, code, ext, body, timeoutMs) => {
+    const response = await this.client.invokeBroker(address, code, ext, body, timeoutMs || undefined);
+    if (response.code === ResponseCode.SUCCESS && response.remark?.includes(NOT_REPLICATED))
+      this.client.logger.warn(`${address}: ${response.remark}`);
+    return response;
+  }, 0);
 
   /** @throws GantryError CONFIG_VALUE */
   constructor(options: AdminClientOptions = {}) {
@@ -218,17 +222,17 @@ export class AdminClient extends Closable {
   }
 
   /**
-   * Creates or changes a topic.
+   * Creates or changes a topic. The risks of a change, such as messages that nobody reads any more, are logged.
    * @throws GantryError MESSAGE (illegal name), NO_ROUTE (no such cluster); as `clusterInfo`
    */
   async createTopic(topic: string, given: TopicSettings = {}): Promise<void> {
     checkTopic(topic);
     const settings = this.#check('the settings of a topic', given, TOPIC_RULES);
     const attributes = Object.entries(settings.attributes ?? {}).map(([name, value]) => `+${name}=${value}`);
-    const header = { ...topicFields(topic, settings), attributes: attributes.join(','), force: false };
-    for (const address of await this.#targets(settings)) {
-      await this.#broker(`creating ${topic}`, address, 'UPDATE_AND_CREATE_TOPIC', header);
-    }
+    const wish = { fields: topicFields(topic, settings), attributes, isWhole: true };
+    const { changes, risks } = await planTopic(await this.#scope(settings), topic, wish, this.client.clock.now());
+    for (const risk of risks) this.client.logger.warn(risk);
+    for (const change of changes) await applyTopic(this.#requests, change);
   }
 
   /** Deletes a topic from the brokers, and its route from all name servers. @throws as `createTopic` */
@@ -269,12 +273,17 @@ export class AdminClient extends Closable {
     const unknown = Object.entries(isRecord(config) ? config : {}).filter(
       ([name]) => !Object.hasOwn(GROUP_RULES, name),
     );
-    const settings = { ...Object.fromEntries(unknown), ...fields, groupName: group };
-    // Settings that JSON can't hold are refused before any server is asked.
-    groupBody(settings);
+    const { attributes, order, ...settings } = { ...Object.fromEntries(unknown), ...fields };
+    checkJson(settings);
+    const pairs = attributes instanceof Map ? [...attributes] : Object.entries(attributes ?? {});
+    const wish = { fields: settings, isWhole: true, attributes: pairs.map((pair) => pair.join('=')) };
+    const kind = order === 'key' || order === 'queue' ? order : undefined;
     for (const address of await this.#targets(target)) {
-      const body = groupBody(await withOrder(settings, async () => (await this.#requests.groups(address)).get(group)));
-      await this.#broker(`creating ${group}`, address, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, body);
+      // The table of groups may be large, and only this change depends on what it holds.
+      const before = kind === 'queue' ? (await this.#requests.groups(address)).get(group) : undefined;
+      const change = groupChange({ address, before }, group, { ...wish, order: kind });
+      for (const risk of change.risks) this.client.warn(risk);
+      await applyGroup(this.#requests, change);
     }
   }
 
@@ -381,13 +390,11 @@ export class AdminClient extends Closable {
 
   /**
    * Moves a group to a time in all queues of a topic, and returns the new offsets. The time -1 means the end. With
-   * `dryRun` nothing is changed. Only Gantry's brokers support that, so a dry run is refused if the topic is on any
-   * other kind of broker. If the user may not read a broker's runtime figures, the client can't check its kind, and
-   * only warns.
+   * `dryRun` nothing is changed.
    *
    * With `force` false, offsets only move back, but only on brokers with `useServerSideResetOffset=false`. As in
    * RocketMQ, the default server-side reset ignores `force`, and may skip messages. A dry run ignores it too.
-   * @throws as `topicQueues`, and GantryError CONFIG_UNSUPPORTED
+   * @throws as `topicQueues`
    */
   async resetOffset(
     group: string,
@@ -397,29 +404,20 @@ export class AdminClient extends Closable {
     dryRun = false,
   ): Promise<Array<[MessageQueue, number]>> {
     const offsets: Array<[MessageQueue, number]> = [];
-    const fields = {
-      topic,
-      group: checkArgument('group', group, is.text),
-      timestamp: checkArgument('timestamp', timestamp, is.number(), this.client.warn),
-      isForce: checkArgument('force', force ?? true, TRUTHY, this.client.warn),
-      queueId: -1,
-    };
+    checkArgument('group', group, is.text);
+    const spec = { group, topic, to: checkArgument('timestamp', timestamp, is.number(), this.client.warn) };
+    const isForce = checkArgument('force', force ?? true, TRUTHY, this.client.warn);
     const isDryRun = checkArgument('dryRun', dryRun, TRUTHY, this.client.warn);
-    if (fields.timestamp > this.client.clock.now() + MAX_CLOCK_SKEW_MS) {
-      this.client.warn(
-        `the reset of ${group} to ${timeText(fields.timestamp)}, which is in the future, skips all that waits`,
-      );
+    if (spec.to > this.client.clock.now() + MAX_CLOCK_SKEW_MS) {
+      this.client.warn(`the reset of ${group} to ${timeText(spec.to)}, which is in the future, skips all that waits`);
     }
-    const header = isDryRun ? { ...fields, gantryDryRun: true } : fields;
     if ((await this.#route(topic)).logicQueues.length > 0)
       this.client.warn(`${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`);
     for (const address of await this.#masters(topic)) {
-      if (isDryRun) await this.#checkKnowsDryRun(address);
-      const what = `the reset of ${group}`;
-      const response = await this.#broker(what, address, 'INVOKE_BROKER_TO_RESET_OFFSET', header);
-      if (response.body.length === 0) continue;
-      const table = queueEntries(jsonField(json(response), 'offsetTable'));
-      for (const [queue, offset] of table) offsets.push([queue, jsonNumber(offset, -1)]);
+      if (isDryRun) {
+        for (const { brokerName, queueId, to } of await previewReset(this.#requests, address, spec))
+          offsets.push([{ topic, brokerName, queueId }, to]);
+      } else offsets.push(...(await resetAt(this.#requests, address, spec, isForce)));
     }
     return offsets;
   }
@@ -507,21 +505,6 @@ export class AdminClient extends Closable {
     return Object.fromEntries(entries.map(([key, value]) => [String(key), String(value)]));
   }
 
-  /**
-   * A Java broker ignores the field that asks for a dry run, and would move the group. Only the runtime figures
-   * distinguish the two kinds of broker. A user who may not read them gets a warning, and the request is sent anyway.
-   */
-  async #checkKnowsDryRun(address: string): Promise<void> {
-    const figures = await this.brokerRuntimeInfo(address).catch((error: unknown) => {
-      if (!isResponse(error, ResponseCode.NO_PERMISSION)) throw error;
-      this.client.warn(
-        `${address} does not tell this user whether it is Gantry; a Java broker takes a dry run for real`,
-      );
-    });
-    if (figures === undefined || Object.keys(figures).some((name) => name.startsWith('gantry'))) return;
-    throw new GantryError('CONFIG_UNSUPPORTED', `${address} is no Gantry broker, and would take a dry run for real`);
-  }
-
   #check<T extends object>(what: string, given: T, rules: Rules<T>): T {
     const { warn } = this.client;
     // `names.map(admin.createTopic, admin)` passes an index and the array. Another value, such as the name of a cluster,
@@ -575,18 +558,18 @@ export class AdminClient extends Closable {
    */
   async #brokersOf(topic: string, warn = this.client.warn): Promise<TopicRoute['brokerDatas']> {
     const { brokerDatas } = await this.#route(topic);
-    for (const name of await this.#downGroups()) {
+    for (const name of downGroups(await this.#knownRoutes())) {
       if (!brokerDatas.some(({ brokerName }) => brokerName === name))
         warn(`${name} is not running and is left out; if it has the topic ${topic}, try again when it is back`);
     }
     return brokerDatas;
   }
 
-  #downGroups(cluster?: string): Promise<string[]> {
-    const names = this.#clusterWithLost()
-      .then((info) => downGroups(info, cluster))
-      .catch(() => []);
-    return within(this.client.clock, MAX_DOWN_GROUPS_MS, names, []);
+  #knownRoutes(): Promise<Routes> {
+    const routes = this.#clusterWithLost()
+      .then(routesIn)
+      .catch(() => NO_ROUTES);
+    return within(this.client.clock, MAX_DOWN_GROUPS_MS, routes, NO_ROUTES);
   }
 
   async #clusterWithLost(): Promise<JsonValue> {
@@ -608,14 +591,16 @@ export class AdminClient extends Closable {
 
   async #targets(target: Target): Promise<string[]> {
     if (target.brokerAddr !== undefined) return [target.brokerAddr];
-    const { clusters, brokers } = await this.clusterInfo();
-    const names = target.cluster === undefined ? Object.keys(brokers) : (clusters[target.cluster] ?? []);
-    const addresses = names.flatMap((name) => brokers[name]?.brokerAddrs[MASTER_ID] ?? []);
-    const onlySlaves = names.filter((name) => brokers[name]?.brokerAddrs[MASTER_ID] === undefined);
-    for (const name of [...onlySlaves, ...(await this.#downGroups(target.cluster))])
+    return (await this.#scope(target)).masters.map(({ address }) => address);
+  }
+
+  async #scope({ brokerAddr: broker, cluster }: Target): Promise<Scope> {
+    const running = broker === undefined && { brokers: brokersIn(await this.clusterInfo()) };
+    const scope = scopeOf(this.#requests, { ...(await this.#knownRoutes()), ...running }, { broker, cluster });
+    for (const name of scope.leftOut)
       this.client.logger.warn(`${name} has no master and is left out; repeat this change when it is back`);
-    if (addresses.length > 0) return addresses;
-    const which = target.cluster === undefined ? 'no cluster' : `no cluster ${target.cluster}`;
+    if (scope.masters.length > 0) return scope;
+    const which = cluster === undefined ? 'no cluster' : `no cluster ${cluster}`;
     throw new GantryError(
       'NO_ROUTE',
       `the name server ${this.client.nameServers.current} knows ${which} with a master`,
@@ -635,16 +620,14 @@ export class AdminClient extends Closable {
     ext: ExtFields | null,
     body?: Uint8Array,
   ): Promise<RemotingResponse> {
-    const response = await this.#requests.ask(address, request, ext, { what, ...(body && { body }) });
-    if (response.remark?.includes(NOT_REPLICATED)) this.client.logger.warn(`${what} on ${address}: ${response.remark}`);
-    return response;
+    return this.#requests.ask(address, request, ext, { what, ...(body && { body }) });
   }
 }
 
 /** @throws GantryError CONFIG_VALUE */
-function groupBody(config: object): Uint8Array {
+function checkJson(config: object): void {
   try {
-    return toJsonBytes(config);
+    toJsonBytes(config);
   } catch (error) {
     throw new GantryError('CONFIG_VALUE', `the settings of a group cannot be written as JSON: ${errorText(error)}`);
   }

@@ -18,8 +18,8 @@ import {
   ResponseCode,
   servingAddress,
 } from '../../remoting/index.ts';
-import type { AdminRequests } from './admin-requests.ts';
-import { downGroups } from './down-groups.ts';
+import type { AdminRequests } from '../operations/admin-requests.ts';
+import { downGroups, routesIn } from '../operations/masters.ts';
 
 /** One broker, and the way to ask it. */
 type Asked = { readonly requests: AdminRequests; readonly name: string; readonly address: string };
@@ -38,7 +38,7 @@ export function traceInCluster(
   topic?: string,
 ): Promise<MessageTrace> {
   const { brokers } = parseClusterInfo(cluster);
-  const names = [...Object.keys(brokers), ...downGroups(cluster)].sort();
+  const names = [...Object.keys(brokers), ...downGroups(routesIn(cluster))].sort();
   const ask = async (brokerName: string, wanted: string): Promise<BrokerTrace> => {
     const address = servingAddress(brokers[brokerName]);
     if (address === undefined) return { brokerName, messages: [], notes: ['This broker is not running.'] };

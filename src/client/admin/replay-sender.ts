@@ -1,8 +1,7 @@
-// Sends one dead letter again, to where its group reads (replay-way.ts).
+// Sends one dead letter again, to where its group reads.
 
-import { types } from 'node:util';
-import { checkArgument, GantryError, getOrCreate, is, isRecord, type Rule } from '../../common/index.ts';
-import { DELIVERY_PROPERTIES, decodeOffsetMessageId, normalTopicOf, PropertyName } from '../../message/index.ts';
+import { GantryError, getOrCreate } from '../../common/index.ts';
+import { normalTopicOf, PropertyName } from '../../message/index.ts';
 import {
   INNER_PRODUCER_GROUP,
   isRetryTopic,
@@ -13,27 +12,12 @@ import {
 } from '../../protocol/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
-import { copyOf, deadLetterTopic, expectDurable } from '../consumer/send-back.ts';
-import type { EncodedMessage } from '../message/message-encoder.ts';
-import { RECEIVED, type ReceivedMessage, type SendResult } from '../message/message-types.ts';
+import { expectDurable } from '../consumer/send-back.ts';
+import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
 import { type MessageQueue, queueKey } from '../message/queues.ts';
-import { QUEUE } from '../message/validators.ts';
-import { selectByShardingKey } from '../producer/producer.ts';
+import { TIMEOUT_MS } from '../operations/admin-requests.ts';
+import { applyReplay, planReplay } from '../operations/replay.ts';
 import { SendKernel } from '../producer/send-kernel.ts';
-import { TIMEOUT_MS } from './admin-requests.ts';
-import { replayWay } from './replay-way.ts';
-
-const DEAD = deadLetterTopic('');
-
-/** A copy made with spread syntax passes, and the JSON of a message does not. */
-const WITH_CONTENT: Rule = {
-  ...RECEIVED,
-  passes: (value) =>
-    isRecord(value) &&
-    is.bytes.passes(value['storedBody']) &&
-    types.isMap(value['properties']) &&
-    QUEUE.passes(value['queue']),
-};
 
 export class ReplaySender {
   /** Whether a copy has gone to the group's ordinary retry topic. */
@@ -55,7 +39,7 @@ export class ReplaySender {
   /** @throws GantryError if the copy is not stored safely, or would reach other groups and `topic` is not given */
   async send(message: ReceivedMessage, topic: string | undefined): Promise<SendResult> {
     if (topic !== undefined) return await this.#sendToNamed(message, topic);
-    const way = await replayWay(this.#group, message.properties, {
+    const way = await planReplay(this.#group, message.properties, {
       targetOf: (origin) => this.#targetAt(message.queue, origin),
       isOnlyReader: (origin) => this.#isOnlyReader(origin),
     });
@@ -88,14 +72,9 @@ export class ReplaySender {
     return result;
   }
 
-  /** Dead letters with the same sharding key go to one queue, and so keep their order. */
   async #sendTo(message: ReceivedMessage, topic: string): Promise<SendResult> {
-    const key = isRetryTopic(topic) ? undefined : message.properties.get(PropertyName.SHARDING_KEY);
-    const selector =
-      key === undefined ? undefined : (queues: readonly MessageQueue[]) => selectByShardingKey(queues, key);
-    const result = await this.#kernel.send(deadLetterCopy(message, topic), selector);
+    const result = await applyReplay(message, topic, (copy, selector) => this.#kernel.send(copy, selector));
     expectDurable(result);
-    if (!isRetryTopic(topic)) expectNew(result, message);
     this.hasUsedRetryTopic ||= topic === retryTopic(this.#group);
     return result;
   }
@@ -133,23 +112,4 @@ export class ReplaySender {
     const address = await this.#client.masterAddress(queue);
     return await this.#client.invokeBroker(address, code, { group: this.#group, ...fields }, null, TIMEOUT_MS);
   }
-}
-
-/** A broker that takes a copy for a repeated send answers with the original's position, before the dead letter. */
-function expectNew({ msgId, offsetMsgId, queue }: SendResult, dead: ReceivedMessage): void {
-  if (queue.brokerName === dead.queue.brokerName && decodeOffsetMessageId(offsetMsgId).offset < dead.physicalOffset)
-    throw new GantryError('RESPONSE', `send de-duplication dropped the copy of message ${msgId}; try again later`);
-}
-
-/** Encodes a dead letter so that it can be sent again, to `topic`. */
-export function deadLetterCopy(message: ReceivedMessage, topic: string): EncodedMessage {
-  checkArgument('message', message, WITH_CONTENT);
-  checkArgument('topic', topic, is.text);
-  const properties = new Map(message.properties);
-  for (const name of DELIVERY_PROPERTIES) properties.delete(name);
-  if (!isRetryTopic(topic)) properties.delete(PropertyName.RETRY_TOPIC);
-  // Two groups can have pop retry topics of the same name. The broker tells their messages apart by this property.
-  else if (message.queue.topic.startsWith(DEAD))
-    properties.set(PropertyName.ORIGIN_GROUP, message.queue.topic.slice(DEAD.length));
-  return copyOf(message, topic, properties);
 }

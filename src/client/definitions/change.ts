@@ -1,8 +1,16 @@
 // Works out what a broker lacks of a definition, and sends it. Nothing is ever removed.
 
-import { toJson } from '../../common/index.ts';
-import { ORDER_ATTRIBUTE } from '../../protocol/index.ts';
-import { type AdminRequests, topicFields } from '../index.ts';
+import {
+  type AdminRequests,
+  applyGroup,
+  applyTopic,
+  type GroupChange,
+  type GroupWish,
+  groupChange,
+  type Holder,
+  type TopicChange,
+  topicChange,
+} from '../index.ts';
 import {
   ACL,
   type AclEntry,
@@ -71,43 +79,41 @@ export function changeText({ before, broker, fields, kind, name }: Change): stri
 
 /** @throws GantryError if the broker refuses, or does not answer. */
 export async function makeChange(requests: AdminRequests, change: Change): Promise<void> {
-  await { topics: saveTopic, groups: saveGroup, users: saveUser, quotas: saveQuota }[change.kind](requests, change);
+  if (change.kind === 'topics') await applyTopic(requests, asTopicChange(change));
+  else if (change.kind === 'groups') await applyGroup(requests, asGroupChange(change));
+  else await (change.kind === 'users' ? saveUser : saveQuota)(requests, change);
 }
 
-function storedForm({ broker, fields, model, name }: Change, kind: 'topics' | 'groups'): Record<string, unknown> {
-  const json = { ...(broker.stored[kind].get(name) ?? model?.stored[kind].get(name)) };
-  for (const [field, own] of Object.entries(kind === 'topics' ? TOPIC_FIELDS : GROUP_FIELDS)) {
-    if (field in fields) json[own] = fields[field];
-  }
-  return json;
+export function holderOf(broker: BrokerDefinitions, kind: 'topics' | 'groups', name: string): Holder {
+  const { address, brokerName, settings, stored } = broker;
+  return { address, brokerName, cluster: settings.get('brokerClusterName') ?? '', before: stored[kind].get(name) };
 }
 
-async function saveTopic(requests: AdminRequests, change: Change): Promise<void> {
-  const { broker, fields, name } = change;
-  const attributes = prefixed(fields, ATTRIBUTE).map(([key, value]) => `+${key}=${value}`);
-  const header = { ...topicFields(name, storedForm(change, 'topics')), attributes: attributes.join() };
-  await requests.ask(broker.address, 'UPDATE_AND_CREATE_TOPIC', header, { what: `saving the topic ${name}` });
+/** The model's attributes are among the change's fields already, as far as the broker can keep them. */
+function storedForm({ broker, fields, model, name }: Change, kind: 'topics' | 'groups') {
+  const named = Object.entries(kind === 'topics' ? TOPIC_FIELDS : GROUP_FIELDS).filter(([field]) => field in fields);
+  return {
+    start: { ...holderOf(broker, kind, name), model: { ...model?.stored[kind].get(name), attributes: {} } },
+    fields: Object.fromEntries(named.map(([field, own]) => [own, fields[field]])),
+    attributes: prefixed(fields, ATTRIBUTE).map(([key, value]) => `+${key}=${value}`),
+  };
 }
 
-async function saveGroup(requests: AdminRequests, change: Change): Promise<void> {
-  const { before, broker, fields, name } = change;
-  const { handlerMinutes, orderly, retryDelaysMs } = fields;
-  const attributes = Object.fromEntries(prefixed(fields, ATTRIBUTE).map(([key, value]) => [`+${key}`, value]));
-  const storedAttributes = broker.stored.groups.get(name)?.['attributes'] as Definition | undefined;
-  if (orderly === 'key') attributes[`+${ORDER_ATTRIBUTE}`] = 'key';
-  else if (orderly === 'queue' && storedAttributes?.[ORDER_ATTRIBUTE]) attributes[`-${ORDER_ATTRIBUTE}`] = '';
-  const body = toJson({
-    ...storedForm(change, 'groups'),
-    ...(orderly !== undefined && { consumeMessageOrderly: orderly !== false }),
-    ...(retryDelaysMs !== undefined && { groupRetryPolicy: retryPolicy(retryDelaysMs) }),
-    groupName: name,
+export function asTopicChange(change: Change): TopicChange {
+  const { start, ...wish } = storedForm(change, 'topics');
+  return topicChange(start, change.name, wish);
+}
+
+export function asGroupChange(change: Change): GroupChange {
+  const { attributes, fields, start } = storedForm(change, 'groups');
+  const { handlerMinutes, orderly, retryDelaysMs } = change.fields;
+  const keepsHandler = handlerMinutes === undefined || (change.before === undefined && handlerMinutes === 0);
+  return groupChange(start, change.name, {
     attributes,
+    fields: retryDelaysMs === undefined ? fields : { ...fields, groupRetryPolicy: retryPolicy(retryDelaysMs) },
+    order: orderly as GroupWish['order'],
+    handlerMs: keepsHandler ? undefined : Math.round(Number(handlerMinutes) * 60_000),
   });
-  const what = `saving the group ${name}`;
-  await requests.ask(broker.address, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { body, what });
-  if (handlerMinutes === undefined || (before === undefined && handlerMinutes === 0)) return;
-  const handlerMs = Math.round(Number(handlerMinutes) * 60_000);
-  await requests.ask(broker.address, 'GANTRY_SET_HANDLER_TIME', { group: name, handlerMs }, { what });
 }
 
 function retryPolicy(delays: unknown): object {

@@ -5,7 +5,7 @@ export { differences, holdersOf } from './compare.ts';
 export { exportOf } from './export.ts';
 export * from './model.ts';
 export { applyFile, planFile } from './plan.ts';
-export { productOf, readDefinitions } from './read.ts';
+export { readDefinitions } from './read.ts';
 export type { FileEntry };
 
 /** The YAML parser is loaded only here. @throws GantryError CONFIG_FILE, with the line of the first mistake. */

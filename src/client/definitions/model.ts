@@ -2,13 +2,13 @@
 // `doctor`, `definitions apply` and `topics move`.
 
 import { isDeepStrictEqual } from 'node:util';
+import type { Product } from '../index.ts';
 
 export type Kind = 'topics' | 'groups' | 'users' | 'quotas';
 /** Changes are made in this order, so that rights and groups exist before a topic's route attracts clients. */
 export const KINDS: readonly Kind[] = ['users', 'groups', 'topics', 'quotas'];
 
 export type Definition = Readonly<Record<string, unknown>>;
-export type Product = 'Gantry' | 'RocketMQ 5' | 'RocketMQ 4';
 
 /** Each attribute and each entry of an ACL is a field of its own, with one of these prefixes. */
 export const ATTRIBUTE = 'attribute ';

@@ -11,7 +11,7 @@ import {
   type QuotaLimit,
 } from '../../protocol/index.ts';
 import { GROUP_PAGES, ResponseCode, TOPIC_PAGES } from '../../remoting/index.ts';
-import type { AdminRequests } from '../index.ts';
+import { type AdminRequests, orderOfGroup, productOf } from '../index.ts';
 import {
   type AclEntry,
   ATTRIBUTE,
@@ -23,7 +23,6 @@ import {
   type Kind,
   type Master,
   only,
-  type Product,
   TOPIC_FIELDS,
 } from './model.ts';
 
@@ -77,12 +76,6 @@ export async function readDefinitions(
   };
 }
 
-/** RocketMQ also reports the unknown settings of its file, so one setting of Gantry would prove nothing. */
-export function productOf(settings: Settings): Product {
-  if (settings.has('gantrySpreadNewTopics') && settings.has('gantryYoungQueueFromZero')) return 'Gantry';
-  return settings.has('enableSlaveActingMaster') ? 'RocketMQ 5' : 'RocketMQ 4';
-}
-
 function tableOf(json: unknown): Table {
   return new Map(Object.entries(isRecord(json) ? json : {})) as Table;
 }
@@ -94,9 +87,9 @@ function fieldsOf(json: Definition, names: Readonly<Record<string, string>>): De
 }
 
 function groupOf(json: Definition, handlerMs: number): Definition {
-  const { [ATTRIBUTE + ORDER_ATTRIBUTE]: order = 'queue', ...fields } = fieldsOf(json, GROUP_FIELDS);
+  const { [ATTRIBUTE + ORDER_ATTRIBUTE]: _order, ...fields } = fieldsOf(json, GROUP_FIELDS);
   return {
-    orderly: json['consumeMessageOrderly'] === true && order,
+    orderly: orderOfGroup(json),
     ...fields,
     retryDelaysMs: delaysOf(tableOf(json['groupRetryPolicy'])),
     handlerMinutes: handlerMs / 60_000,

@@ -44,7 +44,7 @@ export interface Writes {
   cancel: CancelledMessage;
   reset: Reset;
   setQuota: object;
-  setOrder: object;
+  setOrder: { risks: string[] };
 }
 
 export interface Session {
@@ -379,6 +379,9 @@ export interface Reset {
   time: number;
   /** `broker` is absent for the queues of this broker. */
   moves: Array<{ broker?: string; queue: number; from?: Maybe<number>; to: number }>;
+  skipped: number;
+  repeated: number;
+  risks: readonly string[];
   /**
    * If the group broadcasts, `from` is the offset of its slowest member, and this says for each broker which members are
    * moved. `unmoved` has the client ids of those that are known not to hear of the reset.

@@ -2,11 +2,10 @@
 
 import type { Finding } from '../../broker/index.ts';
 import { type BrokerDefinitions, differences, readDefinitions } from '../../client/definitions/index.ts';
-import type { AdminRequests } from '../../client/index.ts';
+import type { AdminRequests, BrokerPlace } from '../../client/index.ts';
 import { errorText, firstFindings } from '../../common/index.ts';
 import { Perm } from '../../protocol/index.ts';
 import { byKey } from './cluster-lag.ts';
-import type { BrokerPlace } from './routes.ts';
 
 const MAX_FINDINGS_OF_A_KIND = 10;
 

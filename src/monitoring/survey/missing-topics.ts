@@ -1,8 +1,8 @@
 // Names the consumers of topics that don't exist, from what the name servers have been asked.
 
 import type { Finding } from '../../broker/index.ts';
+import { withoutMaster } from '../../client/index.ts';
 import { firstFindings } from '../../common/index.ts';
-import { withoutMaster } from './routes.ts';
 import type { Survey } from './survey.ts';
 
 const MAX_FINDINGS = 10;

@@ -3,15 +3,21 @@
 // requests are needed, so any of the servers may be a Java one.
 
 import type { Finding } from '../../broker/index.ts';
-import type { AdminRequests } from '../../client/index.ts';
+import {
+  type AdminRequests,
+  type BrokerPlace,
+  type Routes as KnownBrokers,
+  possiblyWaiting,
+  routesIn,
+} from '../../client/index.ts';
 import type { Rival } from '../../cluster/controller/index.ts';
+import type { Conflict, MissingTopic } from '../../cluster/namesrv/index.ts';
 import { type Clock, errorText, isSlaveRole, pause } from '../../common/index.ts';
 import { type LogExtent, lacksOldLog, logExtentOf } from '../../protocol/index.ts';
 import { parseJson } from '../../remoting/index.ts';
 import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
 import { definitionFindings } from './definition-checks.ts';
 import { PROMPT_MS, promptReport, type Reported, reportOf } from './reports.ts';
-import { type BrokerPlace, possiblyWaiting, type Routes, routesAt } from './routes.ts';
 
 export interface SurveyOptions {
   readonly requests: AdminRequests;
@@ -107,8 +113,6 @@ export interface Survey {
   readonly definitions?: readonly Finding[];
 }
 
-/** A server that does not answer a simple question in this time counts as silent. */
-export const ANSWER_MS = 3000;
 export const CATCH_UP_MS = 1200;
 const CATCH_UP_LOOK_MS = 200;
 const LOOPBACK = /^(127\.[\d.]+|localhost|\[::1\]):/;
@@ -456,4 +460,17 @@ async function lagOf(
   } catch (error) {
     return { lag: [], lagError: errorText(error) };
   }
+}
+
+/** A Java name server reports neither missing topics nor conflicts. */
+interface Routes extends KnownBrokers {
+  /** Consumers ask for these topics, which no broker has registered. */
+  readonly missingTopics?: readonly MissingTopic[];
+  readonly conflicts?: readonly Conflict[] | undefined;
+}
+
+async function routesAt(requests: AdminRequests, nameServer: string): Promise<Routes> {
+  type Info = { gantryMissingTopics?: MissingTopic[]; gantryConflicts?: Conflict[] };
+  const info = await requests.json<Info>(nameServer, 'GET_BROKER_CLUSTER_INFO', { gantryLost: true });
+  return { ...routesIn(info), missingTopics: info?.gantryMissingTopics ?? [], conflicts: info?.gantryConflicts };
 }

@@ -2,6 +2,7 @@
 
 import { isJsonObject, type JsonObject, type JsonValue } from '../../common/index.ts';
 import type { DiskDependencies, FileSystem } from '../../io/index.ts';
+import { BROADCAST_SUFFIX } from '../../protocol/index.ts';
 import { isLightQueue } from '../index.ts';
 
 /**
@@ -81,7 +82,7 @@ export function layoutsIn(fs: FileSystem, root: string, names: readonly TableNam
   );
 }
 
-export const BROADCAST_SUFFIX = '@broadcast';
+export { BROADCAST_SUFFIX };
 
 /**
  * Returns the position of the "@" between topic and group. Clients choose the names of light queues, which may contain

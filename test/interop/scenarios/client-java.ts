@@ -365,7 +365,8 @@ async function reset(env: Env): Promise<void> {
       await until('they are saved', async () => (await admin.consumerProgress(group, topic)).diffTotal === 0);
     };
     await saved(6);
-    await assert.rejects(admin.resetOffset(group, topic, 0, true, true), { code: 'CONFIG_UNSUPPORTED' });
+    const preview = await admin.resetOffset(group, topic, 0, true, true);
+    assert.deepEqual(new Set(preview.map(([, offset]) => offset)), new Set([0]));
     await admin.resetOffset(group, topic, 0);
     await saved(12);
     await env.java.mqadmin(['resetOffsetByTime', '-n', env.broker.namesrvAddr, '-g', group, '-t', topic, '-s', '0']);

@@ -2,12 +2,11 @@
 
 import assert from 'node:assert/strict';
 import type { Finding, HandoverState } from '../../../src/broker/index.ts';
-import { AdminClient, AdminRequests, ClientInstance, type ClientOptions } from '../../../src/client/index.ts';
+import { AdminClient, AdminRequests, ClientInstance, type ClientOptions, routesAt } from '../../../src/client/index.ts';
 import { errorText, GantryError } from '../../../src/common/index.ts';
 import {
   askControllers,
   diagnoseCluster,
-  routesAt,
   type Survey,
   type SurveyOptions,
   surveyCluster,

@@ -30,6 +30,7 @@ import type { ClientChannelInfo } from '../../state/client/consumer-group-info.t
 import { messageQueue } from '../../state/client/message-queues.ts';
 import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
 import { noteReset, recordReset } from '../../state/offset/group-positions.ts';
+import { type PreviewContext, previewReset } from './reset-preview.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -51,7 +52,8 @@ const STATUS_ANSWER_MS = 5_000;
 /** A remark names at most this many queues one by one. */
 const NAMED_QUEUES = 64;
 
-export function registerResetOffset(registry: HandlerRegistry, context: Context): void {
+export function registerResetOffset(registry: HandlerRegistry, context: Context & PreviewContext): void {
+  registry.register(RequestCode.GANTRY_PREVIEW_RESET, (request) => previewReset(context, request));
   registry.register(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, (request) => {
     if (context.config.useServerSideResetOffset || isDryRun(request)) resetHere(context, request);
     else resetAtClients(context, request);

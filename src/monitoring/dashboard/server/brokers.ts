@@ -1,10 +1,9 @@
 // Asks one broker of each group for its part of a page (see parts.ts), with the visitor's credentials. Groups that give
 // no answer are returned by name, so that the page can say what it lacks.
 
-import { AdminRequests, TIMEOUT_MS } from '../../../client/index.ts';
+import { AdminRequests, ANSWER_MS, TIMEOUT_MS } from '../../../client/index.ts';
 import { errorText, GantryError } from '../../../common/index.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { ANSWER_MS } from '../../survey/index.ts';
 import type { BrokerGroup, Copy, Missing } from '../api.ts';
 import type { SiteCall } from './call.ts';
 import { type Deployment, MAX_ANSWER_BYTES } from './deployment.ts';

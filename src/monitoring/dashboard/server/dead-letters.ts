@@ -2,15 +2,9 @@
 // topic. It shares the choice of the way, and the record of what was replayed, with `gantry dead-letters replay`.
 
 import { MAX_SINGLE_REPLAYS, replayTarget, replayToPops } from '../../../broker/index.ts';
-import {
-  deadLetterCopy,
-  deadLetterTopic,
-  ReceivedMessage,
-  replayWay,
-  selectByShardingKey,
-} from '../../../client/index.ts';
-import { groupBy, nextTurn } from '../../../common/index.ts';
-import { decodeOffsetMessageId, normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
+import { applyReplay, deadLetterTopic, planReplay, ReceivedMessage } from '../../../client/index.ts';
+import { GantryError, groupBy, nextTurn } from '../../../common/index.ts';
+import { normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { DeadLetterRow, MessageDetail, Replayed, Sent } from '../api.ts';
 import type { Call } from './call.ts';
@@ -152,12 +146,10 @@ async function sendAgain(call: Call, message: StoredMessage): Promise<Sent> {
     return await sendTo(call, message, topic ?? missing('The property RETRY_TOPIC'));
   visitor.requireChange('Sub', 'Group', group);
   const target = replayTarget(context, group, topic ?? '');
-  // The command warns in this case, which a page would hardly show.
-  if ((target.topic ?? target.isPopped ?? target.refusal) === undefined)
-    throw new Refusal(409, 'This group does not read a retry topic. Send the message to its topic.');
   const facts = { targetOf: () => target, isOnlyReader: () => target.isOnlyReader === true };
-  const way = await replayWay(group, message.properties, facts);
-  if ('refusal' in way)
+  const way = await planReplay(group, message.properties, facts);
+  // Where the broker can't tell how the group reads, the command warns, which a page would hardly show.
+  if ('refusal' in way || (target.topic ?? target.isPopped ?? target.refusal) === undefined)
     throw new Refusal(409, 'This group does not read a retry topic. Send the message to its topic.');
   if ('topic' in way) return await sendTo(call, message, way.topic);
   const stored = await replayToPops(context, group, message);
@@ -166,14 +158,13 @@ async function sendAgain(call: Call, message: StoredMessage): Promise<Sent> {
   return { id: message.messageId, offsetId: stored.offsetMsgId, status: 'SUCCESS' };
 }
 
-/** Dead letters with the same sharding key go to one queue, and so keep their order. */
 async function sendTo(call: Call, message: StoredMessage, topic: string): Promise<Sent> {
   if (!isRetryTopic(topic) || call.input.text('to') === 'topic') call.visitor.requireChange('Pub', 'Topic', topic);
-  const key = message.properties.get(PropertyName.SHARDING_KEY);
   const queues = queueIdsOf(call, topic).map((queueId) => ({ topic, brokerName: '', queueId }));
-  const queueId = key === undefined || queues.length === 0 ? undefined : selectByShardingKey(queues, key).queueId;
   const queue = { topic: message.topic, brokerName: '', queueId: message.queueId };
-  const sent = await sendEncoded(call, deadLetterCopy(new ReceivedMessage(message, { queue }), topic), queueId);
-  if (decodeOffsetMessageId(sent.offsetId).offset > message.physicalOffset) return sent;
-  throw new Refusal(409, 'Send de-duplication dropped the copy. Send it to the group, or try again later.');
+  const { sent } = await applyReplay(new ReceivedMessage(message, { queue }), topic, async (copy, selector) => {
+    const sent = await sendEncoded(call, copy, queues.length === 0 ? undefined : selector?.(queues).queueId);
+    return { sent, queue, offsetMsgId: sent.offsetId };
+  }).catch((error) => Promise.reject(error instanceof GantryError ? new Refusal(409, `${error.message}.`) : error));
+  return sent;
 }

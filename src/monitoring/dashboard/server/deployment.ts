@@ -3,7 +3,7 @@
 
 import { AccessControl, RemoteAccounts } from '../../../auth/index.ts';
 import type { Broker } from '../../../broker/index.ts';
-import { AdminRequests } from '../../../client/index.ts';
+import { AdminRequests, ANSWER_MS, routesAt } from '../../../client/index.ts';
 import {
   type Clock,
   type FailStop,
@@ -21,7 +21,6 @@ import {
   type RemotingResponse,
   type Tls,
 } from '../../../remoting/index.ts';
-import { ANSWER_MS, routesAt } from '../../survey/index.ts';
 import { loopbackFrom } from './changes.ts';
 import type { ClusterReach, DashboardOptions } from './dashboard.ts';
 import { impatient } from './impatient.ts';
@@ -131,11 +130,11 @@ function standalone(cluster: ClusterReach, { logger, findings, failStop }: Repor
  * Passes requests for this broker's own address straight to the broker, because that address may be unreachable from
  * here.
  */
-export function withLoopback(broker: Broker, invoke: Invoke): Invoke {
+export function withLoopback(broker: Broker, invoke: Invoke, from?: { ip: string; port: number }): Invoke {
   const { brokerAddress } = broker.internals;
   return (address, code, ext, body, timeoutMs) => {
     if (address !== brokerAddress) return invoke(address, code, ext, body, timeoutMs);
-    const channel = loopbackFrom(broker, '127.0.0.1', 0);
+    const channel = loopbackFrom(broker, from?.ip ?? '127.0.0.1', from?.port ?? 0);
     return channel.ask(code, ext, body ?? undefined).finally(() => channel.close());
   };
 }

@@ -1,32 +1,29 @@
 // Changes the order of a group: on one broker as a part (parts.ts), and on all masters for the API.
 
-import { ORDER_ATTRIBUTE } from '../../../protocol/index.ts';
-import { RequestCode } from '../../../remoting/index.ts';
+import { AdminRequests, applyGroup, NO_ROUTES, planGroup, scopeOf } from '../../../client/index.ts';
 import type { Call, SiteCall } from './call.ts';
 import { ask, logChange } from './changes.ts';
 import { Refusal } from './input.ts';
 
-export async function setOrderPart(call: Call): Promise<{ isChanged: boolean }> {
+export async function setOrderPart(call: Call): Promise<{ isChanged: boolean; risks?: readonly string[] }> {
   const { context, input, visitor } = call;
   const [group, order] = [input.required('group'), input.required('order')];
   visitor.requireChange('Create', 'Group', group);
-  if (!['none', 'queue', 'key'].includes(order)) throw new Refusal(400, 'The order must be none, queue or key.');
-  const present = context.groups.find(group);
-  if (present === undefined) return { isChanged: false };
-  const { body } = await ask(call, RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, { group });
-  const attributes: Record<string, string> = {};
-  if (order === 'key') attributes[`+${ORDER_ATTRIBUTE}`] = order;
-  else if (present.attributes.has(ORDER_ATTRIBUTE)) attributes[`-${ORDER_ATTRIBUTE}`] = '';
-  const settings = { ...JSON.parse(Buffer.from(body).toString()), attributes, consumeMessageOrderly: order !== 'none' };
-  await ask(call, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, Buffer.from(JSON.stringify(settings)));
+  if (order !== 'none' && order !== 'queue' && order !== 'key')
+    throw new Refusal(400, 'The order must be none, queue or key.');
+  if (!context.groups.has(group)) return { isChanged: false };
+  const requests = new AdminRequests((_address, code, ext, body) => ask(call, code, ext, body ?? undefined));
+  const scope = scopeOf(requests, NO_ROUTES, { broker: context.brokerAddress });
+  const { changes, risks } = await planGroup(scope, group, { order: order !== 'none' && order });
+  await applyGroup(requests, changes[0]!);
   logChange(context.logger, visitor, `set the order of ${JSON.stringify(group)} to ${order}`);
-  return { isChanged: true };
+  return { isChanged: true, risks };
 }
 
-export async function setOrder(call: SiteCall): Promise<object> {
+export async function setOrder(call: SiteCall): Promise<{ risks: string[] }> {
   const { answers, missing } = await call.brokers.all(call, 'setOrder');
   const left = missing.map(({ broker, reason }) => `${broker} (${reason})`);
   if (left.length > 0) throw new Refusal(503, `The order is not changed on ${left.join(', ')}.`);
   if (!answers.some(({ value }) => value.isChanged)) throw new Refusal(404, 'There is no such group.');
-  return {};
+  return { risks: [...new Set(answers.flatMap(({ value }) => value.risks ?? []))] };
 }

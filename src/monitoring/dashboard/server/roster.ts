@@ -2,20 +2,10 @@
 // answer, their roles, and how far their logs go. Unlike a survey it is cheap however many topics and groups there are,
 // so the page can follow a failover by the second.
 
-import type { AdminRequests } from '../../../client/index.ts';
+import { type AdminRequests, ANSWER_MS, type BrokerPlace, type Routes, routesAt } from '../../../client/index.ts';
 import { type Clock, errorText, isSlaveRole } from '../../../common/index.ts';
 import { MASTER_ID } from '../../../remoting/index.ts';
-import {
-  ANSWER_MS,
-  askControllerGroups,
-  type BrokerPlace,
-  byKey,
-  type ReplicaSet,
-  type Routes,
-  replicaPlaces,
-  reportOf,
-  routesAt,
-} from '../../survey/index.ts';
+import { askControllerGroups, byKey, type ReplicaSet, replicaPlaces, reportOf } from '../../survey/index.ts';
 import type { BrokerGroup, ClusterMap, Copy } from '../api.ts';
 import type { Deployment } from './deployment.ts';
 import { Latest } from './latest.ts';

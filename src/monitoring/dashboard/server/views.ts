@@ -1,9 +1,10 @@
 // Sums topics and groups over all brokers, and cuts them down to what one page shows and its visitor may see.
 
 import { type GroupSnapshot, groupSnapshots } from '../../../broker/index.ts';
+import { ANSWER_MS } from '../../../client/index.ts';
 import { errorText, GROUP_STATES, sumBy } from '../../../common/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
-import { ANSWER_MS, type BrokerGroups, byKey, clusterLag, mergeGroups } from '../../survey/index.ts';
+import { type BrokerGroups, byKey, clusterLag, mergeGroups } from '../../survey/index.ts';
 import type { GroupDetail, GroupQueue, GroupRow, Listing, Missing, Problem, TopicDetail, TopicRow } from '../api.ts';
 import { answering, named, silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';

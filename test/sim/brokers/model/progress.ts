@@ -2,8 +2,8 @@
 // pull, whatever has happened in between.
 
 import assert from 'node:assert/strict';
+import { applyReset, planReset } from '../../../../src/client/index.ts';
 import { GantryError } from '../../../../src/common/index.ts';
-import { applyReset, planReset } from '../../../../src/monitoring/survey/index.ts';
 import { ResponseCode } from '../../../../src/remoting/index.ts';
 import { createGroup, createTopic, type Feature, type World } from './feature.ts';
 
@@ -54,10 +54,10 @@ export class Progress implements Feature {
     const [move] = await operator.insist('a reset', async (master) => {
       const [{ minOffset = 0, maxOffset = 0 } = {}] = await operator.requests.queuesAt(master, TOPIC);
       const wish = { group: GROUP, topic: TOPIC, queue: 0, offset: minOffset + random.int(maxOffset - minOffset) };
-      const plan = await planReset(operator.requests, master, wish);
+      const plan = await planReset(operator.requests, [master], wish);
       // The route may still name a former master that has come back on a new disk.
-      if (plan.length === 0) throw new GantryError('RESPONSE', `${master} has no topic ${TOPIC}`);
-      return await applyReset(operator.requests, plan, wish, master);
+      if (plan.moves.length === 0) throw new GantryError('RESPONSE', `${master} has no topic ${TOPIC}`);
+      return await applyReset(operator.requests, plan);
     });
     trace?.(`${GROUP} is reset to ${move!.to}`);
     this.#world.count('resets');

@@ -12,14 +12,11 @@ const ORDERS = { none: 'No order', queue: 'Order by queue', key: 'Order by key' 
 /** The button shows the present order. */
 export function OrderChange({ detail: { group, order = 'none' } }: { detail: GroupDetail }) {
   const [chosen, setChosen] = useState<string>();
-  const [isSaved, setSaved] = useState(false);
-  const save = async (values: Query) => {
-    await post('setOrder', { ...values, group: group.name });
-    setSaved(true);
-  };
+  const [saved, setSaved] = useState<{ risks: string[] }>();
+  const save = async (values: Query) => setSaved(await post('setOrder', { ...values, group: group.name }));
   return (
     <Change title={`${t(ORDERS[order])}…`}>
-      <Form action={t('Save')} onSubmit={save} onInput={() => setSaved(false)}>
+      <Form action={t('Save')} onSubmit={save} onInput={() => setSaved(undefined)}>
         <p class="muted">{t('This applies to consumers that pop. Restart them after a change.')}</p>
         <Field label={t('Order')}>
           <select name="order" value={chosen ?? order} onInput={(event) => setChosen(event.currentTarget.value)}>
@@ -30,7 +27,7 @@ export function OrderChange({ detail: { group, order = 'none' } }: { detail: Gro
             ))}
           </select>
         </Field>
-        {isSaved && <p role="status">{t('Saved.')}</p>}
+        {saved && <p role="status">{[t('Saved.'), ...saved.risks].join(' ')}</p>}
       </Form>
     </Change>
   );

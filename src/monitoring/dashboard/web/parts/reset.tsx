@@ -93,15 +93,18 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
 }
 
 function Preview({ reset }: { reset: Reset }) {
-  const total = (sign: number) =>
-    count(reset.moves.reduce((sum, { from, to }) => sum + Math.max(0, sign * (to - (from ?? to))), 0));
   return (
     <>
       <Moves reset={reset} />
       <Broadcasts reset={reset} />
+      {reset.risks.length > 0 && <p class="notice warn">{reset.risks.join(' ')}</p>}
       {(reset.time ?? 0) > Date.now() + 60_000 && <p class="notice warn">{t('That time is in the future.')}</p>}
       <p class="notice warn" role="status">
-        {t('Messages to skip: {0}. To deliver again: {1}. Nothing has changed yet.', total(1), total(-1))}
+        {t(
+          'Messages to skip: {0}. To deliver again: {1}. Nothing has changed yet.',
+          count(reset.skipped),
+          count(reset.repeated),
+        )}
       </p>
     </>
   );

@@ -1,16 +1,9 @@
 // Finds out what a reset does to a broadcasting group. Each of its members keeps its own offsets, so the broker's
 // offsets of the group say nothing, and only the members that hear of the reset are moved.
 
-import type { AdminRequests } from '../../client/index.ts';
-import { ResponseCode } from '../../remoting/index.ts';
-import { BROADCAST_SUFFIX } from '../../store/tables/index.ts';
+import { BROADCAST_SUFFIX } from '../../protocol/index.ts';
+import type { AdminRequests } from './admin-requests.ts';
 import type { ResetSpec } from './reset.ts';
-
-const NO_OFFSET = [
-  ResponseCode.QUERY_NOT_FOUND,
-  ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
-  ResponseCode.TOPIC_NOT_EXIST,
-];
 
 export interface BroadcastReset {
   /**
@@ -30,12 +23,6 @@ interface Place {
   readonly queueIds: readonly number[];
 }
 
-interface Connections {
-  readonly messageModel?: string;
-  readonly consumeType?: string;
-  readonly connectionSet?: ReadonlyArray<{ readonly clientId: string }>;
-}
-
 /**
  * Returns undefined unless the group is known to broadcast, or to have done so. Ask each broker, because a new master may
  * not know the members until their next heartbeat.
@@ -48,7 +35,7 @@ export async function reviewBroadcast(
   suspectsNew = false,
 ): Promise<BroadcastReset | undefined> {
   const { address, brokerName } = place;
-  const online = await requests.json<Connections>(address, 'GET_CONSUMER_CONNECTION_LIST', { consumerGroup: group });
+  const online = await requests.members(address, group);
   if (online !== undefined && online.messageModel !== 'BROADCASTING') return undefined;
   const offsets = await storedOffsets(requests, place, group + BROADCAST_SUFFIX, topic);
   if (online === undefined) {
@@ -76,9 +63,8 @@ async function storedOffsets(
 ): Promise<Map<number, number>> {
   const offsets = new Map<number, number>();
   for (const queueId of queueIds) {
-    const fields = { consumerGroup, topic, queueId, setZeroIfNotFound: false, lo: false };
-    const answer = await requests.ask(address, 'QUERY_CONSUMER_OFFSET', fields, { allowed: NO_OFFSET });
-    if (answer.code === ResponseCode.SUCCESS) offsets.set(queueId, Number(answer.ext['offset']));
+    const offset = await requests.storedOffset(consumerGroup, { address, topic, queueId });
+    if (offset !== undefined) offsets.set(queueId, offset);
   }
   return offsets;
 }
@@ -93,10 +79,4 @@ async function absentMembers(
   const fields = { group, topic, gantryAbsent: true };
   const answer = requests.json<{ gantryAbsent?: string[] }>(address, 'INVOKE_BROKER_TO_GET_CONSUMER_STATUS', fields);
   return (await answer.catch(() => undefined))?.gantryAbsent ?? [];
-}
-
-/** Returns where the slowest member reads on in a queue that begins at `minOffset`, if that is known. */
-export function slowestIn({ offsets }: BroadcastReset, queueId: number, minOffset: number): number | undefined {
-  const offset = offsets.get(queueId);
-  return offset === undefined ? undefined : Math.max(minOffset, offset);
 }

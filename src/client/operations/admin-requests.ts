@@ -2,7 +2,7 @@
 // the dashboard and the public AdminClient all ask through this.
 
 import { getOrCreate } from '../../common/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, BUILT_IN_GROUP } from '../../protocol/index.ts';
 import {
   type ExtFields,
   GROUP_PAGES,
@@ -28,10 +28,20 @@ export interface QueueRange extends MessageQueue {
 /** A queue in the answer to GET_CONSUME_STATS. */
 export type QueueProgress = Record<'brokerOffset' | 'consumerOffset' | 'pullOffset', number>;
 
+/** The answer to GET_CONSUMER_CONNECTION_LIST. */
+export interface Members {
+  readonly connectionSet: ReadonlyArray<{ readonly clientId: string }>;
+  readonly subscriptionTable?: Readonly<Record<string, { subString: string; expressionType?: string }>>;
+  readonly messageModel?: string;
+  readonly consumeType?: string;
+}
+
 export type Request = RequestName;
 type Fields = ExtFields | null;
 
 export const TIMEOUT_MS = 10_000;
+/** The time for a simple question whose answer is not essential. */
+export const ANSWER_MS = 3000;
 const NOT_THERE: readonly number[] = [
   ResponseCode.TOPIC_NOT_EXIST,
   ResponseCode.QUERY_NOT_FOUND,
@@ -123,6 +133,28 @@ export class AdminRequests extends ServerRequests {
     const fields = { consumerGroup, topic, topicList: topic };
     const rows = await this.offsetTable<QueueProgress>(address, 'GET_CONSUME_STATS', fields);
     return new Map(rows.map(([{ queueId }, { consumerOffset }]) => [queueId, consumerOffset]));
+  }
+
+  /** RocketMQ 4 may answer 0 for a group without an offset. */
+  async storedOffset(
+    consumerGroup: string,
+    { address, queueId, topic }: Pick<QueueRange, 'address' | 'queueId' | 'topic'>,
+  ): Promise<number | undefined> {
+    const fields = { consumerGroup, topic, queueId, setZeroIfNotFound: false, lo: false };
+    const allowed = [...NOT_THERE, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST];
+    const { code, ext } = await this.ask(address, 'QUERY_CONSUMER_OFFSET', fields, { allowed });
+    return code === ResponseCode.SUCCESS ? Number(ext['offset']) : undefined;
+  }
+
+  /** Returns undefined if nobody is connected. */
+  members(address: string, consumerGroup: string): Promise<Members | undefined> {
+    return this.json(address, 'GET_CONSUMER_CONNECTION_LIST', { consumerGroup });
+  }
+
+  /** Returns the groups that subscribe to a topic or have offsets in it, without those of the system. */
+  async readersOf(address: string, topic: string): Promise<string[]> {
+    const found = await this.json<{ groupList?: string[] }>(address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic });
+    return (found?.groupList ?? []).filter((group) => !BUILT_IN_GROUP.test(group) && !group.includes('@')).sort();
   }
 
   /** Returns the offsets that a group's connected members report, with a row for each member and queue. */

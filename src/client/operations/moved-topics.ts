@@ -1,9 +1,9 @@
 // Finds static topics with a queue that has moved. Resets and lag work on physical queues, and such a logic queue
 // consists of several of them.
 
-import type { LogicQueueMappingItem as Part } from '../../broker/index.ts';
-import type { AdminRequests } from '../../client/index.ts';
+import type { AdminRequests } from './admin-requests.ts';
 
+type Part = { bname: string; gen: number; queueId: number };
 type Mapping = { bname: string; hostedQueues?: object };
 type Answer = { topicQueueMappingDetailMap?: Record<string, Mapping>; mappingDetail?: Mapping };
 

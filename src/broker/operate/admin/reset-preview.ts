@@ -1,0 +1,54 @@
+// Answers GANTRY_PREVIEW_RESET, which has the fields of a reset. The counts are those of `gantry lag`: they leave out what
+// the group's filter rejects, and know what it has finished beyond its offset.
+
+import { isOrderedByKey, type QueueReset } from '../../../protocol/index.ts';
+import { type Request, ResponseCode } from '../../../remoting/index.ts';
+import { answerJson, answerLater, refuse } from '../../base/requests/handler-registry.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import { FilterScan } from '../../state/owed/filter-scan.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+
+export type PreviewContext = Pick<
+  BrokerContext,
+  'clock' | 'config' | 'groups' | 'offsets' | 'owed' | 'store' | 'subscriptions' | 'topics'
+>;
+
+export function previewReset(context: PreviewContext, request: Request): void {
+  const [{ header }, { store, topics }] = [request, context];
+  const [group, topic] = [header.required('group'), header.required('topic')];
+  const [onlyId, offset, ms] = [
+    header.intOr('queueId', -1),
+    header.longOr('offset', -1),
+    header.longOr('timestamp', -1),
+  ];
+  const config = topics.select(topic) ?? refuse(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} does not exist`);
+  answerLater(request, async (responder) => {
+    const steps: QueueReset[] = [];
+    for (let queueId = 0; queueId < config.readQueueNums; queueId++) {
+      if (onlyId >= 0 && queueId !== onlyId) continue;
+      let to = offset >= 0 ? offset : store.maxOffsetInQueue(topic, queueId);
+      if (offset < 0 && ms >= 0) to = await store.offsetInQueueByTime(topic, queueId, ms, 'LOWER');
+      steps.push(await stepOf(context, { group, topic, queueId }, to));
+    }
+    answerJson(responder, steps);
+  });
+}
+
+async function stepOf(context: PreviewContext, queue: GroupQueue, to: number): Promise<QueueReset> {
+  const { clock, config, groups, offsets, owed, store, subscriptions } = context;
+  const { group, queueId, topic } = queue;
+  const [committed, end] = [offsets.query(group, topic, queueId), store.maxOffsetInQueue(topic, queueId)];
+  const from = Math.max(committed, store.minOffsetInQueue(topic, queueId));
+  const isOwed = subscriptions.isOwed(group, topic);
+  const scan = isOwed && owed.isFiltered(queue) ? new FilterScan(owed.filterOf(queue)) : undefined;
+  if (scan !== undefined) await Promise.all([owed.examine(queue), scan.extend(clock, store, topic, queueId, to)]);
+  const wanted = (start: number, stop: number): number =>
+    start < stop ? (scan?.count(start, stop) ?? stop - start) : 0;
+  // A group that has not come to this broker yet would get every message.
+  const open = (start: number, stop: number): number =>
+    isOwed ? owed.between(queue, start, stop).count : wanted(start, stop);
+  const rest = Math.max(from, to);
+  const finishedAhead = isOrderedByKey(groups.find(group)) ? Math.max(0, wanted(rest, end) - open(rest, end)) : 0;
+  const counts = { skipped: open(from, to), repeated: wanted(to, from) + finishedAhead, lagAfter: wanted(to, end) };
+  return { brokerName: config.brokerName, queueId, hasOffset: committed >= 0, from, to, ...counts };
+}

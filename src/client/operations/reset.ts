@@ -1,0 +1,189 @@
+// Resets a consumer group in a topic, in two steps: a plan that only reads, and the change.
+
+import { errorText, GantryError, groupBy, parseJson, sumBy } from '../../common/index.ts';
+import { isLightQueue, type QueueReset } from '../../protocol/index.ts';
+import { MASTER_ID, ResponseCode } from '../../remoting/index.ts';
+import { jsonField, jsonNumber, queueEntries } from '../message/queue-json.ts';
+import type { MessageQueue } from '../message/queues.ts';
+import type { AdminRequests, QueueRange } from './admin-requests.ts';
+import { type BroadcastReset, reviewBroadcast } from './broadcast-reset.ts';
+import { applyGroup, groupChange } from './group.ts';
+import { type Routes, servingBrokers } from './masters.ts';
+import { movedTopics } from './moved-topics.ts';
+import type { Stored } from './stored.ts';
+
+/** RocketMQ uses this time to mean the end of a queue. */
+export const QUEUE_END = -1;
+
+export interface ResetSpec {
+  readonly group: string;
+  readonly topic: string;
+  /** The time to move to, in ms since 1970, or `QUEUE_END`. It is ignored if `offset` is given. */
+  readonly to?: number | undefined;
+  /** Without this, all queues are moved. */
+  readonly queue?: number | undefined;
+  readonly offset?: number | undefined;
+}
+
+export type Move = QueueRange & QueueReset;
+
+export interface ResetPlan {
+  readonly spec: ResetSpec;
+  /** It is empty if no master has such a queue. */
+  readonly moves: readonly Move[];
+  /** The group's settings, or undefined if no master has the group. */
+  readonly settings: Stored | undefined;
+  /** The addresses of the masters that lack the group, and get it first. */
+  readonly lacking: readonly string[];
+  /** Where the group broadcasts, `from` and the counts are those of its slowest member. */
+  readonly broadcasts: ReadonlyArray<BroadcastReset & { readonly brokerName: string }>;
+  readonly risks: readonly string[];
+}
+
+interface ResetOptions {
+  /** A group without members and offsets is taken for one that may broadcast. */
+  readonly suspectsNew?: boolean | undefined;
+  /** The group's settings may also come from the broker at this address. */
+  readonly home?: string | undefined;
+}
+
+export async function planReset(
+  requests: AdminRequests,
+  masters: readonly string[],
+  spec: ResetSpec,
+  { home, suspectsNew }: ResetOptions = {},
+): Promise<ResetPlan> {
+  const { group, topic } = spec;
+  // A group that is named like a light queue is in no table.
+  const settingsAt = async (address: string) =>
+    isLightQueue(group) ? {} : (await requests.groups(address)).get(group);
+  const found = await Promise.all(masters.concat(home ?? []).map(settingsAt));
+  const moves: Move[] = [];
+  const broadcasts = [];
+  const risks = new Set<string>();
+  for (const address of masters) {
+    const queues = await requests.queuesAt(address, topic);
+    const steps = queues.length === 0 ? [] : await previewReset(requests, address, spec);
+    if (steps.length === 0) continue;
+    const place = { address, brokerName: steps[0]!.brokerName, queueIds: steps.map(({ queueId }) => queueId) };
+    const broadcast = await reviewBroadcast(requests, place, spec, suspectsNew);
+    if (broadcast !== undefined) broadcasts.push({ ...broadcast, brokerName: place.brokerName });
+    const own = steps.map((step): Move => {
+      const [queue, slowest] = [queues[step.queueId]!, broadcast?.offsets.get(step.queueId)];
+      return { ...queue, ...(slowest === undefined ? step : byOffsets(queue, slowest, step.to)) };
+    });
+    for (const risk of await checkMoves(requests, own, spec)) risks.add(risk);
+    moves.push(...own);
+  }
+  const lacking = masters.filter((_, at) => found[at] === undefined);
+  return { spec, moves, settings: found.find(Boolean), lacking, broadcasts, risks: [...risks] };
+}
+
+/** Gantry counts what the group is owed. RocketMQ and earlier versions only tell offsets, so every message counts. */
+export async function previewReset(requests: AdminRequests, address: string, spec: ResetSpec): Promise<QueueReset[]> {
+  const allowed = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION];
+  const { body, code } = await requests.ask(address, 'GANTRY_PREVIEW_RESET', fieldsOf(spec), { allowed });
+  if (code === ResponseCode.SUCCESS) return parseJson(body) as unknown as QueueReset[];
+  const { group, offset, to: timestamp = QUEUE_END, topic } = spec;
+  const { readQueueNums = 0 } = (await requests.topicConfig<{ readQueueNums: number }>(address, topic)) ?? {};
+  const steps: QueueReset[] = [];
+  for (const queue of (await requests.queuesAt(address, topic)).slice(0, readQueueNums)) {
+    const { maxOffset, queueId } = queue;
+    if (queueId !== (spec.queue ?? queueId)) continue;
+    // Without `lo`, the id would be taken for that of a logic queue in a static topic.
+    const search = () => requests.ask(address, 'SEARCH_OFFSET_BY_TIMESTAMP', { topic, queueId, timestamp, lo: false });
+    const to = offset ?? (timestamp < 0 ? maxOffset : Number((await search()).ext['offset']));
+    steps.push(byOffsets(queue, await requests.storedOffset(group, queue), to));
+  }
+  return steps;
+}
+
+function byOffsets(queue: QueueRange, offset: number | undefined, to: number): QueueReset {
+  const { brokerName, maxOffset, minOffset, queueId } = queue;
+  const from = Math.max(minOffset, offset ?? 0);
+  const [skipped, repeated, lagAfter] = [Math.max(0, to - from), Math.max(0, from - to), Math.max(0, maxOffset - to)];
+  return { brokerName, queueId, hasOffset: offset !== undefined, from, to, skipped, repeated, lagAfter };
+}
+
+export function resetTotals(moves: readonly QueueReset[]): { skipped: number; repeated: number } {
+  return { skipped: sumBy(moves, (move) => move.skipped), repeated: sumBy(moves, (move) => move.repeated) };
+}
+
+/** Returns the risks of one broker's moves. @throws GantryError if they can't be made. */
+async function checkMoves(requests: AdminRequests, moves: readonly Move[], { offset }: ResetSpec): Promise<string[]> {
+  const { address, brokerName, maxOffset, minOffset, queueId, topic } = moves[0]!;
+  if (offset !== undefined && (offset < minOffset || offset > maxOffset))
+    refuse(`${offset} is out of range: queue ${queueId} of ${brokerName} has the offsets ${minOffset} to ${maxOffset}`);
+  const open = (await movedTopics(requests, address, topic)).get(topic);
+  if (open === undefined) return [];
+  // A group continues in the newest part of a logic queue in which it has an offset, and a reset gives it one in each.
+  if (offset === undefined && moves.some((move) => move.to < move.maxOffset && !open.includes(move.queueId)))
+    refuse(
+      `a queue of the static topic ${topic} has moved from ${brokerName}, and a reset cannot go back to the messages there: choose a later time, or read them with a new group`,
+    );
+  return [
+    `a queue of the static topic ${topic} has moved: queue ids, offsets and counts here are each broker's own, not those that clients see. A group with an offset on the new broker, which a reset there gives it, gets nothing more from the former one; read those messages with a new group`,
+  ];
+}
+
+/** Returns the moves that were made. If one broker fails, the error says where the reset is done already. */
+export async function applyReset(requests: AdminRequests, plan: ResetPlan): Promise<Move[]> {
+  const done: Move[] = [];
+  for (const moves of groupBy(plan.moves, ({ address }) => address).values()) {
+    try {
+      done.push(...(await applyAt(requests, plan, moves)));
+    } catch (error) {
+      if (done.length === 0) throw error;
+      const names = [...new Set(done.map(({ brokerName }) => brokerName))].join(', ');
+      refuse(`the reset is done only on ${names}: ${errorText(error)}`);
+    }
+  }
+  return done;
+}
+
+async function applyAt(requests: AdminRequests, plan: ResetPlan, moves: readonly Move[]): Promise<Move[]> {
+  const [{ address, queueId }, { lacking, settings, spec }] = [moves[0]!, plan];
+  const queue = (spec.queue ?? spec.offset) === undefined ? undefined : queueId;
+  // Without this setting, a broker would ignore the queue and move all of them.
+  if (queue !== undefined && (await requests.settings(address)).get('useServerSideResetOffset') !== 'true')
+    refuse(`${address} can move a single queue only with useServerSideResetOffset=true`);
+  if (lacking.includes(address)) await applyGroup(requests, groupChange({ address, model: settings }, spec.group, {}));
+  const offsets = new Map((await resetAt(requests, address, { ...spec, queue })).map(([one, to]) => [one.queueId, to]));
+  return moves.map((move) => {
+    // The end of a queue may have moved since the plan was made.
+    const to = offsets.get(move.queueId) ?? move.from;
+    return { ...move, to, skipped: move.skipped + Math.max(0, to - Math.max(move.to, move.from)) };
+  });
+}
+
+/** Makes the change on one master, and returns the new offsets. */
+export async function resetAt(
+  requests: AdminRequests,
+  address: string,
+  spec: ResetSpec,
+  isForce = true,
+): Promise<Array<[MessageQueue, number]>> {
+  const more = { what: `the reset of ${spec.group}` };
+  const { body } = await requests.ask(address, 'INVOKE_BROKER_TO_RESET_OFFSET', { ...fieldsOf(spec), isForce }, more);
+  const table = body.length === 0 ? [] : queueEntries(jsonField(parseJson(body), 'offsetTable'));
+  return table.map(([queue, offset]) => [queue, jsonNumber(offset, -1)]);
+}
+
+function fieldsOf({ group, offset, queue = -1, to = QUEUE_END, topic }: ResetSpec) {
+  return { group, topic, timestamp: to, queueId: queue, offset };
+}
+
+/**
+ * Prevents a reset that would leave out a broker and still look complete.
+ * @throws GantryError if a broker group has the topic, but no master.
+ */
+export async function expectMasters(requests: AdminRequests, routes: Routes, topic: string): Promise<void> {
+  for (const { address, brokerId, brokerName } of servingBrokers(routes.brokers)) {
+    if (brokerId !== MASTER_ID && (await requests.queuesAt(address, topic)).length > 0)
+      refuse(`${brokerName} has ${topic}, but no master now: wait for one, or name one broker`);
+  }
+}
+
+function refuse(text: string): never {
+  throw new GantryError('RESPONSE', text);
+}

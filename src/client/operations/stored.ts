@@ -1,0 +1,78 @@
+// Reads how the masters store one topic or group. A master that lacks it gets it as its cluster has it already.
+
+import { errorText } from '../../common/index.ts';
+import { type AdminRequests, ANSWER_MS } from './admin-requests.ts';
+import type { BrokerPlace, Scope } from './masters.ts';
+
+export type Product = 'Gantry' | 'RocketMQ 5' | 'RocketMQ 4';
+
+/** A topic or group in RocketMQ's form. */
+export type Stored = Readonly<Record<string, unknown>>;
+
+/** What a change on one master starts from. */
+export interface Start {
+  readonly address: string;
+  readonly before?: Stored | undefined;
+  /** Without `before`, the settings that a change does not name come from this. */
+  readonly model?: Stored | undefined;
+}
+
+export interface Plan<Change> {
+  readonly changes: readonly Change[];
+  readonly risks: readonly string[];
+}
+
+export type Holder = BrokerPlace & Start;
+
+/** RocketMQ also reports the unknown settings of its file, so one setting of Gantry would prove nothing. */
+export function productOf(settings: ReadonlyMap<string, string>): Product {
+  if (settings.has('gantrySpreadNewTopics') && settings.has('gantryYoungQueueFromZero')) return 'Gantry';
+  return settings.has('enableSlaveActingMaster') ? 'RocketMQ 5' : 'RocketMQ 4';
+}
+
+export function attributesOf(stored: Stored | undefined): Map<string, string> {
+  return new Map(Object.entries(stored?.['attributes'] ?? {}));
+}
+
+/** A master outside the choice that does not answer is named in `risks`. */
+export async function readStarts(
+  { masters, others, requests }: Scope,
+  name: string,
+  read: (requests: AdminRequests, address: string) => Promise<Stored | undefined>,
+): Promise<{ chosen: Holder[]; all: Holder[]; risks: string[] }> {
+  const [quick, risks] = [requests.within(ANSWER_MS), [] as string[]];
+  const readOther = (address: string) =>
+    read(quick, address).catch(
+      (error) => void risks.push(`how ${address} defines ${name} is unknown: ${errorText(error)}`),
+    );
+  const all = await Promise.all([
+    ...masters.map(async (master) => ({ ...master, before: await read(requests, master.address) })),
+    ...others.map(async (master) => ({ ...master, before: await readOther(master.address) })),
+  ]);
+  const fullest = all.toSorted((a, b) => attributesOf(b.before).size - attributesOf(a.before).size);
+  const chosen = all.slice(0, masters.length).map(async (one): Promise<Holder> => {
+    const model = fullest.find(({ before, cluster }) => before && cluster === one.cluster)?.before;
+    if (one.before !== undefined || model === undefined) return one;
+    // A user may be allowed to create a topic, but not to read the broker's settings.
+    if ((await quick.settings(one.address).then(productOf, () => 'Gantry')) === 'Gantry') return { ...one, model };
+    const shared = [...attributesOf(model)].filter(([key]) => !key.startsWith('gantry.'));
+    return { ...one, model: { ...model, attributes: Object.fromEntries(shared), gantryHandlerMs: undefined } };
+  });
+  return { chosen: await Promise.all(chosen), all, risks };
+}
+
+/** Joins inherited attributes and changes (`+name=value`, `-name`). Something new accepts only additions. */
+export function withInherited({ model }: Start, changes: readonly string[]): string[] {
+  const inherited = attributesOf(model);
+  const own = changes.filter((change) => {
+    const replaces = inherited.delete(change.slice(1).split('=')[0]!);
+    return !(replaces && change.startsWith('-'));
+  });
+  return [...Array.from(inherited, ([name, value]) => `+${name}=${value}`), ...own];
+}
+
+/** Sets an attribute, or removes it. A broker refuses to remove one that is not there. */
+export function attributeChange({ before, model }: Start, name: string, value: string | undefined): string[] {
+  if (value !== undefined) return [`+${name}=${value}`];
+  return attributesOf(before ?? model).has(name) ? [`-${name}`] : [];
+}

@@ -1,0 +1,93 @@
+// The commands, AdminClient, the dashboard and a file of definitions all get their plans from src/client/operations.
+
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { type TestContext, test } from 'node:test';
+import { base } from '../src/cli/run.test.support.ts';
+import { AdminClient, PushConsumer, Worker } from '../src/client/index.ts';
+import { CollectingLogger, silentLogger } from '../src/common/index.ts';
+import { until } from '../src/common/until.test.support.ts';
+import { world } from '../src/monitoring/dashboard/dashboard.test.support.ts';
+import { RequestCode, ResponseCode } from '../src/remoting/index.ts';
+import { Gantry } from './monitoring/gantry.ts';
+
+const [group, topic] = ['shipping', 'orders'];
+
+async function faces(t: TestContext, queues = 1) {
+  const { api, mq } = await world(t, { topics: { orders: { readQueueNums: queues, writeQueueNums: queues } } });
+  const [logger, namesrvAddr] = [new CollectingLogger(), mq.namesrvAddress];
+  const admin = new AdminClient({ namesrvAddr, logger });
+  t.after(() => admin.close());
+  await Promise.all([admin.start(), api.logIn()]);
+  const reading = { namesrvAddr, logger: silentLogger, group, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const;
+  return { admin, api, gantry: new Gantry(namesrvAddr), logger, mq, reading };
+}
+
+test('the command, the dashboard and AdminClient give the same plans, which count what a group is owed', async (t) => {
+  const { admin, api, gantry, logger, mq, reading } = await faces(t);
+  for (let i = 0; i < 21; i++) await mq.publish(topic, { body: `${i}`, shardingKey: `k${i}` });
+  const worker = new Worker({
+    ...reading,
+    order: 'key',
+    retryDelayMs: 3_600_000,
+    handler: (message) => assert.notEqual(message.text(), '0'),
+  });
+  t.after(() => worker.close());
+  worker.subscribe(topic);
+  await worker.start();
+  await until(() => mq.lag(group, topic) === 1);
+  await worker.close();
+
+  for (const [word, time, to, skipped, repeated] of [
+    ['end', undefined, 21, 1, 0],
+    ['start', 0, 0, 0, 20],
+  ] as const) {
+    const command = await gantry.json(`reset ${group} ${topic} --to ${word}`);
+    assert.deepEqual([command.queues[0].to, command.skipped, command.repeated], [to, skipped, repeated]);
+    const page = await api.post('reset', { group, topic, time });
+    assert.deepEqual([page.moves[0]!.to, page.skipped, page.repeated], [to, skipped, repeated]);
+    assert.equal((await admin.resetOffset(group, topic, time ?? -1, true, true))[0]![1], to);
+  }
+  assert.equal(mq.lag(group, topic), 1);
+
+  const { risks } = await api.post('setOrder', { group, order: 'queue' });
+  assert.match(risks.join(), /shipping turns to order by queue/);
+  for (const order of ['key', 'queue']) await gantry.run(`groups set ${group} --orderly ${order}`);
+  assert.equal(gantry.stderr, `gantry: ${risks}\n`);
+  for (const order of ['key', 'queue']) await admin.createSubscriptionGroup(group, { order });
+  assert.deepEqual(logger.texts('warn'), risks);
+});
+
+test('a reset counts only what the filter wants, and every message on a broker that cannot tell', async (t) => {
+  const { gantry, mq, reading } = await faces(t);
+  for (const tags of ['paid', 'refund']) await mq.publish(topic, { body: tags, tags });
+  const consumer = new PushConsumer({ ...reading, handler() {} });
+  t.after(() => consumer.close());
+  consumer.subscribe(topic, 'refund');
+  await consumer.start();
+  await mq.waitUntilConsumed(group);
+  await consumer.close();
+  for (const tags of ['paid', 'refund', 'paid']) await mq.publish(topic, { body: tags, tags });
+  const counts = async () => [
+    (await gantry.json(`reset ${group} ${topic} --to start`)).repeated,
+    (await gantry.json(`reset ${group} ${topic} --to end`)).skipped,
+  ];
+  assert.deepEqual(await counts(), [1, 1]);
+  mq.broker.server.register(RequestCode.GANTRY_PREVIEW_RESET, (request) =>
+    request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED),
+  );
+  assert.deepEqual(await counts(), [2, 3]);
+});
+
+test('a file, the command and AdminClient name the same risks of a change to a topic', async (t) => {
+  const { admin, api, gantry, logger } = await faces(t, 2);
+  await api.post('send', { topic, body: 'x', queue: 1 });
+  writeFileSync(`${base}/fewer.yaml`, 'topics: { orders: { readQueues: 1 } }');
+  const { warnings } = await gantry.json(`definitions apply ${base}/fewer.yaml`);
+  assert.match(warnings.join(), /more write queues.*nobody reads the queues from 1 on/);
+  const ofFile = gantry.stderr;
+  await gantry.run('topics set orders --read-queues 1');
+  assert.equal(gantry.stderr, ofFile);
+  for (const readQueueNums of [2, 1]) await admin.createTopic(topic, { readQueueNums, writeQueueNums: 2 });
+  assert.deepEqual(logger.texts('warn'), warnings);
+});
