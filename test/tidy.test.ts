@@ -269,3 +269,10 @@ test('every folder has an index.ts and a place among the layers', () => {
   }
   for (const folder of folders) assert.ok(LAYERS.includes(folder), `${folder} has no place among the layers`);
 });
+
+test('what reports on pops or intervenes in them asks their account, and no keeper', () => {
+  const insides = /\bpop\.(order|keys|checkPoints|queues|buffer|unstored)\b|\borders\.by|consume\/pop\/keys\//;
+  // Besides consume/, these start, stop, save and copy the state.
+  const owners = /^src\/broker\/(consume\/|cluster\/replication\/|state\/offset\/offset-limits|[\w-]+\.ts)/;
+  assert.deepEqual(linesWith(insides, owners), []);
+});

@@ -230,6 +230,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const offsets = new ConsumerOffsetManager(deps, config, enableLmq);
   const filters = options.filters ?? new ConsumerFilterManager(deps, config);
   const orders = new QueueLevelConsumerManager(deps, {
+    offsets,
     enableNotifyAfterPopOrderLockRelease: () => config.enableNotifyAfterPopOrderLockRelease,
     queuesOf: (topic) => topics.select(topic)?.readQueueNums,
     hasGroup: (group) => groups.has(group),
@@ -274,7 +275,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     consumers,
     replayed,
     subscriptions,
-    keysOf: (queue) => pop.keysOf(queue),
+    keysOf: (queue) => pop.account.scannedKeys(queue),
   });
   const members = new ReturningMembers({ ...shared, consumers, subscriptions });
   const moves = new MovedQueues({ ...shared, consumers, members, subscriptions });
@@ -288,7 +289,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     isWatched: (group, topic) =>
       !isSlaveRole(store.config.brokerRole) && subscriptions.isOwed(group, topic) && !history.isSilenced(group),
   });
-  const pop = new PopState({ ...shared, failing, fs, timer, arrivals, orders });
+  const pop = new PopState({ ...shared, failing, fs, timer, arrivals, orders, traffic });
   const revive = new PopReviveService({
     ...shared,
     timer,

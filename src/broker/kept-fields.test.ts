@@ -162,7 +162,8 @@ const CASES: readonly Case[] = [
     },
     (deps) => {
       const table = new QueueLevelConsumerManager(deps, NO_ORDER_TABLES);
-      return { table, change: () => table.commitAndNext('T', 'G', 0, 7, 4) };
+      const handle = { popTime: 4, invisibleTimeMs: 60_000, reviveQueueId: 999, startOffset: 7 };
+      return { table, change: () => table.byQueue.acknowledge({ topic: 'T', group: 'G', queueId: 0, handle }, [7]) };
     },
     ({ table }) => {
       table['T@G'][0].cm = 1;

@@ -95,7 +95,7 @@ function restOf(broker: Broker, group: string, topic: string): Rest {
   const queues = queuesOf(broker, topic).map((queueId) => {
     const end = store.maxOffsetInQueue(topic, queueId);
     const consumed = Math.max(offsets.query(group, topic, queueId), store.minOffsetInQueue(topic, queueId));
-    inFlight += pop.queues.inFlight(topic, group, queueId);
+    inFlight += pop.account.inFlight({ topic, group, queueId });
     lag += Math.max(0, end - consumed);
     return { queueId, consumed, end };
   });

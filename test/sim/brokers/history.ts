@@ -20,6 +20,7 @@ import { SimulatedNetwork } from './network.ts';
 import { drawOdds } from './odds.ts';
 import { Operator } from './operator.ts';
 import { OUTAGES } from './outages.ts';
+import type { FeatureName } from './set-up.ts';
 import { drawSetUp, drawTinyLimits, drawVariants, HOUR_MS, MODES, type Mode, SETTLE_MS, STORE } from './set-up.ts';
 import { SLOW_PARTS } from './slow-parts.ts';
 import { type Episode, isGroup, type Stage } from './stage.ts';
@@ -53,8 +54,9 @@ export function runBrokersHistory(
   seed: number,
   trace?: Trace,
   mode: Mode = modeOf(seed),
+  features?: readonly FeatureName[],
 ): Promise<Record<string, number>> {
-  return runHistory(seed, trace, mode, drawSetUp, play);
+  return runHistory(seed, trace, mode, (...given) => ({ ...drawSetUp(...given), ...(features && { features }) }), play);
 }
 
 /** Works like `runBrokersHistory`, with only such troubles as must harm nobody. */

@@ -1,5 +1,6 @@
 // Draws the set-up of a history from its seed: the kind of group, its settings, and the features that clients use.
 
+import type { KeyLimits } from '../../../src/broker/consume/pop/keys/key-queue.ts';
 import { FAILOVER_TIMES, type SettingTexts } from '../../../src/common/config/index.ts';
 import type { Random } from '../../../src/common/index.ts';
 
@@ -70,6 +71,7 @@ export interface SetUp {
   readonly keepMs: number;
   /** What all brokers share, whatever their group is. */
   readonly settings: SettingTexts;
+  readonly keyLimits?: KeyLimits;
   /** These replace any other value, also those with which nothing is lost. */
   readonly overrides?: { readonly broker: SettingTexts; readonly controller: SettingTexts };
 }
@@ -243,5 +245,6 @@ export function drawTinyLimits(setUp: SetUp, random: Random): SetUp {
   const drawn = Object.entries(TINY_LIMITS)
     .filter(() => random.int(2) === 0)
     .map(([name, [min, max]]) => [name, String(min + random.int(max - min + 1))]);
-  return { ...setUp, settings: { ...setUp.settings, ...Object.fromEntries(drawn) } };
+  const keyLimits = { openKeys: 1 + random.int(4), cachedOfKey: 1 + random.int(2), cached: random.int(3) };
+  return { ...setUp, keyLimits, settings: { ...setUp.settings, ...Object.fromEntries(drawn) } };
 }

@@ -1,4 +1,5 @@
-// Runs each rule of delivery against each request that the table of requests declares as reading.
+// Runs each rule of delivery against each way of reading. Those are the reading requests of the table, with a pop in
+// each of its orders.
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
@@ -25,15 +26,23 @@ import { type Fields, LiteWorld } from '../lite/lite-world.test.support.ts';
 const ALL = ['m0', 'm1', 'm2', 'm3', 'm4'];
 const WAITING: Fields = { pollTime: 20_000, suspendTimeoutMillis: 20_000, sysFlag: 6 };
 
-/** Group G reads with one request code. Each message is in queue 0 of topic P, and in its lite topic. */
+const POP_ORDERS: Record<string, Fields> = {
+  'without order': { order: false },
+  'by queue': { order: true },
+  'by key': { order: true, gantryOrder: 'key' },
+};
+
+/** Group G reads in one way. Each message is in queue 0 of topic P, and in its lite topic. */
 class Reading {
   readonly world: LiteWorld;
   readonly context: LiteWorld['broker']['context'];
   readonly code: number;
+  readonly fields: Fields;
   readonly queue: string;
   readonly channel = new FakeChannel();
 
-  constructor(world: LiteWorld, code: number) {
+  constructor(world: LiteWorld, code: number, fields: Fields) {
+    this.fields = fields;
     this.world = world;
     this.context = world.broker.context;
     this.code = code;
@@ -49,7 +58,12 @@ class Reading {
     const names = { consumerGroup: 'G', topic: 'P', queueId: 0, clientId: 'c', maxMsgNums: 32, maxMsgNum: 32 };
     const ofPull = { queueOffset: 0, sysFlag: 4, subscription: '*' };
     const ofPop = { invisibleTime: 10_000, pollTime: 0, bornTime: 0, order: true };
-    return this.world.broker.ask(this.code, { ...names, ...ofPull, ...ofPop, ...more }, '', this.channel);
+    return this.world.broker.ask(
+      this.code,
+      { ...names, ...ofPull, ...ofPop, ...this.fields, ...more },
+      '',
+      this.channel,
+    );
   }
 
   /** Lets time pass until the answer is there. */
@@ -68,8 +82,8 @@ class Reading {
     return answer!;
   }
 
-  fill(): Promise<void> {
-    return this.world.sends('s', ...ALL);
+  async fill(): Promise<void> {
+    for (const body of ALL) assert.equal((await this.world.send('s', body, { __SHARDINGKEY: body })).code, 0);
   }
 
   /** A notification says only whether there are messages. */
@@ -192,7 +206,7 @@ const RULES: Record<string, Rule> = {
   },
 
   async 'shows its group as stuck if it takes the same message again and again'(reading) {
-    const { channel, context, queue, world } = reading;
+    const { channel, context, fields, queue, world } = reading;
     const member = {
       groupName: 'G',
       consumeType: 'CONSUME_PASSIVELY',
@@ -205,25 +219,36 @@ const RULES: Record<string, Rule> = {
       JSON.stringify({ clientID: 'c', consumerDataSet: [member] }),
       channel,
     );
-    const isStuck = async (): Promise<boolean> => (await groupSnapshots(context, 'G'))[0]!.state === 'stuck';
+    const isStuck = async (): Promise<boolean> => {
+      const { state, topics } = (await groupSnapshots(context, 'G'))[0]!;
+      return state === 'stuck' || topics.some(({ queues }) => (queues[0]?.keys?.named[0]?.failures ?? 0) >= 3);
+    };
+    // Without order, a message comes back through the retry topic, and holds up no other.
+    const blocks = fields['order'] !== false;
     await reading.fill();
     for (let i = 0; i < 3; i++) {
       assert.equal(await isStuck(), false);
-      reading.expect(await reading.answer(), ALL);
+      const answer = await reading.answer();
+      if (blocks || i === 0) reading.expect(answer, ALL);
       await world.pass(11_000);
     }
-    assert.equal(await isStuck(), reading.kind !== 'look');
+    assert.equal(await isStuck(), blocks && reading.kind !== 'look');
     context.offsets.commit('c', 'G', queue, 0, ALL.length);
     assert.equal(await isStuck(), false);
   },
 };
 
 for (const code of requestCodes(({ kind }) => ['pull', 'pop', 'look'].includes(kind))) {
-  for (const [title, rule] of Object.entries(RULES)) {
-    test(`${requestName(code)} ${title}`, async (t) => {
-      const world = await LiteWorld.open();
-      await world.subscribe('c', ['s']);
-      await rule(new Reading(world, code), t);
-    });
+  const ways = code === RequestCode.POP_MESSAGE ? POP_ORDERS : { '': {} };
+  for (const [way, fields] of Object.entries(ways)) {
+    for (const [title, rule] of Object.entries(RULES)) {
+      test([requestName(code), way, title].filter(Boolean).join(' '), async (t) => {
+        const world = await LiteWorld.open();
+        const { groups } = world.broker.context;
+        await world.subscribe('c', ['s']);
+        if (way !== '') groups.update([{ ...groups.find('G')!, attributes: new Map([['-lite.bind.topic', '']]) }]);
+        await rule(new Reading(world, code, fields), t);
+      });
+    }
   }
 }

@@ -7,10 +7,9 @@ import { lightQueueOf } from '../../../protocol/index.ts';
 import { type HeaderView, type Request, ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { Acknowledged } from '../../state/offset/order-info.ts';
 import { bindTopicOf } from './lite-metadata.ts';
 
-type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'traffic'>;
+type Context = Pick<BrokerContext, 'groups' | 'lite' | 'offsets' | 'traffic'>;
 
 export function isAboutLite(header: HeaderView): boolean {
   return (header.get('liteTopic') ?? '').trim() !== '';
@@ -37,14 +36,12 @@ export function ackLite(context: Context, request: Request): void {
     request.respond(ResponseCode.SUCCESS);
     return;
   }
-  const next = lite.order.ack(queue, group, offset, handle.popTime, committed);
-  if (next === Acknowledged.ILLEGAL) refuse(ResponseCode.MESSAGE_ILLEGAL, 'ack offset illegal.');
-  if (next >= 0) {
-    if (!offsets.hasReset(group, queue, 0)) offsets.commit(request.channel.remoteAddress, group, queue, 0, next);
-    // There may be millions of lite topics, so a flow is kept only while a message is out.
-    if (!offsets.find(group, queue)?.flows?.get(0)?.isWaiting) forgetFlow(context, group, queue);
-    if (!lite.order.isBlocked(undefined, queue, group, handle.invisibleTimeMs)) lite.events.dispatch(group, queue);
-  }
+  const receipt = { group, topic: queue, queueId, handle };
+  const isKnown = lite.order.lastPop(receipt) || (offset === committed && handle.popTime < lite.order.sinceMs);
+  if (!isKnown || lite.order.acknowledge(receipt, [offset]) !== undefined)
+    refuse(ResponseCode.MESSAGE_ILLEGAL, 'ack offset illegal.');
+  // There may be millions of lite topics, so a flow is kept only while a message is out.
+  if (!offsets.find(group, queue)?.flows?.get(0)?.isWaiting) forgetFlow(context, group, queue);
   traffic.acknowledged(topic, group, 1);
   request.respond(ResponseCode.SUCCESS);
 }
@@ -54,12 +51,12 @@ export function ackLite(context: Context, request: Request): void {
  * messages of the queue.
  */
 export function changeLiteInvisible(context: Context, request: Request): void {
-  const { clock, lite, offsets } = context;
+  const { lite, offsets } = context;
   const { header } = request;
   const group = header.required('consumerGroup');
   const queue = lightQueueOf(header.required('topic'), header.get('liteTopic')!);
   const offset = header.long('offset');
-  const invisibleTime = header.long('invisibleTime');
+  const invisibleTimeMs = header.long('invisibleTime');
   const handle = parseReceiptHandle(header.required('extraInfo'));
   if (offset > lite.endOf(queue)) {
     request.respond(ResponseCode.NO_MESSAGE, null, { invisibleTime: 0, popTime: 0, reviveQid: 0 });
@@ -70,18 +67,16 @@ export function changeLiteInvisible(context: Context, request: Request): void {
     request.respond(ResponseCode.SUCCESS, null, { invisibleTime: 0, popTime: 0, reviveQid: 0 });
     return;
   }
-  const { popTime, reviveQueueId } = handle;
-  const visibleAt = clock.now() + invisibleTime;
-  if (header.bool('suspend', false)) {
-    lite.order.suspend(queue, group, popTime, visibleAt);
+  const isSuspended = header.bool('suspend', false);
+  const reason = { kind: isSuspended ? 'unseen' : 'renewal' } as const;
+  const change = { group, topic: queue, queueId: 0, handle, offset, reason, invisibleTimeMs, isLease: false };
+  const { popTime, invisibleTimeMs: invisibleTime } = lite.order.change(change);
+  if (isSuspended) {
+    for (const other of lite.order.list(change)) lite.order.change({ ...change, offset: other.offset });
     // A consumer that asks for a pause is not stuck.
     forgetFlow(context, group, queue);
-  } else lite.order.changeVisible(queue, group, offset, popTime, visibleAt);
-  request.respond(ResponseCode.SUCCESS, null, {
-    invisibleTime: visibleAt - popTime,
-    popTime,
-    reviveQid: reviveQueueId,
-  });
+  }
+  request.respond(ResponseCode.SUCCESS, null, { invisibleTime, popTime, reviveQid: handle.reviveQueueId });
 }
 
 function forgetFlow({ offsets }: Context, group: string, queue: string): void {

@@ -48,7 +48,7 @@ function getBrokerLiteInfo(context: Context, request: Request): void {
       liteSubscriptionCount: lite.subscriptions.count,
       maxLmqNum: store.config.maxLmqConsumeQueueNum,
       offsetTableSize,
-      orderInfoCount: lite.order.size,
+      orderInfoCount: lite.order.table.size,
       storeType: 'default',
       topicMeta: topicTtls(topics),
     });

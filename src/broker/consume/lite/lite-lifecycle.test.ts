@@ -166,7 +166,7 @@ test('a lite topic that is deleted while a pop reads it: the pop has nothing of 
   };
   const popped = await world.pop('c1');
   for (const got of popped.got) await world.ack(got);
-  assert.deepEqual([popped.code, lite.order.size, world.offsetOf('a')], [210, 0, -1]);
+  assert.deepEqual([popped.code, lite.order.table.size, world.offsetOf('a')], [210, 0, -1]);
   await world.subscribe('c1', ['a']);
   await world.sends('a', 'again');
   assert.deepEqual((await world.pop('c1')).bodies, ['again']);

@@ -10,9 +10,9 @@ import type { BrokerConfig } from '../../base/broker-config.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import { isLiteQueueOf, liteParts } from '../../state/topic/lite-names.ts';
+import type { QueueKeeper } from '../account/queue-keeper.ts';
 import type { LiteLags } from './lite-lag.ts';
 import { boundGroups, topicTtls } from './lite-metadata.ts';
-import type { LiteOrder } from './lite-order.ts';
 import type { LiteSettings } from './lite-settings.ts';
 import type { LiteSubscriptions } from './lite-subscriptions.ts';
 
@@ -23,7 +23,7 @@ const MINUTE_MS = 60_000;
 export interface LiteLifecycleOptions extends BaseDependencies, ConsumptionTables {
   readonly config: LiteSettings & Pick<BrokerConfig, 'disappearTimeAfterStart'>;
   readonly store: MessageStore;
-  readonly order: LiteOrder;
+  readonly order: QueueKeeper;
   readonly subscriptions: LiteSubscriptions;
   readonly lags: LiteLags;
 }
@@ -161,7 +161,7 @@ export class LiteLifecycle {
     await store.deleteTopics(wanted, mayDelete, (queue) => {
       const parent = liteParts(queue)?.parent ?? '';
       for (const group of bound.get(parent) ?? []) {
-        order.remove(queue, group);
+        order.remove({ group, topic: queue, queueId: 0 });
         lags.note(group, parent, queue, undefined);
       }
       offsets.removeOfGroups(queue, readers.get(parent) ?? []);

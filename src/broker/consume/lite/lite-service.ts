@@ -2,7 +2,7 @@
 // created by its first message, and can expire. Each is stored as a light queue (LMQ); see lite-names.ts. This class
 // creates the parts that work in the background, which RocketMQ keeps in BrokerController.
 //
-//   LiteSubscriptions   which client subscribes to what     LiteOrder       delivered, unacknowledged messages
+//   LiteSubscriptions   which client subscribes to what     QueueKeeper     delivered, unacknowledged messages
 //   LiteEvents          which client must read what         LiteLifecycle   deletes expired lite topics
 //   LiteHold            pops that wait for messages         LiteLags        unread messages
 
@@ -13,11 +13,11 @@ import type { PollingLimits } from '../../base/longpolling/waiting-request.ts';
 import type { NameServers } from '../../base/name-servers.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import { isLiteQueue } from '../../state/topic/lite-names.ts';
+import { QueueKeeper } from '../account/queue-keeper.ts';
 import { LiteEvents } from './lite-events.ts';
 import { LiteHold } from './lite-hold.ts';
 import { LiteLags } from './lite-lag.ts';
 import { LiteLifecycle } from './lite-lifecycle.ts';
-import { LiteOrder } from './lite-order.ts';
 import type { LiteSettings } from './lite-settings.ts';
 import { LiteSharding } from './lite-sharding.ts';
 import { LiteSubscriptions } from './lite-subscriptions.ts';
@@ -37,7 +37,8 @@ export interface LiteServiceOptions extends BaseDependencies, ConsumptionTables 
 
 export class LiteService {
   readonly sharding: LiteSharding;
-  readonly order: LiteOrder;
+  /** It is not saved: after a restart, unacknowledged messages are delivered again. */
+  readonly order: QueueKeeper;
   readonly subscriptions: LiteSubscriptions;
   readonly events: LiteEvents;
   readonly hold: LiteHold;
@@ -51,7 +52,12 @@ export class LiteService {
     this.#options = options;
     const endOf = (queue: string): number => this.endOf(queue);
     this.sharding = new LiteSharding(config.brokerName, clock, logger, writeQueues(options.reach));
-    this.order = new LiteOrder(clock, (queue, group) => this.events.dispatch(group, queue));
+    this.order = new QueueKeeper({
+      clock,
+      offsets: options.offsets,
+      notifies: () => true,
+      free: ({ group, topic }) => this.events.dispatch(group, topic),
+    });
     this.subscriptions = new LiteSubscriptions({
       ...options,
       order: this.order,
@@ -78,6 +84,7 @@ export class LiteService {
 
   start(): void {
     const { clock, config, store } = this.#options;
+    this.order.start();
     store.onLightArrival((queue) => {
       // Checks first whether there are subscribers, since looking at the names of very many queues is slow.
       if (!this.subscriptions.isEmpty && isLiteQueue(queue)) this.events.arrived(queue);
@@ -96,7 +103,7 @@ export class LiteService {
     for (const timer of this.#timers) timer.cancel();
     this.hold.stop();
     this.events.stop();
-    this.order.forget();
+    this.order.stop();
     await this.lifecycle.stop();
   }
 }

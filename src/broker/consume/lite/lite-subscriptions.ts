@@ -11,8 +11,8 @@ import { type Channel, RequestCode } from '../../../remoting/index.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../../state/subscription/subscription-group-manager.ts';
 import { liteParts } from '../../state/topic/lite-names.ts';
+import type { QueueKeeper } from '../account/queue-keeper.ts';
 import { clientQuota, isExclusive, isReset, isWildcardGroup } from './lite-metadata.ts';
-import type { LiteOrder } from './lite-order.ts';
 import type { LiteSettings } from './lite-settings.ts';
 
 /** A client and the group that it belongs to. */
@@ -55,7 +55,7 @@ export interface LiteSubscriptionsOptions extends BaseDependencies {
   readonly config: LiteSettings;
   readonly groups: SubscriptionGroupManager;
   readonly offsets: ConsumerOffsetManager;
-  readonly order: LiteOrder;
+  readonly order: QueueKeeper;
   /**
    * Returns the listener. This is a function because the listener needs the subscriptions, and so is constructed after
    * them.
@@ -329,7 +329,7 @@ export class LiteSubscriptions {
     if (target < 0 || target === current) return;
     logger.info(`offset of ${queue}@${group} is moved from ${current} to ${target}`);
     offsets.assignReset(group, queue, 0, target);
-    order.remove(queue, group);
+    order.remove({ group, topic: queue, queueId: 0 });
   }
 }
 

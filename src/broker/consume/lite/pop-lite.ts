@@ -15,6 +15,7 @@ import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { recordsOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { tooManyWait } from '../../state/refusal-remarks.ts';
+import { countToTake } from '../account/open-message.ts';
 import { keepFirst } from '../delivery/keep-first.ts';
 import { OVERTIME_MS, type ReadWay } from '../delivery/read-permissions.ts';
 import { ReadRequest } from '../delivery/read-request.ts';
@@ -217,8 +218,9 @@ export class PopLiteProcessor {
     const { attemptId, group, invisibleTime, topic } = pop.wants;
     const { delivery, lite, offsets, stats, store } = this.#context;
     const room = pop.maxBytes - usedBytes;
+    const place = { group, topic: queue, queueId: 0 };
     // The queue may have been deleted since the event.
-    if (lite.endOf(queue) <= 0 || lite.order.isBlocked(attemptId, queue, group, invisibleTime)) return undefined;
+    if (lite.endOf(queue) <= 0 || lite.order.isBlocked(place, attemptId, invisibleTime)) return undefined;
     const offset = await this.#offsetOf(queue, group);
     let result = await selectLater(store, queue, 0, offset, maxMessages, room);
     if (isElsewhere(result.status)) {
@@ -226,13 +228,13 @@ export class PopLiteProcessor {
       result = await selectLater(store, queue, 0, result.nextBeginOffset, maxMessages, room);
     }
     if (result.status !== GetMessageStatus.FOUND) return undefined;
-    // A last attempt is handed out alone, so that a crash makes no other message a dead letter.
-    const maxRetries = this.#context.groups.find(group)?.retryMaxTimes;
-    const lastAt = result.queueOffsets
-      .subarray(0, result.count)
-      .findIndex((one) => lite.order.attemptsOf(attemptId, queue, group, one) === maxRetries);
-    const isAlone = lastAt === 0 && usedBytes === 0;
-    if (lastAt >= 0) keepFirst(result, isAlone ? 1 : lastAt);
+    const last = lite.order.lastPop(place);
+    const maxRetries = this.#context.groups.find(group)?.retryMaxTimes ?? -1;
+    const answer = { count: pop.allowedMessages - maxMessages, maxRetries, hasLastAttempt: false };
+    keepFirst(
+      result,
+      countToTake(answer, result.count, (i) => last?.attemptsOf(result.queueOffsets[i]!, attemptId) ?? 0),
+    );
     if (result.count === 0 || !pop.reserveRoom(result.totalBytes, usedBytes)) {
       pop.isComplete = true;
       lite.events.dispatch(group, queue);
@@ -253,8 +255,9 @@ export class PopLiteProcessor {
       lite.events.dispatch(group, queue);
       return undefined;
     }
-    const counts = lite.order.popped(attemptId, queue, group, popTime, invisibleTime, got);
-    pop.isComplete = isAlone;
+    lite.order.take({ ...place, offsets: got }, { attemptId, popTime, invisibleTimeMs: invisibleTime, isLease: false });
+    const counts = lite.order.list(place).map(({ attempts }) => attempts - 1);
+    pop.isComplete = answer.hasLastAttempt;
     stats.getFound++;
     const entry = offsets.of(group, queue);
     delivery.awaitsCommit(pop, entry, 0, result);
@@ -275,7 +278,7 @@ export class PopLiteProcessor {
     }
     return delivery.offsets.ofPop(place, Math.max(0, offsets.query(group, queue, 0)), {
       restartAt(offset) {
-        lite.order.remove(queue, group);
+        lite.order.remove(place);
         offsets.commit('ResetOffset', group, queue, 0, offset);
       },
     });

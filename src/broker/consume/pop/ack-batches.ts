@@ -10,7 +10,7 @@ import { ackCode, sendAnswer } from '../../base/requests/connection-answers.ts';
 import type { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 
-type Context = Pick<BrokerContext, 'pop' | 'store' | 'traffic'>;
+type Context = Pick<BrokerContext, 'pop' | 'store'>;
 
 /**
  * One record has at most this many acknowledgements. A check point has at most 32 messages, but a client may
@@ -99,22 +99,12 @@ export class AckBatches {
   }
 
   #store(pending: PendingAck): void {
-    const { pop, traffic } = this.#context;
-    const { queues, revive } = pop;
-    const { channels, group, handle, offsets, opaques, queueId, topic } = pending;
-    const { brokerName, invisibleTimeMs, popTime, reviveQueueId, startOffset } = handle;
-    const reviveTime = popTime + invisibleTimeMs;
-    const single = offsets.length === 1;
-    const ack = { ackOffset: single ? offsets[0]! : -1, startOffset, group, topic, queueId, popTime, brokerName };
-    const isStored = single
-      ? revive.ack(ack, reviveQueueId, reviveTime)
-      : revive.batchAck(Object.assign(ack, { ackOffsets: offsets }), reviveQueueId, reviveTime);
-    if (!isStored) {
+    const { account, revive } = this.#context.pop;
+    const { channels, offsets, opaques } = pending;
+    if (account.acknowledge(pending, offsets) !== undefined) {
       this.#refuse(pending);
       return;
     }
-    traffic.acknowledged(topic, group, offsets.length);
-    queues.landed(topic, group, queueId, popTime, offsets.length);
     for (let i = 0; i < channels.length; i++) {
       this.#answers.writerOf(channels[i]!, revive.logEnd).response(ResponseCode.SUCCESS, opaques[i]!);
     }

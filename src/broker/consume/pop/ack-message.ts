@@ -19,28 +19,25 @@ import { type Request, RequestCode, type Responder, ResponseCode } from '../../.
 import { PutMessageStatus } from '../../../store/index.ts';
 import { ackCode, ConnectionAnswersPool, lacksOnlyReplicas } from '../../base/requests/connection-answers.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
-import { refuse } from '../../base/requests/handler-registry.ts';
+import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { Receipt } from '../account/keeper.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
 import { ackLite, isAboutLite } from '../lite/ack-lite.ts';
 import { AckBatches, type AckedPop, handleStartOf, isOfSamePop } from './ack-batches.ts';
-import { ackKeyNow, ackOrderly, OrderlyBatch } from './orderly-acks.ts';
 
 type Context = Pick<
   BrokerContext,
   'clock' | 'config' | 'groups' | 'lite' | 'logger' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'
 >;
 
-/** One record names at most this many messages, because readers reject records above 64 KiB. */
-const MAX_OFFSETS = 1024;
-
 export class AckMessageProcessor {
   readonly #context: Context;
   readonly #answers: TurnAnswers;
   readonly #turn: AckBatches;
-  /** The pop in order by key that was last acknowledged in this turn. Its other handles need not be parsed. */
-  #keyPop: (AckedPop & { readonly popTime: number }) | undefined = undefined;
+  /** The ordered pop that was last acknowledged in this turn. Its other handles need not be parsed. */
+  #ordered: (AckedPop & Receipt) | undefined = undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -62,7 +59,7 @@ export class AckMessageProcessor {
    * for the log.
    */
   endTurn(): void {
-    this.#keyPop = undefined;
+    this.#ordered = undefined;
     this.#turn.end();
     this.#answers.endTurn();
   }
@@ -77,8 +74,9 @@ export class AckMessageProcessor {
       else this.#turn.add(known, request, offset);
       return;
     }
-    if (this.#ackNextKey(request)) return;
-    const { pop, store, topics, traffic } = this.#context;
+    if (this.#ordered !== undefined && isOfSamePop(header, this.#ordered))
+      return this.#ackInOrder(request, this.#ordered);
+    const { pop, store, topics } = this.#context;
     const group = header.required('consumerGroup');
     const topic = header.required('topic');
     const queueId = header.int('queueId');
@@ -110,17 +108,10 @@ export class AckMessageProcessor {
       return;
     }
     expectOwnHandle(this.#context, handle);
-    const { invisibleTimeMs, popTime, reviveQueueId } = handle;
+    const { reviveQueueId } = handle;
     if (isOrderHandle(handle)) {
-      if (ackKeyNow(this.#context, topic, group, queueId, offset, popTime)) {
-        this.#keyPop = { group, topic, queueId, popTime, handleStart: handleStartOf(extraInfo) };
-        request.respond(ResponseCode.SUCCESS);
-        return;
-      }
-      const { channel } = request;
-      const responder = request.defer();
-      const ack = { group, topic, queueId, offset, popTime, invisibleTimeMs };
-      ackOrderly(this.#context, ack, channel.remoteAddress, (fault) => answerOrderly(responder, fault));
+      this.#ordered = { group, topic, queueId, handle, handleStart: handleStartOf(extraInfo) };
+      this.#ackInOrder(request, this.#ordered);
       return;
     }
     if (!pop.isReviveQueue(reviveQueueId)) {
@@ -128,26 +119,30 @@ export class AckMessageProcessor {
       request.respond(ResponseCode.MESSAGE_ILLEGAL, noReviveQueue(reviveQueueId));
       return;
     }
-    const { brokerName, startOffset } = handle;
-    const ack = { ackOffset: offset, startOffset, group, topic, queueId, popTime, brokerName };
-    if (pop.ackInMemory(ack, [offset])) {
-      traffic.acknowledged(topic, group, 1);
-      pop.queues.landed(topic, group, queueId, popTime, 1);
+    if (pop.checkPoints.acknowledgeInMemory({ group, topic, queueId, handle }, [offset])) {
       request.respond(ResponseCode.SUCCESS);
       return;
     }
     this.#turn.add(this.#turn.begin(request, group, topic, queueId, handle), request, offset);
   }
 
-  /** Returns false if the request needs the full checks. */
-  #ackNextKey(request: Request): boolean {
-    const { header } = request;
-    const last = this.#keyPop;
-    if (last === undefined || !isOfSamePop(header, last)) return false;
-    if (!ackKeyNow(this.#context, last.topic, last.group, last.queueId, header.long('offset'), last.popTime))
-      return false;
-    request.respond(ResponseCode.SUCCESS);
-    return true;
+  #ackInOrder(request: Request, receipt: Receipt): void {
+    const { remoteAddress } = request.channel;
+    const fault = this.#settle(receipt, [request.header.long('offset')]);
+    if (fault instanceof Promise)
+      answerLater(request, async (responder) => answerOrderly(responder, await fault, remoteAddress));
+    else answerOrderly(request, fault, remoteAddress);
+  }
+
+  /** Acknowledges ordered messages, at once or when no pop is reading their queue. Returns why one is invalid. */
+  #settle(receipt: Receipt, offsets: readonly number[]): Fault | Promise<Fault> {
+    const { account } = this.#context.pop;
+    if (account.isReady(receipt)) return account.acknowledge(receipt, offsets);
+    const settleOne = (offset: number): Promise<Fault> =>
+      new Promise((resolve) =>
+        account.whenReady(receipt, offset, false, () => resolve(account.acknowledge(receipt, [offset]))),
+      );
+    return firstFault(offsets.map(settleOne));
   }
 
   #batchAck(request: Request): void {
@@ -156,7 +151,7 @@ export class AckMessageProcessor {
       request.respond(ResponseCode.SYSTEM_ERROR, body);
       return;
     }
-    const { acks, brokerName } = body;
+    const { acks } = body;
     if (acks.length === 0) {
       request.respond(ResponseCode.NO_MESSAGE);
       return;
@@ -167,25 +162,26 @@ export class AckMessageProcessor {
       request.respond(ResponseCode.SYSTEM_ERROR, 'getRetry fail, format is wrong');
       return;
     }
-    const { revive } = this.#context.pop;
+    const { pop } = this.#context;
     let logEnd = 0;
-    const orderly = new OrderlyBatch();
+    const unsettled: Array<Fault | Promise<Fault>> = [];
     for (const ack of acks) {
+      const found = this.#offsetsOf(ack);
+      if (found === undefined) continue;
+      const receipt = { group: ack.group, topic: found.topic, queueId: ack.queueId, handle: ack };
       if (ack.reviveQueueId === POP_ORDER_REVIVE_QUEUE) {
-        this.#ackOrderly(ack, request.channel.remoteAddress, orderly);
-        continue;
-      }
-      const stored = this.#store(ack, brokerName);
-      if (stored === undefined) continue;
-      if (!stored) {
+        const fault = this.#settle(receipt, found.offsets);
+        if (fault !== undefined) unsettled.push(fault);
+      } else if (pop.isReviveQueue(ack.reviveQueueId)) {
+        const fault = pop.checkPoints.acknowledge(receipt, found.offsets, true);
         // The acknowledgements that were already stored stay valid.
-        request.respond(ackCode(revive.result.status), `an acknowledgement cannot be stored: ${revive.reason}`);
-        return;
+        if (fault !== undefined)
+          refuse(ackCode(pop.revive.result.status), `an acknowledgement cannot be stored: ${fault}`);
+        logEnd = pop.revive.logEnd;
       }
-      logEnd = revive.logEnd;
     }
-    if (request.oneway || (logEnd === 0 && orderly.hasSucceeded)) request.respond(ResponseCode.SUCCESS);
-    else if (!orderly.hasSucceeded) this.#answerAfter(orderly, logEnd, request.defer());
+    if (request.oneway || (logEnd === 0 && unsettled.length === 0)) request.respond(ResponseCode.SUCCESS);
+    else if (unsettled.length > 0) this.#answerAfter(firstFault(unsettled), logEnd, request);
     else {
       request.takeOver();
       this.#answers.writerOf(request.channel, logEnd).response(ResponseCode.SUCCESS, request.opaque);
@@ -196,10 +192,12 @@ export class AckMessageProcessor {
    * Answers a batch when the outcome of its ordered messages is known, as RocketMQ does. The answer also waits for the
    * records of the batch's other messages, which end at `logEnd`. If there are none, `logEnd` is 0.
    */
-  #answerAfter(orderly: OrderlyBatch, logEnd: number, responder: Responder): void {
+  #answerAfter(settled: Promise<Fault>, logEnd: number, request: Request): void {
+    const { remoteAddress } = request.channel;
+    const responder = request.defer();
     const settle = (status: PutMessageStatus, reason: string): void => {
       const isSafe = status === PutMessageStatus.PUT_OK || lacksOnlyReplicas(status);
-      if (isSafe) orderly.whenDone(() => answerOrderly(responder, orderly.fault));
+      if (isSafe) void settled.then((fault) => answerOrderly(responder, fault, remoteAddress));
       else responder.respond(ackCode(status), `an acknowledgement cannot be stored: ${reason}`);
     };
     if (logEnd === 0) settle(PutMessageStatus.PUT_OK, '');
@@ -220,41 +218,17 @@ export class AckMessageProcessor {
     const offsets = ack.bits.map((bit) => ack.startOffset + bit).filter((offset) => offset >= min && offset <= max);
     return offsets.length === 0 ? undefined : { topic, offsets };
   }
-
-  /**
-   * Stores the acknowledgements of one check point. Returns whether that worked, or undefined if they name no existing
-   * message or revive queue.
-   */
-  #store(ack: BatchAck, brokerName: string | undefined): boolean | undefined {
-    const { pop, traffic } = this.#context;
-    const { group, popTime, queueId, reviveQueueId, startOffset } = ack;
-    const of = this.#offsetsOf(ack);
-    if (of === undefined || !pop.isReviveQueue(reviveQueueId)) return undefined;
-    const { offsets: ackOffsets, topic } = of;
-    const record = { ackOffset: -1, ackOffsets, startOffset, group, topic, queueId, popTime, brokerName };
-    const reviveTime = popTime + ack.invisibleTimeMs;
-    if (!pop.ackInMemory(record, ackOffsets)) {
-      for (let at = 0; at < ackOffsets.length; at += MAX_OFFSETS) {
-        record.ackOffsets = ackOffsets.slice(at, at + MAX_OFFSETS);
-        if (!pop.revive.batchAck(record, reviveQueueId, reviveTime)) return false;
-      }
-    }
-    traffic.acknowledged(topic, group, ackOffsets.length);
-    pop.queues.landed(topic, group, queueId, popTime, ackOffsets.length);
-    return true;
-  }
-
-  #ackOrderly(ack: BatchAck, peer: string, orderly: OrderlyBatch): void {
-    const { group, invisibleTimeMs, popTime, queueId } = ack;
-    const of = this.#offsetsOf(ack);
-    for (const offset of of?.offsets ?? []) {
-      orderly.add(this.#context, { group, topic: of!.topic, queueId, offset, popTime, invisibleTimeMs }, peer);
-    }
-  }
 }
 
-function answerOrderly(responder: Responder, fault: string | undefined): void {
-  responder.respond(fault === undefined ? ResponseCode.SUCCESS : ResponseCode.MESSAGE_ILLEGAL, fault ?? null);
+type Fault = string | undefined;
+
+async function firstFault(faults: ReadonlyArray<Fault | Promise<Fault>>): Promise<Fault> {
+  return (await Promise.all(faults)).find((fault) => fault !== undefined);
+}
+
+function answerOrderly(responder: Pick<Responder, 'respond'>, fault: Fault, peer: string): void {
+  if (fault === undefined) responder.respond(ResponseCode.SUCCESS);
+  else responder.respond(ResponseCode.MESSAGE_ILLEGAL, `${fault}, ${peer}`);
 }
 
 function refuseOffset(

@@ -13,6 +13,7 @@ import {
   Verify,
 } from '../../../message/index.ts';
 import type { GetResult } from '../../../store/index.ts';
+import type { OpenMessage } from '../account/open-message.ts';
 import type { Pop } from './pop.ts';
 import type { VisitDependencies } from './visit-dependencies.ts';
 
@@ -31,16 +32,16 @@ export function raiseAttempts(bytes: Buffer, at: number, size: number, by: numbe
   if (read(bytes, at, size)) viewOf(bytes).setInt32(record.storeHostEnd, record.reconsumeTimes + by);
 }
 
-/** Makes the records that were copied behind the answer part of it. `errors` has their last errors, by queue offset. */
-export function appendRecords(pop: Pop, result: GetResult, errors: ReadonlyMap<number, string> | undefined): void {
-  if (errors === undefined || errors.size === 0) {
+/** Makes the records that were copied behind the answer part of it. `messages` has their last errors. */
+export function appendRecords(pop: Pop, result: GetResult, messages: readonly OpenMessage[] | undefined): void {
+  if (!messages?.some(({ lastError }) => lastError !== undefined)) {
     pop.bodyBytes += result.totalBytes;
     return;
   }
   const parts: Buffer[] = [];
   for (let i = 0, at = pop.bodyBytes; i < result.count; at += result.sizes[i++]!) {
     const bytes = pop.body.subarray(at, at + result.sizes[i]!);
-    const error = errors.get(result.queueOffsets[i]!);
+    const error = messages[i]!.lastError;
     parts.push(error === undefined ? bytes : withLastError(bytes, error));
   }
   append(pop, Buffer.concat(parts));

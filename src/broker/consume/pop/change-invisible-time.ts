@@ -1,38 +1,21 @@
-// CHANGE_MESSAGE_INVISIBLETIME (200053) changes when a popped message is delivered again. It stores a new check point,
-// then acknowledges the old one. A crash in between can duplicate the message, but can't lose it. RocketMQ calls this
+// CHANGE_MESSAGE_INVISIBLETIME (200053) changes when a popped message is delivered again. RocketMQ calls this
 // ChangeInvisibleTimeProcessor.
 
 import type { Caller } from '../../../auth/index.ts';
 import { errorText, setNewest } from '../../../common/index.ts';
-import {
-  isOrderHandle,
-  lastErrorText,
-  normalTopicOf,
-  type PopCheckPoint,
-  parseReceiptHandle,
-  type ReceiptHandle,
-} from '../../../message/index.ts';
-import {
-  type Channel,
-  type ExtFields,
-  type Request,
-  RequestCode,
-  type Responder,
-  ResponseCode,
-} from '../../../remoting/index.ts';
+import { isOrderHandle, lastErrorText, normalTopicOf, parseReceiptHandle } from '../../../message/index.ts';
+import { type ExtFields, type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { ConnectionAnswersPool, lacksOnlyReplicas } from '../../base/requests/connection-answers.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
-import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { ChangeReason } from '../../state/offset/order-info.ts';
+import type { Change, Changed } from '../account/keeper.ts';
+import { messageInQueue } from '../account/message-in-queue.ts';
+import type { ChangeReason } from '../account/open-message.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
 import { changeLiteInvisible, isAboutLite } from '../lite/ack-lite.ts';
 import { expectOwnHandle, noReviveQueue } from './ack-message.ts';
-import { whenKnown } from './adoption.ts';
-import { changeOrderly } from './orderly-changes.ts';
-import { MAX_AHEAD_MS } from './revive-put.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -60,33 +43,16 @@ const MAX_REPLACED = 10_000;
 
 const notStored = (reason: string): string => `the check point cannot be stored: ${reason}`;
 
-/** Names the message whose invisible time is to change. */
-interface Change {
-  readonly group: string;
-  readonly topic: string;
-  readonly queueId: number;
-  readonly offset: number;
-  readonly invisibleTimeMs: number;
-  readonly reason: ChangeReason;
-  /** Whether the consumer wants to know if it still has the message (leases.ts). */
-  readonly isLease: boolean;
-  readonly channel: Channel;
+/** With `isLease`, the consumer wants to know if it still has the message (leases.ts). */
+interface AskedChange extends Change {
   readonly caller: Caller | undefined;
-  readonly handle: ReceiptHandle;
-}
-
-/** The answer to a change, and what it must wait for. */
-interface Stored {
-  readonly fields: ExtFields;
-  readonly logEnd?: number;
-  readonly synced?: Promise<void>;
 }
 
 export class ChangeInvisibleTimeProcessor {
   readonly #context: Context;
   readonly #answers: TurnAnswers;
   /** The handles that have replaced others, by `leaseKey`. */
-  readonly #replaced = new Map<string, ReceiptHandle>();
+  readonly #replaced = new Map<string, Change['handle']>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -146,10 +112,10 @@ export class ChangeInvisibleTimeProcessor {
       return;
     }
     expectOwnHandle(this.#context, handle);
-    const { channel } = request;
+    const holder = request.channel;
     const caller = this.#context.rights.callerOf(request);
     const reason = this.#reasonOf(request, group);
-    const change: Change = { group, topic, queueId, offset, invisibleTimeMs, reason, isLease, channel, caller, handle };
+    const change = { group, topic, queueId, offset, invisibleTimeMs, reason, isLease, holder, caller, handle };
     if (isOrderHandle(handle)) {
       this.#changeInOrder(request.defer(), change);
       return;
@@ -178,19 +144,19 @@ export class ChangeInvisibleTimeProcessor {
    * Handles a pop that may be from a deleted topic of this name. A message that was stored after it is not the popped
    * one, and a check point would deliver it once more. message-reviver.ts has the same rule.
    */
-  async #changeIfSameMessage(responder: Responder, change: Change): Promise<void> {
+  async #changeIfSameMessage(responder: Responder, change: AskedChange): Promise<void> {
     const { store } = this.#context;
-    const { handle, isLease, offset, queueId, topic } = change;
-    const [message] = await messagesOf(store, await selectLater(store, topic, queueId, offset, 1, 1));
+    const { handle, isLease, offset } = change;
+    const message = await messageInQueue(store, change, offset);
     if (message === undefined || message.storeTimestamp > handle.popTime) {
       if (isLease) responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
       else responder.respond(ResponseCode.NO_MESSAGE, NO_REMARK_SET, NO_FIELDS);
     } else if (isLease) await this.#changeLease(responder, change);
-    else this.#answerWhenSafe(responder, this.#store(change, undefined));
+    else this.#answerWhenSafe(responder, change, this.#store(change));
   }
 
   /** Returns the change of a lease with the handle that has replaced its own, if one has. */
-  #latest(asked: Change, key: string): Change {
+  #latest(asked: AskedChange, key: string): AskedChange {
     return { ...asked, handle: this.#replaced.get(key) ?? asked.handle };
   }
 
@@ -199,37 +165,37 @@ export class ChangeInvisibleTimeProcessor {
   }
 
   /** In the grace period, an overdue lease holds unless the former master has already made its retry. */
-  async #changeLease(responder: Responder, asked: Change): Promise<void> {
+  async #changeLease(responder: Responder, asked: AskedChange): Promise<void> {
     const { pop, revive } = this.#context;
     const key = leaseKey(asked);
     const change = this.#latest(asked, key);
     if (this.#isOverdue(change)) {
       const { invisibleTimeMs, popTime } = change.handle;
-      const ck = checkPointOf(change, popTime, invisibleTimeMs);
+      const ck = pop.checkPoints.checkPointOf(change, change.offset, { popTime, invisibleTimeMs, isLease: true });
       const holds = pop.leases.protects(popTime) && !(await revive.wasRevived(ck));
       if (!holds || !pop.leases.protects(popTime))
         return responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
     }
-    this.#answerWhenSafe(responder, this.#store(this.#latest(change, key), key));
+    this.#answerWhenSafe(responder, change, this.#store(this.#latest(change, key), key));
   }
 
-  #change(request: Request, change: Change, leaseKey?: string): void {
+  #change(request: Request, change: AskedChange, leaseKey?: string): void {
     const stored = this.#store(change, leaseKey);
-    if (stored?.logEnd === undefined) {
-      this.#answerWhenSafe(request.defer(), stored);
+    if (typeof stored === 'string' || stored.logEnd === undefined) {
+      this.#answerWhenSafe(request.defer(), change, stored);
       return;
     }
     if (request.oneway) return;
     request.takeOver();
     const writer = this.#answers.writerOf(request.channel, stored.logEnd);
-    writer.response(ResponseCode.SUCCESS, request.opaque, NO_REMARK_SET, stored.fields);
+    writer.response(ResponseCode.SUCCESS, request.opaque, NO_REMARK_SET, fieldsOf(change, stored));
   }
 
-  #answerWhenSafe(responder: Responder, stored: Stored | undefined): void {
+  #answerWhenSafe(responder: Responder, change: AskedChange, stored: Changed | string): void {
     const { revive } = this.#context.pop;
     const fail = (reason: string): void => responder.respond(ResponseCode.SYSTEM_ERROR, notStored(reason), NO_FIELDS);
-    if (stored === undefined) return fail(revive.reason);
-    const succeed = (): void => responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, stored.fields);
+    if (typeof stored === 'string') return fail(stored);
+    const succeed = (): void => responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, fieldsOf(change, stored));
     const settle = (status: PutMessageStatus, reason: string): void =>
       status === PutMessageStatus.PUT_OK || lacksOnlyReplicas(status) ? succeed() : fail(reason);
     if (stored.synced !== undefined) stored.synced.then(succeed, (error) => fail(errorText(error)));
@@ -237,47 +203,17 @@ export class ChangeInvisibleTimeProcessor {
     else revive.log.park(stored.logEnd, true, { settle });
   }
 
-  /** Returns undefined if the store refuses the new check point. */
-  #store(change: Change, leaseKey: string | undefined): Stored | undefined {
-    const { clock, config, logger, offsets, pop, store, traffic } = this.#context;
-    const { group, handle, invisibleTimeMs, offset, queueId, topic } = change;
-    const { revive } = pop;
-    const now = clock.now();
-    // The new check point needs a pop time that differs from the old one's. Otherwise one acknowledgement would end
-    // both.
-    const aheadMs = handle.popTime - now;
-    let popTime = aheadMs >= 0 && aheadMs < MAX_AHEAD_MS ? handle.popTime + 1 : now;
-    // In kvStore, the deadline is part of a row's key. If it stayed the same, deleting the old row would delete the new
-    // one too, so it is moved by 1 ms. RocketMQ loses the message in this case.
-    if (config.popConsumerKVServiceEnable && popTime + invisibleTimeMs === handle.popTime + handle.invisibleTimeMs)
-      popTime++;
-    const fields = {
-      popTime,
-      invisibleTime: invisibleTimeMs,
-      reviveQid: handle.reviveQueueId,
-      gantryLeaseLost: change.isLease ? false : undefined,
-    };
-    if (pop.unstored.change(topic, group, queueId, offset, popTime + invisibleTimeMs)) return { fields };
-    const { kind, lastError } = change.reason;
-    const ck = checkPointOf(change, popTime, invisibleTimeMs);
-    ck.suspend = kind === 'unseen';
-    ck.isLease = change.isLease && kind === 'renewal';
-    ck.lastError = change.isLease && kind === 'failure' ? (lastError ?? '') : lastError;
-    // The new pop time is earlier than the old one if the clock was set back, or that of the last master was ahead.
-    offsets.starts.popped(group, popTime);
-    if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
-    if (!revive.checkPoint(ck, handle.reviveQueueId)) return undefined;
-    if (config.enablePopLog)
-      logger.info(`${group} has ${topic} queue ${queueId} offset ${offset} back at ${popTime + invisibleTimeMs}`);
-    if (leaseKey !== undefined && this.#context.groups.has(group))
+  #store(change: AskedChange, leaseKey?: string): Changed | string {
+    const { groups, pop, quotas } = this.#context;
+    const { caller, group, handle, offset, reason, topic } = change;
+    const changed = pop.account.change(change);
+    if (typeof changed === 'string') return changed;
+    const { invisibleTimeMs, outcome, popTime } = changed;
+    if (leaseKey !== undefined && groups.has(group))
       setNewest(this.#replaced, leaseKey, { ...handle, startOffset: offset, popTime, invisibleTimeMs }, MAX_REPLACED);
-    const isFirstChange = pop.queues.changed(handle.popTime, ck, change.channel, kind === 'failure');
-    if (isFirstChange && kind === 'unseen') this.#refund(change);
-    const { logEnd } = revive;
-    traffic.checkPointed(topic, group, 1);
-    traffic.acknowledged(topic, group, 1);
-    const synced = revive.replace(handle, () => this.#ackOrigin(change));
-    return synced === undefined ? { fields, logEnd: Math.max(logEnd, revive.logEnd) } : { fields, synced };
+    if (outcome === 'changed' && reason.kind === 'unseen')
+      quotas.deliveries.refund({ caller, group }, normalTopicOf(topic, group));
+    return changed;
   }
 
   /**
@@ -293,38 +229,13 @@ export class ChangeInvisibleTimeProcessor {
     return { kind: 'failure', lastError: error ? Buffer.from(lastErrorText(error)).toString() : undefined };
   }
 
-  #refund({ caller, group, topic }: Change): void {
-    this.#context.quotas.deliveries.refund({ caller, group }, normalTopicOf(topic, group));
-  }
-
-  /**
-   * Acknowledges the old pop. A failure is only logged; both check points then redeliver the message. RocketMQ calls
-   * this ackOrigin.
-   */
-  #ackOrigin({ group, handle, offset, queueId, topic }: Change): void {
-    const { logger, pop } = this.#context;
-    const { brokerName, invisibleTimeMs, popTime, reviveQueueId, startOffset } = handle;
-    const ack = { ackOffset: offset, startOffset, group, topic, queueId, popTime, brokerName };
-    if (pop.buffer.ack(ack, [offset])) return;
-    if (pop.revive.ack(ack, reviveQueueId, popTime + invisibleTimeMs)) return;
-    logger.error(`the old invisible time of ${topic} queue ${queueId} offset ${offset} stays: ${pop.revive.reason}`);
-  }
-
-  /** As in RocketMQ, the pop time of an ordered pop does not change, and the invisible time is counted from it. */
-  #changeInOrder(responder: Responder, change: Change): void {
-    const { clock, offsets } = this.#context;
-    const { group, handle, invisibleTimeMs, isLease, offset, queueId, reason, topic } = change;
-    const { popTime, reviveQueueId } = handle;
-    const delivery = { group, topic, queueId, offset, popTime };
-    const answer = (fields: ExtFields): void => responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, fields);
-    whenKnown(this.#context, delivery, isLease, () => {
-      const visibleMs = clock.now() + invisibleTimeMs;
-      const outcome = changeOrderly(this.#context, delivery, visibleMs, reason);
-      if (outcome === 'stale' && isLease) return answer(LEASE_LOST);
-      if (offset < offsets.query(group, topic, queueId)) return answer(NO_FIELDS);
-      if (outcome === 'changed' && reason.kind === 'unseen') this.#refund(change);
-      const gantryLeaseLost = isLease ? false : undefined;
-      answer({ popTime, invisibleTime: visibleMs - popTime, reviveQid: reviveQueueId, gantryLeaseLost });
+  #changeInOrder(responder: Responder, change: AskedChange): void {
+    const { offsets, pop } = this.#context;
+    const { group, isLease, offset, queueId, topic } = change;
+    pop.account.whenReady(change, offset, isLease, () => {
+      if (isLease || offset >= offsets.query(group, topic, queueId))
+        this.#answerWhenSafe(responder, change, this.#store(change));
+      else responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, NO_FIELDS);
     });
   }
 }
@@ -333,20 +244,8 @@ function leaseKey({ group, handle, offset, queueId, topic }: Change): string {
   return `${topic}@${group}@${queueId}@${offset}@${handle.popTime}`;
 }
 
-function checkPointOf(change: Change, popTime: number, invisibleTimeMs: number): PopCheckPoint {
-  return {
-    startOffset: change.offset,
-    popTime,
-    invisibleTimeMs,
-    bitMap: 0,
-    num: 1,
-    queueId: change.queueId,
-    topic: change.topic,
-    group: change.group,
-    reviveOffset: 0,
-    offsetDiffs: [0],
-    brokerName: change.handle.brokerName,
-    rePutTimes: undefined,
-    suspend: false,
-  };
+function fieldsOf({ handle, isLease }: Change, { invisibleTimeMs, outcome, popTime }: Changed): ExtFields {
+  if (isLease && outcome === 'stale') return LEASE_LOST;
+  const gantryLeaseLost = isLease ? false : undefined;
+  return { popTime, invisibleTime: invisibleTimeMs, reviveQid: handle.reviveQueueId, gantryLeaseLost };
 }

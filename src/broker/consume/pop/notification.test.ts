@@ -109,7 +109,10 @@ test('who waits is told of a message, of one that came back, and that its time i
 test('of an ordered queue that is closed nothing is told until it is free', async () => {
   const { broker, context, has, wait, put } = await world();
   await put('a');
-  context.orders.popped('x', 'T', 'G', 0, broker.clock.now(), 5000, [0]);
+  context.orders.byQueue.take(
+    { topic: 'T', group: 'G', queueId: 0, offsets: [0] },
+    { attemptId: 'x', popTime: broker.clock.now(), invisibleTimeMs: 5000, isLease: false },
+  );
   assert.equal(await has({ order: true }), 'false false');
   assert.equal(await has({ order: true, attemptId: 'x' }), 'true false');
   const waiting = wait({ order: true });

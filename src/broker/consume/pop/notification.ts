@@ -188,11 +188,11 @@ export class NotificationProcessor {
     const { config, delivery, orders, store } = this.#context;
     const { group, isOrder, attemptId } = notification;
     place.seenEnd = this.#endOf(place);
-    if (isOrder && orders.isBlocked(attemptId, notification.topic, group, queueId, 0)) return false;
+    if (isOrder && orders.byQueue.isBlocked({ topic, group, queueId }, attemptId, 0)) return false;
     const offset = delivery.offsets.ofLook(group, topic, queueId);
-    const keys = isOrder ? orders.byKey.peek(topic, group, queueId) : undefined;
+    const keys = isOrder ? orders.byKey.peek({ topic, group, queueId }) : undefined;
     if (keys?.lowest === offset) {
-      orders.byKey.watch(keys);
+      orders.byKey.watch(keys.table);
       return keys.available(place.seenEnd) > 0;
     }
     const rest = place.seenEnd - offset;

@@ -30,6 +30,7 @@ import { tooManyWait } from '../../state/refusal-remarks.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import type { TopicConfig } from '../../state/topic/topic-config.ts';
 import { OVERTIME_MS } from '../delivery/read-permissions.ts';
+import { KeyVisit } from './keys/key-visit.ts';
 import { MAX_OWN_BODY_BYTES, POP, Pop, type PopRunner, type PopStage } from './pop.ts';
 import { PopFilters } from './pop-filters.ts';
 import { QueueVisit } from './queue-visit.ts';
@@ -37,7 +38,7 @@ import { RetryRecords } from './retry-records.ts';
 import { retryTopicsToRead } from './retry-topics.ts';
 import type { VisitContext, VisitDependencies } from './visit-dependencies.ts';
 
-type Context = VisitContext & Pick<BrokerContext, 'peerClock' | 'quotas' | 'random' | 'stats' | 'topics' | 'unordered'>;
+type Context = VisitContext & Pick<BrokerContext, 'peerClock' | 'quotas' | 'random' | 'stats'>;
 
 const SPARE_RESULTS = 32;
 /** The number of body buffers kept for reuse. */
@@ -217,15 +218,19 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const { config, topics } = this.context;
     const { group, isOrder, queueId } = pop.wants;
     const own: PopStage = { topic: topicName, isRetry: false, queues: readQueueNums, only: queueId };
-    if (isOrder && !pop.isByKey) return [own];
     const names = retryTopicsToRead(config, topicName, group);
     if (config.enableRetryTopicV2 && chance % 2 === 0) names.reverse();
     const retryStage = (topic: string | undefined, isLast: boolean): PopStage[] => {
       const queues = topic === undefined ? 0 : (topics.select(topic)?.readQueueNums ?? 0);
       return queues === 0 ? [] : [{ topic: topic!, isRetry: true, queues, only: -1, isLast }];
     };
-    // These are retries from before the group was ordered.
-    if (isOrder) return [own, ...names.flatMap((name) => retryStage(name, true))];
+    if (isOrder) {
+      // Retries are older than anything unfinished in the topic, and are read by key in both orders.
+      const keyed = [...names.flatMap((name) => retryStage(name, false)), ...(pop.isByKey ? [own] : [])];
+      const stages = keyed.map((stage): PopStage => ({ ...stage, only: -1, keys: 'prepare' }));
+      if (stages.length > 0) stages.push({ ...own, only: 0, keys: 'take' });
+      return pop.isByKey ? stages : [...stages, own];
+    }
     const retry = retryStage(names[0], false);
     return [...(retryFirst ? [...retry, own] : [own, ...retry]), ...retryStage(names[1], true)];
   }
@@ -282,6 +287,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   #visit(pop: Pop, stage: PopStage, queueId: number): boolean {
     const { config, pop: pops, store } = this.context;
     const { topic } = stage;
+    if (stage.keys === 'take') return KeyVisit.run(this, pop);
     const queue = pops.queues.of(topic, pop.group, queueId);
     const at = Math.max(queue.latest, queue.committed);
     if (at >= 0 && !pop.wants.isOrder && !queue.hasReset && pops.unstored.due(queue) === undefined) {
@@ -292,14 +298,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
         return true;
       }
     }
-    if (pop.isByKey && pop.isFull && !queue.hasReset) {
-      const keys = pops.order.byKey.peek(topic, pop.group, queueId);
-      // A state that was loaded or copied needs a visit, because no timer releases its keys yet.
-      if (keys?.lowest === at && keys.isVerified) {
-        pop.rest += keys.available(store.maxOffsetInQueue(topic, queueId));
-        return true;
-      }
-    }
+    const keys = stage.keys && pops.order.byKey.peek(queue);
+    if (keys?.lowest === at && keys.isVerified && !queue.hasReset && !pops.leases.awaitsUnknown) return true;
     if (!queue.tryLock()) {
       if (pop.wants.isOrder) {
         // An ordered pop waits for the lock, whereas RocketMQ skips the queue. The lock may be held by an earlier

@@ -13,6 +13,7 @@
 
 import type { ConsumerOffsetManager, GroupOffsets } from '../../state/offset/consumer-offset-manager.ts';
 import { OpenPops } from './open-pops.ts';
+import { ReadLock } from './read-lock.ts';
 
 /** `#joinFinished` runs each time the number of uncommitted pops has grown by this much. */
 const MANY_WAITING = 1024;
@@ -26,7 +27,7 @@ export interface PoppedRange {
   logEnd: number;
 }
 
-export class PopQueue {
+export class PopQueue extends ReadLock {
   readonly topic: string;
   readonly group: string;
   readonly queueId: number;
@@ -55,8 +56,6 @@ export class PopQueue {
    * offset was reset.
    */
   #generation = 0;
-  #isLocked = false;
-  #waiting: Array<() => void> = [];
   readonly #positions: ConsumerOffsetManager;
   #offsets: GroupOffsets | undefined;
   /** Holds the pops in order. The first `#committed` of them are included in the group's offset. */
@@ -64,40 +63,12 @@ export class PopQueue {
   #committed = 0;
 
   constructor(topic: string, group: string, queueId: number, positions: ConsumerOffsetManager) {
+    super();
     this.topic = topic;
     this.group = group;
     this.queueId = queueId;
     this.#positions = positions;
   }
-
-  // --- The lock, held while a pop reads from disk
-
-  get isLocked(): boolean {
-    return this.#isLocked;
-  }
-
-  /** Returns false if the lock is taken. */
-  tryLock(): boolean {
-    if (this.#isLocked) return false;
-    this.#isLocked = true;
-    return true;
-  }
-
-  unlock(): void {
-    this.#isLocked = false;
-    const waiting = this.#waiting;
-    if (waiting.length === 0) return;
-    this.#waiting = [];
-    for (const run of waiting) this.whenFree(run);
-  }
-
-  /** Calls `run` when the lock is free, which may be immediately. */
-  whenFree(run: () => void): void {
-    if (this.#isLocked) this.#waiting.push(run);
-    else run();
-  }
-
-  // --- Positions
 
   /**
    * A pop that waits for the disk compares this number before and after. If it has changed, what the pop has read is

@@ -16,7 +16,7 @@ import type { MessageStore } from '../../../store/index.ts';
 import type { OwnLog } from '../../base/own-log.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
-import type { Consumer } from './open-pops.ts';
+import type { Change } from '../account/keeper.ts';
 import { type PoppedRange, PopQueue } from './pop-queue.ts';
 
 /** As in RocketMQ, the state of a queue is removed when no pop has used it for this long. */
@@ -96,13 +96,6 @@ export class PopQueues {
     return this.#topics.get(topic)?.get(group)?.[queueId];
   }
 
-  /** Calls `run` when no pop is reading the queue, which may be immediately. */
-  whenFree(topic: string, group: string, queueId: number, run: () => void): void {
-    const queue = this.find(topic, group, queueId);
-    if (queue === undefined) run();
-    else queue.whenFree(run);
-  }
-
   /**
    * Returns the start of the next pop if earlier pops still wait for their check points; otherwise -1. RocketMQ calls
    * this getLatestOffset.
@@ -157,7 +150,7 @@ export class PopQueues {
   expired({ topic, group, queueId, popTime, suspend }: PopCheckPoint, message?: StoredMessage): void {
     const queue = this.find(topic, group, queueId);
     const { failing } = this.#options;
-    const consumer = queue?.open.remove(popTime, 1)?.consumer;
+    const consumer = queue?.open.remove(popTime, 1)?.holder;
     if (consumer !== undefined && !suspend)
       failing.popFailed(topic, group, popTime, consumer.isOpen ? 'expired' : 'left', consumer.remoteAddress);
     if (message !== undefined && !suspend)
@@ -165,21 +158,17 @@ export class PopQueues {
     this.#lower(queue, popTime, 1);
   }
 
-  /**
-   * Notes that a message of the pop at `popTime` has a new check point. `hasFailed` means that it waits for a retry.
-   * Returns whether this is the first change since its delivery.
-   */
-  changed(popTime: number, ck: PopCheckPoint, consumer: Consumer, hasFailed: boolean): boolean {
-    const open = this.find(ck.topic, ck.group, ck.queueId)?.open;
-    this.notePopTime(ck.popTime);
-    const held = open?.remove(popTime, 1);
-    const sinceMs = held?.sinceMs;
+  /** Notes that a message has a new check point. Returns whether this is the first change since its delivery. */
+  changed(change: Change, popTime: number): boolean {
+    const { group, handle, invisibleTimeMs, isLease, offset, queueId, reason, topic } = change;
+    const open = this.find(topic, group, queueId)?.open;
+    this.notePopTime(popTime);
+    const held = open?.remove(handle.popTime, 1);
     // A proxy renews over a connection of its own.
-    const holder = held?.consumer.isOpen ? held.consumer : consumer;
-    if (open !== undefined && ck.isLease) open.leasedUntilMs = ck.popTime + ck.invisibleTimeMs;
-    open?.add(ck.popTime, ck.startOffset, 1, ck.popTime + ck.invisibleTimeMs, holder, hasFailed, sinceMs);
-    if (hasFailed) this.#options.failing.popFailed(ck.topic, ck.group, popTime, 'reported');
-    return sinceMs === popTime;
+    const holder = held?.holder?.isOpen ? held.holder : change.holder;
+    open?.add(offset, 1, { popTime, invisibleTimeMs, isLease, holder }, reason, held?.sinceMs);
+    if (reason.kind === 'failure') this.#options.failing.popFailed(topic, group, handle.popTime, 'reported');
+    return held?.sinceMs === handle.popTime;
   }
 
   #lower(queue: PopQueue | undefined, popTime: number, count: number): void {

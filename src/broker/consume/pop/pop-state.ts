@@ -10,7 +10,7 @@
 // One rule holds all of this together: the saved offset of a group passes a message only if that message is
 // acknowledged or a durable check point covers it. So a crash can deliver a message twice, but can't lose one.
 //
-// A pop is remembered in one of four ways. queue-visit.ts tries them in this order:
+// A pop is remembered in one of four ways. They are tried in this order:
 //
 //   when                         field       what is kept, and where               the group's offset moves when
 //   the client asks for order    `order`     the blocked queue or keys, in JSON    a message is acknowledged
@@ -21,7 +21,7 @@
 // The first two need no retry topic. The group's offset has not passed their unacknowledged messages, so these are
 // popped again from their own queue. The third saves writes: only a pop that stays open for long is passed on to
 // `revive`. An acknowledgement goes to the same place as its pop. Its receipt handle shows only whether the pop was in
-// order, so `ackInMemory` asks `unstored` and `buffer` first, and an acknowledgement that neither of them accepts is
+// order, so `checkPoints` asks `unstored` and `buffer` first, and an acknowledgement that neither of them accepts is
 // stored through `revive`.
 //
 // This is an example of the usual, fourth way. A group pops offsets 10 to 12 with an invisible time of 30 s:
@@ -41,18 +41,20 @@
 
 import type { Clock, FailStop, Logger } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
-import { type AckMsg, normalTopicOf } from '../../../message/index.ts';
-import { isOrderedByKey } from '../../../protocol/index.ts';
+import { normalTopicOf } from '../../../message/index.ts';
+import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
 import type { Arrivals } from '../../base/longpolling/arrivals.ts';
+import type { TrafficStats } from '../../base/traffic-stats.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
-import type { KeyQueue } from './keys/key-queue.ts';
-import { keyQueueId } from './keys/key-queue.ts';
+import { Account } from './account.ts';
+import { CheckPointKeeper } from './check-point-keeper.ts';
+import { KeyKeeper } from './keys/key-keeper.ts';
 import { type KvPut, openKvStore } from './kv/kv-put.ts';
 import { Leases } from './leases.ts';
 import { PopBufferMerge } from './pop-buffer-merge.ts';
 import { PopLongPolling } from './pop-long-polling.ts';
-import type { PopQueue } from './pop-queue.ts';
 import { PopQueues } from './pop-queues.ts';
 import type { QueueLevelConsumerManager } from './queue-level-consumer-manager.ts';
 import { RevivePut, type RevivePutDependencies } from './revive-put.ts';
@@ -66,10 +68,15 @@ export interface PopStateDependencies extends RevivePutDependencies, Consumption
   readonly failStop: FailStop;
   readonly arrivals: Arrivals;
   readonly failing: FailingGroups;
+  readonly traffic: TrafficStats;
   readonly orders: QueueLevelConsumerManager;
 }
 
 export class PopState {
+  /** Settles receipts, and says what is unfinished. Its keepers are `checkPoints`, `keys` and `order.byQueue`. */
+  readonly account: Account;
+  readonly checkPoints: CheckPointKeeper;
+  readonly keys: KeyKeeper;
   /** How far each group has popped each queue, and how much of that may be saved. */
   readonly queues: PopQueues;
   /** Stores check points and acknowledgements. The service that reads them again is `BrokerContext.revive`. */
@@ -99,8 +106,8 @@ export class PopState {
     this.waiting = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf });
     this.notifications = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf, notifications: true });
     this.order = orders;
-    orders.whenFree((topic, group, queueId) => this.wakeIfAny(topic, group, queueId));
-    deps.offsets.whenReset((group, topic, queueId) => orders.byKey.remove(keyQueueId(topic, group, queueId)));
+    orders.whenFree((queue) => this.#freed(queue));
+    deps.offsets.whenReset((group, topic, queueId) => orders.byKey.remove({ group, topic, queueId }));
     this.leases = new Leases(deps, () => this.waiting.notifyAll());
     this.#kv = openKvStore(deps);
     this.rows = this.#kv?.rows;
@@ -118,11 +125,9 @@ export class PopState {
       const asked = normalTopicOf(topic, group);
       if (!this.waiting.notify(asked, group, queueId)) this.waiting.notify(asked, group, -1);
     });
-  }
-
-  /** Applies the acknowledgements of a pop that is kept in memory. Returns false if they must be stored instead. */
-  ackInMemory(ack: AckMsg, offsets: readonly number[]): boolean {
-    return this.unstored.ack(ack, offsets) || this.buffer.ack(ack, offsets);
+    this.checkPoints = new CheckPointKeeper({ ...deps, queues, revive, buffer: this.buffer, unstored: this.unstored });
+    this.keys = new KeyKeeper({ ...deps, queues, tables: orders.byKey });
+    this.account = new Account({ ...deps, pop: this });
   }
 
   /**
@@ -155,28 +160,20 @@ export class PopState {
     this.notifications.notifyGroups(topic, queueId);
   }
 
-  /** Returns the open keys of a queue, if the group's next pop will go on with them. */
-  keysOf({ group, queueId, topic }: Pick<KeyQueue, 'group' | 'queueId' | 'topic'>): KeyQueue | undefined {
-    const { groups, offsets } = this.#deps;
-    const keys = this.order.byKey.peek(topic, group, queueId);
-    if (keys === undefined || !isOrderedByKey(groups.find(group)) || offsets.hasReset(group, topic, queueId))
-      return undefined;
-    const committed = offsets.query(group, topic, queueId);
-    // A replica gets the keys and the offset at different times, and must keep keys that are ahead.
-    if (committed <= keys.lowest) return committed === keys.lowest ? keys : undefined;
-    if (committed >= keys.scanned || this.queues.find(topic, group, queueId)?.isLocked) return undefined;
-    return this.order.byKey.find(topic, group, queueId, committed);
+  /** A retry, or a pop under the group's former order, may have held back any queue of its topic. */
+  #freed(queue: GroupQueue): void {
+    if (this.waiting.size + this.notifications.size === 0) return;
+    const { groups, topics } = this.#deps;
+    const { group, queueId, topic } = queue;
+    this.wakeIfAny(topic, group, queueId);
+    if (!isRetryTopic(topic) && (this.order.byKey.peek(queue) || !isOrderedByKey(groups.find(group)))) return;
+    const asked = normalTopicOf(topic, group);
+    for (let id = 0; id < (topics.select(asked)?.readQueueNums ?? 0); id++) this.waiting.notifyAnyOr(asked, group, id);
   }
 
-  /** Commits the offset after a change of a queue's keys, and wakes a pop if there is something to take. */
-  keysChanged(keys: KeyQueue, queue: PopQueue = this.queues.of(keys.topic, keys.group, keys.queueId)): void {
-    const { groups, store } = this.#deps;
-    const { group, queueId, topic } = keys;
-    if (!queue.hasReset) queue.commit(keys.lowest);
-    this.order.byKey.changedQueue(keys);
-    if (this.waiting.size + this.notifications.size === 0) return;
-    if (keys.available(store.maxOffsetInQueue(topic, queueId)) > 0 || !isOrderedByKey(groups.find(group)))
-      this.wakeIfAny(topic, group, queueId);
+  /** The pops in the merge buffer, and those that wait for their check points. */
+  get sizes(): { buffered: number; uncommitted: number } {
+    return { buffered: this.buffer.size, uncommitted: this.queues.uncommitted };
   }
 
   /** Counts the unacknowledged messages in kvStore, up to `max`. */

@@ -5,6 +5,7 @@ import type { Clock } from '../../../common/index.ts';
 import type { GroupOrderKind } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { TagFilter } from '../../../store/index.ts';
+import type { Handout } from '../account/open-message.ts';
 import type { ReadWay } from '../delivery/read-permissions.ts';
 import { ReadRequest } from '../delivery/read-request.ts';
 import type { WaitingPop } from './pop-long-polling.ts';
@@ -40,6 +41,8 @@ export interface PopStage {
   readonly only: number;
   /** If this is true, the stage is visited only if the earlier stages have found no message. */
   readonly isLast?: boolean;
+  /** `prepare` only finds the offsets of the queues. A later stage with `take` takes from all of them, by key. */
+  readonly keys?: 'prepare' | 'take';
 }
 
 export interface PopRunner {
@@ -101,6 +104,8 @@ export class Pop extends ReadRequest implements WaitingPop {
   hasWaited = false;
   /** The answer has a message's last attempt, and so takes no other message. */
   hasLastAttempt = false;
+  /** A queue that decides the order of keys is blocked, so the run takes no message by key. */
+  areKeysBlocked = false;
   /** Consecutive runs that waited and found nothing. */
   emptyRuns = 0;
   /** These three become the answer's fields startOffsetInfo, msgOffsetInfo and orderCountInfo. */
@@ -153,6 +158,11 @@ export class Pop extends ReadRequest implements WaitingPop {
     return this.room <= 0 || this.lackedBytes > 0 || this.hasLastAttempt;
   }
 
+  get handout(): Handout {
+    const { attemptId, invisibleTimeMs, isLease } = this.wants;
+    return { popTime: this.popTime, invisibleTimeMs, isLease, holder: this.consumer, attemptId };
+  }
+
   /** Starts a run. */
   begin(popTime: number, reviveQueueId: number, turn: number, stages: PopStage[]): void {
     this.popTime = popTime;
@@ -167,6 +177,7 @@ export class Pop extends ReadRequest implements WaitingPop {
     this.hasMore = false;
     this.hasWaited = false;
     this.hasLastAttempt = false;
+    this.areKeysBlocked = false;
     this.starts = '';
     this.offsets = '';
     this.orderCounts = '';

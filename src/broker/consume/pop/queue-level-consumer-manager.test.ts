@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock, onlyLogging } from '../../../common/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
-import { Acknowledged } from '../../state/offset/order-info.ts';
+import { QUEUE, QueueRig } from '../account/queue-rig.test.support.ts';
 import { QueueLevelConsumerManager } from './queue-level-consumer-manager.ts';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');
@@ -23,35 +23,35 @@ function world(fs?: MemoryFileSystem, startMs?: number) {
   ]);
   const groups = new Set(['G', 'GID_fifo', 'G2']);
   const settings = { notifies: true };
+  const rig = new QueueRig(clock);
   const orders = new QueueLevelConsumerManager(
     { fs: disk, clock, ...onlyLogging(new CollectingLogger()), folder: '/store/config' },
     {
       enableNotifyAfterPopOrderLockRelease: () => settings.notifies,
+      offsets: rig.offsets,
       queuesOf: (topic) => topics.get(topic),
       hasGroup: (group) => groups.has(group),
     },
   );
-  orders.whenFree((topic, group, queueId) => freed.push(`${topic}/${group}/${queueId}`));
-  const pop = (attemptId: string | undefined, offsets: number[], invisibleTime = 1000): string =>
-    orders.popped(attemptId, 'T', 'G', 1, clock.now(), invisibleTime, offsets);
-  const blocked = (attemptId?: string): boolean => orders.isBlocked(attemptId, 'T', 'G', 1, 1000);
-  return { clock, disk, orders, freed, topics, groups, settings, pop, blocked };
+  orders.whenFree(({ topic, group, queueId }) => freed.push(`${topic}/${group}/${queueId}`));
+  rig.keeper = orders.byQueue;
+  return { ...rig, disk, orders, freed, topics, groups, settings };
 }
 
 test('a queue is closed until all that was handed out is acknowledged or its time is over', () => {
-  const { clock, orders, pop, blocked } = world();
+  const { ack, clock, pop, blocked } = world();
   assert.equal(blocked(), false);
   const popTime = clock.now();
-  assert.equal(pop('a', [5, 6, 8]), '0 1 0');
+  assert.deepEqual(pop('a', [5, 6, 8]), [0, 0, 0]);
   assert.equal(blocked(), true);
   assert.equal(blocked('a'), false, 'the same attempt, whose answer was lost');
-  assert.equal(orders.commitAndNext('T', 'G', 1, 6, popTime), 5);
-  assert.equal(orders.commitAndNext('T', 'G', 1, 5, popTime), 8);
-  assert.equal(orders.commitAndNext('T', 'G', 1, 5, popTime), 8, 'twice');
-  assert.equal(orders.commitAndNext('T', 'G', 1, 7, popTime), Acknowledged.ILLEGAL);
-  assert.equal(orders.commitAndNext('T', 'G', 1, 8, popTime - 1), Acknowledged.STALE);
+  assert.equal(ack(6, popTime), 5);
+  assert.equal(ack(5, popTime), 8);
+  assert.equal(ack(5, popTime), 8, 'twice');
+  assert.match(`${ack(9, popTime)}`, /offset is illegal/);
+  assert.equal(ack(8, popTime - 1), 8, 'the handle of an earlier pop');
   assert.equal(blocked(), true);
-  assert.equal(orders.commitAndNext('T', 'G', 1, 8, popTime), 9);
+  assert.equal(ack(8, popTime), 9);
   assert.equal(blocked(), false);
   pop('b', [9], 1000);
   clock.advance(999);
@@ -63,25 +63,25 @@ test('a queue is closed until all that was handed out is acknowledged or its tim
 test('an answer says how often each message was handed out, the same attempt counting once', () => {
   const { pop } = world();
   pop('a', [5, 6, 8]);
-  assert.equal(pop('b', [5, 6, 8, 9]), '0 qo1%5 1;0 qo1%6 1;0 qo1%8 1;0 1 0');
-  assert.equal(pop('b', [5, 6]), '0 qo1%5 1;0 qo1%6 1;0 1 1', 'only the messages of this pop are counted');
-  assert.equal(pop('c', [6]), '0 qo1%6 2;0 1 2');
+  assert.deepEqual(pop('b', [5, 6, 8, 9]), [1, 1, 1, 0]);
+  assert.deepEqual(pop('b', [5, 6]), [1, 1]);
+  assert.deepEqual(pop('c', [6, 8]), [2, 1]);
 });
 
 test('32 messages are told apart', () => {
-  const { clock, orders, pop, blocked } = world();
+  const { ack, clock, pop, blocked } = world();
   const offsets = Array.from({ length: 32 }, (_, i) => 100 + i);
   pop(undefined, offsets);
   for (const offset of offsets.toReversed()) {
     assert.equal(blocked(), true);
-    const next = orders.commitAndNext('T', 'G', 1, offset, clock.now());
+    const next = ack(offset, clock.now());
     assert.equal(next, offset === 100 ? 132 : 100);
   }
   assert.equal(blocked(), false);
 });
 
 test('who waits is told when the queue is free, by time or by a changed time', () => {
-  const { clock, orders, freed, settings, pop } = world();
+  const { ack, change, clock, orders, freed, settings, pop } = world();
   orders.start();
   pop('a', [1, 2]);
   clock.advance(999);
@@ -90,20 +90,20 @@ test('who waits is told when the queue is free, by time or by a changed time', (
   assert.deepEqual(freed.splice(0), ['T/G/1']);
   const popTime = clock.now();
   pop('b', [1, 2]);
-  orders.updateNextVisibleTime('T', 'G', 1, 1, popTime, popTime + 5000);
-  orders.updateNextVisibleTime('T', 'G', 1, 7, popTime, popTime + 9000);
+  change(1, popTime, 5000);
+  change(7, popTime, 9000);
   clock.advance(4000);
   assert.deepEqual(freed, [], 'one of the two is still under way');
   clock.advance(1000);
   assert.deepEqual(freed.splice(0), ['T/G/1']);
   const again = clock.now();
   pop('c', [1]);
-  orders.commitAndNext('T', 'G', 1, 1, again);
+  ack(1, again);
   clock.advance(10_000);
-  assert.deepEqual(freed, [], 'who acknowledged the last knows');
+  assert.deepEqual(freed.splice(0), ['T/G/1'], 'once, by the last acknowledgement');
   const third = clock.now();
   pop('d', [2]);
-  orders.updateNextVisibleTime('T', 'G', 1, 2, third, third);
+  change(2, third, 0);
   clock.advance(1);
   assert.deepEqual(freed.splice(0), ['T/G/1']);
   settings.notifies = false;
@@ -115,9 +115,9 @@ test('who waits is told when the queue is free, by time or by a changed time', (
 test('what was under way before a restart is still under way', () => {
   const before = world();
   before.pop('a', [3, 4], 5000);
-  before.orders.commitAndNext('T', 'G', 1, 3, before.clock.now());
+  before.ack(3, before.clock.now());
   before.orders.persist();
-  const { clock, orders, freed, blocked } = world(before.disk, before.clock.now() + 1000);
+  const { ack, clock, orders, freed, blocked } = world(before.disk, before.clock.now() + 1000);
   assert.equal(orders.load(), 'file');
   orders.start();
   assert.equal(blocked('b'), true);
@@ -125,7 +125,7 @@ test('what was under way before a restart is still under way', () => {
   assert.deepEqual([freed.length, blocked('b')], [0, true]);
   clock.advance(1);
   assert.deepEqual([freed, blocked('b')], [['T/G/1'], false]);
-  assert.equal(orders.commitAndNext('T', 'G', 1, 4, before.clock.now()), 5);
+  assert.equal(ack(4, before.clock.now()), 5);
 });
 
 test('the file is as Java writes it', () => {
@@ -136,7 +136,11 @@ test('the file is as Java writes it', () => {
   file.close();
   assert.equal(orders.load(), 'file');
   assert.equal(orders.text(), java.toString());
-  assert.equal(orders.isBlocked('att-9', 'FifoTopic', 'GID_fifo', 0, 1), false, 'its time is long over');
+  assert.equal(
+    orders.byQueue.isBlocked({ topic: 'FifoTopic', group: 'GID_fifo', queueId: 0 }, 'att-9', 1),
+    false,
+    'its time is long over',
+  );
 });
 
 test('what was popped of a topic or group that was deleted does not close their successors', () => {
@@ -148,7 +152,7 @@ test('what was popped of a topic or group that was deleted does not close their 
   }
   const { orders, pop, blocked } = world();
   pop('a', [1], 60_000);
-  orders.clearBlock('T', 'G', 1);
+  orders.clearBlock(QUEUE);
   assert.equal(blocked(), false);
 });
 
@@ -161,7 +165,7 @@ test('what nobody needs any more is forgotten', () => {
     if (gone === 'topic') topics.delete('T');
     if (gone === 'group') groups.delete('G');
     if (gone === 'queue') topics.set('T', 1);
-    if (gone === 'day') clock.advance(24 * 3600 * 1000 + 1);
+    if (gone === 'day') clock.advance(24 * 3600 * 1000 + 60_001);
     orders.clean();
     assert.equal(orders.text(), '{\n\t"orderInfoCount":0,\n\t"orderedConsumptionLevel":"QUEUE",\n\t"table":{}\n}');
   }

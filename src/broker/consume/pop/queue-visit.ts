@@ -6,22 +6,27 @@
 // A visit waits only for data from disk. If it has to wait, the queue stays locked until the data arrives and the pop
 // continues.
 
-import { type GantryError, isSlaveRole } from '../../../common/index.ts';
-import { addItem, messageOffsetsItem, type PopCheckPoint, startOffsetItem } from '../../../message/index.ts';
+import type { GantryError } from '../../../common/index.ts';
+import {
+  addItem,
+  messageOffsetsItem,
+  offsetOrderCountItem,
+  queueOrderCountItem,
+  startOffsetItem,
+} from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { MAX_ANSWER_BYTES } from '../../../remoting/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from '../../../store/index.ts';
-import { reportFailure } from '../../base/longpolling/failed-request.ts';
 import type { GuardedRead } from '../../state/filter/guarded-read.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
+import { countToTake, MessageState } from '../account/open-message.ts';
 import { keepFirst } from '../delivery/keep-first.ts';
 import type { PoppedMessages } from '../delivery/read-offsets.ts';
 import { appendRecords, attemptsAt, raiseAttempts, recodeRetries } from './answer-records.ts';
-import { KeyVisit } from './key-visit.ts';
 import { INIT_MIN, type Pop, type PopStage } from './pop.ts';
 import type { PopQueue } from './pop-queue.ts';
-import { MAX_UNACKNOWLEDGED } from './unstored-pops.ts';
 import type { VisitDependencies } from './visit-dependencies.ts';
+import { reportVisitFailure } from './visit-dependencies.ts';
 
 export class QueueVisit implements PoppedMessages {
   readonly #deps: VisitDependencies;
@@ -32,7 +37,6 @@ export class QueueVisit implements PoppedMessages {
   #result: GetResult | undefined;
   /** It is set while the members of the group differ in their filters. */
   #guard: GuardedRead | undefined = undefined;
-  #byKey: KeyVisit | undefined = undefined;
   #step: () => boolean;
   #hasMoved = false;
   /**
@@ -78,22 +82,11 @@ export class QueueVisit implements PoppedMessages {
     this.#deps.goOn(this.#pop);
   };
 
-  /** The pop goes on with its other queues, unless the error is a broken invariant. */
   #failed(error: unknown): void {
-    const { topic, group, queueId } = this.#queue;
-    // A pop that finds nothing may run again immediately. This pop would only hit the same error, so mark its repeats
-    // as used up.
-    this.#pop.emptyRuns = Number.POSITIVE_INFINITY;
-    reportFailure(
-      this.#deps.context.logger,
-      this.#deps.context.failStop,
-      `a pop of ${group} from ${topic} queue ${queueId}`,
-      error,
-    );
+    reportVisitFailure(this.#deps, this.#pop, `${this.#queue.topic} queue ${this.#queue.queueId}`, error);
   }
 
   #end(): void {
-    this.#byKey?.end();
     if (this.#result !== undefined) this.#deps.giveResult(this.#result);
     this.#result = undefined;
     this.#queue.unlock();
@@ -111,7 +104,7 @@ export class QueueVisit implements PoppedMessages {
 
   restartAt(offset: number): void {
     const queue = this.#queue;
-    this.#deps.context.pop.order.clearBlock(queue.topic, queue.group, queue.queueId);
+    this.#deps.context.pop.order.clearBlock(queue);
     queue.clear();
     queue.commit(offset);
     queue.forgetInFlight();
@@ -143,9 +136,12 @@ export class QueueVisit implements PoppedMessages {
     if (isOrder) {
       // Unlike in RocketMQ, the messages of a blocked queue are not added to `pop.rest`. That would wake other pops,
       // which would find the queue blocked too.
-      if (this.#isBlocked(offset)) return true;
+      if (this.#isBlocked(offset)) {
+        pop.areKeysBlocked = true;
+        return true;
+      }
       queue.forgetInFlight();
-      if (pop.isByKey) return this.#beginByKey();
+      if (this.#stage.keys) return this.#prepareKeys();
     }
     if (pop.isFull) {
       pop.rest += context.store.maxOffsetInQueue(topic, queueId) - offset;
@@ -169,43 +165,32 @@ export class QueueVisit implements PoppedMessages {
   /** After a change of the group's order, the messages that are out under the former one block the queue too. */
   #isBlocked(offset: number): boolean {
     const { clock, pop: pops } = this.#deps.context;
-    const { isByKey, wants } = this.#pop;
-    const { group, isNew, queueId, topic } = this.#queue;
-    const { leases, order } = pops;
-    if (wants.isLease && leases.awaitsUnknown && !isNew) return true;
-    const attemptId = isByKey ? undefined : wants.attemptId;
-    if (order.isBlocked(attemptId, topic, group, queueId, wants.invisibleTimeMs)) return true;
-    const last = order.lastPop(topic, group, queueId);
-    if (last?.isLease && leases.protects(last.popTime) && last.offsets.some((one) => last.isOut(one))) return true;
-    const keys = isByKey ? undefined : order.byKey.find(topic, group, queueId, offset);
+    const { wants } = this.#pop;
+    const queue = this.#queue;
+    const isByKey = this.#stage.keys !== undefined;
+    const { leases } = pops;
+    const { byKey, byQueue } = pops.order;
+    if (wants.isLease && leases.awaitsUnknown && !queue.isNew) return true;
+    if (byQueue.isBlocked(queue, isByKey ? undefined : wants.attemptId, wants.invisibleTimeMs)) return true;
+    if (byQueue.list(queue).some(({ popTime, state }) => state === MessageState.LEASED && leases.protects(popTime)))
+      return true;
+    const keys = isByKey ? undefined : byKey.find(queue, offset);
     if (keys === undefined) return false;
-    order.byKey.watch(keys);
-    if (keys.hasAnyOut(clock.now())) return true;
-    order.byKey.remove(keys.id);
+    byKey.watch(keys.table);
+    if (keys.open.items.some((key) => key.isHeld(clock.now()))) return true;
+    byKey.remove(keys);
     return false;
   }
 
-  #beginByKey(): boolean {
-    const { clock, offsets, pop: pops, store } = this.#deps.context;
-    const pop = this.#pop;
+  #prepareKeys(): true {
+    const { offsets, pop: pops } = this.#deps.context;
+    const { byKey, byQueue } = pops.order;
     const queue = this.#queue;
-    const { group, queueId, topic } = queue;
-    const keys = pops.order.byKey.of(topic, group, queueId, queue.committed);
-    const before = pops.order.takeLastPop(topic, group, queueId);
-    if (before !== undefined) {
-      keys.before = before;
-      offsets.find(group, topic)?.flows?.delete(queueId);
-    }
-    keys.release(clock.now());
-    if (pop.isFull) {
-      pop.rest += keys.available(store.maxOffsetInQueue(topic, queueId));
-      return true;
-    }
-    const visit = new KeyVisit(this.#deps, pop, queue, keys, this.#resultOf());
-    this.#byKey = visit;
-    this.#generation = queue.generation;
-    this.#step = () => visit.run(this.#ready);
-    return this.#step();
+    const keys = byKey.of(queue, queue.committed);
+    keys.before ??= byQueue.lastPop(queue);
+    byQueue.remove(queue);
+    offsets.find(queue.group, queue.topic)?.flows?.delete(queue.queueId);
+    return true;
   }
 
   // --- Read
@@ -281,20 +266,19 @@ export class QueueVisit implements PoppedMessages {
     return true;
   }
 
-  /** A last attempt is handed out alone, so that a consumer that crashes at it makes no other message a dead letter. */
   #separateLastAttempt(result: GetResult): void {
     const pop = this.#pop;
-    const { group, queueId, topic } = this.#queue;
     const { attemptId, isOrder } = pop.wants;
     const { queueOffsets, sizes } = result;
-    const last = this.#deps.context.pop.order.lastPop(topic, group, queueId);
-    for (let i = 0, at = pop.bodyBytes; i < result.count; at += sizes[i++]!) {
-      const attempts = isOrder ? last?.attemptsOf(queueOffsets[i]!, attemptId) : attemptsAt(pop.body, at, sizes[i]!);
-      if ((attempts ?? 0) !== pop.maxRetries) continue;
-      pop.hasLastAttempt = i === 0 && pop.count === 0;
-      keepFirst(result, pop.hasLastAttempt ? 1 : i);
-      return;
-    }
+    const last = this.#deps.context.pop.order.byQueue.lastPop(this.#queue);
+    let end = pop.bodyBytes;
+    const attemptsOf = (i: number): number => {
+      end += sizes[i]!;
+      return isOrder
+        ? (last?.attemptsOf(queueOffsets[i]!, attemptId) ?? 0)
+        : attemptsAt(pop.body, end - sizes[i]!, sizes[i]!);
+    };
+    keepFirst(result, countToTake(pop, result.count, attemptsOf));
   }
 
   /** Moves past messages that don't match or no longer exist. RocketMQ calls this addCkMock. */
@@ -338,16 +322,14 @@ export class QueueVisit implements PoppedMessages {
     pop.count += count;
     pop.batched += result.batched;
     const start = pop.bodyBytes;
-    const ordered = pop.wants.isOrder ? context.pop.order.lastPop(topic, group, queueId) : undefined;
-    appendRecords(pop, result, ordered?.errors);
+    const ordered = pop.wants.isOrder ? context.pop.order.byQueue.lastPop(this.#queue) : undefined;
+    appendRecords(pop, result, ordered?.messages);
     if (isRetry) recodeRetries(this.#deps, pop, start, topic, offset);
     // A batch that is stored as one record is acknowledged as one message, so it counts once here. RocketMQ counts each
     // of its members, so in RocketMQ the count keeps growing until it blocks the queue.
     if (!this.#isAgain) {
       context.pop.queues.notePopTime(pop.popTime);
       this.#queue.inFlight += count;
-      const untilMs = pop.popTime + pop.wants.invisibleTimeMs;
-      this.#queue.open.add(pop.popTime, result.queueOffsets[0]!, count, untilMs, pop.consumer);
     }
     this.#queue.usedMs = pop.popTime;
     this.#queue.lastPosition = result.positions[count - 1]!;
@@ -362,88 +344,43 @@ export class QueueVisit implements PoppedMessages {
    * in the answer's bytes, so the client sees the same count as if they had come through the retry topic.
    */
   #takeAgain({ count, queueOffsets, sizes }: GetResult): void {
-    const { body, bodyBytes, popTime, wants } = this.#pop;
-    for (let i = 0, at = bodyBytes; i < count; at += sizes[i++]!) {
-      const retries = this.#deps.context.pop.unstored.poppedAgain(
-        this.#queue,
-        queueOffsets[i]!,
-        popTime + wants.invisibleTimeMs,
-      );
-      raiseAttempts(body, at, sizes[i]!, retries);
-    }
+    const { body, bodyBytes, handout } = this.#pop;
+    const { unstored } = this.#deps.context.pop;
+    for (let i = 0, at = bodyBytes; i < count; at += sizes[i++]!)
+      raiseAttempts(body, at, sizes[i]!, unstored.poppedAgain(this.#queue, queueOffsets[i]!, handout));
   }
 
+  /** The answer says how often each message was delivered before, and the lowest of these numbers. */
   #takeInOrder(result: GetResult): boolean {
+    const { byQueue } = this.#deps.context.pop.order;
     const pop = this.#pop;
-    const queue = this.#queue;
-    const { attemptId, invisibleTimeMs } = pop.wants;
-    const { group, topic, queueId } = queue;
-    const counts = this.#deps.context.pop.order.popped(
-      attemptId,
-      topic,
-      group,
-      queueId,
-      pop.popTime,
-      invisibleTimeMs,
-      offsetsOf(result, 0),
-      pop.wants.isLease && pop.wants.order !== undefined,
-    );
-    if (counts !== '') pop.orderCounts = addItem(pop.orderCounts, counts);
-    queue.commit(this.#request.offset);
+    const { group, topic, queueId } = this.#queue;
+    // The handle of a lease stands for a single message (adoption.ts).
+    const isLease = pop.wants.isLease && pop.wants.order !== undefined;
+    byQueue.take({ group, topic, queueId, offsets: offsetsOf(result, 0) }, { ...pop.handout, isLease });
+    let least = Number.MAX_SAFE_INTEGER;
+    for (const { attempts, offset } of byQueue.list(this.#queue)) {
+      if (attempts > 1)
+        pop.orderCounts = addItem(pop.orderCounts, offsetOrderCountItem(topic, queueId, offset, attempts - 1));
+      least = Math.min(least, attempts - 1);
+    }
+    pop.orderCounts = addItem(pop.orderCounts, queueOrderCountItem(topic, queueId, least));
+    this.#queue.commit(this.#request.offset);
     return true;
   }
 
   /** Returns false if the check point could not be stored. */
   #takeWithCheckPoint(result: GetResult): boolean {
-    const { config, offsets, pop: pops, store } = this.#deps.context;
     const pop = this.#pop;
     const queue = this.#queue;
-    const { offset } = this.#request;
-    const { count, nextBeginOffset } = result;
-    // The next offset can fail to advance only in a damaged batch queue, because its units store their own offsets.
-    if (nextBeginOffset <= offset) {
-      pop.refused = `queue ${queue.queueId} of ${queue.topic} is corrupt at offset ${offset}`;
-      return false;
-    }
+    const start = this.#request.offset;
     // After a reset of the offset, two pops in the same millisecond could begin at the same offset. Their check points
     // would have the same key, so the second pop takes nothing. RocketMQ calls this a mergeKey conflict.
-    if (queue.lastStart === offset && queue.lastPopTime === pop.popTime) return false;
-    const ck: PopCheckPoint = {
-      startOffset: offset,
-      popTime: pop.popTime,
-      invisibleTimeMs: pop.wants.invisibleTimeMs,
-      bitMap: 0,
-      num: count,
-      queueId: queue.queueId,
-      topic: queue.topic,
-      group: queue.group,
-      reviveOffset: 0,
-      offsetDiffs: offsetsOf(result, offset),
-      brokerName: config.brokerName,
-      rePutTimes: undefined,
-      suspend: false,
-      isLease: pop.wants.isLease,
-    };
-    offsets.starts.poppedFrom(ck, store.deletedBelow(ck.topic));
-    const { popRefusal } = pops.revive.log.sink;
-    if (popRefusal !== undefined) {
-      if (!pops.unstored.add(ck, queue, nextBeginOffset)) {
-        pop.refused = `${popRefusal}, and ${MAX_UNACKNOWLEDGED} messages of this queue are not acknowledged`;
-        return false;
-      }
-    } else if (!pops.buffer.add(ck, pop.reviveQueueId, queue, nextBeginOffset)) {
-      if (!pops.revive.checkPoint(ck, pop.reviveQueueId, pop.wants)) {
-        const lacksEscape = isSlaveRole(store.config.brokerRole) && !config.enableRemoteEscape;
-        pop.refused = lacksEscape ? 'this slave acts as master, and enableRemoteEscape is false' : pops.revive.reason;
-        return false;
-      }
-      pop.logEnd = pops.revive.logEnd;
-      pops.revive.commit(queue, pops.queues.add(queue, offset, nextBeginOffset, -1));
-    }
-    queue.lastStart = offset;
-    queue.lastPopTime = pop.popTime;
-    this.#deps.context.traffic.checkPointed(pop.topic, queue.group, 1);
-    return true;
+    if (queue.lastStart === start && queue.lastPopTime === pop.popTime) return false;
+    const taken = { pop, queue, start, next: result.nextBeginOffset, distances: offsetsOf(result, start) };
+    const refusal = this.#deps.context.pop.checkPoints.take(taken, pop.handout);
+    pop.refused ??= refusal;
+    return refusal === undefined;
   }
 }
 

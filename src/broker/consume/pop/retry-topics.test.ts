@@ -135,13 +135,13 @@ test('a retry topic with a name that only a record V2 holds is popped as any oth
   assert.equal((await w.ack(popped[0]!, { consumerGroup })).code, 0);
 });
 
-test('a pop in order takes no retries', async () => {
+test('a pop in order takes the retries from before its group was ordered, and takes them first', async () => {
   const w = await open({}, V1);
   await w.send(['own']);
   const { popped } = await w.pop({ order: true });
   assert.deepEqual(
     popped.map(({ topic }) => topic),
-    ['T'],
+    [V1, 'T'],
   );
 });
 

@@ -18,7 +18,6 @@ import {
   encodeBatchAckMsg,
   encodeCheckPoint,
   type PopCheckPoint,
-  type ReceiptHandle,
   reviveTimeOf,
   reviveTopic,
 } from '../../../message/index.ts';
@@ -29,6 +28,7 @@ import { OwnLog } from '../../base/own-log.ts';
 import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
 import { timerSlotOf } from '../../produce/timer/timer-put.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
+import type { Receipt } from '../account/keeper.ts';
 import type { PopWants } from './pop.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 
@@ -88,7 +88,7 @@ export class RevivePut {
    * and lose the new check point. In the log, the order of the two records prevents that, so `end` runs immediately.
    * KvPut may have to sync first; it then returns a promise that resolves when both are durable.
    */
-  replace(_old: ReceiptHandle, end: () => void): Promise<void> | undefined {
+  replace(_old: Receipt['handle'], end: () => void): Promise<void> | undefined {
     end();
     return undefined;
   }

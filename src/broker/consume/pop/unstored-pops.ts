@@ -7,6 +7,9 @@
 
 import type { Clock, Timer } from '../../../common/index.ts';
 import { type AckMsg, offsetByIndex, type PopCheckPoint, reviveTimeOf } from '../../../message/index.ts';
+import type { Change } from '../account/keeper.ts';
+import type { ChangeOutcome, Handout } from '../account/open-message.ts';
+import { OpenMessage } from '../account/open-message.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
 
@@ -16,12 +19,9 @@ export const MAX_UNACKNOWLEDGED = 10_000;
 const LOOK_MS = 200;
 
 /** A message that is not acknowledged. */
-interface Open {
+interface Open extends OpenMessage {
   /** The pop that delivered the message. `left` is the number of its messages that are not acknowledged. */
   readonly pop: { readonly range: PoppedRange; left: number };
-  visibleMs: number;
-  /** How often it has come back. */
-  retries: number;
 }
 
 interface OpenQueue {
@@ -48,13 +48,17 @@ export class UnstoredPops {
   }
 
   /** Keeps a pop. Returns false if its queue has too many unacknowledged messages. */
-  add(ck: PopCheckPoint, queue: PopQueue, next: number): boolean {
+  add(ck: PopCheckPoint, queue: PopQueue, next: number, handout: Handout): boolean {
     const visibleMs = reviveTimeOf(ck);
     const open = this.#of(queue) ?? { generation: queue.generation, messages: new Map(), dueMs: visibleMs };
     if (open.messages.size >= MAX_UNACKNOWLEDGED) return false;
     this.#open.set(queue, open);
     const pop = { range: this.#queues.add(queue, ck.startOffset, next, -1), left: ck.num };
-    for (let i = 0; i < ck.num; i++) open.messages.set(offsetByIndex(ck, i), { pop, visibleMs, retries: 0 });
+    for (let i = 0; i < ck.num; i++) {
+      const message = Object.assign(new OpenMessage(offsetByIndex(ck, i)), { pop });
+      message.deliver(handout);
+      open.messages.set(message.offset, message);
+    }
     open.dueMs = Math.min(open.dueMs, visibleMs);
     this.#timer ??= this.#clock.every(LOOK_MS, () => this.#look());
     return true;
@@ -66,9 +70,9 @@ export class UnstoredPops {
     if (open === undefined) return undefined;
     const now = this.#clock.now();
     if (now < open.dueMs) return undefined;
-    const isDue = (offset: number): boolean => (open.messages.get(offset)?.visibleMs ?? now + 1) <= now;
+    const isDue = (offset: number): boolean => (open.messages.get(offset)?.dueMs ?? now + 1) <= now;
     let dueMs = Number.POSITIVE_INFINITY;
-    for (const [offset, { visibleMs }] of open.messages) {
+    for (const [offset, { dueMs: visibleMs }] of open.messages) {
       dueMs = Math.min(dueMs, visibleMs);
       let count = 0;
       while (isDue(offset + count)) count++;
@@ -79,14 +83,17 @@ export class UnstoredPops {
   }
 
   /** Hides a message that is popped again. Returns how often it has come back. */
-  poppedAgain(queue: PopQueue, offset: number, visibleMs: number): number {
-    const message = this.#hide(queue, offset, visibleMs);
-    return message === undefined ? 0 : ++message.retries;
+  poppedAgain(queue: PopQueue, offset: number, handout: Handout): number {
+    const message = this.#of(queue)?.messages.get(offset);
+    message?.deliver(handout);
+    return (message?.attempts ?? 1) - 1;
   }
 
-  /** Changes when a message comes back. Returns false if the message is not kept here. */
-  change(topic: string, group: string, queueId: number, offset: number, visibleMs: number): boolean {
-    return this.#hide(this.#queues.find(topic, group, queueId), offset, visibleMs) !== undefined;
+  /** Changes when a message comes back. Returns undefined if the message is not kept here. */
+  change({ group, offset, queueId, reason, topic }: Change, dueMs: number): ChangeOutcome | undefined {
+    const open = this.#of(this.#queues.find(topic, group, queueId));
+    if (open !== undefined) open.dueMs = Math.min(open.dueMs, dueMs);
+    return open?.messages.get(offset)?.change(reason, dueMs);
   }
 
   /** Applies acknowledgements. Returns false if their messages are not kept here. */
@@ -109,15 +116,6 @@ export class UnstoredPops {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#open.clear();
-  }
-
-  #hide(queue: PopQueue | undefined, offset: number, visibleMs: number): Open | undefined {
-    const open = this.#of(queue);
-    const message = open?.messages.get(offset);
-    if (open === undefined || message === undefined) return undefined;
-    message.visibleMs = visibleMs;
-    open.dueMs = Math.min(open.dueMs, visibleMs);
-    return message;
   }
 
   /**

@@ -1,6 +1,7 @@
 // What the visit of a queue needs from the broker.
 
 import type { GetResult } from '../../../store/index.ts';
+import { reportFailure } from '../../base/longpolling/failed-request.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { Pop } from './pop.ts';
 import type { RetryRecords } from './retry-records.ts';
@@ -18,7 +19,9 @@ export type VisitContext = Pick<
   | 'offsets'
   | 'pop'
   | 'store'
+  | 'topics'
   | 'traffic'
+  | 'unordered'
 >;
 
 /** What a visit needs from the pop processor. */
@@ -29,4 +32,11 @@ export interface VisitDependencies {
   giveResult(result: GetResult): void;
   /** Is called when a visit that had to wait is finished. */
   goOn(pop: Pop): void;
+}
+
+/** The pop goes on with its other queues, unless the error is a broken invariant. */
+export function reportVisitFailure({ context }: VisitDependencies, pop: Pop, place: string, error: unknown): void {
+  // A pop that finds nothing may run again immediately. This one would only hit the same error.
+  pop.emptyRuns = Number.POSITIVE_INFINITY;
+  reportFailure(context.logger, context.failStop, `a pop of ${pop.group} from ${place}`, error);
 }

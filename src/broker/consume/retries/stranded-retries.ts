@@ -4,7 +4,7 @@
 //
 //   %RETRY%group ◄──► %RETRY%group_topic        read ─► store the copies ─► sync ─► commit
 //
-// A failure in between repeats a retry. What has nowhere to go, as for ordered pops, stays and counts as lag.
+// A failure in between repeats a retry. What has nowhere to go, as for lite topics, stays and counts as lag.
 
 import { type BaseDependencies, type Findings, Rounds, TimeSlice } from '../../../common/index.ts';
 import {
@@ -15,7 +15,7 @@ import {
   type StoredMessage,
 } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
-import { popRetryTopicV1, popRetryTopicV2, retryTopic } from '../../../protocol/index.ts';
+import { retryTopic } from '../../../protocol/index.ts';
 import { type MessageStore, PutMessageStatus } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { copyOf, putInternal } from '../../base/internal-put.ts';
@@ -28,7 +28,8 @@ import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { ReturningMembers } from '../../state/owed/returning-members.ts';
 import type { Subscriptions } from '../../state/owed/subscriptions.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
-import { makeRetryTopic } from '../pop/retry-topics.ts';
+import { bindTopicOf } from '../lite/lite-metadata.ts';
+import { makeRetryTopic, retryTopicsToRead } from '../pop/retry-topics.ts';
 
 interface Dependencies extends BaseDependencies, ConsumptionTables {
   readonly config: BrokerConfig;
@@ -93,19 +94,25 @@ export class StrandedRetries {
   }
 
   #unreadTopics({ groupName: group, isBroadcasting, subscriptions: live }: ConsumerGroupInfo): string[] {
-    const { members, offsets, subscriptions } = this.#deps;
+    const { config, members, offsets } = this.#deps;
     if (isBroadcasting || members.isAwaiting(group)) return [];
-    const readBy = (mode: string): string[] =>
-      [...live.keys()].filter((topic) => subscriptions.find(group, topic)?.mode === mode);
+    const readBy = (mode: string): string[] => [...live.keys()].filter((topic) => this.#modeOf(group, topic) === mode);
     if (!live.has(retryTopic(group))) return readBy('pop').length > 0 ? [retryTopic(group)] : [];
     return readBy('pull')
-      .flatMap((topic) => [popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)])
+      .flatMap((topic) => retryTopicsToRead(config, topic, group))
       .filter((topic) => offsets.find(group, topic)?.committed.size);
+  }
+
+  /** Every pop but that of a lite topic reads the same retry topics, whatever its order. */
+  #modeOf(group: string, topic: string): string | undefined {
+    const { groups, subscriptions } = this.#deps;
+    const mode = subscriptions.find(group, topic)?.mode;
+    return mode === 'ordered-pop' && bindTopicOf(groups.find(group)) === undefined ? 'pop' : mode;
   }
 
   /** Returns whether the queue has advanced. */
   async #moveSome({ group, queueId, topic }: GroupQueue, rounds: Rounds): Promise<boolean> {
-    const { beginnings, offsets, pop, store, subscriptions } = this.#deps;
+    const { beginnings, offsets, pop, store } = this.#deps;
     const committed = offsets.query(group, topic, queueId);
     const min = store.minOffsetInQueue(topic, queueId);
     if (Math.max(committed, min) >= store.maxOffsetInQueue(topic, queueId)) return false;
@@ -123,7 +130,7 @@ export class StrandedRetries {
     for (const message of await messagesOf(store, selected)) {
       if (!isOurs()) return false;
       const origin = normalTopicOf(isPulled ? (message.properties.get(PropertyName.RETRY_TOPIC) ?? '') : topic, group);
-      const mode = subscriptions.find(group, origin)?.mode;
+      const mode = this.#modeOf(group, origin);
       if (mode === 'ended') continue;
       if (mode === (isPulled ? 'pop' : 'pull')) {
         failure = await this.#copy(message, group, origin, mode).catch((error: unknown) => error);

@@ -6,7 +6,7 @@
 //
 // A pop moves the consumer offset immediately, so for pops the messages in flight are counted separately.
 
-import { NOT_READ_MS, nextTurn, TimeSlice, totalLag } from '../../../common/index.ts';
+import { NOT_READ_MS, nextTurn, sumBy, TimeSlice, totalLag } from '../../../common/index.ts';
 import {
   isLightQueue,
   isOrderedByKey,
@@ -20,6 +20,8 @@ import {
 } from '../../../protocol/index.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { Unfinished } from '../../consume/account/keeper.ts';
+import { MessageState } from '../../consume/account/open-message.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
 import { ALL_TOPICS } from '../../state/owed/subscriptions.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
@@ -148,7 +150,7 @@ async function groupSnapshot(
   const online = context.consumers.find(group);
   const type = online?.behaviour.consumeType;
   const pops = topics.some(({ topic, queues }) =>
-    queues.some(({ queueId }) => context.pop.queues.find(topic, group, queueId)),
+    queues.some(({ queueId }) => context.pop.account.of({ topic, group, queueId })),
   );
   const handlerMs = context.subscriptions.find(group, ALL_TOPICS)?.handlerMs;
   const silences = Array.from(online?.channels.values() ?? [], (client) => silenceOf(context, client) ?? 0);
@@ -261,7 +263,9 @@ function* unreadableQueues({ offsets, store, topics }: GroupSource, group: strin
  * wake a pop when they arrive, and would otherwise count as lag.
  */
 async function wakePops({ clock, pop }: GroupSource, group: string, topic: string, queues: number): Promise<void> {
-  const popped = Array.from({ length: queues }, (_, id) => id).filter((id) => pop.queues.find(topic, group, id));
+  const popped = Array.from({ length: queues }, (_, id) => id).filter((id) =>
+    pop.account.orderOf({ topic, group, queueId: id }),
+  );
   for (const queueId of popped) pop.wakeIfAny(topic, group, queueId);
   if (popped.length > 0) await nextTurn(clock);
 }
@@ -315,14 +319,12 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const first = Math.min(maxOffset, Math.max(position, store.minOffsetInQueue(topic, queueId)));
   const isFiltered = first < maxOffset && owed.isFiltered(place);
   if (isFiltered) await watch.learn(() => owed.examine(place, first), { topic, queueId, offset: first });
-  const keys = context.pop.keysOf(place);
-  if (keys !== undefined) return await keyLag(context, keys, (offset) => ageOf(context, topic, queueId, offset));
+  const popped = context.pop.account.of(place);
+  if (popped?.order === 'key')
+    return await keyLag(context, place, popped, (offset) => ageOf(context, topic, queueId, offset));
+  const failed = popped?.order === 'none' ? popped.unfinished.filter(({ state }) => state === MessageState.FAILED) : [];
   const isReset = offsets.hasReset(group, topic, queueId);
-  const popped = isReset ? undefined : context.pop.queues.find(topic, group, queueId);
-  const delivered =
-    popped === undefined
-      ? offsets.queryPull(group, topic, queueId)
-      : Math.max(popped.latest, context.orders.deliveredTo(topic, group, queueId));
+  const delivered = popped?.readTo ?? offsets.queryPull(group, topic, queueId);
   const next = isReset ? first : Math.min(maxOffset, Math.max(first, delivered));
   const [held, waiting] = [owed.between(place, first, next), owed.between(place, next, maxOffset)];
   const flow = offsets.find(group, topic)?.flows?.get(queueId);
@@ -330,11 +332,17 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const inFlight = popped?.inFlight ?? (config.estimateAccumulation ? held.count : next - first);
   const ready = config.estimateAccumulation ? waiting.count : maxOffset - next;
   const readyMs = waiting.count > 0 ? await ageOf(context, topic, queueId, waiting.first) : 0;
-  const firstHeld = popped === undefined ? held.first : popped.open.firstHeld;
+  const firstHeld =
+    popped === undefined
+      ? held.first
+      : lowestOf(popped.unfinished.filter(({ state }) => failed.length === 0 || state !== MessageState.FAILED));
   const isHeld = (popped?.inFlight ?? held.count) > 0 && firstHeld !== undefined;
   const lagMs = isHeld ? await ageOf(context, topic, queueId, Math.min(held.first, firstHeld)) : readyMs;
-  const retrying = Math.min(inFlight, popped?.open.retrying ?? 0);
-  const retryingMs = retrying > 0 ? await ageOf(context, topic, queueId, popped!.open.firstFailed!) : undefined;
+  const retrying = Math.min(
+    inFlight,
+    sumBy(failed, ({ count }) => count),
+  );
+  const retryingMs = retrying > 0 ? await ageOf(context, topic, queueId, lowestOf(failed)!) : undefined;
   const consumerOffset = committed < 0 ? undefined : committed;
   // A slow consumer that pulls always has messages in flight. One that pops may have none, but has asked lately.
   const isAsked = inFlight > 0 || (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
@@ -355,6 +363,10 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
     ...stands,
     ...(stuck === 'paused' ? { isNeglected: true } : stuck && { stuck }),
   };
+}
+
+function lowestOf(messages: readonly Unfinished[]): number | undefined {
+  return messages.reduce<number | undefined>((lowest, { offset }) => Math.min(offset, lowest ?? offset), undefined);
 }
 
 /**

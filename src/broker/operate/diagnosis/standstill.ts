@@ -4,6 +4,7 @@
 import { forEachInTurns } from '../../base/in-turns.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { hasRenewedLease, oldestHeld } from '../../consume/pop/account.ts';
 import type { ClientChannelInfo } from '../../state/client/consumer-group-info.ts';
 import { ALL_TOPICS } from '../../state/owed/subscriptions.ts';
 import { MIN_REPEATS } from '../../state/progress/failing-groups.ts';
@@ -83,26 +84,26 @@ function memberAt({ consumers }: Context, group: string, address: string | undef
 
 /** An unordered pop blocks nothing. Its message counts if the consumer has finished later ones, or none for long. */
 function heldByPop(context: Context, place: Place): Found | undefined {
-  const { group, queueId, topic } = place;
+  const { group, topic } = place;
   const { clock, pop } = context;
-  const open = pop.queues.find(topic, group, queueId)?.open;
+  const open = pop.account.of(place);
   const now = clock.now();
-  const oldest = pop.order.lastPop(topic, group, queueId) === undefined ? open?.oldestHeld(now) : undefined;
+  const oldest = open?.order === 'none' ? oldestHeld(open, now) : undefined;
   if (open === undefined || oldest === undefined || now - oldest.sinceMs < handlerMsOf(context, place))
     return undefined;
   if (!hasMembers(context, group)) return undefined;
   // A lease shows that its handler is within the limit that its client keeps. An operator's time comes first.
-  if (open.leasedUntilMs > now && context.subscriptions.find(group, ALL_TOPICS)?.handlerMs === undefined)
+  if (hasRenewedLease(open, now) && context.subscriptions.find(group, ALL_TOPICS)?.handlerMs === undefined)
     return undefined;
   const isOvertaken = open.newestDoneSinceMs - oldest.sinceMs >= GONE_ON_MS;
-  if (!isOvertaken && pop.queues.hasAcknowledged(topic, group, now - MIN_HANDLER_MS)) return undefined;
-  const client = memberAt(context, group, oldest.consumer.remoteAddress);
+  if (!isOvertaken && pop.account.hasAcknowledged(topic, group, now - MIN_HANDLER_MS)) return undefined;
+  const client = memberAt(context, group, oldest.holder?.remoteAddress);
   return {
     offset: oldest.offset,
     ms: now - oldest.sinceMs,
     cause: client !== undefined && silenceOf(context, client) !== undefined ? 'unresponsive' : 'unacknowledged',
     blocks: false,
-    client: client?.clientId ?? oldest.consumer.remoteAddress,
+    client: client?.clientId ?? oldest.holder?.remoteAddress,
   };
 }
 

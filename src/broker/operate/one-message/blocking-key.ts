@@ -1,9 +1,9 @@
-// Finds and ends the message that blocks a key. Unlike a reset of the queue, that repeats no other key's messages.
+// Finds the message that blocks a key. Unlike a reset of the queue, ending it repeats no other key's messages.
 
 import { TimeSlice } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
-import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { messageInQueue } from '../../consume/account/message-in-queue.ts';
 
 type Context = Pick<BrokerContext, 'offsets' | 'peerClock' | 'pop' | 'store'>;
 
@@ -17,19 +17,18 @@ export async function findBlocking(context: Context, group: string, id: string):
   const { offsets, peerClock, pop, store } = context;
   const heads = offsets.topicsOf(group).flatMap((topic) =>
     [...offsets.find(group, topic)!.committed.keys()].flatMap((queueId) => {
-      const keys = pop.keysOf({ group, topic, queueId })?.keys;
-      if (keys === undefined) return [];
-      return [...keys.all()]
-        .filter((key) => keys.popTime[key]! > 0)
-        .sort((a, b) => keys.offset[a]! - keys.offset[b]!)
-        .map((key, rank) => ({ name: keys.names.textOf(key), offset: keys.offset[key]!, queueId, rank, topic }));
+      const account = pop.account.of({ group, topic, queueId });
+      return (account?.order === 'key' ? account.unfinished : [])
+        .filter(({ popTime }) => popTime > 0)
+        .sort((a, b) => a.offset - b.offset)
+        .map(({ name, offset }, rank) => ({ name: name!, offset, queueId, rank, topic }));
     }),
   );
   const slice = new TimeSlice(peerClock);
   for (const { name, offset, queueId, topic } of heads.sort((a, b) => a.rank - b.rank)) {
     if (slice.step()) await slice.next();
-    const [message] = await messagesOf(store, await selectLater(store, topic, queueId, offset, 1, 1));
-    if (message?.queueOffset !== offset) continue;
+    const message = await messageInQueue(store, { topic, queueId }, offset);
+    if (message === undefined) continue;
     if (message.messageId === id || message.offsetMessageId === id.toUpperCase()) return { key: name, message };
   }
   return undefined;
@@ -41,14 +40,5 @@ export function unblock(
   group: string,
   { queueId, queueOffset, topic }: StoredMessage,
 ): Promise<boolean> {
-  return new Promise((resolve) => {
-    pop.queues.whenFree(topic, group, queueId, () => {
-      const keys = pop.keysOf({ group, topic, queueId });
-      const key = keys?.deliveredAt(queueOffset);
-      if (keys === undefined || key === undefined) return resolve(false);
-      keys.finish(key);
-      pop.keysChanged(keys);
-      resolve(true);
-    });
-  });
+  return pop.account.finish({ group, queueId, topic }, queueOffset);
 }

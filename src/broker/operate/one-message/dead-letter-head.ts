@@ -81,8 +81,8 @@ export function deadLetterHead(context: MoveContext, request: Request): void {
 
 /** Returns the offset of a queue's first unfinished message. An unordered pop has none that blocks. */
 function headOf({ offsets, pop, store }: MoveContext, group: string, topic: string, queueId: number): number {
-  if (pop.keysOf({ group, topic, queueId })?.keys.size) return -1;
-  if (pop.queues.find(topic, group, queueId) && pop.order.lastPop(topic, group, queueId) === undefined) return -1;
+  const order = pop.account.orderOf({ group, topic, queueId });
+  if (order === 'key' || order === 'none') return -1;
   const flow = offsets.find(group, topic)?.flows?.get(queueId);
   const committed = offsets.query(group, topic, queueId);
   if (flow?.isWaiting) return Math.max(flow.head, committed);

@@ -30,15 +30,15 @@ function retryWay(context: TargetContext, group: string, topic: string): ReplayT
   const { consumers, groups, locks, offsets, pop, topics } = context;
   const [members, retry] = [consumers.find(group), retryTopic(group)];
   const queueIds = [...(offsets.find(group, topic)?.committed.keys() ?? [])];
+  const orders = queueIds.map((queueId) => pop.account.orderOf({ group, topic, queueId }));
   if (locks.hasLiveLock(group)) return { refusal: 'it consumes in order' };
   const readsRetry =
     members === undefined ? offsets.find(group, retry)?.committed.size : members.subscriptions.has(retry);
   if (readsRetry) return { topic: retry };
-  if (groups.find(group)?.consumeMessageOrderly || queueIds.some((id) => pop.order.lastPop(topic, group, id)))
-    return { refusal: 'it consumes in order' };
+  if (groups.find(group)?.consumeMessageOrderly || orders.includes('queue')) return { refusal: 'it consumes in order' };
   const isPopped = (name: string): boolean => topics.has(name) && (offsets.find(group, name)?.committed.size ?? 0) > 0;
   const hasRetried = [popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)].some(isPopped);
-  if (hasRetried || queueIds.some((id) => pop.queues.find(topic, group, id))) return { isPopped: true };
+  if (hasRetried || orders.includes('none')) return { isPopped: true };
   return members?.subscriptions.has(topic) || members?.behaviour.consumeType === 'CONSUME_ACTIVELY'
     ? { refusal: 'its consumers read no retry topic' }
     : {};

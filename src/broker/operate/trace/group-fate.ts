@@ -9,6 +9,7 @@ import { normalTopicOf, PropertyName, propertiesText, reviveTimeOf } from '../..
 import { buildSubscription } from '../../../protocol/filter/index.ts';
 import { type GroupFinding, isDeadLetterTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { MessageState } from '../../consume/account/open-message.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
 import { memberFilter, passes } from '../../state/filter/member-filters.ts';
 import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
@@ -22,8 +23,8 @@ import {
 } from '../../state/offset/group-history.ts';
 import { lastPull } from '../../state/offset/group-positions.ts';
 import type { Copy } from './copies.ts';
-import { keyVerdict } from './key-fate.ts';
-import { findOpenPop, type PopContext } from './open-pop.ts';
+import { findOpenPop, type PopContext, popsUpTo } from './open-pop.ts';
+import { orderedVerdict } from './ordered-fate.ts';
 
 export type GroupContext = PopContext &
   Pick<BrokerContext, 'consumers' | 'groups' | 'locks' | 'offsets' | 'quotas' | 'schedule' | 'subscriptions'>;
@@ -68,25 +69,13 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
 
   const committed = offsets.query(group, topic, queueId);
   const pulled = lastPull(context, group, topic, queueId);
-  const ordered = offsets.hasReset(group, topic, queueId) ? undefined : pop.order.lastPop(topic, group, queueId);
-  const held = pop.queues.find(topic, group, queueId)?.open.upTo(queueOffset) ?? [];
+  const held = popsUpTo(context, group, copy);
   const clientAt = (address: string | undefined): string | undefined =>
     [...(members?.channels.values() ?? [])].find(({ channel }) => channel.remoteAddress === address)?.clientId ??
     address;
-  const keys = pop.keysOf({ group, topic, queueId });
-  const byKey = keys && keyVerdict(keys, copy, context.clock.now(), clientAt);
-  if (byKey?.retry !== undefined) return byKey;
-  if (byKey !== undefined) return skipOf(context, copy, group, byKey.state === 'waiting') ?? byKey;
-  if (queueOffset >= committed && ordered?.offsets.includes(queueOffset)) {
-    const [atMs, retry] = [ordered.hiddenUntil(queueOffset), ordered.consumed?.get(queueOffset) ?? 0];
-    if (atMs === undefined) return { state: 'passed', retry };
-    const client = clientAt(held.find(({ popTime }) => popTime === ordered.popTime)?.consumer.remoteAddress);
-    const error = errorOf(ordered.errors?.get(queueOffset));
-    const attempts = ordered.attemptsOf(queueOffset);
-    if (ordered.isOut(queueOffset)) {
-      if (atMs > context.clock.now()) return { state: 'in-flight', atMs, client, retry, ...error };
-    } else if (attempts > 0) return { state: 'retrying', atMs, retry: attempts, ...error };
-  }
+  const ordered = orderedVerdict(context, group, copy, clientAt);
+  if (ordered?.retry !== undefined) return ordered;
+  if (ordered !== undefined) return skipOf(context, copy, group, ordered.state === 'waiting') ?? ordered;
   const next = Math.max(pop.nextOffset(topic, group, queueId), pulled?.offset ?? 0);
   const isUnread = queueOffset >= next;
   const reads = members?.subscriptions.has(sentTo) ?? false;
@@ -112,13 +101,13 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
   const unstored = queueOffset >= committed ? held.at(-1) : undefined;
   const { open, isCertain } = await findOpenPop(context, copy, group);
   if (open === undefined && unstored)
-    return { state: 'in-flight', atMs: unstored.untilMs, client: clientAt(unstored.consumer.remoteAddress) };
+    return { state: 'in-flight', atMs: unstored.dueMs, client: clientAt(unstored.holder?.remoteAddress) };
   if (!isCertain && pulled === undefined) return unknown('There are too many records of pops to read them all.');
   if (open === undefined) return skip ?? doubtOf(context, copy, group) ?? { state: 'passed' };
   const [atMs, sinceMs] = [reviveTimeOf(open), open.popTime];
   const known = held.find(({ popTime }) => popTime === open.popTime);
-  if (atMs > context.clock.now() && !known?.hasFailed && open.lastError === undefined)
-    return { state: 'in-flight', atMs, sinceMs, client: clientAt(known?.consumer.remoteAddress) };
+  if (atMs > context.clock.now() && known?.state !== MessageState.FAILED && open.lastError === undefined)
+    return { state: 'in-flight', atMs, sinceMs, client: clientAt(known?.holder?.remoteAddress) };
   return {
     state: 'retrying',
     atMs,

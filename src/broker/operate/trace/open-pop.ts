@@ -18,6 +18,7 @@ import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { TagFilter } from '../../../store/index.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { Unfinished } from '../../consume/account/keeper.ts';
 import { checkPointOf, decodeRow } from '../../consume/pop/kv/pop-row.ts';
 import { byProperties } from '../../state/filter/member-filters.ts';
 import { type SearchContext, usedQueues } from './copies.ts';
@@ -54,7 +55,7 @@ export async function findOpenPop(context: PopContext, copy: StoredMessage, grou
     const row = decodeRow(Buffer.from(value));
     addPop(row && checkPointOf(row, config.brokerName));
   });
-  const inMemory = pop.queues.find(topic, group, queueId)?.open.upTo(queueOffset) ?? [];
+  const inMemory = popsUpTo(context, group, copy);
   // A master that lacks replicas confirms nothing, and its newest acknowledgements are in no queue.
   const dispatching = inMemory.length > 0 ? store.whenDispatched(store.watermarks.wrote) : undefined;
   const isDispatched = dispatching === undefined || (await endsWithin(context.peerClock, MAX_DISPATCH_MS, dispatching));
@@ -105,4 +106,15 @@ function withIdPrefix(prefix: string): TagFilter {
     properties.read(bytes, start, end);
     return properties.get(UNIQ_KEY)?.startsWith(prefix) ?? false;
   });
+}
+
+/** Returns this master's open pops without order that begin at or before a message, by offset. */
+export function popsUpTo(
+  { pop }: Pick<BrokerContext, 'pop'>,
+  group: string,
+  { queueId, queueOffset, topic }: StoredMessage,
+): Unfinished[] {
+  const account = pop.account.of({ group, queueId, topic });
+  const open = account?.order === 'none' ? account.unfinished : [];
+  return open.filter(({ offset }) => offset <= queueOffset).sort((a, b) => a.offset - b.offset);
 }

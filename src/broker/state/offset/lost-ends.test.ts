@@ -100,10 +100,13 @@ test('a group whose client does not go back is named with the command, until it 
 test('an ordered pop of lost messages neither blocks its queue nor moves the offset', async (t) => {
   const { group, restart } = await diskAfter(t, async (broker) => {
     await committing(t)(broker);
-    broker.internals.orders.popped(undefined, TOPIC, GROUP, 0, Date.now(), HOUR_MS, [2, 3, 4]);
+    broker.internals.orders.byQueue.take(
+      { topic: TOPIC, group: GROUP, queueId: 0, offsets: [2, 3, 4] },
+      { popTime: Date.now(), invisibleTimeMs: HOUR_MS, isLease: false },
+    );
   });
   const broker = await restart();
-  assert.equal(broker.internals.orders.lastPop(TOPIC, GROUP, 0), undefined);
+  assert.equal(broker.internals.orders.byQueue.lastPop({ topic: TOPIC, group: GROUP, queueId: 0 }), undefined);
   assert.equal((await group.pop(broker)).code, ResponseCode.SUCCESS);
 });
 

@@ -104,8 +104,10 @@ export function popMetrics({ broker, context, events }: Reading): Family[] {
     counter('rocketmq_pop_revive_retry_messages_total', 'Popped messages put into a retry topic', revived),
     gauge('rocketmq_pop_revive_lag', 'Number of revive records to do, despite the unit', queues('behind'), MS),
     gauge('rocketmq_pop_revive_latency', 'How late the next revive record is', queues('behindMs'), MS),
-    gauge('rocketmq_pop_checkpoint_buffer_size', 'Check points in the merge buffer', [[{}, context.pop.buffer.size]]),
-    gauge('rocketmq_pop_offset_buffer_size', 'Pops not committed yet', [[{}, context.pop.queues.uncommitted]]),
+    gauge('rocketmq_pop_checkpoint_buffer_size', 'Check points in the merge buffer', [
+      [{}, context.pop.sizes.buffered],
+    ]),
+    gauge('rocketmq_pop_offset_buffer_size', 'Pops not committed yet', [[{}, context.pop.sizes.uncommitted]]),
     histogram('rocketmq_pop_buffer_scan_time_consume', 'Time to scan the merge buffer', [[{}, events.popScans]], MS),
   ];
 }

@@ -1,7 +1,9 @@
 // Order by key. Through all faults, no message is delivered before its predecessors are acknowledged, and none is
-// skipped. Messages are held across faults, so that late acknowledgements and renewals reach new masters.
+// skipped. Messages are held across faults, so that late acknowledgements and renewals reach new masters. A key's
+// messages go to random queues, queues are added, and the group is rewound.
 
 import assert from 'node:assert/strict';
+import { KEY_LIMITS } from '../../../../src/broker/consume/pop/keys/key-queue.ts';
 import type { Finding } from '../../../../src/broker/index.ts';
 import { attempt } from '../operator.ts';
 import { type Popped, RawPops } from '../raw-pops.ts';
@@ -19,12 +21,14 @@ import {
 import { KeyAttempts, type KeyPop } from './key-attempts.ts';
 
 const TOPIC = 'bookings';
+const KEYS = ['a', 'a', 'b', 'c'];
+const MAX_QUEUES = 5;
 const GROUP = 'accounting';
 
 interface Booking {
   readonly key: string;
   readonly sentAt: number;
-  /** It is known once the message is stored for good. */
+  /** The physical offset is known once the message is stored for good. */
   offset: number | undefined;
   /** Whether an acknowledgement was sent, even if it failed. */
   isDone: boolean;
@@ -43,6 +47,7 @@ export class KeyedPops implements Feature {
   readonly #attempts = new KeyAttempts();
   #held: Held[] = [];
   #serial = 0;
+  #queues = 2;
 
   constructor(world: World) {
     this.#world = world;
@@ -59,7 +64,9 @@ export class KeyedPops implements Feature {
 
   async create(): Promise<void> {
     this.#world.operator.confirmations.set('keys-blocked', (finding) => this.#confirms(finding));
-    await createTopic(this.#world, TOPIC, 1);
+    const { keyLimits = KEY_LIMITS } = this.#world.setUp;
+    this.#world.operator.confirmations.set('too-many-open-keys', () => keyLimits.openKeys <= new Set(KEYS).size);
+    await createTopic(this.#world, TOPIC, this.#queues);
     await createGroup(this.#world, GROUP, { consumeMessageOrderly: true, attributes: { '+gantry.order': 'key' } });
   }
 
@@ -72,6 +79,8 @@ export class KeyedPops implements Feature {
 
   async step(): Promise<void> {
     const { random } = this.#world;
+    if (random.int(12) === 0 && this.#queues < MAX_QUEUES) await createTopic(this.#world, TOPIC, ++this.#queues);
+    if (random.int(25) === 0) await this.#rewind();
     if (random.int(2) === 0) await this.#send();
     for (const popped of this.#held.splice(0)) {
       const action = random.int(8);
@@ -109,13 +118,24 @@ export class KeyedPops implements Feature {
 
   async #send(): Promise<void> {
     const { application, random, time } = this.#world;
-    const [body, key] = [`booking${this.#serial++}`, pick(random, ['a', 'a', 'b', 'c'])];
+    const [body, key] = [`booking${this.#serial++}`, pick(random, KEYS)];
     const booking: Booking = { key, sentAt: time.now, offset: undefined, isDone: false };
     this.state.set(body, booking);
     this.#attempts.sending(body, key);
     const message = { topic: TOPIC, body, shardingKey: key };
-    const result = await attempt(application.producer.send(message, { queue: queueOf(TOPIC) }));
-    if (isKept(this.#world, result)) booking.offset = result!.queueOffset;
+    const result = await attempt(
+      application.producer.send(message, { queue: queueOf(TOPIC, random.int(this.#queues)) }),
+    );
+    if (isKept(this.#world, result)) booking.offset = Number.parseInt(result!.offsetMsgId.slice(-16), 16);
+  }
+
+  async #rewind(): Promise<void> {
+    const { operator } = this.#world;
+    const fields = { topic: TOPIC, group: GROUP, timestamp: 0, isForce: true };
+    await attempt(
+      operator.atMaster((master) => operator.requests.ask(master, 'INVOKE_BROKER_TO_RESET_OFFSET', fields)),
+    );
+    this.#world.count('rewinds of keys');
   }
 
   async #pop(invisibleTime: number): Promise<void> {
@@ -133,7 +153,7 @@ export class KeyedPops implements Feature {
       assert.ok(!keys.has(key), `one answer has two messages of the key ${key}`);
       keys.add(key);
       for (const [name, other] of this.state) {
-        const isEarlier: boolean = other.key === key && this.#isOwed(other) && other.offset! < message.queueOffset;
+        const isEarlier: boolean = other.key === key && this.#isOwed(other) && other.offset! < message.physicalOffset;
         assert.ok(!isEarlier, `${body} is popped before ${name} of the same key is acknowledged`);
       }
       this.#attempts.delivered(body, message.messageId, pop);

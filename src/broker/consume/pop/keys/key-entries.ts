@@ -1,15 +1,16 @@
-// The saved form of a KeyQueue (docs/formats/config-files.md). All keys are packed into one text, so that saving and
-// copying create no object for each.
+// The saved form of a KeyQueue (docs/formats/config-files.md). All its keys are packed into one text.
 
 import { GantryError, type JsonObject, type PrettyBean } from '../../../../common/index.ts';
 import { readInteger, readList } from '../../../base/json-fields.ts';
-import { KeyQueue } from './key-queue.ts';
-import { MAX_COUNT } from './key-table.ts';
-import { type KeyName, KeyState, MAX_NAME_BYTES } from './open-key.ts';
+import type { GroupQueue } from '../../../state/owed/owed-messages.ts';
+import { MessageState } from '../../account/open-message.ts';
+import { type KeyQueue, MAX_OPEN_KEYS } from './key-queue.ts';
+import { MAX_NAME_BYTES, OpenKey } from './open-key.ts';
 import { PackedRows } from './packed-rows.ts';
 
 /** The different last errors of a queue are saved up to this many characters. Further ones stay in memory only. */
 const MAX_ERROR_CHARS = 256 * 1024;
+const MAX_COUNT = 0xffff_ffff;
 const ID = /^(.+)@([^@]+)@(\d+)$/s;
 
 /** The numbers that are saved of a key. Its name follows them. */
@@ -18,76 +19,86 @@ const FIELDS = Object.keys(Field).length;
 /** Its buffer is kept from one entry to the next. */
 const writer = new PackedRows(FIELDS, Buffer.alloc(0));
 
-export function entryOf({ keys, markOffset, markStoreMs, scanned }: KeyQueue): PrettyBean {
+export function entryOf({ goKeysFrom, markOffset, markStoreMs, open, scanned }: KeyQueue): PrettyBean {
   const errors = new Map<string | undefined, number>();
   let errorChars = 0;
-  for (const error of keys.lastError.values()) {
-    if (errors.has(error) || errorChars >= MAX_ERROR_CHARS) continue;
-    errors.set(error, errors.size + 1);
-    errorChars += error.length;
-  }
   const { row } = writer;
   writer.rewind();
-  for (let key = keys.after(0); key !== 0; key = keys.after(key)) {
-    row[Field.OFFSET] = keys.offset[key]!;
-    row[Field.SPAN] = keys.last[key]! - keys.offset[key]!;
-    row[Field.POP_TIME] = keys.popTime[key]!;
-    row[Field.DUE_MS] = Math.ceil(keys.dueMs[key]!);
-    row[Field.NAME_BYTES] = keys.names.lengthOf(key);
-    row[Field.COUNT] = keys.count[key]!;
-    row[Field.STATE] = keys.state[key]!;
-    row[Field.ATTEMPTS] = keys.attempts[key]!;
-    row[Field.ERROR] = errors.get(keys.lastError.get(key)) ?? 0;
+  for (const key of open.items) {
+    if (key.lastError !== undefined && !errors.has(key.lastError) && errorChars < MAX_ERROR_CHARS) {
+      errors.set(key.lastError, errors.size + 1);
+      errorChars += key.lastError.length;
+    }
+    row[Field.OFFSET] = key.offset;
+    row[Field.SPAN] = key.last - key.offset;
+    row[Field.POP_TIME] = key.popTime;
+    row[Field.DUE_MS] = Math.max(0, Math.min(Math.ceil(key.dueMs), Number.MAX_SAFE_INTEGER));
+    row[Field.NAME_BYTES] = Buffer.byteLength(key.name);
+    row[Field.COUNT] = Math.min(key.count, MAX_COUNT);
+    row[Field.STATE] = key.state;
+    row[Field.ATTEMPTS] = key.attempts;
+    row[Field.ERROR] = errors.get(key.lastError) ?? 0;
     writer.write(MAX_NAME_BYTES);
-    writer.at = keys.names.copy(key, writer.bytes, writer.at);
+    writer.at += writer.bytes.write(key.name, writer.at);
   }
-  const packed = writer.bytes.toString('base64', 0, writer.at);
-  return { errors: Array.from(errors.keys(), String), keys: packed, markOffset, markStoreMs, open: keys.size, scanned };
+  return {
+    errors: Array.from(errors.keys(), String),
+    goKeysFrom,
+    keys: writer.bytes.toString('base64', 0, writer.at),
+    markOffset,
+    // Release 0.6 would not find Go's keys again, and skip their messages. The sign makes it discard the entry.
+    markStoreMs: goKeysFrom === undefined ? markStoreMs : -markStoreMs,
+    open: open.size,
+    scanned,
+  };
 }
 
 /** @throws GantryError CONFIG_FILE */
-export function readEntry(id: string, json: JsonObject, seed: number): KeyQueue {
-  const invalid = (what: string): GantryError => new GantryError('CONFIG_FILE', `the entry ${id} has ${what}`);
+export function queueOfEntry(id: string): GroupQueue {
   const names = ID.exec(id);
+  if (names === null) throw invalid(id, 'a name that is not TOPIC@GROUP@QUEUE');
+  return { topic: names[1]!, group: names[2]!, queueId: Number(names[3]) };
+}
+
+/** Fills an empty queue. @throws GantryError CONFIG_FILE, after which the queue must be removed */
+export function readEntry(queue: KeyQueue, json: JsonObject): void {
   const packed = json['keys'];
-  if (names === null) throw invalid('a name that is not TOPIC@GROUP@QUEUE');
-  if (typeof packed !== 'string') throw invalid('no packed keys');
-  const queue = new KeyQueue(names[1]!, names[2]!, Number(names[3]), readInteger(json, 'scanned') ?? 0, seed);
+  if (typeof packed !== 'string') throw invalid(queue.id, 'no packed keys');
+  const markStoreMs = readInteger(json, 'markStoreMs') ?? 0;
+  queue.scanned = readInteger(json, 'scanned') ?? 0;
   queue.markOffset = readInteger(json, 'markOffset') ?? 0;
-  queue.markStoreMs = readInteger(json, 'markStoreMs') ?? 0;
+  queue.goKeysFrom = markStoreMs < 0 ? readInteger(json, 'goKeysFrom') : undefined;
+  queue.markStoreMs = queue.goKeysFrom === undefined ? markStoreMs : -markStoreMs;
   queue.isVerified = false;
-  const errors = readList(json, 'errors')?.map(String) ?? [];
-  const open = readInteger(json, 'open') ?? -1;
+  const errors = [undefined, ...(readList(json, 'errors')?.map(String) ?? [])];
   const reader = new PackedRows(FIELDS, Buffer.from(packed, 'base64'));
-  const name = { bytes: reader.bytes, start: 0, end: 0 };
-  for (; reader.at < reader.bytes.length; reader.at = name.end) {
-    const isRead = reader.read();
-    name.start = reader.at;
-    name.end = reader.at + reader.row[Field.NAME_BYTES]!;
-    if (!isRead || !isValid(queue, name, reader.row)) throw invalid(`an invalid key at index ${queue.keys.size}`);
-    restore(queue, name, reader.row, errors, open);
+  while (reader.at < reader.bytes.length) {
+    const key = readKey(queue, reader, errors);
+    if (key === undefined) throw invalid(queue.id, `an invalid key at index ${queue.open.size}`);
+    queue.restore(key);
   }
   // The messages of a missing key would count as finished.
-  if (queue.keys.size !== open) throw invalid('another number of keys than it states');
-  return queue;
+  if (queue.open.size !== readInteger(json, 'open')) throw invalid(queue.id, 'another number of keys than it states');
 }
 
-function isValid(queue: KeyQueue, name: KeyName, row: Float64Array): boolean {
-  if (queue.isFull || name.end > name.bytes.length || row[Field.NAME_BYTES]! > MAX_NAME_BYTES) return false;
-  if (row[Field.COUNT]! < 1 || row[Field.COUNT]! > MAX_COUNT || row[Field.STATE]! > KeyState.FAILED) return false;
-  return row[Field.OFFSET]! + row[Field.SPAN]! < queue.scanned && queue.keys.names.find(name) === undefined;
+function readKey(queue: KeyQueue, reader: PackedRows, errors: ReadonlyArray<string | undefined>): OpenKey | undefined {
+  const { bytes, row } = reader;
+  if (!reader.read() || queue.open.size >= MAX_OPEN_KEYS) return undefined;
+  const start = reader.at;
+  reader.at += row[Field.NAME_BYTES]!;
+  const key = new OpenKey(queue, bytes.toString('utf8', start, reader.at), row[Field.OFFSET]!);
+  key.last += row[Field.SPAN]!;
+  key.count = row[Field.COUNT]!;
+  key.state = row[Field.STATE] as MessageState;
+  key.attempts = row[Field.ATTEMPTS]!;
+  key.dueMs = row[Field.DUE_MS]!;
+  key.popTime = row[Field.POP_TIME]!;
+  key.lastError = errors[row[Field.ERROR]!];
+  if (reader.at > bytes.length || Buffer.byteLength(key.name) > MAX_NAME_BYTES || queue.find(key.name))
+    return undefined;
+  return key.count >= 1 && key.state <= MessageState.FAILED && key.last < queue.scanned ? key : undefined;
 }
 
-function restore(queue: KeyQueue, name: KeyName, row: Float64Array, errors: readonly string[], open: number): void {
-  const { keys } = queue;
-  const key = keys.add(name, row[Field.OFFSET]!, open - keys.size - 1);
-  keys.last[key] = row[Field.OFFSET]! + row[Field.SPAN]!;
-  keys.count[key] = row[Field.COUNT]!;
-  keys.state[key] = row[Field.STATE]!;
-  keys.attempts[key] = row[Field.ATTEMPTS]!;
-  keys.dueMs[key] = row[Field.DUE_MS]!;
-  keys.setPopTime(key, row[Field.POP_TIME]!);
-  const error = row[Field.ERROR] === 0 ? undefined : errors[row[Field.ERROR]! - 1];
-  if (error !== undefined) keys.lastError.set(key, error);
-  queue.restored(key);
+function invalid(id: string, what: string): GantryError {
+  return new GantryError('CONFIG_FILE', `the entry ${id} has ${what}`);
 }

@@ -2,136 +2,172 @@
 // queue at one moment. An older entry, or none, only repeats messages, because the group's offset is the lowest
 // unfinished one.
 
-import { type JsonObject, type PrettyBean, type PrettyDocument, PrettyTable } from '../../../../common/index.ts';
+import {
+  getOrCreate,
+  innerList,
+  innerMap,
+  type JsonObject,
+  type PrettyBean,
+  type PrettyDocument,
+  PrettyTable,
+} from '../../../../common/index.ts';
+import { normalTopicOf } from '../../../../message/index.ts';
 import type { ConfigDependencies } from '../../../base/config-manager.ts';
 import { KeyedManager } from '../../../base/entry-table.ts';
 import { readTable } from '../../../base/json-fields.ts';
-import { entryOf, readEntry } from './key-entries.ts';
-import { KeyQueue, keyQueueId } from './key-queue.ts';
+import type { GroupQueue } from '../../../state/owed/owed-messages.ts';
+import { entryOf, queueOfEntry, readEntry } from './key-entries.ts';
+import type { KeyLimits } from './key-queue.ts';
+import { KEY_LIMITS, KeyQueue } from './key-queue.ts';
+import { KeyTable } from './key-table.ts';
 
 /** A later time is reached in several steps, which also makes up for a clock that was set. */
 const MAX_TIMER_MS = 60_000;
 
 export class KeyOrders extends KeyedManager {
-  readonly #table = new Map<string, KeyQueue>();
-  readonly #onDue: (queue: KeyQueue) => void;
-  /** The state that was last used for each queue id. Requests come in runs, and building an id is costly. */
-  readonly #recent = new Map<number, KeyQueue>();
-  /** For the hash of names: the nanoseconds of the start, which no sender knows. */
-  readonly #seed = (this.deps.clock.monotonic() * 1e6) | 0;
+  /** Tests and simulations set tiny ones. */
+  limits: KeyLimits = KEY_LIMITS;
+  readonly #byId = new Map<string, KeyQueue>();
+  /** The same by topic, group and queue id, because building an id is costly. */
+  readonly #byName = new Map<string, Map<string, Array<KeyQueue | undefined>>>();
+  readonly #tables = new Map<string, KeyTable>();
+  readonly #wake: (queue: KeyQueue) => void;
   #isStopped = false;
 
-  /** `onDue` is called when a hidden key of a queue may be delivered again. */
-  constructor(deps: ConfigDependencies, onDue: (queue: KeyQueue) => void) {
+  /** `wake` is called when a pop may find something in a queue, although nothing has arrived. */
+  constructor(deps: ConfigDependencies, wake: (queue: KeyQueue) => void) {
     super(deps, 'gantryKeyOrders.json');
-    this.#onDue = onDue;
+    this.#wake = wake;
   }
 
   get size(): number {
-    return this.#table.size;
+    return this.#byId.size;
   }
 
   stop(): void {
     this.#isStopped = true;
-    for (const { timer } of this.#table.values()) timer?.cancel();
+    for (const { timer } of this.#tables.values()) timer?.cancel();
   }
 
   /** Returns a queue's state as it is. It may not fit the group's offset. */
-  peek(topic: string, group: string, queueId: number): KeyQueue | undefined {
-    if (this.#table.size === 0) return undefined;
-    const recent = this.#recent.get(queueId);
-    if (recent?.group === group && recent.topic === topic) return recent;
-    const queue = this.#table.get(keyQueueId(topic, group, queueId));
-    if (queue !== undefined) this.#recent.set(queueId, queue);
-    return queue;
+  peek({ group, queueId, topic }: GroupQueue): KeyQueue | undefined {
+    return this.queuesOf(topic, group)?.[queueId];
+  }
+
+  queuesOf(topic: string, group: string): ReadonlyArray<KeyQueue | undefined> | undefined {
+    return this.#byName.get(topic)?.get(group);
+  }
+
+  tableOf(queue: GroupQueue): KeyTable | undefined {
+    return this.#tables.size === 0 ? undefined : (this.peek(queue)?.table ?? this.#tables.get(tableId(queue)));
   }
 
   /**
    * Returns a queue's state, brought in line with the group's offset, which a pulling member, a tool or another
-   * version may have moved. No pop may be reading the queue.
+   * version may have moved.
    */
-  find(topic: string, group: string, queueId: number, committed: number): KeyQueue | undefined {
-    const queue = this.peek(topic, group, queueId);
+  find(place: GroupQueue, committed: number): KeyQueue | undefined {
+    const queue = this.peek(place);
     if (queue === undefined || committed === queue.lowest) return queue;
-    if (committed < queue.lowest) {
-      this.remove(queue.id);
-      return undefined;
-    }
+    if (committed < queue.lowest) return void this.remove(queue);
+    queue.table.generation++;
     queue.finishBefore(committed);
     this.changedQueue(queue);
     return queue;
   }
 
   /** Works like `find`, but creates a missing state. */
-  of(topic: string, group: string, queueId: number, committed: number): KeyQueue {
-    const found = this.find(topic, group, queueId, committed);
-    if (found !== undefined) return found;
-    const queue = new KeyQueue(topic, group, queueId, committed, this.#seed);
-    this.#table.set(queue.id, queue);
-    return queue;
-  }
-
-  /** Returns false if the state has been removed or replaced. */
-  has(queue: KeyQueue): boolean {
-    return this.#table.get(queue.id) === queue;
+  of(place: GroupQueue, committed: number): KeyQueue {
+    return this.find(place, committed) ?? this.#add(place, committed);
   }
 
   changedQueue(queue: KeyQueue): void {
     this.entryChanged(queue.id);
-    this.watch(queue);
   }
 
-  /** Makes sure that `onDue` is called for the next hidden key. A timer that is too early is left to fire. */
-  watch(queue: KeyQueue): void {
+  /** Wakes the pops of the stirred queues, and again when the next hidden key is due. An early timer is left to fire. */
+  watch(table: KeyTable): void {
     const { clock } = this.deps;
-    if (this.#isStopped || queue.nextDueMs >= queue.timerMs) return;
-    queue.timer?.cancel();
-    queue.timerMs = queue.nextDueMs;
-    queue.timer = clock.after(Math.min(MAX_TIMER_MS, Math.max(0, queue.timerMs - clock.now())), () => {
-      queue.timerMs = Number.POSITIVE_INFINITY;
-      queue.release(clock.now());
-      this.watch(queue);
-      if (queue.firstReady !== undefined) this.#onDue(queue);
+    for (const queue of table.stirred) {
+      table.stirred.delete(queue);
+      this.#wake(queue);
+    }
+    if (this.#isStopped || table.nextDueMs >= table.timerMs) return;
+    table.timer?.cancel();
+    table.timerMs = table.nextDueMs;
+    table.timer = clock.after(Math.min(MAX_TIMER_MS, Math.max(0, table.timerMs - clock.now())), () => {
+      table.timerMs = Number.POSITIVE_INFINITY;
+      table.release(clock.now());
+      this.watch(table);
     });
   }
 
-  remove(id: string): void {
-    this.#recent.clear();
-    this.#table.get(id)?.timer?.cancel();
-    if (this.#table.delete(id)) this.entryChanged(id);
+  remove(place: GroupQueue): void {
+    const queue = this.peek(place);
+    if (queue === undefined) return;
+    const { group, id, queueId, table, topic } = queue;
+    const groups = this.#byName.get(topic)!;
+    groups.get(group)![queueId] = undefined;
+    if (!groups.get(group)!.some(Boolean)) groups.delete(group);
+    if (groups.size === 0) this.#byName.delete(topic);
+    this.#byId.delete(id);
+    queue.remove();
+    this.entryChanged(id);
+    if (table.queues.size > 0) return;
+    table.timer?.cancel();
+    this.#tables.delete(tableId(queue));
   }
 
   removeIf(isRemoved: (queue: KeyQueue) => boolean): void {
-    for (const queue of this.#table.values()) if (isRemoved(queue)) this.remove(queue.id);
+    for (const queue of this.#byId.values()) if (isRemoved(queue)) this.remove(queue);
   }
 
   keys(): Iterable<string> {
-    return this.#table.keys();
+    return this.#byId.keys();
   }
 
   /** Without open keys, the group's offset says everything. */
   entry(id: string): PrettyBean | undefined {
-    const queue = this.#table.get(id);
-    return queue === undefined || queue.keys.size === 0 ? undefined : entryOf(queue);
+    const queue = this.#byId.get(id);
+    return queue === undefined || queue.open.size === 0 ? undefined : entryOf(queue);
   }
 
   /** Takes an entry from the master; undefined removes it. @throws on invalid content. */
   adoptEntry(id: string, json: JsonObject | undefined): void {
-    const adopted = json && readEntry(id, json, this.#seed);
-    this.remove(id);
-    if (adopted === undefined) return;
-    this.#table.set(id, adopted);
+    if (json === undefined) return this.remove(queueOfEntry(id));
+    this.#read(id, json);
     this.entryChanged(id);
   }
 
   protected override document(): PrettyDocument {
-    const used = [...this.#table].filter(([, queue]) => queue.keys.size > 0);
+    const used = [...this.#byId].filter(([, queue]) => queue.open.size > 0);
     return { table: PrettyTable.of(used, entryOf) };
   }
 
   protected override decode(json: JsonObject): void {
-    this.#recent.clear();
-    for (const [id, queue] of readTable(json, 'table', (entry, name) => readEntry(name, entry, this.#seed)))
-      this.#table.set(id, queue);
+    readTable(json, 'table', (entry, id) => this.#read(id, entry));
   }
+
+  #read(id: string, json: JsonObject): void {
+    const place = queueOfEntry(id);
+    this.remove(place);
+    try {
+      readEntry(this.#add(place, 0), json);
+    } catch (error) {
+      this.remove(place);
+      throw error;
+    }
+  }
+
+  #add(place: GroupQueue, scanned: number): KeyQueue {
+    const table = getOrCreate(this.#tables, tableId(place), () => new KeyTable(this.deps.failStop));
+    const queue = new KeyQueue(table, place, scanned, this.limits);
+    this.#byId.set(queue.id, queue);
+    innerList(innerMap(this.#byName, place.topic), place.group)[place.queueId] = queue;
+    return queue;
+  }
+}
+
+function tableId({ group, topic }: GroupQueue): string {
+  return `${normalTopicOf(topic, group)}@${group}`;
 }

@@ -16,18 +16,27 @@ function attemptsOf({ ext, popped }: PopAnswer): number[] {
 
 /** The first letter of a body is its key, and the rest its tag. */
 async function worldWith(bodies: readonly string[], group: Fields = {}): Promise<PopWorld> {
-  const world = await PopWorld.open();
+  const world = await PopWorld.open({ queues: 4 });
   const { groups } = world.context;
   groups.update([{ ...groups.findOrCreate('G')!, ...group }]);
+  await send(world, 0, bodies);
+  return world;
+}
+
+async function send(
+  world: PopWorld,
+  queueId: number,
+  bodies: readonly string[],
+  name: string = PropertyName.SHARDING_KEY,
+): Promise<void> {
   for (const body of bodies) {
     const properties = new Map([
-      [PropertyName.SHARDING_KEY, body[0]!],
+      [name, body[0]!],
       [PropertyName.TAGS, body.slice(1)],
     ]);
-    await world.broker.put(messageWith({ topic: 'T', queueId: 0, body: Buffer.from(body), properties }));
+    await world.broker.put(messageWith({ topic: 'T', queueId, body: Buffer.from(body), properties }));
   }
   await world.broker.dispatched();
-  return world;
 }
 
 function save({ context: { groups, offsets, orders } }: PopWorld): void {
@@ -57,6 +66,31 @@ test('at most one message of a key is out, and a failing key stops no other', as
   assert.equal(world.savedOffset(), 2);
   await world.ack((await world.pop(BY_KEY)).popped[0]!);
   assert.equal(world.savedOffset(), 5);
+});
+
+test('a key keeps its order whichever queue its messages are in, and whichever client has set it', async () => {
+  const world = await worldWith([]);
+  await send(world, 3, ['a1']);
+  await send(world, 1, ['a2', 'b1'], 'SHARDING_KEY');
+  await send(world, 0, ['b2', 'a3']);
+  for (const expected of [['a1', 'b1'], ['a2', 'b2'], ['a3']]) {
+    const answer = await world.pop({ ...BY_KEY, queueId: -1 });
+    assert.deepEqual(bodiesOf(answer).sort(), expected);
+    save(world);
+    await crash(world);
+    world.clock.advance(6000);
+    assert.deepEqual(bodiesOf(await world.pop({ ...BY_KEY, queueId: -1 })), []);
+    await world.ackTogether(answer.popped);
+  }
+});
+
+test('a pop that names a queue gets its share, and is woken when another queue lets its key go', async () => {
+  const world = await worldWith(['a1']);
+  await send(world, 1, ['a2', 'b1']);
+  assert.deepEqual(bodiesOf(await world.pop({ ...BY_KEY, queueId: 1 })), ['b1']);
+  const waiting = world.pop({ ...BY_KEY, queueId: 1, pollTime: 20_000 });
+  await world.ackTogether((await world.pop({ ...BY_KEY, queueId: 0 })).popped);
+  assert.deepEqual(bodiesOf(await world.settle(waiting)), ['a2']);
 });
 
 test('among the acknowledgements of one pop, a repeated or outdated one finishes no message', async () => {
@@ -199,7 +233,8 @@ for (const gantryOrder of ['key', 'queue']) {
     world.context.groups.update([{ ...world.context.groups.find('G')!, attributes }]);
     await world.pop({ order: true, maxMsgNums: 2, invisibleTime: 1000, attemptId: 'x' });
     world.clock.advance(1000);
-    for (const expected of [[1], [1], [0, 0]]) {
+    // In order by key, retries and first attempts take turns.
+    for (const expected of gantryOrder === 'key' ? [[1], [0], [1], [0]] : [[1], [1], [0, 0]]) {
       const answer = await world.pop({ order: true, attemptId: 'y' });
       assert.deepEqual(attemptsOf(answer), expected);
       await world.ackTogether(answer.popped);

@@ -1,4 +1,4 @@
-// What a group that is ordered by key has left to do in one queue. At most one message of a key is out.
+// One queue's part of a KeyTable. This class reads nothing itself.
 //
 //   offset   10  11  12  13  14  15 │ 16 ...
 //   key       a   b   a   c   b   a │ not scanned
@@ -6,266 +6,325 @@
 //             │               └ the first unfinished message of b
 //             └ the first of a, and the group's offset. 12 and 15 are cached, or are found again by a search
 //
-// So a message before `scanned` is finished unless its key is open at or before it. This class reads nothing itself.
+// So a message before `scanned` is finished unless its key is open at or before it.
 
-import type { Timer } from '../../../../common/index.ts';
-import type { OrderInfo } from '../../../state/offset/order-info.ts';
-import { KeyTable, MAX_COUNT } from './key-table.ts';
-import { type KeyName, KeyState, type OpenKey } from './open-key.ts';
+import { assert, mark, sumBy } from '../../../../common/index.ts';
+import type { StoredMessage } from '../../../../message/index.ts';
+import { PropertyName } from '../../../../message/index.ts';
+import { isRetryTopic } from '../../../../protocol/index.ts';
+import type { GroupQueue } from '../../../state/owed/owed-messages.ts';
+import type { ChangeOutcome, ChangeReason, Handout } from '../../account/open-message.ts';
+import { MessageState } from '../../account/open-message.ts';
+import type { OrderInfo } from '../../account/order-info.ts';
+import { Heap } from './heap.ts';
+import type { KeyTable } from './key-table.ts';
+import { keyName, type Line, OpenKey, UNKNOWN_RANK } from './open-key.ts';
 
-/** With this many open keys in a queue, the scan waits. A queue's state is saved and copied in one piece. */
+export interface KeyLimits {
+  /** With this many open keys in a queue, the scan waits. A queue's state is saved and copied in one piece. */
+  readonly openKeys: number;
+  /** These limit the cached offsets of one key, and of all keys of a queue. */
+  readonly cachedOfKey: number;
+  readonly cached: number;
+}
+
 export const MAX_OPEN_KEYS = 10_000;
-/** These limit the cached offsets of one key, and of all keys of a queue. */
-const MAX_CACHED_OF_KEY = 1024;
-const MAX_CACHED = 65_536;
-/** A table that has had more rows is replaced when it is empty, to free its memory. */
-const MAX_IDLE_ROWS = 159;
+export const KEY_LIMITS: KeyLimits = { openKeys: MAX_OPEN_KEYS, cachedOfKey: 1024, cached: 65_536 };
+/** Go's remoting client sets this in place of __SHARDINGKEY. */
+export const GO_KEY_PROPERTY = 'SHARDING_KEY';
+/** No log is this long. */
+const RETRY_HEAD_START = 2 ** 52;
+
+/** A message that a scan or a search has read. */
+export interface KeyedMessage {
+  readonly queueOffset: number;
+  readonly physicalOffset: number;
+  readonly storeTimestamp: number;
+}
 
 export class KeyQueue {
+  readonly table: KeyTable;
   readonly topic: string;
   readonly group: string;
   readonly queueId: number;
-  /** Its key in the table. */
+  /** Its key in the file. */
   readonly id: string;
+  readonly isRetry: boolean;
+  /** The name that its messages without a key have in the table. */
+  readonly keyless: string;
   scanned: number;
+  /** The end of the queue when the horizon was last worked out. */
+  end = 0;
+  /** No unscanned message has a lower rank. */
+  clearTo: number;
   /** The offset and store time of the last scanned message. They show whether a saved state belongs to this queue. */
   markOffset = -1;
   markStoreMs = 0;
   isVerified = true;
+  /** The first offset at which the scan has used Go's property. Release 0.6 took such messages for keyless. */
+  goKeysFrom: number | undefined = undefined;
   /** The last pop from when the group was ordered by queue. Its attempts still count. */
   before: OrderInfo | undefined = undefined;
-  /** It fires at the wall-clock time `timerMs`, when a hidden key may be due. */
-  timer: Timer | undefined = undefined;
-  timerMs: number = Number.POSITIVE_INFINITY;
-
-  readonly #seed: number;
-  #keys: KeyTable;
+  readonly open: Heap<'openAt', OpenKey> = new Heap('openAt', offsetOf);
+  /** The keys whose rank a search has to find. */
+  readonly searching: Heap<'searchAt', OpenKey> = new Heap('searchAt', offsetOf);
+  /** The ready keys: before their first attempt, and after one. */
+  readonly fresh: Line = new Heap('lineAt', ({ rank }: OpenKey) => rank);
+  readonly due: Line = new Heap('lineAt', ({ dueMs }: OpenKey) => dueMs);
+  readonly #limits: KeyLimits;
+  /** The keys whose first message has been delivered, by its offset. */
+  readonly #delivered = new Map<number, OpenKey>();
+  readonly #withGaps = new Set<OpenKey>();
   #cached = 0;
 
-  /** `seed` is for the hash of names. */
-  constructor(topic: string, group: string, queueId: number, scanned: number, seed: number) {
+  constructor(table: KeyTable, { group, queueId, topic }: GroupQueue, scanned: number, limits: KeyLimits) {
+    this.table = table;
     this.topic = topic;
     this.group = group;
     this.queueId = queueId;
-    this.id = keyQueueId(topic, group, queueId);
+    this.id = `${topic}@${group}@${queueId}`;
+    this.isRetry = isRetryTopic(topic);
+    this.keyless = keylessName(this.isRetry ? this.id : queueId);
     this.scanned = scanned;
-    this.#seed = seed;
-    this.#keys = new KeyTable(seed);
-  }
-
-  /** The table may be replaced when its last key is finished. */
-  get keys(): KeyTable {
-    return this.#keys;
+    this.clearTo = this.rankOf(0);
+    this.#limits = limits;
+    table.queues.add(this);
   }
 
   /** All messages before this offset are finished. */
   get lowest(): number {
-    const key = this.#keys.oldest;
-    return key === undefined ? this.scanned : this.#keys.offset[key]!;
+    return this.open.first?.offset ?? this.scanned;
   }
 
   get isFull(): boolean {
-    return this.#keys.size >= MAX_OPEN_KEYS;
+    return this.open.size >= this.#limits.openKeys;
   }
 
-  get firstReady(): OpenKey | undefined {
-    return this.#keys.ready.first;
+  /** A retry's original was delivered before anything that is unfinished in the topic itself. */
+  rankOf(physicalOffset: number): number {
+    return this.isRetry ? physicalOffset - RETRY_HEAD_START : physicalOffset;
   }
 
-  get nextDueMs(): number {
-    const key = this.#keys.hidden.first;
-    return key === undefined ? Number.POSITIVE_INFINITY : this.#keys.dueMs[key]!;
+  /** Returns the name of a message's key, from the properties __SHARDINGKEY and SHARDING_KEY. */
+  nameOf(offset: number, key: string | undefined, goKey: string | undefined): string {
+    if (key !== undefined || goKey === undefined) return keyName(key ?? '');
+    if (offset >= this.scanned) this.goKeysFrom ??= this.scanned;
+    return offset >= (this.goKeysFrom ?? this.scanned) ? keyName(goKey) : '';
   }
 
-  /** Where a search for the next messages of open keys must read, or -1 if none is needed. */
-  get searchFrom(): number {
-    const key = this.#keys.searching.first;
-    return key === undefined ? -1 : this.#keys.offset[key]!;
-  }
-
-  /** Returns how many messages a pop might find now, in a queue that ends at `end`. */
-  available(end: number): number {
-    return this.#keys.ready.size + this.#keys.searching.size + (this.isFull ? 0 : Math.max(0, end - this.scanned));
-  }
-
-  /** Counts the scanned, unfinished messages in a range. For a key that lies partly inside it, that is an estimate. */
-  unfinishedBetween(from: number, to: number): number {
-    const { count, last, offset } = this.#keys;
-    let sum = 0;
-    for (let key = this.#keys.after(0); key !== 0; key = this.#keys.after(key)) {
-      const inside = Math.min(to, last[key]! + 1) - Math.max(from, offset[key]!);
-      if (inside > 0) sum += Math.ceil((count[key]! * inside) / (last[key]! + 1 - offset[key]!));
-    }
-    return sum;
+  find(name: string): OpenKey | undefined {
+    let key = this.table.siblingsOf(name || this.keyless);
+    while (key !== undefined && key.queue !== this) key = key.sibling;
+    return key;
   }
 
   /** Returns the key whose first message is at an offset and has been delivered. */
   deliveredAt(offset: number): OpenKey | undefined {
-    return this.#keys.deliveredAt(offset);
+    return this.#delivered.get(offset);
   }
 
-  /** Works like `deliveredAt`, if the message's last delivery was at `popTime`. */
-  deliveredBy(popTime: number, offset: number): OpenKey | undefined {
-    const key = this.#keys.deliveredAt(offset);
-    return key !== undefined && this.#keys.popTime[key] === popTime ? key : undefined;
+  /** Returns how many messages a pop might find now, in a queue that ends at `end`. */
+  available(end: number): number {
+    return this.fresh.size + this.due.size + this.searching.size + (this.isFull ? 0 : Math.max(0, end - this.scanned));
   }
 
-  /** Whether a consumer has a message whose invisible time is not over. */
-  hasAnyOut(nowMs: number): boolean {
-    const keys = this.#keys;
-    return keys.all().some((key) => keys.isOut(key) && keys.dueMs[key]! > nowMs);
+  /** Counts the scanned, unfinished messages in a range. For a key that lies partly inside it, that is an estimate. */
+  unfinishedBetween(from: number, to: number): number {
+    return sumBy(this.open.items, ({ count, last, offset }) => {
+      const inside = Math.min(to, last + 1) - Math.max(from, offset);
+      return inside > 0 ? Math.ceil((count * inside) / (last + 1 - offset)) : 0;
+    });
   }
 
   // --- Reading the queue
 
-  /** Notes the next message of the scan, in a queue that ends at `end`. Returns false if there is no room for its key. */
-  scan(name: KeyName, offset: number, storeMs: number, end: number = offset + 1): boolean {
-    const keys = this.#keys;
-    const key = keys.names.find(name);
+  /** Notes the next message of the scan. Returns undefined if there is no room for its key. */
+  scan(name: string, message: KeyedMessage): OpenKey | undefined {
+    const offset = message.queueOffset;
+    const rank = this.rankOf(message.physicalOffset);
+    let key = this.find(name);
     if (key === undefined) {
-      if (this.isFull) return false;
-      keys.line(keys.add(name, offset, Math.min(end - offset, MAX_OPEN_KEYS - keys.size) - 1));
-    } else if (offset > keys.last[key]!) {
-      keys.last[key] = offset;
-      keys.count[key] = Math.min(MAX_COUNT, keys.count[key]! + 1);
-      if (!keys.gapFrom.has(key) && !this.#cache(key, offset)) this.#setGap(key, offset);
+      if (this.isFull) {
+        mark('the scan of a queue waits for room among its keys');
+        return undefined;
+      }
+      key = new OpenKey(this, name, offset);
+      this.table.link(key);
+      this.#begin(key, offset, rank);
+    } else if (offset > key.last) {
+      key.last = offset;
+      key.count++;
+      if (key.gapFrom < 0 && !this.#cache(key, offset, rank)) this.#setGap(key, offset);
     }
     this.scanned = offset + 1;
-    this.markOffset = offset;
-    this.markStoreMs = storeMs;
-    return true;
+    this.setMark(message);
+    return key;
   }
 
-  /**
-   * Takes the result of a search, which has read all wanted messages from `from` up to, but not including, `to`.
-   * `found` has the key of each, if that is open.
-   */
-  searched(from: number, to: number, found: ReadonlyArray<OpenKey | undefined>, offsets: ArrayLike<number>): void {
-    const keys = this.#keys;
+  setMark({ physicalOffset, queueOffset, storeTimestamp }: KeyedMessage): void {
+    const rank = this.rankOf(physicalOffset);
+    this.markOffset = queueOffset;
+    this.markStoreMs = storeTimestamp;
+    this.clearTo = Math.max(this.clearTo, rank + 1);
+    this.table.newest = Math.max(this.table.newest, rank);
+  }
+
+  /** Takes the result of a search, which has read all wanted messages from `from` up to, but not including, `to`. */
+  searched(from: number, to: number, found: ReadonlyArray<KeyedMessage & { readonly name: string }>): void {
     const overflowing = new Set<OpenKey>();
-    for (let i = 0; i < found.length; i++) {
-      const key = found[i];
+    for (const { name, physicalOffset, queueOffset: offset } of found) {
+      const key = this.find(name);
       if (key === undefined || overflowing.has(key)) continue;
-      const offset = offsets[i]!;
-      const gapFrom = keys.gapFrom.get(key) ?? -1;
-      if (gapFrom < from || offset < gapFrom || offset > keys.last[key]!) continue;
-      if (keys.state[key] === KeyState.SEARCHING) keys.moveTo(key, offset, KeyState.WAITING);
-      else if (!this.#cache(key, offset)) {
-        keys.gapFrom.set(key, offset);
+      const rank = this.rankOf(physicalOffset);
+      if (key.state !== MessageState.SEARCHING && key.offset === offset) {
+        this.table.unline(key);
+        key.rank = rank;
+        this.table.line(key);
+      }
+      if (key.gapFrom < from || offset < key.gapFrom || offset > key.last) continue;
+      if (key.state === MessageState.SEARCHING) this.#begin(key, offset, rank);
+      else if (!this.#cache(key, offset, rank)) {
+        mark('a search finds more offsets than the cache takes');
+        key.gapFrom = offset;
         overflowing.add(key);
       }
     }
-    keys.gapFrom.forEach((gapFrom, key) => {
-      if (gapFrom < from || gapFrom >= to || overflowing.has(key)) return;
-      this.#setGap(key, to);
-      if (keys.state[key] === KeyState.SEARCHING) this.#moveOn(key);
-    });
+    for (const key of this.#withGaps) {
+      if (key.gapFrom >= from && key.gapFrom < to && !overflowing.has(key)) this.#setGap(key, to);
+    }
+    // These keys have no message where they were expected. The filter rejects it, or it is corrupt.
+    for (let key = this.searching.first; key && key.offset >= from && key.offset < to; key = this.searching.first)
+      this.finish(key);
   }
 
-  /** Completes a key whose saved fields were put into the table. */
-  restored(key: OpenKey): void {
-    const keys = this.#keys;
-    this.#setGap(key, keys.offset[key]! + (keys.state[key] === KeyState.SEARCHING ? 0 : 1));
-    keys.line(key);
+  /** Adds a key with its saved fields. */
+  restore(key: OpenKey): void {
+    this.#setGap(key, key.offset + (key.state === MessageState.SEARCHING ? 0 : 1));
+    if (key.popTime > 0) this.#delivered.set(key.offset, key);
+    key.isHidden = key.dueMs > 0;
+    this.open.add(key);
+    this.table.link(key);
+    this.table.line(key);
+  }
+
+  /** Takes the queue out of its table. */
+  remove(): void {
+    for (const key of this.open.items) this.table.unlink(key);
+    this.table.queues.delete(this);
+    this.table.stirred.delete(this);
+    this.table.generation++;
   }
 
   // --- Delivering
 
-  /** Makes the keys ready whose time has come. */
-  release(nowMs: number): void {
-    const { dueMs, hidden, offset, ready } = this.#keys;
-    for (let key = hidden.first; key !== undefined && dueMs[key]! <= nowMs; key = hidden.first) {
-      hidden.remove(key, dueMs);
-      ready.add(key, offset);
-    }
+  deliver(key: OpenKey, handout: Handout): void {
+    assert(key.isOpen && key.state !== MessageState.SEARCHING, 'a key delivers its first message', this.table.failStop);
+    this.table.unline(key);
+    key.deliver(handout);
+    key.isChosen = false;
+    key.isHidden = true;
+    this.#delivered.set(key.offset, key);
+    this.table.line(key);
   }
 
-  /** Puts back a key that a pop took out of line. It may have moved on or ended since, if its messages expired. */
-  putBack(key: OpenKey): void {
-    if (!this.#keys.has(key)) return;
-    this.#keys.unline(key);
-    this.#keys.line(key);
-  }
-
-  deliver(key: OpenKey, popTime: number, dueMs: number, isLease: boolean): void {
-    this.#keys.attempts[key]!++;
-    this.#keys.setPopTime(key, popTime);
-    this.hide(key, isLease ? KeyState.LEASED : KeyState.DELIVERED, dueMs);
-  }
-
-  hide(key: OpenKey, state: KeyState, dueMs: number): void {
-    const keys = this.#keys;
-    keys.unline(key);
-    keys.state[key] = state;
-    keys.dueMs[key] = Math.max(0, Math.min(dueMs, Number.MAX_SAFE_INTEGER));
-    keys.line(key);
+  change(key: OpenKey, reason: ChangeReason, dueMs: number): ChangeOutcome {
+    this.table.unline(key);
+    const outcome = key.change(reason, dueMs);
+    key.isHidden = true;
+    this.table.line(key);
+    return outcome;
   }
 
   /** Ends the first message of a key. */
   finish(key: OpenKey): void {
-    const { count } = this.#keys;
-    count[key] = Math.max(1, count[key]! - 1);
-    this.#moveOn(key);
+    const { table } = this;
+    const { later } = key;
+    assert(key.isOpen, 'only an open key finishes a message', table.failStop);
+    // While a key is searched for, its offset is that of another key's message.
+    if (key.state !== MessageState.SEARCHING) {
+      key.count = Math.max(1, key.count - 1);
+      this.#delivered.delete(key.offset);
+    }
+    if (later !== undefined) {
+      this.#cached--;
+      if (later.length === 2) key.later = undefined;
+      this.#begin(key, later.shift()!, later.shift()!);
+    } else if (key.gapFrom >= 0) this.#begin(key, key.gapFrom, UNKNOWN_RANK);
+    else {
+      // A full queue has held back the horizon of all.
+      if (this.isFull) for (const queue of table.queues) table.stirred.add(queue);
+      this.open.remove(key);
+      table.unlink(key);
+    }
   }
 
   /** Ends all messages before an offset. */
   finishBefore(offset: number): void {
     this.scanned = Math.max(this.scanned, offset);
-    while (this.lowest < offset) this.#skip(this.#keys.oldest!, offset);
+    while (this.lowest < offset) this.#skip(this.open.first!, offset);
   }
 
-  /**
-   * Makes one of a key's scanned messages its first, because the earlier ones are known to be finished. Returns false
-   * if the key has no such message.
-   */
-  skipTo(key: OpenKey, offset: number): boolean {
-    const keys = this.#keys;
-    while (keys.has(key) && keys.offset[key]! < offset) this.#skip(key, offset);
-    if (!keys.has(key) || keys.offset[key] !== offset) return false;
-    if (keys.state[key] === KeyState.SEARCHING) {
+  /** Makes a scanned message the first of its key, since the earlier ones are finished. Returns whether it is unfinished. */
+  skipTo(key: OpenKey, { physicalOffset, queueOffset: offset }: KeyedMessage): boolean {
+    while (key.isOpen && key.offset < offset) this.#skip(key, offset);
+    if (!key.isOpen || key.offset !== offset) return false;
+    if (key.state === MessageState.SEARCHING) {
       this.#setGap(key, offset + 1);
-      keys.moveTo(key, offset, KeyState.WAITING);
+      this.#begin(key, offset, this.rankOf(physicalOffset));
     }
     return true;
   }
 
   #skip(key: OpenKey, offset: number): void {
-    if ((this.#keys.gapFrom.get(key) ?? offset) < offset) this.#setGap(key, offset);
-    if (this.#keys.state[key] === KeyState.SEARCHING) this.#moveOn(key);
-    else this.finish(key);
+    if (key.gapFrom >= 0 && key.gapFrom < offset) this.#setGap(key, offset);
+    this.finish(key);
   }
 
-  #moveOn(key: OpenKey): void {
-    const keys = this.#keys;
-    const later = keys.later.get(key);
-    if (later !== undefined) {
-      this.#cached--;
-      keys.moveTo(key, later.shift()!, KeyState.WAITING);
-      if (later.length === 0) keys.later.delete(key);
-    } else if (keys.gapFrom.has(key)) keys.moveTo(key, keys.gapFrom.get(key)!, KeyState.SEARCHING);
-    else {
-      keys.remove(key);
-      if (keys.size === 0 && keys.rows > MAX_IDLE_ROWS) this.#keys = new KeyTable(this.#seed);
-    }
+  /** Gives a key another first message. Without a rank, that is still to be found. */
+  #begin(key: OpenKey, offset: number, rank: number): void {
+    assert(offset >= key.offset && offset <= key.last, 'a key moves forward among its messages', this.table.failStop);
+    this.table.unline(key);
+    this.open.remove(key);
+    key.offset = offset;
+    key.rank = rank;
+    key.count = Math.min(key.count, key.last - offset + 1);
+    key.state = rank === UNKNOWN_RANK ? MessageState.SEARCHING : MessageState.WAITING;
+    key.attempts = this.before?.attemptsOf(offset) ?? 0;
+    key.lastError = undefined;
+    key.popTime = 0;
+    key.dueMs = 0;
+    key.offeredAt = -1;
+    key.isHidden = false;
+    key.isChosen = false;
+    this.open.add(key);
+    this.table.line(key);
   }
 
   /** A key may always cache one offset, so that stuck keys can't force all others to search. */
-  #cache(key: OpenKey, offset: number): boolean {
-    const later = this.#keys.later.get(key);
-    if (later === undefined) this.#keys.later.set(key, [offset]);
-    else if (later.length >= MAX_CACHED_OF_KEY || this.#cached >= MAX_CACHED) return false;
-    else later.push(offset);
+  #cache(key: OpenKey, offset: number, rank: number): boolean {
+    if (key.later === undefined) key.later = [offset, rank];
+    else if (key.later.length >= 2 * this.#limits.cachedOfKey || this.#cached >= this.#limits.cached) return false;
+    else key.later.push(offset, rank);
     this.#cached++;
     return true;
   }
 
   #setGap(key: OpenKey, from: number): void {
-    const { gapFrom, last } = this.#keys;
-    if (from > last[key]!) gapFrom.delete(key);
-    else gapFrom.set(key, from);
+    key.gapFrom = from > key.last ? -1 : from;
+    if (key.gapFrom < 0) this.#withGaps.delete(key);
+    else this.#withGaps.add(key);
   }
 }
 
-export function keyQueueId(topic: string, group: string, queueId: number): string {
-  return `${topic}@${group}@${queueId}`;
+/** No key has this name, because its first character separates properties. */
+export function keylessName(queue: number | string): string {
+  return `\u0002${queue}`;
+}
+
+function offsetOf({ offset }: OpenKey): number {
+  return offset;
+}
+
+export function nameOfMessage(queue: KeyQueue, { properties, queueOffset }: StoredMessage): string {
+  return queue.nameOf(queueOffset, properties.get(PropertyName.SHARDING_KEY), properties.get(GO_KEY_PROPERTY));
 }

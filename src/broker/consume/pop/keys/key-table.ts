@@ -1,175 +1,186 @@
-// The open keys of one queue, as columns with a row for each key. An object and a string for each would take several
-// times the memory, and keep the garbage collector busy. Adding a key may replace the columns, so don't keep them.
+// What a group that is ordered by key has left to do in a topic. It decides which messages may be handed out.
+//
+//   log        a1  b1  a2  c1 │ a3  b2 ...
+//   queue 0    a1          c1 │ a3          a1 is out, and c1 is ready. a3 is scanned, but lies beyond the horizon
+//   queue 1        b1  a2     │     b2      b1 is ready, and a2 waits for its sibling a1. b2 is not scanned
+//                             └ the horizon: every queue is scanned up to here
+//
+// Each KeyQueue knows the first unfinished message of each of its keys. Among the siblings of a key, only the one that
+// comes first in the log is ready. It may be handed out if it lies before the horizon, since no queue can then hold an
+// earlier message of its key. The group's retry topics belong to the table too, and their messages rank before all others.
 
-import { grown, NO_F64, NO_U8, NO_U16, NO_U32, nextRows } from './columns.ts';
-import { KeyHeap } from './key-heap.ts';
-import { KeyHolders } from './key-holders.ts';
-import { KeyIndex } from './key-index.ts';
-import { KeyNames } from './key-names.ts';
-import { type KeyName, KeyState, type OpenKey } from './open-key.ts';
+import type { FailStop, Timer } from '../../../../common/index.ts';
+import { ReadLock } from '../read-lock.ts';
+import { Heap } from './heap.ts';
+import type { KeyQueue } from './key-queue.ts';
+import { type Line, type OpenKey, UNKNOWN_RANK } from './open-key.ts';
 
-export const MAX_COUNT = 0xffff_ffff;
+export class KeyTable extends ReadLock {
+  readonly queues: Set<KeyQueue> = new Set();
+  /** The queues in which a pop may now find what it could not find before. Whoever wakes the pops empties this. */
+  readonly stirred: Set<KeyQueue> = new Set();
+  readonly failStop: FailStop;
+  /** It rises when a queue is removed, which outdates what a waiting visit knows. */
+  generation = 0;
+  /** The highest rank that was scanned. */
+  newest = -1;
+  /** It fires at the wall-clock time `timerMs`, when a hidden key may be due. */
+  timer: Timer | undefined = undefined;
+  timerMs: number = Number.POSITIVE_INFINITY;
+  /** The first of each key's siblings. */
+  readonly #keys = new Map<string, OpenKey>();
+  readonly #hidden: Line = new Heap('lineAt', ({ dueMs }: OpenKey) => dueMs);
+  #isMerged = true;
+  /** How many more retries than first attempts the consumers have. */
+  #retryLead = 0;
+  #wasRetry = false;
 
-export class KeyTable {
-  readonly names: KeyNames;
-  /** The offset of a key's first unfinished message, and of the last one that the scan has seen. */
-  offset: Float64Array = NO_F64;
-  last: Float64Array = NO_F64;
-  /** The number of its messages from `offset` to `last`, and 0 in a free row. After a change of filter, an estimate. */
-  count: Uint32Array = NO_U32;
-  state: Uint8Array = NO_U8;
-  /** How often the first message was delivered. */
-  attempts: Uint32Array = NO_U32;
-  /** Identifies the last delivery. It is 0 before the first. */
-  popTime: Float64Array = NO_F64;
-  /** The first message is hidden until this wall-clock time. */
-  dueMs: Float64Array = NO_F64;
-  readonly lastError: Map<OpenKey, string> = new Map();
-
-  // The other fields are not saved.
-  /** Who has last got a message of a key from this broker. */
-  readonly consumers: KeyHolders = new KeyHolders();
-  /** The offsets that follow `offset`. No list is empty. */
-  readonly later: Map<OpenKey, number[]> = new Map();
-  /** From this offset on, `later` lacks a key's messages. */
-  readonly gapFrom: Map<OpenKey, number> = new Map();
-  /** The `popTime` at which the members with other filters were woken for the first message. */
-  readonly offeredAt: Map<OpenKey, number> = new Map();
-
-  /** These three are sorted by offset. */
-  readonly #open = new KeyHeap();
-  readonly ready: KeyHeap = new KeyHeap();
-  readonly searching: KeyHeap = new KeyHeap();
-  /** This is sorted by due time. */
-  readonly hidden: KeyHeap = new KeyHeap();
-  /** The keys whose first message has been delivered, by its offset. */
-  readonly #delivered = new KeyIndex();
-  #free = NO_U16;
-  #freeCount = 0;
-  #rows = 0;
-
-  constructor(seed: number) {
-    this.names = new KeyNames(seed);
+  constructor(failStop: FailStop) {
+    super();
+    this.failStop = failStop;
   }
 
-  get size(): number {
-    return this.#open.size;
+  get nextDueMs(): number {
+    return this.#hidden.first?.dueMs ?? Number.POSITIVE_INFINITY;
   }
 
-  /** The highest row that has been used. */
-  get rows(): number {
-    return this.#rows;
+  /** The queues of a priority topic are not merged. Each keeps the order of its own keys. */
+  setMerged(isMerged: boolean): void {
+    if (isMerged === this.#isMerged) return;
+    this.#isMerged = isMerged;
+    for (const key of this.#keys.values()) this.line(key);
   }
 
-  get oldest(): OpenKey | undefined {
-    return this.#open.first;
+  siblingsOf(name: string): OpenKey | undefined {
+    return this.#keys.get(name);
   }
 
-  has(key: OpenKey): boolean {
-    return key <= this.rows && this.count[key]! > 0;
+  link(key: OpenKey): void {
+    const name = key.name || key.queue.keyless;
+    key.sibling = this.#keys.get(name);
+    this.#keys.set(name, key);
   }
 
-  /** Returns the key in the next used row, or 0. Unlike an iterator, a loop over this allocates nothing. */
-  after(row: number): OpenKey {
-    for (let key = row + 1; key <= this.#rows; key++) if (this.count[key]! > 0) return key;
-    return 0;
-  }
-
-  /** Returns all keys, in no particular order. */
-  all(): Uint16Array {
-    const keys = new Uint16Array(this.size);
-    for (let at = 0, key = this.after(0); key !== 0; key = this.after(key)) keys[at++] = key;
-    return keys;
-  }
-
-  isOut(key: OpenKey): boolean {
-    return this.state[key] === KeyState.DELIVERED || this.state[key] === KeyState.LEASED;
-  }
-
-  deliveredAt(offset: number): OpenKey | undefined {
-    for (let key = this.#delivered.first(hashOf(offset)); key !== 0; key = this.#delivered.next(key))
-      if (this.offset[key] === offset) return key;
-    return undefined;
-  }
-
-  setPopTime(key: OpenKey, popTime: number): void {
-    if (this.popTime[key] !== 0) this.#delivered.remove(key);
-    this.popTime[key] = popTime;
-    if (popTime !== 0) this.#delivered.add(key, hashOf(this.offset[key]!));
-  }
-
-  /** Adds a key with one waiting message. It is not in line yet. At most `moreKeys` others are known to follow. */
-  add(name: KeyName, offset: number, moreKeys: number): OpenKey {
-    const key = this.#freeCount > 0 ? this.#free[--this.#freeCount]! : ++this.#rows;
-    if (key >= this.offset.length) this.#grow(nextRows(this.offset.length, 1 + moreKeys));
-    this.names.add(key, name);
-    this.offset[key] = offset;
-    this.last[key] = offset;
-    this.count[key] = 1;
-    this.state[key] = KeyState.WAITING;
-    this.#open.add(key, this.offset);
-    return key;
-  }
-
-  /** Gives a key another first message, and puts it in line. */
-  moveTo(key: OpenKey, offset: number, state: KeyState): void {
-    this.#forgetMessage(key);
-    this.offset[key] = offset;
-    this.count[key] = Math.min(this.count[key]!, this.last[key]! - offset + 1);
-    this.state[key] = state;
-    this.#open.add(key, this.offset);
+  unlink(key: OpenKey): void {
+    const name = key.name || key.queue.keyless;
+    let before = this.#keys.get(name)!;
+    this.unline(key);
+    if (before !== key) {
+      while (before.sibling !== key) before = before.sibling!;
+      before.sibling = key.sibling;
+    } else if (key.sibling === undefined) this.#keys.delete(name);
+    else this.#keys.set(name, key.sibling);
     this.line(key);
   }
 
-  /** The key must have no later offsets, and no gap. */
-  remove(key: OpenKey): void {
-    this.#forgetMessage(key);
-    this.names.remove(key);
-    this.count[key] = 0;
-    this.consumers.remove(key);
-    if (this.#freeCount === this.#free.length) this.#free = grown(this.#free, this.offset.length);
-    this.#free[this.#freeCount++] = key;
-  }
-
-  /** Puts a key that is not in line among the searching, the hidden or the ready ones. */
-  line(key: OpenKey): void {
-    if (this.state[key] === KeyState.SEARCHING) this.searching.add(key, this.offset);
-    else if (this.dueMs[key]! > 0) this.hidden.add(key, this.dueMs);
-    else this.ready.add(key, this.offset);
-  }
-
-  /** Keeps a key from being chosen, until it is in line again. */
+  /** Must be called before a key is changed, and `line` afterwards. */
   unline(key: OpenKey): void {
-    this.ready.remove(key, this.offset);
-    this.hidden.remove(key, this.dueMs);
-    this.searching.remove(key, this.offset);
+    this.#move(key, undefined);
+    key.queue.searching.remove(key);
   }
 
-  #forgetMessage(key: OpenKey): void {
-    this.unline(key);
-    this.#open.remove(key, this.offset);
-    this.setPopTime(key, 0);
-    this.attempts[key] = 0;
-    this.dueMs[key] = 0;
-    if (this.lastError.size > 0) this.lastError.delete(key);
-    if (this.offeredAt.size > 0) this.offeredAt.delete(key);
+  /** Puts a key and its siblings where they belong now. */
+  line({ name, queue }: OpenKey): void {
+    const first = this.#keys.get(name || queue.keyless);
+    const head = first && headOf(first);
+    for (let key = first; key !== undefined; key = key.sibling) {
+      const { due, fresh, searching } = key.queue;
+      const isKnown = key.rank !== UNKNOWN_RANK;
+      const isReady = isKnown && !key.isChosen && (key === head || !this.#isMerged);
+      this.#move(key, key.isHidden ? this.#hidden : !isReady ? undefined : key.attempts > 0 ? due : fresh);
+      // After a start, many keys may wait for their retries. They are looked up only when their rank matters.
+      if (isKnown || key.searchAt >= 0 || (key.isHidden && first!.sibling === undefined)) continue;
+      searching.add(key);
+      for (let other = first; other !== undefined; other = other.sibling) this.stirred.add(other.queue);
+    }
   }
 
-  #grow(rows: number): void {
-    this.offset = grown(this.offset, rows);
-    this.last = grown(this.last, rows);
-    this.count = grown(this.count, rows);
-    this.state = grown(this.state, rows);
-    this.attempts = grown(this.attempts, rows);
-    this.popTime = grown(this.popTime, rows);
-    this.dueMs = grown(this.dueMs, rows);
-    this.consumers.grow(rows);
-    for (const part of [this.names, this.#open, this.ready, this.searching, this.hidden, this.#delivered])
-      part.grow(rows);
+  /** Ends the hiding of the keys whose time has come. */
+  release(nowMs: number): void {
+    while (this.nextDueMs <= nowMs) {
+      const key = this.#hidden.first!;
+      key.isHidden = false;
+      this.line(key);
+    }
+  }
+
+  /**
+   * Returns the rank before which these queues have no unscanned message. Messages are dispatched in the order of the
+   * log, so a queue that is at its end has none before any that was scanned.
+   */
+  horizon(queues: readonly KeyQueue[], endOf: (queue: KeyQueue) => number): number {
+    let horizon = Number.POSITIVE_INFINITY;
+    for (const queue of queues) {
+      queue.end = endOf(queue);
+      if (queue.scanned !== queue.end) horizon = Math.min(horizon, queue.clearTo);
+      else if (!queue.isRetry) queue.clearTo = this.newest + 1;
+    }
+    return this.#isMerged ? horizon : Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Chooses up to `max` ready keys. While both kinds wait, retries and first attempts each get half of what is out, so
+   * slow failures can't take every slot. The oldest of a kind goes first, and brings those of its queue along, which
+   * keeps reads and acknowledgements together.
+   */
+  choose(queues: readonly KeyQueue[], horizon: number, max: number): OpenKey[] {
+    const chosen: OpenKey[] = [];
+    let due = oldestLine(queues, 'due', horizon);
+    let fresh = oldestLine(queues, 'fresh', horizon);
+    let lead = this.#retryLead;
+    while (chosen.length < max && (due ?? fresh) !== undefined) {
+      const isRetry = due !== undefined && (fresh === undefined || lead < (this.#wasRetry ? 0 : 1));
+      const line = (isRetry ? due : fresh)!;
+      const key = line.first!;
+      chosen.push(key);
+      key.isChosen = true;
+      this.#move(key, undefined);
+      lead += isRetry ? 1 : -1;
+      if (line.first !== undefined && line.first.rank < horizon) continue;
+      if (isRetry) due = oldestLine(queues, 'due', horizon);
+      else fresh = oldestLine(queues, 'fresh', horizon);
+    }
+    return chosen;
+  }
+
+  /** Ends the choice of a key that was not delivered. */
+  putBack(key: OpenKey): void {
+    if (!key.isChosen) return;
+    key.isChosen = false;
+    this.line(key);
+  }
+
+  #move(key: OpenKey, line: Line | undefined): void {
+    if (key.line === line) return;
+    const weight = !key.isOut ? 0 : key.attempts > 1 ? 1 : -1;
+    if (key.line === this.#hidden) this.#retryLead -= weight;
+    key.line?.remove(key);
+    key.line = line;
+    line?.add(key);
+    if (line === this.#hidden) {
+      this.#retryLead += weight;
+      if (key.isOut) this.#wasRetry = weight > 0;
+    } else if (line !== undefined) this.stirred.add(key.queue);
   }
 }
 
-/** The multiplication spreads offsets that are a power of two apart. */
-function hashOf(offset: number): number {
-  return Math.imul(offset, 0x9e3779b1) >>> 16;
+/** Returns the sibling whose turn it is. After a reset or a failover, a later one may be out, and the others wait for it. */
+export function headOf(first: OpenKey): OpenKey {
+  let head = first;
+  for (let key: OpenKey | undefined = first; key !== undefined; key = key.sibling) {
+    if (key.isChosen || (key.isHidden && key.isOut)) return key;
+    if (key.rank < head.rank) head = key;
+  }
+  return head;
+}
+
+function oldestLine(queues: readonly KeyQueue[], kind: 'due' | 'fresh', horizon: number): Line | undefined {
+  let oldest: OpenKey | undefined;
+  for (const queue of queues) {
+    const { first } = kind === 'due' ? queue.due : queue.fresh;
+    if (first === undefined || first.rank >= horizon) continue;
+    if (oldest === undefined || (kind === 'due' ? first.dueMs < oldest.dueMs : first.rank < oldest.rank))
+      oldest = first;
+  }
+  return oldest?.line;
 }

@@ -1,45 +1,71 @@
-// A key that has unfinished messages in a queue: its state and its name.
+// The unfinished messages of one key in one queue. Its inherited fields describe the first of them.
 
 import { javaStringHash } from '../../../../common/index.ts';
+import { OpenMessage } from '../../account/open-message.ts';
+import type { Heap } from './heap.ts';
+import type { KeyQueue } from './key-queue.ts';
 
-/** The number of a key's row in a KeyTable, from 1 on. Once the key has no unfinished message, the row is reused. */
-export type OpenKey = number;
-
-/** The state of a key's first unfinished message. The numbers are saved. */
-export const KeyState = {
-  /** It has not been delivered, or was given back unseen. */
-  WAITING: 0,
-  /** Its offset is not known yet. It is at `offset` or later. */
-  SEARCHING: 1,
-  DELIVERED: 2,
-  /** It is delivered to a consumer that renews it for as long as its handler runs. */
-  LEASED: 3,
-  FAILED: 4,
-} as const;
-export type KeyState = (typeof KeyState)[keyof typeof KeyState];
-
+/** Such a rank comes before all others, so it holds back the rest of its key. */
+export const UNKNOWN_RANK: number = Number.NEGATIVE_INFINITY;
 const MAX_KEY_CHARS = 100;
 /** No name is longer, with three bytes for a character and the hash of a long key. */
 export const MAX_NAME_BYTES = 320;
 
-/** The name of a key in UTF-8. It is a range of bytes, so that a scan needs no string for each message. */
-export interface KeyName {
-  bytes: Buffer;
-  start: number;
-  end: number;
+export type Line = Heap<'lineAt', OpenKey>;
+
+export class OpenKey extends OpenMessage {
+  readonly queue: KeyQueue;
+  /** It is empty for the messages without a key. */
+  readonly name: string;
+  /** The offset of the last message that the scan has seen. After a change of filter, `count` is an estimate. */
+  last: number;
+
+  // The other fields are not saved.
+  /** Where the first message stands among those of all queues (`KeyQueue.rankOf`). */
+  rank: number = UNKNOWN_RANK;
+  /** The offset and the rank of each message that follows the first, in turn. The list is never empty. */
+  later: number[] | undefined = undefined;
+  /** From this offset on, `later` lacks the key's messages. With -1 it is complete. */
+  gapFrom = -1;
+  /** The same key in another queue. These links form a list. */
+  sibling: OpenKey | undefined = undefined;
+  isHidden = false;
+  /** A pop is about to take the first message. */
+  isChosen = false;
+  /** The `popTime` at which the members with other filters were woken for the first message. */
+  offeredAt = -1;
+  /** The heap of hidden, fresh or due keys that it is in. A key that waits for a sibling is in none. */
+  line: Line | undefined = undefined;
+  lineAt = -1;
+  openAt = -1;
+  searchAt = -1;
+
+  constructor(queue: KeyQueue, name: string, offset: number) {
+    super(offset);
+    this.queue = queue;
+    this.name = name;
+    this.last = offset;
+  }
+
+  get waitsForSibling(): boolean {
+    return this.line === undefined && !this.isChosen && this.rank !== UNKNOWN_RANK;
+  }
+
+  get total(): number {
+    let sum = 0;
+    for (let key = this.queue.table.siblingsOf(this.name || this.queue.keyless); key; key = key.sibling)
+      sum += key.count;
+    return sum;
+  }
+
+  get isOpen(): boolean {
+    return this.openAt >= 0;
+  }
 }
 
 /** A long key is shortened. If two keys then have the same name, they are ordered together, which is safe. */
-export function keyName(key = ''): KeyName {
-  const isLong = key.length > MAX_KEY_CHARS;
-  const bytes = Buffer.from(isLong ? `${key.slice(0, MAX_KEY_CHARS)}…${javaStringHash(key) >>> 0}` : key);
-  return { bytes, start: 0, end: bytes.length };
-}
-
-/** Returns the same name as `keyName` does for the decoded text of a stored key, which may be invalid UTF-8. */
-export function storedKeyName(stored: KeyName): KeyName {
-  const { bytes, end, start } = stored;
-  let isPlain = end - start <= MAX_KEY_CHARS;
-  for (let at = start; isPlain && at < end; at++) isPlain = bytes[at]! < 0x80;
-  return isPlain ? stored : keyName(bytes.toString('utf8', start, end));
+export function keyName(key: string): string {
+  if (key.length <= MAX_KEY_CHARS) return key;
+  // The copy lets go of the long text, and spells half of a surrogate pair as the saved state does.
+  return Buffer.from(`${key.slice(0, MAX_KEY_CHARS)}…${javaStringHash(key) >>> 0}`).toString();
 }

@@ -6,15 +6,10 @@
 
 import { errorText } from '../../../../common/index.ts';
 import { isDatabase } from '../../../../io/rocksdb/index.ts';
-import {
-  type AckMsg,
-  type BatchAckMsg,
-  type PopCheckPoint,
-  type ReceiptHandle,
-  retryFlagOf,
-} from '../../../../message/index.ts';
+import { type AckMsg, type BatchAckMsg, type PopCheckPoint, retryFlagOf } from '../../../../message/index.ts';
 import { type AckTarget, type MessageStore, PutMessageStatus } from '../../../../store/index.ts';
 import { OwnLog } from '../../../base/own-log.ts';
+import type { Receipt } from '../../account/keeper.ts';
 import type { PoppedRange, PopQueue } from '../pop-queue.ts';
 import type { PopStateDependencies } from '../pop-state.ts';
 import { messagesOf } from '../revive/open-check-points.ts';
@@ -129,7 +124,7 @@ export class KvPut extends RevivePut {
    * kvStore, which are synced separately. So both are synced before the old pop is ended. If that fails, the old pop
    * stays, and its message comes back at the old time.
    */
-  override replace(old: ReceiptHandle, end: () => void): Promise<void> | undefined {
+  override replace(old: Receipt['handle'], end: () => void): Promise<void> | undefined {
     const mayLieElsewhere = this.#usesRows
       ? old.popTime <= Math.max(this.#loggedMs, this.exportedMs)
       : this.isMaster && old.popTime + old.invisibleTimeMs <= this.rows.latestMs;

@@ -3,9 +3,7 @@
 
 import { errorText } from '../../../../common/index.ts';
 import { normalTopicOf, type PopCheckPoint, type StoredMessage } from '../../../../message/index.ts';
-import { MATCH_ALL } from '../../../../protocol/filter/index.ts';
-import { GetResult, isLightQueue } from '../../../../store/index.ts';
-import { messagesOf, repeated } from '../../../base/store-reads.ts';
+import { messageInQueue } from '../../account/message-in-queue.ts';
 import { remoteMessage } from './remote-message.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
@@ -19,7 +17,6 @@ export class MessageReviver {
   readonly #state: ReviveState;
   readonly #put: RetryPut;
   readonly #startMs: number;
-  readonly #result = new GetResult();
 
   constructor(state: ReviveState, put: RetryPut) {
     this.#state = state;
@@ -44,7 +41,7 @@ export class MessageReviver {
 
   /** Returns whether the first message of a check point got its retry before this broker began to lead. */
   async wasRevived(ck: PopCheckPoint): Promise<boolean> {
-    const message = await this.#read(ck, ck.startOffset);
+    const message = await messageInQueue(this.#state.deps.store, ck, ck.startOffset);
     return message !== undefined && (await this.#put.isDone(ck, message));
   }
 
@@ -54,7 +51,9 @@ export class MessageReviver {
     let message: StoredMessage | undefined;
     let isDone: boolean;
     try {
-      message = await (this.#isForeign(ck) ? remoteMessage(deps.reach, ck, offset) : this.#read(ck, offset));
+      message = await (this.#isForeign(ck)
+        ? remoteMessage(deps.reach, ck, offset)
+        : messageInQueue(deps.store, ck, offset));
       if (message === undefined) return GONE;
       // The topic comes first: after a failover, an earlier copy may be here although its topic's settings are not.
       const topic = this.#put.retryTopicOf(ck, message);
@@ -76,24 +75,6 @@ export class MessageReviver {
     const end = this.#put.revive(ck, message);
     if (end > 0 && deps.config.enablePopLog) deps.logger.info(`revive: ${nameOf(ck, [offset])} comes back`);
     return end;
-  }
-
-  /**
-   * Reads the message at exactly one offset of a queue. If it no longer exists, the next one must not take its place.
-   * This is unlike RocketMQ's EscapeBridge, which returns the next one.
-   * @throws GantryError IO if the disk can't be read now.
-   */
-  async #read({ topic, queueId }: PopCheckPoint, offset: number): Promise<StoredMessage | undefined> {
-    const { store } = this.#state.deps;
-    const result = this.#result;
-    const request = { topic, queueId, offset, maxMessages: 1, maxBytes: 1, filter: MATCH_ALL };
-    await repeated((ready) => store.select(request, result, ready));
-    if (result.count !== 1) return undefined;
-    const next = result.nextBeginOffset;
-    const [message] = await messagesOf(store, result);
-    // The record of a message holds its offset in its own topic's queue, not its offset in a light queue (LMQ).
-    const found = isLightQueue(topic) ? next - 1 : message?.queueOffset;
-    return found === offset ? message : undefined;
   }
 
   /**

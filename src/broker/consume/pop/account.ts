@@ -1,0 +1,180 @@
+// The account of unfinished messages. It passes each receipt to the keeper of its pop, and tells the rest of the broker
+// what is unfinished. Nothing outside consume/ knows the keepers.
+
+import type { StoredMessage } from '../../../message/index.ts';
+import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
+import { isOrderedByKey } from '../../../protocol/index.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { Change, Changed, Keeper, Receipt, Unfinished } from '../account/keeper.ts';
+import { changedInOrder } from '../account/keeper.ts';
+import { MessageState } from '../account/open-message.ts';
+import type { OrderContext } from './adoption.ts';
+import { adoptIfUnknown } from './adoption.ts';
+import { type KeyQueue, nameOfMessage } from './keys/key-queue.ts';
+import { headOf } from './keys/key-table.ts';
+import type { ReadLock } from './read-lock.ts';
+
+/** How a group stands in a queue that it pops. It is valid until the next `await`. */
+export interface QueueAccount {
+  readonly order: 'none' | 'queue' | 'key';
+  readonly unfinished: readonly Unfinished[];
+  /** Pops have not yet read the messages from this offset on. It may be before the group's offset. */
+  readonly readTo: number;
+  /** In order by key: whether the limit of open keys is reached. */
+  readonly isFull: boolean;
+  /** Without order by key: how many messages are delivered, and neither acknowledged nor visible again. */
+  readonly inFlight: number;
+  /** When a pop last took a message, and when the consumer had received the newest one that it has acknowledged. */
+  readonly usedMs: number;
+  readonly newestDoneSinceMs: number;
+}
+
+/** The message that holds up a key. At least `ahead` messages come before the one that was asked about. */
+export interface KeyHead {
+  readonly head: Unfinished & { readonly queue: GroupQueue };
+  readonly ahead: number;
+}
+
+export class Account {
+  readonly #deps: OrderContext;
+
+  constructor(deps: OrderContext) {
+    this.#deps = deps;
+  }
+
+  /** Whether a receipt can be settled now. Otherwise the caller must go through `whenReady`. */
+  isReady(receipt: Receipt): boolean {
+    const { pop } = this.#deps;
+    return !isOrdered(receipt) || (!pop.leases.mayAdopt(receipt.handle.popTime) && !this.#lockOf(receipt)?.isLocked);
+  }
+
+  /** Calls `run` when no pop is reading the queue, and the delivery has been adopted if that is needed and safe. */
+  whenReady(receipt: Receipt, offset: number, isLease: boolean, run: () => void): void {
+    const lock = this.#lockOf(receipt);
+    if (lock?.isLocked) lock.whenFree(() => this.whenReady(receipt, offset, isLease, run));
+    else adoptIfUnknown(this.#deps, receipt, offset, isLease, run);
+  }
+
+  acknowledge(receipt: Receipt, offsets: readonly number[]): string | undefined {
+    const { group, handle, queueId, topic } = receipt;
+    const fault = this.#keeperOf(receipt).acknowledge(receipt, offsets);
+    if (isOrdered(receipt) && fault === undefined)
+      this.#deps.pop.queues.landed(topic, group, queueId, handle.popTime, offsets.length);
+    return fault;
+  }
+
+  change(change: Change): Changed | string {
+    const { clock, offsets } = this.#deps;
+    const { group, invisibleTimeMs, offset, queueId, topic } = change;
+    if (isOrdered(change) && (offset < offsets.query(group, topic, queueId) || offsets.hasReset(group, topic, queueId)))
+      return changedInOrder(change, 'stale', clock.now() + invisibleTimeMs);
+    return this.#keeperOf(change).change(change);
+  }
+
+  /** Ends an ordered message on the broker's own behalf. Resolves to false if it is no longer delivered and unfinished. */
+  finish(queue: GroupQueue, offset: number): Promise<boolean> {
+    const lock = this.#lockOf(queue);
+    if (lock?.isLocked) return new Promise((resolve) => lock.whenFree(() => resolve(this.finish(queue, offset))));
+    const { popTime = 0 } = this.of(queue)?.unfinished.find((message) => message.offset === offset) ?? {};
+    const handle = { popTime, invisibleTimeMs: 0, reviveQueueId: POP_ORDER_REVIVE_QUEUE, startOffset: offset };
+    const receipt = { group: queue.group, topic: queue.topic, queueId: queue.queueId, handle };
+    return Promise.resolve(popTime > 0 && this.#keeperOf(receipt).acknowledge(receipt, [offset]) === undefined);
+  }
+
+  /** Returns undefined if nothing is known about pops of the queue. */
+  orderOf(queue: GroupQueue): QueueAccount['order'] | undefined {
+    const { keys, order, queues } = this.#deps.pop;
+    if (keys.current(queue) !== undefined) return 'key';
+    if (order.byQueue.lastPop(queue) !== undefined) return 'queue';
+    return queues.find(queue.topic, queue.group, queue.queueId) && 'none';
+  }
+
+  /** Works like `orderOf`, but also returns undefined while a reset is pending. */
+  of(queue: GroupQueue): QueueAccount | undefined {
+    const { offsets, pop } = this.#deps;
+    const { group, queueId, topic } = queue;
+    const order = this.orderOf(queue);
+    if (order === undefined || offsets.hasReset(group, topic, queueId)) return undefined;
+    const popped = pop.queues.find(topic, group, queueId);
+    const keys = pop.keys.current(queue);
+    const committed = offsets.query(group, topic, queueId);
+    const all = { none: pop.checkPoints, queue: pop.order.byQueue, key: pop.keys }[order].list(queue);
+    // A pulling member or a tool may have moved the offset past the last pop.
+    const unfinished = order === 'queue' ? all.filter(({ offset }) => offset >= committed) : all;
+    if (order === 'queue' && popped === undefined && unfinished.length === 0) return undefined;
+    return {
+      order,
+      unfinished,
+      readTo: keys?.scanned ?? Math.max(popped?.latest ?? -1, pop.order.byQueue.lastPop(queue)?.end ?? 0),
+      isFull: keys?.isFull ?? false,
+      inFlight: Math.max(popped?.inFlight ?? 0, order === 'queue' ? unfinished.length : 0),
+      usedMs: popped?.usedMs ?? 0,
+      newestDoneSinceMs: popped?.open.newestDoneSinceMs ?? 0,
+    };
+  }
+
+  inFlight({ group, queueId, topic }: GroupQueue): number {
+    return this.#deps.pop.queues.inFlight(topic, group, queueId);
+  }
+
+  /** Whether a group has acknowledged a message in any queue of a topic since a time. */
+  hasAcknowledged(topic: string, group: string, sinceMs: number): boolean {
+    return this.#deps.pop.queues.hasAcknowledged(topic, group, sinceMs);
+  }
+
+  /** For OwedMessages: a group that is ordered by key has also finished messages beyond its offset. */
+  scannedKeys(queue: GroupQueue): Pick<KeyQueue, 'scanned' | 'unfinishedBetween'> | undefined {
+    return this.#deps.pop.keys.current(queue);
+  }
+
+  /** Returns undefined unless the group is ordered by key, and has scanned the message or an unfinished one of its key. */
+  keyHeadOf(group: string, message: StoredMessage): KeyHead | 'finished' | undefined {
+    const { queueId, queueOffset, topic } = message;
+    const queue = this.#deps.pop.keys.current({ group, queueId, topic });
+    if (queue === undefined || queueOffset < queue.lowest) return undefined;
+    const name = nameOfMessage(queue, message);
+    const own = queue.find(name);
+    if (queueOffset < (own?.offset ?? queue.scanned)) return 'finished';
+    const first = queue.table.siblingsOf(name || queue.keyless);
+    const head = own?.line === undefined ? first && headOf(first) : own;
+    if (head === undefined || head.state === MessageState.SEARCHING) return undefined;
+    if (head === own && head.offset === queueOffset) return { head, ahead: 0 };
+    const rank = queue.rankOf(message.physicalOffset);
+    return { head, ahead: 1 + (head.later?.filter((value, at) => at % 2 === 1 && value < rank).length ?? 0) };
+  }
+
+  #lockOf(queue: GroupQueue): ReadLock | undefined {
+    const { order, queues } = this.#deps.pop;
+    const table = order.byKey.peek(queue)?.table;
+    return table?.isLocked ? table : queues.find(queue.topic, queue.group, queue.queueId);
+  }
+
+  /** After a change of the group's order, a receipt may be from under the former one. */
+  #keeperOf(receipt: Receipt): Keeper<never> {
+    const { groups, pop } = this.#deps;
+    const { byKey, byQueue } = pop.order;
+    if (!isOrdered(receipt)) return pop.checkPoints;
+    if (byQueue.lastPop(receipt) !== undefined) return byQueue;
+    return byKey.peek(receipt) || isOrderedByKey(groups.find(receipt.group)) ? pop.keys : byQueue;
+  }
+}
+
+function isOrdered({ handle }: Receipt): boolean {
+  return handle.reviveQueueId === POP_ORDER_REVIVE_QUEUE;
+}
+
+/** Returns the message that a connected consumer has had for longest, among those that are still invisible. */
+export function oldestHeld({ unfinished }: QueueAccount, nowMs: number): Unfinished | undefined {
+  let oldest: Unfinished | undefined;
+  for (const message of unfinished)
+    if (message.isHeld(nowMs) && message.holder?.isOpen && message.sinceMs < (oldest?.sinceMs ?? nowMs))
+      oldest = message;
+  return oldest;
+}
+
+/** Whether a consumer has renewed a lease without order, which shows that its handler still runs. */
+export function hasRenewedLease({ unfinished }: QueueAccount, nowMs: number): boolean {
+  return unfinished.some(
+    (one) => one.state === MessageState.LEASED && one.dueMs > nowMs && one.popTime !== one.sinceMs,
+  );
+}

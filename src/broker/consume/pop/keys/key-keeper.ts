@@ -1,0 +1,88 @@
+// Keeps the pops that are ordered by key. The group's offset in each queue is that of its lowest unfinished message.
+
+import type { Clock } from '../../../../common/index.ts';
+import { isOrderedByKey } from '../../../../protocol/index.ts';
+import type { ConsumptionTables } from '../../../state/dependencies.ts';
+import type { GroupQueue } from '../../../state/owed/owed-messages.ts';
+import { type Change, type Changed, changedInOrder, type Keeper, type Receipt } from '../../account/keeper.ts';
+import type { Handout } from '../../account/open-message.ts';
+import type { PopQueues } from '../pop-queues.ts';
+import type { KeyOrders } from './key-orders.ts';
+import type { KeyQueue } from './key-queue.ts';
+import type { OpenKey } from './open-key.ts';
+
+interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
+  readonly clock: Clock;
+  readonly queues: PopQueues;
+  readonly tables: KeyOrders;
+}
+
+/** Apart from `take` and `list`, its methods may be called only while no pop is reading the table. */
+export class KeyKeeper implements Keeper<OpenKey> {
+  readonly #deps: Dependencies;
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+  }
+
+  take(key: OpenKey, handout: Handout): undefined {
+    key.queue.deliver(key, handout);
+  }
+
+  acknowledge(receipt: Receipt, offsets: readonly number[]): undefined {
+    const queue = this.#find(receipt);
+    if (queue === undefined) return;
+    for (const offset of offsets) {
+      const key = queue.deliveredAt(offset);
+      // If the message was delivered again, its key stays blocked for the consumer that has it now.
+      if (key?.popTime === receipt.handle.popTime) queue.finish(key);
+    }
+    this.changed(queue);
+  }
+
+  change(change: Change): Changed {
+    const dueMs = this.#deps.clock.now() + change.invisibleTimeMs;
+    const key = this.#find(change)?.deliveredAt(change.offset);
+    if (key?.popTime !== change.handle.popTime) return changedInOrder(change, 'stale', dueMs);
+    const outcome = key.queue.change(key, change.reason, dueMs);
+    this.changed(key.queue);
+    return changedInOrder(change, outcome, dueMs);
+  }
+
+  list(place: GroupQueue): readonly OpenKey[] {
+    return this.current(place)?.open.items ?? [];
+  }
+
+  /** Returns the state of a queue, if the group's next pop will go on with it. */
+  current(place: GroupQueue): KeyQueue | undefined {
+    const { groups, offsets, tables } = this.#deps;
+    const { group, queueId, topic } = place;
+    const queue = tables.peek(place);
+    if (queue === undefined || offsets.hasReset(group, topic, queueId)) return undefined;
+    if (!queue.isRetry && !isOrderedByKey(groups.find(group))) return undefined;
+    const committed = offsets.query(group, topic, queueId);
+    // A replica gets the keys and the offset at different times, and must keep keys that are ahead.
+    if (committed <= queue.lowest) return committed === queue.lowest ? queue : undefined;
+    return committed >= queue.scanned ? undefined : tables.find(place, committed);
+  }
+
+  /** Commits the offset after a change of a queue's keys. */
+  commit(queue: KeyQueue): void {
+    const popped = this.#deps.queues.of(queue.topic, queue.group, queue.queueId);
+    if (!popped.hasReset) popped.commit(queue.lowest);
+    this.#deps.tables.changedQueue(queue);
+  }
+
+  /** Commits, and wakes the pops that may find something now. */
+  changed(queue: KeyQueue): void {
+    this.commit(queue);
+    // A pop by queue may wait for these keys to end.
+    if (!isOrderedByKey(this.#deps.groups.find(queue.group))) queue.table.stirred.add(queue);
+    this.#deps.tables.watch(queue.table);
+  }
+
+  #find(place: GroupQueue): KeyQueue | undefined {
+    const { queues, tables } = this.#deps;
+    return tables.peek(place) && tables.find(place, queues.of(place.topic, place.group, place.queueId).committed);
+  }
+}

@@ -1,0 +1,318 @@
+// Takes messages from a KeyTable for one pop. Before this, a QueueVisit has found the group's offset in each queue.
+//
+//   lock ─► read keys until enough are ready ─► choose ─► read their messages, in runs of consecutive offsets ─► unlock
+//
+// Keys are read only when too few are ready, so that few are open.
+
+import { innerList } from '../../../../common/index.ts';
+import {
+  addItem,
+  messageOffsetsItem,
+  offsetOrderCountItem,
+  queueOrderCountItem,
+  startOffsetItem,
+} from '../../../../message/index.ts';
+import { MATCH_ALL } from '../../../../protocol/filter/index.ts';
+import type { GetResult, TagFilter } from '../../../../store/index.ts';
+import { ownRetries } from '../../../state/subscription/shared-retry-topics.ts';
+import { countToTake, MessageState } from '../../account/open-message.ts';
+import { keepFirst } from '../../delivery/keep-first.ts';
+import { appendRecords, raiseAttempts, recodeRetries } from '../answer-records.ts';
+import type { Pop } from '../pop.ts';
+import { retryTopicsToRead } from '../retry-topics.ts';
+import type { VisitContext, VisitDependencies } from '../visit-dependencies.ts';
+import { reportVisitFailure } from '../visit-dependencies.ts';
+import type { KeyQueue } from './key-queue.ts';
+import { KeyReader, type Ready, SCAN_MESSAGES, type Steps } from './key-reader.ts';
+import type { KeyTable } from './key-table.ts';
+import type { OpenKey } from './open-key.ts';
+
+/** A batch of acknowledgements has a bit for each offset, so those of one queue in an answer are less than this apart. */
+const MAX_SPAN = 2048;
+/** A visit passes over at most this many keys that it must leave to others. */
+const MAX_LEFT = 1024;
+
+export class KeyVisit {
+  readonly #deps: VisitDependencies;
+  readonly #pop: Pop;
+  readonly #table: KeyTable;
+  readonly #generation: number;
+  readonly #topicsVersion: number;
+  /** All queues that decide the order, and those from which the pop may take. */
+  readonly #queues: readonly KeyQueue[];
+  readonly #served: readonly KeyQueue[];
+  readonly #result: GetResult;
+  readonly #reader: KeyReader;
+  readonly #steps: Steps;
+  /** The keys that this pop has chosen stay out of line until it ends. */
+  readonly #chosen: OpenKey[] = [];
+  readonly #taken = new Map<KeyQueue, number[]>();
+
+  /** Returns true if the visit is finished. Otherwise it continues later and calls `goOn`. */
+  static run(deps: VisitDependencies, pop: Pop): boolean {
+    if (pop.areKeysBlocked) return true;
+    const queues = queuesOf(deps.context, pop);
+    // A queue was added or reset meanwhile, so the pop looks again.
+    if (queues === undefined) pop.hasWaited = true;
+    if (!queues?.length) return true;
+    const { table } = queues[0]!;
+    if (table.tryLock()) return new KeyVisit(deps, pop, queues).#run();
+    pop.visit--;
+    table.whenFree(() => deps.goOn(pop));
+    return false;
+  }
+
+  private constructor(deps: VisitDependencies, pop: Pop, queues: readonly KeyQueue[]) {
+    const { clock, pop: pops, topics } = deps.context;
+    const { table } = queues[0]!;
+    // A queue that can no longer be read must hold back no key.
+    if (pop.isByKey && table.queues.size > queues.length)
+      for (const queue of table.queues) if (!queues.includes(queue)) pops.order.byKey.remove(queue);
+    table.setMerged(topics.select(pop.topic)?.attributes.get('message.type') !== 'PRIORITY');
+    table.release(clock.now());
+    this.#deps = deps;
+    this.#pop = pop;
+    this.#table = table;
+    this.#generation = table.generation;
+    this.#topicsVersion = topics.version;
+    this.#queues = queues;
+    this.#served = pop.queueId < 0 ? queues : queues.filter((queue) => this.#serves(queue));
+    this.#result = deps.takeResult();
+    this.#reader = new KeyReader(deps.context, pop, this.#result, this.#ready);
+    this.#steps = this.#visit();
+  }
+
+  #run(): boolean {
+    try {
+      if (!this.#steps.next().done) return false;
+    } catch (error) {
+      reportVisitFailure(this.#deps, this.#pop, this.#pop.topic, error);
+    }
+    this.#end();
+    return true;
+  }
+
+  readonly #ready: Ready = (error) => {
+    const pop = this.#pop;
+    // Retention has just deleted the messages, so the next look skips them.
+    if (error !== undefined && error.code !== 'REMOVED') reportVisitFailure(this.#deps, pop, pop.topic, error);
+    if (error !== undefined || !pop.isWanted || this.#isOutdated()) this.#end();
+    else if (!this.#run()) return;
+    this.#deps.goOn(pop);
+  };
+
+  /** Whether a queue was added, reset or removed during a wait. */
+  #isOutdated(): boolean {
+    const { context } = this.#deps;
+    if (this.#table.generation !== this.#generation) return true;
+    if (context.topics.version !== this.#topicsVersion && queuesOf(context, this.#pop)?.length !== this.#queues.length)
+      return true;
+    return this.#queues.some(
+      ({ group, lowest, queueId, topic }) => context.pop.queues.of(topic, group, queueId).committed !== lowest,
+    );
+  }
+
+  #serves({ isRetry, queueId }: KeyQueue): boolean {
+    return isRetry || this.#pop.queueId < 0 || this.#pop.queueId === queueId;
+  }
+
+  *#visit(): Steps {
+    const pop = this.#pop;
+    const reader = this.#reader;
+    for (const queue of this.#queues) if (!queue.isVerified) yield* reader.verify(queue);
+    if (this.#queues.some(({ isVerified }) => !isVerified)) return;
+    while (pop.isWanted && !pop.isFull && this.#taken.size === 0) {
+      const horizon = yield* this.#readKeys();
+      const chosen = pop.isFull || this.#table.generation !== this.#generation ? [] : this.#choose(horizon);
+      for (let at = 0; at < chosen.length && pop.lackedBytes === 0; ) at += yield* this.#take(chosen, at);
+      pop.hasLastAttempt &&= pop.count > 0;
+      pop.hasMore ||= reader.isSpent;
+      if (chosen.length === 0 || reader.isSpent || reader.isStalled) return;
+    }
+  }
+
+  /** Reads in rounds, so that neither the searches nor one queue hold up the rest. Returns the horizon. */
+  *#readKeys(): Steps<number> {
+    const { store } = this.#deps.context;
+    const reader = this.#reader;
+    const endOf = ({ queueId, topic }: KeyQueue): number => store.maxOffsetInQueue(topic, queueId);
+    const isOver = (): boolean => reader.isSpent || reader.isStalled;
+    for (;;) {
+      const searched = this.#queues.filter(({ searching }) => searching.size > 0);
+      for (const queue of searched)
+        if (!isOver() && queue.searching.size > 0) yield* reader.search(queue, this.#scanFilter(queue));
+      const horizon = this.#table.horizon(this.#queues, endOf);
+      let lacking = this.#pop.room;
+      for (const { fresh } of this.#served) lacking -= fresh.countBelow(horizon, lacking);
+      if (lacking === 0 || isOver()) return horizon;
+      const behind = this.#queuesToScan();
+      if (behind.length + searched.length === 0) return horizon;
+      for (const queue of behind) if (!isOver()) yield* reader.scan(queue, this.#scanFilter(queue));
+    }
+  }
+
+  /** A queue that the pop does not take from is scanned only as far as the ready keys of the others need. */
+  #queuesToScan(): KeyQueue[] {
+    let needed = Number.NEGATIVE_INFINITY;
+    for (const { clearTo, due, fresh } of this.#served)
+      if (due.size + fresh.size > 0) needed = Math.max(needed, clearTo);
+    const isBehind = (queue: KeyQueue): boolean =>
+      this.#serves(queue) ? queue.fresh.size < SCAN_MESSAGES : queue.clearTo < needed;
+    return this.#queues
+      .filter((queue) => queue.scanned !== queue.end && !queue.isFull && isBehind(queue))
+      .sort((a, b) => a.clearTo - b.clearTo);
+  }
+
+  /** While the members differ in their filters, each message is judged only when it is taken. */
+  #scanFilter({ group, topic }: KeyQueue): TagFilter {
+    const { context } = this.#deps;
+    return context.consumers.differences.of(group, this.#pop.topic)
+      ? MATCH_ALL
+      : ownRetries(context, topic, group, this.#pop.filter);
+  }
+
+  /** Returns the keys to take, by queue and with ascending offsets, as clients expect them. */
+  #choose(horizon: number): OpenKey[] {
+    const { leases } = this.#deps.context.pop;
+    const pop = this.#pop;
+    let keys: OpenKey[] = [];
+    while (keys.length === 0 && this.#chosen.length < MAX_LEFT) {
+      const chosen = this.#table.choose(this.#served, horizon, pop.room);
+      if (chosen.length === 0) break;
+      this.#chosen.push(...chosen);
+      keys = chosen.filter(({ popTime, state }) => state !== MessageState.LEASED || !leases.protects(popTime));
+    }
+    const count = countToTake(pop, keys.length, (at) => keys[at]!.attempts);
+    const byQueue = new Map<KeyQueue, OpenKey[]>();
+    for (let at = 0; at < keys.length; at++) {
+      const key = keys[at]!;
+      const own = innerList(byQueue, key.queue);
+      if (at < count && isNear(key, own)) own.push(key);
+      else this.#table.putBack(key);
+    }
+    return [...byQueue.values()].flatMap((own) => own.sort((a, b) => a.offset - b.offset));
+  }
+
+  /** Takes the run of consecutive offsets that begins at `chosen[from]`. Returns how many keys it has dealt with. */
+  *#take(chosen: readonly OpenKey[], from: number): Steps<number> {
+    const { context } = this.#deps;
+    const { consumers, store } = context;
+    const pop = this.#pop;
+    const result = this.#result;
+    const { isChosen, isOpen, offset, queue } = chosen[from]!;
+    const { group, queueId, topic } = queue;
+    if (!isChosen || !isOpen || this.#table.generation !== this.#generation) return 1;
+    let length = 1;
+    while (chosen[from + length]?.queue === queue && chosen[from + length]!.offset === offset + length) length++;
+    const filter = ownRetries(context, topic, group, pop.filter);
+    const guard = consumers.differences
+      .of(group, pop.topic)
+      ?.guardOf(pop.filter, (one) => ownRetries(context, topic, group, one));
+    const request = {
+      topic,
+      queueId,
+      offset,
+      maxMessages: length,
+      maxBytes: pop.maxAnswerBytes - pop.bodyBytes,
+      filter,
+    };
+    while (!(guard?.select(store, request, result, this.#ready) ?? store.select(request, result, this.#ready))) yield;
+    if (guard?.isBlocked) return this.#leaveToOthers(chosen[from]!);
+    while (result.count > 0 && result.queueOffsets[result.count - 1]! >= offset + length)
+      keepFirst(result, result.count - 1);
+    if (result.count > 0 && !pop.reserveRoom(result.totalBytes, pop.bodyBytes)) return length;
+    pop.reserve(result.totalBytes);
+    while (result.count > 0 && !store.copyRecords(result, pop.body, pop.bodyBytes, this.#ready)) yield;
+    if (!this.#reader.hasAdvanced(queue, offset)) return 1;
+    // The limit of bytes may have ended the read before the end of the run.
+    const covered = Math.min(length, result.nextBeginOffset - offset);
+    this.#deliver(queue, chosen.slice(from, from + covered));
+    return covered;
+  }
+
+  /** Wakes the other members for a message that only they want, once, as `QueueVisit` does. */
+  #leaveToOthers(key: OpenKey): 1 {
+    const { filter, group, topic } = this.#pop;
+    if (key.offeredAt !== key.popTime) this.#deps.context.pop.waiting.notifyEachFilter(topic, group, filter);
+    key.offeredAt = key.popTime;
+    return 1;
+  }
+
+  #deliver(queue: KeyQueue, run: readonly OpenKey[]): void {
+    const { delivery, offsets, pop: pops } = this.#deps.context;
+    const pop = this.#pop;
+    const result = this.#result;
+    const { group, queueId, topic } = queue;
+    const { bodyBytes: start, handout } = pop;
+    const delivered: OpenKey[] = [];
+    let at = start;
+    for (const key of run) {
+      const { attempts, offset } = key;
+      if (delivered.length === result.count || result.queueOffsets[delivered.length] !== offset) {
+        // The filter rejects the message, or it no longer exists.
+        queue.finish(key);
+        continue;
+      }
+      const size = result.sizes[delivered.push(key) - 1]!;
+      // A message from a retry topic has a count of its own.
+      if (attempts > 0 && topic !== pop.topic) raiseAttempts(pop.body, at, size, attempts);
+      else if (attempts > 0)
+        pop.orderCounts = addItem(pop.orderCounts, offsetOrderCountItem(topic, queueId, offset, attempts));
+      pops.keys.take(key, handout);
+      innerList(this.#taken, queue).push(offset);
+      at += size;
+    }
+    pops.keys.commit(queue);
+    if (delivered.length === 0) return;
+    pop.count += delivered.length;
+    pop.batched += result.batched;
+    appendRecords(pop, result, delivered);
+    if (topic !== pop.topic) recodeRetries(this.#deps, pop, start, topic, this.#taken.get(queue)![0]!);
+    delivery.count(offsets.of(group, topic), result);
+  }
+
+  #end(): void {
+    const { pop: pops } = this.#deps.context;
+    const pop = this.#pop;
+    const table = this.#table;
+    // Keys that the filter has rejected don't wait for another member, so more may lie behind them.
+    const left = this.#chosen.filter(({ isChosen, isOpen }) => isChosen && isOpen);
+    pop.hasMore ||= this.#chosen.length >= MAX_LEFT && left.length < this.#chosen.length;
+    pop.hasWaited ||= table.generation !== this.#generation;
+    for (const key of left) table.putBack(key);
+    for (const queue of this.#served) {
+      // The pop passes on what it leaves here. A wake-up for keys that it can't take would repeat without end.
+      table.stirred.delete(queue);
+      pop.rest += queue.available(queue.end);
+    }
+    for (const [{ group, queueId, topic }, taken] of this.#taken) {
+      pop.starts = addItem(pop.starts, startOffsetItem(topic, queueId, taken[0]!));
+      pop.offsets = addItem(pop.offsets, messageOffsetsItem(topic, queueId, taken, taken.length));
+      pop.orderCounts = addItem(pop.orderCounts, queueOrderCountItem(topic, queueId, 0));
+      pops.queues.of(topic, group, queueId).usedMs = pop.popTime;
+    }
+    this.#deps.giveResult(this.#result);
+    pops.order.byKey.watch(table);
+    table.unlock();
+  }
+}
+
+function isNear({ offset }: OpenKey, others: readonly OpenKey[]): boolean {
+  for (const other of others) if (Math.abs(offset - other.offset) >= MAX_SPAN) return false;
+  return true;
+}
+
+/** Returns the state of every queue that a pop reads by key, or undefined if one is missing. */
+function queuesOf({ config, pop: pops, topics }: VisitContext, pop: Pop): KeyQueue[] | undefined {
+  const queues: KeyQueue[] = [];
+  const retries = retryTopicsToRead(config, pop.topic, pop.group);
+  for (const topic of pop.isByKey ? [pop.topic, ...retries] : retries) {
+    const known = pops.order.byKey.queuesOf(topic, pop.group);
+    const count = topics.select(topic)?.readQueueNums ?? 0;
+    for (let queueId = 0; queueId < count; queueId++) {
+      if (known?.[queueId] === undefined) return undefined;
+      queues.push(known[queueId]!);
+    }
+  }
+  return queues;
+}
