@@ -19,6 +19,7 @@ const ENTRY_POINTS = ['index', 'client', 'testing', 'store', 'remoting', 'namesr
 /** The scripts of threads and of child processes. */
 const THREADS = [
   'io/sync-lane-worker',
+  'io/sync-many-worker',
   'io/copy-lane-worker',
   'store/index-file/scan-worker',
   'store/scan/share-worker',

@@ -159,6 +159,11 @@ export interface FileSystem {
   openSyncLane(logger: Logger): SyncLane;
   /** @internal Returns undefined if this process has no second core. A lane costs nothing until it takes a job. */
   openCopyLane?(logger: Logger): CopyLane | undefined;
+  /**
+   * @internal Syncs files and folders in their order, without the event loop. `onSynced` is told how many are durable so
+   * far. It may end early. An error means that the sync of the next path has failed. If it returns false, it does nothing.
+   */
+  syncMany?(paths: readonly string[], onSynced: (count: number) => void, done: Done): boolean;
   /** Returns the used fraction of the partition, from 0 to 1, or -1 if it is unknown. */
   usedFraction(path: string): number;
   /** Returns the bytes of the whole partition, or -1 if the size is unknown. */

@@ -16,6 +16,7 @@ import { NodeSyncLane } from './node-sync-lane.ts';
 import { cachedPages } from './page-cache.ts';
 import { Advice, advise } from './read-advice.ts';
 import { syncDescriptor, syncInPool } from './sync-descriptor.ts';
+import { syncMany } from './sync-many.ts';
 
 class NodeFileHandle implements FileHandle {
   readonly path: string;
@@ -244,6 +245,8 @@ export const nodeFileSystem: FileSystem = {
   openSyncLane(logger) {
     return new NodeSyncLane(logger);
   },
+
+  syncMany,
 
   openCopyLane(logger) {
     return process.platform === 'linux' && coreLimit() >= 2 ? new NodeCopyLane(logger) : undefined;

@@ -5,6 +5,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { type Clock, FakeClock, GantryError, type Random, SeededRandom } from '../../src/common/index.ts';
 import { simulatedCopyLane } from '../../src/io/copy-lane.test.support.ts';
 import { type FileSystem, MemoryFileSystem, type Operation } from '../../src/io/index.ts';
+import { simulatedSyncMany } from '../../src/io/sync-many.test.support.ts';
 
 /** Thrown to unwind whatever was going on when the power went. */
 export class PowerLost extends Error {}
@@ -50,6 +51,7 @@ export class World {
         () => cores.int(2) === 0,
         (length) => (cores.int(8) === 0 ? 1 + cores.int(length) : length),
       );
+    (this.fs as FileSystem).syncMany = simulatedSyncMany(this.fs, () => cores.int(4) > 0);
     this.fs.onOperation = (operation, path) => {
       this.#stall?.(operation, path);
       this.watch?.(operation, path);

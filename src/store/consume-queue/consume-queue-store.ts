@@ -9,13 +9,22 @@
 
 import { assert, type FailStop, Fifo, type GantryError, promised, sumBy, TimeSlice } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
-import { cutSegments, type ReadCache, type Ready, SegmentFile, segmentAt } from '../segment/index.ts';
+import {
+  endOfBytes,
+  type ReadCache,
+  type Ready,
+  removeSegmentsFrom,
+  SegmentFile,
+  segmentAt,
+  zeroBytes,
+} from '../segment/index.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
 import type { ConsumeQueueExt } from './consume-queue-ext.ts';
 import { QueueFolders } from './queue-folders.ts';
 import type { QueueStore } from './queue-store.ts';
 import { QueueTable } from './queue-table.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE } from './unit.ts';
+import { UnsyncedCuts } from './unsynced-cuts.ts';
 import { UnsyncedFiles } from './unsynced-files.ts';
 
 /** A write is worthwhile once this many units wait, which is 4 KiB. */
@@ -41,6 +50,7 @@ const WRITE_STEP_UNITS = 3200;
 /** A time slice of `flush` handles at most this many queues. */
 const SLICE_QUEUES = 64;
 const PAGE_BYTES = 4096;
+const ERASE_STEP_BYTES = WRITE_UNITS * CQ_UNIT_BYTES;
 
 export interface ConsumeQueueStoreOptions extends DiskDependencies {
   readonly failStop: FailStop;
@@ -49,6 +59,8 @@ export interface ConsumeQueueStoreOptions extends DiskDependencies {
   /** The length of one file, which is rounded up to a multiple of 20. */
   fileSize: number;
   cache: ReadCache;
+  /** @internal With this path for a note, truncations are durable only after `syncCuts`. */
+  cutsNote?: string | undefined;
 }
 
 export class ConsumeQueueStore extends QueueTable implements QueueStore {
@@ -66,6 +78,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   #waitingUnits = 0;
   readonly #step = new Uint8Array(WRITE_STEP_UNITS * CQ_UNIT_BYTES);
   readonly #folders: QueueFolders;
+  readonly #cuts: UnsyncedCuts | undefined;
   readonly #unsynced: UnsyncedFiles<ConsumeQueue>;
   /**
    * The queues found after an unclean stop and not written since. The names of their files and folders may not be
@@ -91,6 +104,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     const setting = 'mappedFileSizeConsumeQueue';
     const { fileSize } = this;
     this.#folders = new QueueFolders({ ...options, fileSize, setting, unitBytes: CQ_UNIT_BYTES, maxOpen: MAX_OPEN });
+    if (options.cutsNote !== undefined) this.#cuts = new UnsyncedCuts(options, this.#folders, options.cutsNote);
     this.#unsynced = new UnsyncedFiles({
       ...options,
       folders: this.#folders,
@@ -287,6 +301,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
       const queue = this.findOrCreate(topic, queueId);
       queue.files = files.map(({ base, size }) => new SegmentFile(this.#options.fs, queue, base, size, true));
     }
+    this.#cuts?.load(this.all());
   }
 
   /** Makes the next flush sync the folders of a queue, because their entries may not be durable. */
@@ -304,7 +319,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /**
-   * Removes the units from `queueOffset` on from memory and, durably, from disk. With `force`, the files are truncated
+   * Removes the units from `queueOffset` on from memory and from disk. With `force`, the files are truncated
    * even if no unit is known to be stored there.
    */
   cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force = false): void {
@@ -319,11 +334,42 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     if (oldEnd > queueOffset) this.#oldEnds.set(queue, queueOffset);
     const onDisk = Math.max(queue.written, oldEnd);
     if (force || onDisk > queueOffset || (queue.files.at(-1)?.base ?? 0) > byte) {
-      cutSegments(this.#options.fs, queue.files, byte);
-      const last = queue.files.at(-1);
-      if (last !== undefined) this.#folders.opened(last);
+      this.#erase(queue, byte, onDisk * CQ_UNIT_BYTES);
     }
     this.#endAt(queue, queueOffset, maxPhysicalEnd);
+  }
+
+  /** @internal Removes what a crash has left past the end of a queue, where pages may be missing in between. */
+  cutStrayBytes(queue: ConsumeQueue): void {
+    const byte = queue.maxOffset * CQ_UNIT_BYTES;
+    const file = segmentAt(queue.files, byte);
+    if (file !== undefined) {
+      this.#folders.opened(file);
+      this.#oldEnds.set(queue, Math.ceil((file.base + endOfBytes(file, byte - file.base)) / CQ_UNIT_BYTES));
+    }
+    this.cut(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
+  }
+
+  /** Erases the bytes up to `knownEnd`, and the units that follow them. The hole after those is not read. */
+  #erase(queue: ConsumeQueue, byte: number, knownEnd: number): void {
+    const file = removeSegmentsFrom(this.#options.fs, queue.files, byte, byte > 0);
+    if (file === undefined) return;
+    const handle = this.#folders.handle(file);
+    const from = byte - file.base;
+    const end = endOfBytes(file, Math.max(from, Math.min(knownEnd - file.base, file.size)), PAGE_BYTES);
+    if (end === from) return;
+    this.#cuts?.add(file, queue);
+    // The last units go first, so that a kill leaves none behind a long stretch of zeros.
+    for (let to = end; to > from; to -= ERASE_STEP_BYTES) {
+      const length = Math.min(ERASE_STEP_BYTES, to - from);
+      zeroBytes(handle, to - length, length);
+    }
+    if (this.#cuts === undefined) handle.syncSync();
+  }
+
+  /** @internal */
+  async syncCuts(): Promise<void> {
+    await this.#cuts?.sync();
   }
 
   dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
@@ -457,6 +503,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   #forget(file: SegmentFile): void {
+    this.#cuts?.forget(file);
     this.#unsynced.forget(file);
     this.#folders.forget(file);
   }

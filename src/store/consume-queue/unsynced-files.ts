@@ -5,7 +5,7 @@
 // writing them. So every byte of the file is written again immediately, while the system still has it in memory. Until
 // that succeeds, no sync of the file can be trusted.
 
-import { attempt, type Clock, type GantryError } from '../../common/index.ts';
+import { attempt, type Clock, type GantryError, mark } from '../../common/index.ts';
 import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { QueueFolders } from './queue-folders.ts';
@@ -25,6 +25,8 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
   readonly #files = new Map<SegmentFile, Q>();
   /** The files whose sync has failed. */
   readonly #suspect = new Set<SegmentFile>();
+  /** The files that `FileSystem.syncMany` has yet to sync. */
+  readonly #handedOver = new Set<SegmentFile>();
   /** The number of finished syncs, of files and of folders. */
   synced = 0;
   /** The number of files and folders that the running call has still to sync. */
@@ -42,6 +44,7 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
   /** Forgets a file that is removed, or whose content no longer matters. */
   forget(file: SegmentFile): void {
     this.#files.delete(file);
+    this.#handedOver.delete(file);
     this.#suspect.delete(file);
   }
 
@@ -53,10 +56,52 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
    * Syncs files and the folders of new files, `lanes` at the same time, so that they share writes to the file system's
    * journal. Whatever fails is tried again by the next call.
    */
-  sync(files: ReadonlyArray<[SegmentFile, Q]>, lanes: number, done: Done): void {
+  sync(
+    files: ReadonlyArray<[SegmentFile, Q]>,
+    lanes: number,
+    done: Done,
+    folders: string[] = this.#takeFolders(),
+  ): void {
+    this.left = files.length + folders.length;
+    if (!this.#syncMany(files, folders, lanes, done)) this.#syncEach(files, folders, lanes, done);
+  }
+
+  #takeFolders(): string[] {
     const { dirty } = this.#options.folders;
     const folders = [...dirty];
     dirty.clear();
+    return folders;
+  }
+
+  /** Returns false unless the disk takes the whole list. What it leaves undone is then synced one by one. */
+  #syncMany(files: ReadonlyArray<[SegmentFile, Q]>, folders: string[], lanes: number, done: Done): boolean {
+    const { fs, onSynced } = this.#options;
+    if (fs.syncMany === undefined || this.#suspect.size > 0) return false;
+    const written = files.map(([, queue]) => queue.written);
+    let at = 0;
+    const advance = (count: number): void => {
+      this.synced += count - at;
+      this.left -= count - at;
+      for (const [i, [file, queue]] of files.slice(at, count).entries()) {
+        if (this.#handedOver.delete(file)) onSynced?.(queue, file, written[at + i]!);
+      }
+      at = count;
+    };
+    const ended: Done = (error) => {
+      const rest = files.slice(at).filter(([file]) => this.#handedOver.delete(file));
+      for (const [file, queue] of rest) this.#files.set(file, queue);
+      if (error !== undefined && rest.length > 0 && rest[0] === files[at]) {
+        mark('one of many syncs has failed');
+        this.#failed(rest.shift()![0]);
+      }
+      this.#syncEach(rest, folders.slice(Math.max(0, at - files.length)), lanes, (later) => done(error ?? later));
+    };
+    if (!fs.syncMany([...files.map(([file]) => file.path), ...folders], advance, ended)) return false;
+    for (const [file] of files) if (this.#files.delete(file)) this.#handedOver.add(file);
+    return true;
+  }
+
+  #syncEach(files: ReadonlyArray<[SegmentFile, Q]>, folders: string[], lanes: number, done: Done): void {
     let at = 0;
     let running = 0;
     let firstError: GantryError | undefined;
@@ -120,10 +165,10 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
     });
   }
 
-  #failed(file: SegmentFile, handle: FileHandle): void {
+  #failed(file: SegmentFile, handle?: FileHandle): void {
     this.#suspect.add(file);
     // The next sync tries again, and reports the error.
-    attempt(() => this.#repair(file, handle));
+    attempt(() => this.#repair(file, handle ?? this.#options.folders.handle(file)));
   }
 
   /**

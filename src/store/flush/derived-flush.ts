@@ -38,10 +38,10 @@ const MAX_AHEAD_FILES = 7;
 /**
  * A flush also starts when the log is this many bytes ahead of the checkpoint. Each queue that must be synced raises
  * the limit, by as many bytes as a start could scan in the time of that sync. After such a flush, the next one waits
- * REST_FACTOR times as long as it took.
+ * REST_FACTOR times as long as it took, but only until the log has grown by FLUSH_AHEAD_BYTES more.
  */
 const FLUSH_AHEAD_BYTES = 256 * 1024 * 1024;
-const FLUSH_AHEAD_BYTES_PER_QUEUE = 64 * 1024;
+const FLUSH_AHEAD_BYTES_PER_QUEUE = 16 * 1024;
 const REST_FACTOR = 10;
 /** If the checkpoint is this many files behind, it no longer waits for stores that lag (see FurtherStore). */
 const LAG_FILES = 4;
@@ -252,8 +252,9 @@ export class DerivedFlush {
     if (this.#flushing || (this.#retryAt > 0 && clock.monotonic() < this.#retryAt)) return;
     if (this.#filesAhead(log.wrote) >= FLUSH_AHEAD_FILES) return this.flush();
     const ahead = dispatcher.dispatched - Math.max(this.#checkpointed, log.minimum);
-    if (ahead < FLUSH_AHEAD_BYTES + kinds.toFlush * FLUSH_AHEAD_BYTES_PER_QUEUE) return;
-    if (clock.monotonic() - this.#ended >= REST_FACTOR * this.#tookMs) this.flush();
+    const excess = ahead - FLUSH_AHEAD_BYTES - kinds.toFlush * FLUSH_AHEAD_BYTES_PER_QUEUE;
+    if (excess < 0) return;
+    if (excess >= FLUSH_AHEAD_BYTES || clock.monotonic() - this.#ended >= REST_FACTOR * this.#tookMs) this.flush();
   }
 
   /** Tells whether the log may continue in the file that begins at `base`, or must wait for a flush. */

@@ -92,6 +92,12 @@ export class TopicFolders implements FileSystem {
   syncDirectory: FileSystem['syncDirectory'] = (path) => this.#fs.syncDirectory(this.#real(path));
   syncDirectoryLater: FileSystem['syncDirectoryLater'] = (path, done) =>
     this.#fs.syncDirectoryLater(this.#real(path), done);
+  syncMany: NonNullable<FileSystem['syncMany']> = (paths, onSynced, done) =>
+    this.#fs.syncMany?.(
+      paths.map((path) => this.#real(path)),
+      onSynced,
+      done,
+    ) ?? false;
   createSized: FileSystem['createSized'] = (path, length, done) => this.#fs.createSized(this.#real(path), length, done);
   setPermissions: NonNullable<FileSystem['setPermissions']> = (path, permissions) =>
     this.#fs.setPermissions?.(this.#real(path), permissions);

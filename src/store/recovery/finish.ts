@@ -18,7 +18,7 @@ import { lowerClaim } from './claims.ts';
 import { type CutPlan, describeCut, planCut } from './plan.ts';
 import { continueExpiredQueues, recoverQueueStart } from './recover-queues.ts';
 import type { Recovery } from './replay.ts';
-import { emptyReport, type RecoveryReport } from './report.ts';
+import { emptyReport, queueProgress, type RecoveryReport } from './report.ts';
 import type { FoundStore } from './survey.ts';
 
 /**
@@ -118,7 +118,9 @@ export async function fitDerivedFiles(recovery: Recovery, scan: ScanResult, disp
   const { logger, files, kinds, deleted } = recovery;
   const minimum = files[0]?.base ?? scan.end;
   let rebuilt = 0;
+  const showProgress = queueProgress(recovery, 'fitted to the log');
   for (const queue of kinds.all()) {
+    showProgress();
     if (recovery.rebuilt.has(queue)) rebuilt++;
     if (!queue.isBatch) {
       fitPlainQueue(recovery, queue, scan, dispatchFrom, minimum);

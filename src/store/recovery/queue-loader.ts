@@ -35,6 +35,7 @@ import type { ReadCache } from '../segment/index.ts';
 import { planSides } from './plan-sides.ts';
 import { QueueEnds } from './recover-queues.ts';
 import { findShortCopies, trimSecondSide } from './recover-second-side.ts';
+import { queueProgress } from './report.ts';
 import type { SavedStore } from './survey.ts';
 import { SurveyedSide } from './survey-sides.ts';
 
@@ -100,8 +101,12 @@ export class QueueLoader {
     this.#saved = isOurs ? readQueueSides(fs, root, this.#options.logger) : undefined;
     if (this.#knowsRocksDb) await this.#chooseSides();
     const isLightApart = lightLeader !== leader;
-    if (sides.includes(FILES))
-      this.#files.load((topic) => this.#keepsFolder(topic) && !(isLightApart && isLightQueue(topic)));
+    const showProgress = queueProgress(this.#options, 'listed');
+    const isWanted = (topic: string): boolean => {
+      showProgress();
+      return this.#keepsFolder(topic) && !(isLightApart && isLightQueue(topic));
+    };
+    if (sides.includes(FILES)) this.#files.load(isWanted);
     // The saved bounds are those of the leading side.
     const ends = this.#findEnds(this.#files, leader === FILES ? config.gantryQueuesLookedAt : Number.POSITIVE_INFINITY);
     for (const [topic, ofTopic] of this.#surveyedEnds) bounds.queues.set(topic, ofTopic);
@@ -258,7 +263,8 @@ export class QueueLoader {
       this.#note.remove();
     }
     await this.#rocksDb?.beginWrites();
-    ends.cut();
+    ends.cut(queueProgress(this.#options, 'truncated'));
+    await this.#files.syncCuts();
     if (queues instanceof CombinedQueues) trimSecondSide(queues, logMinimum);
   }
 
@@ -275,6 +281,7 @@ export class QueueLoader {
 
   async finish({ queues }: LoadedQueues): Promise<void> {
     const { fs, root, logMinimum } = this.#options;
+    await this.#files.syncCuts();
     if (!this.#knowsRocksDb && readQueueSides(fs, root) === undefined) return;
     const fill = queues instanceof CombinedQueues ? queues.fill : undefined;
     if (queues instanceof CombinedQueues) findShortCopies(queues, logMinimum);
@@ -321,6 +328,7 @@ export class QueueLoader {
     return new ConsumeQueueStore({
       ...this.#options,
       root: this.#folder,
+      cutsNote: this.#layout.sides.length === 1 ? `${this.#options.root}/gantry/unsynced-cuts` : undefined,
       fileSize: this.#options.config.mappedFileSizeConsumeQueue,
     });
   }
@@ -331,7 +339,11 @@ export class QueueLoader {
     const known = [...files.all()];
     const nothingLost = clean || isSameBoot(fs, root);
     const ends = new QueueEnds(files, { clean, bounds, count: known.length, maxQueuesRead, nothingLost, logger });
-    for (const queue of known) ends.find(queue);
+    const showProgress = queueProgress(this.#options, 'opened');
+    for (const queue of known) {
+      ends.find(queue);
+      showProgress();
+    }
     return ends;
   }
 }

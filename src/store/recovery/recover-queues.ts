@@ -51,6 +51,8 @@ export class QueueEnds {
   readonly #clean: boolean;
   readonly #bounds: QueueBounds;
   readonly #lazily: boolean;
+  /** Stray bytes are looked for in this many units past the end. Only a power failure leaves pages out. */
+  readonly #strayUnits: number;
   /** The number of units that are read below a known end. */
   readonly #look: number;
   readonly #step = Buffer.alloc(STEP_UNITS * CQ_UNIT_BYTES);
@@ -67,6 +69,7 @@ export class QueueEnds {
     this.#clean = clean;
     this.#bounds = bounds;
     this.#lazily = nothingLost && count > maxQueuesRead;
+    this.#strayUnits = this.#lazily ? FEW_UNITS : STEP_UNITS;
     this.#look = unitsLookedAt(count);
   }
 
@@ -120,8 +123,11 @@ export class QueueEnds {
   }
 
   /** Removes the bytes found past the queues' ends, so that no later start mistakes them for units. */
-  cut(): void {
-    for (const queue of this.#dirty.splice(0)) this.#store.cut(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
+  cut(onQueue: () => void): void {
+    for (const queue of this.#dirty.splice(0)) {
+      this.#store.cutStrayBytes(queue);
+      onQueue();
+    }
   }
 
   /** Whether a queue was taken as saved. Its files were not read then. */
@@ -148,7 +154,7 @@ export class QueueEnds {
     let end = from;
     let dirty = false;
     let physicalEnd = -1;
-    let count = bound > 0 && this.#clean ? Math.min(STEP_UNITS, bound - from + FEW_UNITS) : STEP_UNITS;
+    let count = bound > 0 && this.#clean ? Math.min(STEP_UNITS, bound - from + FEW_UNITS) : this.#strayUnits;
     scan: while (end < limit) {
       const got = store.readUnitsSync(queue, end, count, step);
       if (got === 0) break;
@@ -161,14 +167,14 @@ export class QueueEnds {
         if (unitSize(view, at) !== FILLER_SIZE) physicalEnd = unitOffset(view, at) + unitSize(view, at);
         end++;
       }
-      count = STEP_UNITS;
+      count = this.#lazily ? Math.min(STEP_UNITS, 2 * count) : STEP_UNITS;
     }
     if (end < bound) return false;
     // If nothing was found from `from` on, the queue ends at its last valid unit before `from`: a power failure may
     // have left zeros in older pages, too.
     if (end === from) while (end > first && !this.#isUnitAt(queue, end - 1)) end--;
     if (!dirty && !this.#clean && end < limit && end % store.unitsPerFile !== 0) {
-      const got = store.readUnitsSync(queue, end, STEP_UNITS, step);
+      const got = store.readUnitsSync(queue, end, this.#strayUnits, step);
       dirty = holdsBytes(step, 0, got * CQ_UNIT_BYTES);
     }
     if (physicalEnd < 0) physicalEnd = lastPhysicalEnd(store, queue, end);

@@ -1,7 +1,9 @@
 // The report of a start: what it found, what it did, and how long that took.
 
-import type { Clock } from '../../common/index.ts';
+import type { BaseDependencies, Clock } from '../../common/index.ts';
 import type { Aside } from '../truncation/keep-aside.ts';
+
+const PROGRESS_EVERY_MS = 2000;
 
 /** All offsets in the report are physical offsets. */
 export interface RecoveryReport {
@@ -79,6 +81,18 @@ export class Stopwatch {
     this.phases[phase] = this.total - this.#phaseStarted;
     this.restart();
   }
+}
+
+/** @internal Returns a function to call for each queue of a phase. It logs their number if the phase is long. */
+export function queueProgress({ clock, logger }: Pick<BaseDependencies, 'clock' | 'logger'>, done: string): () => void {
+  let count = 0;
+  let loggedAt = clock.monotonic();
+  return () => {
+    count++;
+    if (clock.monotonic() - loggedAt < PROGRESS_EVERY_MS) return;
+    loggedAt = clock.monotonic();
+    logger.info(`recovering: ${count} queues are ${done}`);
+  };
 }
 
 /** Describes a start in one line for the log. */

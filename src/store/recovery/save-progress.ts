@@ -15,6 +15,9 @@ import type { FoundStore } from './survey.ts';
 export const SAVE_EVERY_MS = 1000;
 /** The scan runs at least this many times as long as the last save took. */
 const REST_FACTOR = 4;
+/** A save truncates, writes and syncs each changed queue. So it comes one period later for each this many. */
+const QUEUES_PER_PERIOD = 250;
+const PROGRESS_MS = 2000;
 
 type ProgressInput = FoundStore & { index: IndexService | undefined; dispatcher: LogDispatcher };
 
@@ -39,7 +42,9 @@ export class ProgressSaver {
   }
 
   get isDue(): boolean {
-    return this.lastOffset > 0 && this.#input.clock.monotonic() >= this.#dueAt;
+    const { clock, kinds, saveEveryMs } = this.#input;
+    const laterMs = saveEveryMs * Math.floor(kinds.toFlush / QUEUES_PER_PERIOD);
+    return this.lastOffset > 0 && clock.monotonic() >= this.#dueAt + laterMs;
   }
 
   /** Stops saving. The scan calls this when it finds a fault that is repaired only after the scan has ended. */
@@ -52,12 +57,15 @@ export class ProgressSaver {
     const { clock, logger, saveEveryMs } = this.#input;
     const log = await this.#syncLog();
     const started = clock.monotonic();
+    const timer = clock.every(PROGRESS_MS, () => logger.info('recovering: the progress so far is being saved'));
     try {
       await this.#flush();
       this.#publish(log);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       logger.warn(`the progress of this recovery cannot be saved (${error.message})`);
+    } finally {
+      timer.cancel();
     }
     const now = clock.monotonic();
     this.#dueAt = now + Math.max(saveEveryMs, REST_FACTOR * (now - started));

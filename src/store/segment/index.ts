@@ -4,8 +4,10 @@ export { ReadLane } from './read-lane.ts';
 export {
   basesIn,
   cutSegments,
+  endOfBytes,
   isBlank,
   loadSegments,
+  removeSegmentsFrom,
   SegmentFile,
   segmentAt,
   segmentName,

@@ -271,6 +271,17 @@ export function cutSegments(
   offset: number,
   keepsFirst: boolean = offset > 0,
 ): void {
+  const last = removeSegmentsFrom(fs, files, offset, keepsFirst);
+  if (last !== undefined && zeroTail(last, offset - last.base)) last.handle().syncSync();
+}
+
+/** Does the part of `cutSegments` that removes files. Returns the file whose rest must be zeroed, if there is one. */
+export function removeSegmentsFrom(
+  fs: FileSystem,
+  files: SegmentFile[],
+  offset: number,
+  keepsFirst: boolean,
+): SegmentFile | undefined {
   while (files.length > 0 && files.at(-1)!.base >= offset) {
     if (files.length === 1 && keepsFirst && files[0]!.base === offset) break;
     const file = files.pop()!;
@@ -280,7 +291,7 @@ export function cutSegments(
     fs.syncDirectory(file.folder);
   }
   const last = files.at(-1);
-  if (last !== undefined && offset < last.end && zeroTail(last, offset - last.base)) last.handle().syncSync();
+  return last !== undefined && offset < last.end ? last : undefined;
 }
 
 /** Tells whether a file begins with zeros, where a first record would have its length. It closes the file. */
@@ -296,13 +307,19 @@ export function isBlank(file: SegmentFile): boolean {
  * Returns false if there was nothing to zero.
  */
 export function zeroTail(file: SegmentFile, position: number, maxZeros: number = ZERO_RUN_BYTES): boolean {
+  const end = endOfBytes(file, position, maxZeros);
+  zeroBytes(file.handle(), position, end - position);
+  return end > position;
+}
+
+/** Returns the position after the last byte from `position` on that is not 0. It stops after `maxZeros` zeros in a row. */
+export function endOfBytes(file: SegmentFile, position: number, maxZeros: number = ZERO_RUN_BYTES): number {
   const handle = file.handle();
-  const step = new Uint8Array(Math.min(ZEROS.length, file.size - position));
-  let dirtyEnd = position;
-  for (let at = position; at < file.size && at - dirtyEnd < maxZeros; at += step.length) {
+  const step = new Uint8Array(Math.min(ZEROS.length, maxZeros, file.size - position));
+  let end = position;
+  for (let at = position; at < file.size && at - end < maxZeros; at += step.length) {
     const last = endOfData(step, handle.readSync(step, 0, Math.min(step.length, file.size - at), at));
-    if (last > 0) dirtyEnd = at + last;
+    if (last > 0) end = at + last;
   }
-  zeroBytes(handle, position, dirtyEnd - position);
-  return dirtyEnd > position;
+  return end;
 }
