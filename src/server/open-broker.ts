@@ -157,6 +157,8 @@ export async function openBroker(
       ...settings.fill<MessageStoreConfig>(defaultStoreConfig(store)),
       ...within('gantryReadCacheBytes', 16),
       ...(settings.isGiven('gantryColdReadBytesPerSecond') && { gantryColdReadRateAdapts: false }),
+      ...((settings.isGiven('gantryCheckBytesPerSecond') || settings.isGiven('gantryCheckPauseMillis')) &&
+        !settings.isGiven('gantryCheckPeriodHours') && { gantryCheckPeriodHours: 0 }),
       ...within('gantryColdCacheBytes', 16),
       ...(settings.file === undefined && { gantryDiskMinFreeBytes: UNCONFIGURED_FREE_BYTES }),
       storePathRootDir: store,

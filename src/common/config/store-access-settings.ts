@@ -77,7 +77,15 @@ export const PUTS_AND_READS = {
     unit: 'ms',
     min: 0,
     live: true,
-    text: 'How long the background scrub rests at the end of the log before it begins again.',
+    text: 'How long the background scrub rests at the end of the log before it goes on.',
+  },
+  gantryCheckPeriodHours: {
+    type: 'int',
+    default: 168,
+    unit: 'hours',
+    min: 0,
+    live: true,
+    text: 'How often the background scrub reads the whole log, also across restarts. In between it reads only what is new. With 0, one pass follows the other at the full rate. The same holds if this has its default, and gantryCheckBytesPerSecond or gantryCheckPauseMillis is set.',
   },
   gantryDiscardDamage: {
     type: 'int',

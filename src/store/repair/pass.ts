@@ -1,10 +1,12 @@
-// The background pass walks the log from its oldest byte to its newest, a step at a time (log-check.ts), rests, and
-// begins again. Two limits keep it out of the way of sends: a rate in bytes, and a share of the time.
+// The background pass walks the log from its oldest byte to its newest, a step at a time (log-check.ts). For the rest of
+// its period it checks only what is appended, and then begins again. Two limits keep it out of the way of sends: a rate
+// in bytes, and a share of the time.
 
 import { GantryError, unlessFailing } from '../../common/index.ts';
 import { type DiskDependencies, readWhole, writeWhole } from '../../io/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
 import { segmentAt } from '../segment/index.ts';
+import { defaultStoreConfig } from '../store-config.ts';
 import type { Place } from './damage-book.ts';
 import type { LogCheck } from './log-check.ts';
 import { sumsFolder } from './sum-table.ts';
@@ -20,6 +22,10 @@ const MAX_REST_MS = 10_000;
 const SAVE_MS = 60_000;
 /** At most this many repaired places wait for the check of their queues. The others are left to the pass. */
 const MAX_REVISITS = 1000;
+/** A short log is read at this rate, rather than spread over the period. */
+const MIN_BYTES_PER_SECOND = 512 * 1024;
+const HOUR_MS = 3_600_000;
+const DEFAULTS = defaultStoreConfig('');
 
 type Range = Pick<Place, 'start' | 'end'>;
 
@@ -27,6 +33,8 @@ export interface PassDependencies extends DiskDependencies, LogParts {
   readonly check: LogCheck;
   /** Returns the offset below which the log is durable and dispatched. */
   readonly limit: () => number;
+  /** Whether something was found that is not repaired on disk. A restart forgets that, and only a pass finds it again. */
+  readonly hasDamage: () => boolean;
   readonly onEnd: () => void;
 }
 
@@ -41,7 +49,12 @@ export class Pass {
   #isAtFrame = false;
   /** The present pass ends here, or else it would follow a busy log for ever. */
   #goal: number | undefined;
+  /** The wall time at which the present pass began at the oldest byte. */
+  #beganMs: number;
+  /** Whether the present pass has reached the end of the log once. */
+  #hasEnded = false;
   #dueAt: number;
+  #saved: string;
   #savedAt: number;
   #logEnd = 0;
   readonly #revisits = new Map<number, Range>();
@@ -49,8 +62,11 @@ export class Pass {
   constructor(deps: PassDependencies) {
     this.#deps = deps;
     this.#path = `${sumsFolder(deps.config.storePathRootDir)}/position`;
-    this.#position = Number(Buffer.from(readWhole(deps.fs, this.#path) ?? []).toString());
-    if (!Number.isSafeInteger(this.#position) || this.#position >= deps.log.committed) this.#position = 0;
+    const saved = Buffer.from(readWhole(deps.fs, this.#path) ?? []).toString();
+    const [position = 0, beganMs = 0] = saved.split(' ').map(Number);
+    this.#position = Number.isSafeInteger(position) && position <= deps.log.committed ? position : 0;
+    this.#beganMs = beganMs;
+    this.#saved = saved;
     this.#savedAt = deps.clock.monotonic();
     this.#dueAt = this.#savedAt;
   }
@@ -73,10 +89,12 @@ export class Pass {
 
   /** @throws GantryError IO, DISK_FULL. The pass then goes on after the place where the step failed. */
   async step(): Promise<void> {
-    const { clock, config, log, check } = this.#deps;
+    const { clock, log, check } = this.#deps;
     const [began, bytesBefore] = [clock.monotonic(), check.checkedBytes];
     const [place] = this.#revisits.values();
     if (place !== undefined) return await this.#checkAgain(place);
+    if (this.#hasEnded && this.#isOver) this.#position = 0;
+    if (this.#position === 0) [this.#beganMs, this.#hasEnded] = [clock.now(), false];
     try {
       if (!(await this.#advance())) return this.#end();
     } catch (error) {
@@ -87,7 +105,7 @@ export class Pass {
     const now = clock.monotonic();
     const isBusy = log.committed !== this.#logEnd && !check.hasRepaired;
     this.#logEnd = log.committed;
-    const byRate = (1000 * (check.checkedBytes - bytesBefore)) / Math.max(1, config.gantryCheckBytesPerSecond);
+    const byRate = (1000 * (check.checkedBytes - bytesBefore)) / Math.max(1, this.#bytesPerSecond);
     this.#dueAt = Math.max(began + byRate, now + (isBusy ? Math.min(MAX_REST_MS, (now - began) * REST_FACTOR) : 0));
     if (now - this.#savedAt >= SAVE_MS) this.save();
   }
@@ -96,10 +114,38 @@ export class Pass {
   save(): void {
     const { fs, clock } = this.#deps;
     this.#savedAt = clock.monotonic();
+    const began = this.#isOver ? '' : ` ${this.#beganMs}`;
+    const text = this.#position > 0 ? `${this.#position}${began}` : '';
+    if (text === this.#saved) return;
     unlessFailing(() => {
-      if (this.#position > 0) writeWhole(fs, this.#path, String(this.#position));
+      if (text !== '') writeWhole(fs, this.#path, text);
       else if (fs.stat(this.#path) !== undefined) fs.remove(this.#path);
+      this.#saved = text;
     });
+  }
+
+  /** It is 0 if one pass follows the other. A pause or a rate that differs from the default was set, and asks for that. */
+  get #periodMs(): number {
+    const { config, hasDamage } = this.#deps;
+    const isSet =
+      config.gantryCheckPauseMillis !== DEFAULTS.gantryCheckPauseMillis ||
+      config.gantryCheckBytesPerSecond !== DEFAULTS.gantryCheckBytesPerSecond;
+    if (isSet && config.gantryCheckPeriodHours === DEFAULTS.gantryCheckPeriodHours) return 0;
+    return hasDamage() ? 0 : config.gantryCheckPeriodHours * HOUR_MS;
+  }
+
+  /** Whether the period has ended. It also ends if the clock was set back. */
+  get #isOver(): boolean {
+    const ageMs = this.#deps.clock.now() - this.#beganMs;
+    return !(ageMs >= 0 && ageMs < this.#periodMs);
+  }
+
+  /** A pass takes half of its period, or of the retention time, so that it stays ahead of the files that expire. */
+  get #bytesPerSecond(): number {
+    const { config, log } = this.#deps;
+    const seconds = Math.min(this.#periodMs, config.fileReservedTime * HOUR_MS) / 2000;
+    const needed = seconds > 0 ? (log.committed - log.minimum) / seconds : Number.POSITIVE_INFINITY;
+    return Math.min(config.gantryCheckBytesPerSecond, Math.max(MIN_BYTES_PER_SECOND, needed));
   }
 
   /** Returns false at the end of the pass. */
@@ -118,11 +164,14 @@ export class Pass {
   }
 
   #end(): void {
-    this.count++;
-    [this.#position, this.#goal] = [0, undefined];
+    if (!this.#hasEnded) {
+      this.count++;
+      this.#deps.onEnd();
+    }
+    [this.#hasEnded, this.#goal] = [true, undefined];
+    if (this.#isOver) this.#position = 0;
     this.#dueAt = this.#deps.clock.monotonic() + this.#deps.config.gantryCheckPauseMillis;
     this.save();
-    this.#deps.onEnd();
   }
 
   async #checkAgain({ start, end }: Range): Promise<void> {

@@ -558,3 +558,28 @@ test('only the newest of the replaced bytes are kept', () => {
     paths.slice(2),
   );
 });
+
+test('by default each byte is read once in a week, also across a restart', async (t) => {
+  const w = new World(t);
+  const config = { gantryCheckPauseMillis: 60_000, fileReservedTime: 1000 };
+  const logsReadInMinutes = async (): Promise<number> => {
+    const [before, endMs] = [w.figures.checkedBytes, w.clock.monotonic() + 300_000];
+    await until(() => w.clock.monotonic() >= endMs, { step: () => w.clock.advance(100) });
+    return Math.round((2 * (w.figures.checkedBytes - before)) / w.store.watermarks.wrote) / 2;
+  };
+  await w.fill();
+  await w.open(config);
+  assert.equal(await logsReadInMinutes(), 1);
+  await w.store.close();
+  await w.open(config);
+  assert.equal(await logsReadInMinutes(), 0);
+  await w.put(500);
+  assert.equal(await logsReadInMinutes(), 0.5);
+  w.flip(3, 200);
+  w.clock.jump(168 * 3_600_000);
+  await logsReadInMinutes();
+  assert.equal(w.figures.mended.log, 1);
+  assert.equal(await logsReadInMinutes(), 0);
+  w.store.config.gantryCheckPauseMillis = 30_000;
+  assert.ok((await logsReadInMinutes()) > 2);
+});

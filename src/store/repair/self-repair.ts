@@ -85,7 +85,9 @@ export class SelfRepair {
     this.#check = new LogCheck({ log, repairer, queues: this.#queues, index: this.#index });
     this.#discard = new DamageDiscard({ ...deps, repairer, check: this.#check });
     const limit = (): number => Math.min(log.flushed, dispatcher.dispatched);
-    this.#pass = new Pass({ ...deps, check: this.#check, limit, onEnd: () => this.#index?.endPass() });
+    // Lost keys are repaired only in memory.
+    const hasDamage = (): boolean => book.open.size + this.#queues.wrong.size + book.mended.index > 0;
+    this.#pass = new Pass({ ...deps, check: this.#check, limit, hasDamage, onEnd: () => this.#index?.endPass() });
     for (const place of repairer.mendedAtStart) this.#pass.revisit(place);
     repairer.follow({
       get cuts() {
