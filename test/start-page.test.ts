@@ -28,6 +28,28 @@ for (const page of ['docs/start/first-message.md', 'docs/start/cluster.md']) {
   });
 }
 
+test('the commands of docs/start/engine.md print what the page says', {
+  skip: process.platform === 'win32',
+}, async () => {
+  const env = { PATH: process.env['PATH'], HOME: base, NAMESRV_ADDR: '' };
+  let server!: Run;
+  for (const line of codeLinesOf('docs/start/engine.md', 'sh')) {
+    const [command = '', expected = ''] = line.split(/ +# → /);
+    let output: string;
+    if (command.startsWith('gantry start')) {
+      server = new Run([...command.split(' ').slice(1), ...FREE_PORTS]);
+      env.NAMESRV_ADDR = (await server.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/))[1]!;
+      output = (await server.until(new RegExp(expected)))[0];
+    } else {
+      const script = `gantry() { "${process.execPath}" "${program}" "$@"; }; ${command.replace('PID', '$(cat tour/abort)')}`;
+      output = (await promisify(exec)(script, { cwd: base, env, timeout: 60_000 })).stdout;
+      if (command.startsWith('kill')) await server.end();
+    }
+    assert.ok(output.replaceAll(/ +/g, ' ').includes(expected), `${line} has printed ${output}`);
+  }
+  assert.equal(await server.stop(), 0);
+});
+
 test('the test of docs/start/first-test.md passes', async () => {
   const code = codeLinesOf('docs/start/first-test.md', 'js').join('\n');
   // Within the package's folder, its own name leads to the bundle. The runner's variables would change the output.
@@ -41,11 +63,15 @@ test("the README's programs print the message that they send, and the number of 
   t.after(() => broker.stop());
   const printed: string[] = [];
   for (const code of matches(read('README.md'), /```ts\n([\s\S]*?)```/g)) {
-    const args = ['--input-type=module', '-e', code.replace('127.0.0.1:9876', broker.namesrvAddress)];
+    const args = [
+      '--input-type=module',
+      '-e',
+      code.replace('127.0.0.1:9876', broker.namesrvAddress).replace("'./my-store'", JSON.stringify(`${base}/my-store`)),
+    ];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'], timeout: 60_000 });
     // The consumer runs until it is stopped.
     printed.push((await createInterface(child.stdout)[Symbol.asyncIterator]().next()).value);
     child.kill();
   }
-  assert.deepEqual(printed, ['hello', '1']);
+  assert.deepEqual(printed, ['hello', '1', 'durable']);
 });

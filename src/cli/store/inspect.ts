@@ -49,6 +49,12 @@ function summary(found: Inspection): string {
   return facts([
     ['store', found.root],
     ['state', isClean ? 'shut down gracefully (no abort file)' : 'running or crashed (the abort file is there)'],
+    [
+      'note',
+      isClean
+        ? undefined
+        : 'a running broker holds recent queue units and index slots in memory, so their files can be behind the log',
+    ],
     ['log', `${bytesText(log.end - log.start)}, offsets ${log.start} to ${log.end}${isDLedger ? ', DLedger' : ''}`],
     ['messages', log.firstTime === undefined ? 'none' : `${timeText(log.firstTime)} to ${timeText(log.lastTime)}`],
     [
