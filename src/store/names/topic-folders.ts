@@ -92,6 +92,7 @@ export class TopicFolders implements FileSystem {
   syncDirectory: FileSystem['syncDirectory'] = (path) => this.#fs.syncDirectory(this.#real(path));
   syncDirectoryLater: FileSystem['syncDirectoryLater'] = (path, done) =>
     this.#fs.syncDirectoryLater(this.#real(path), done);
+  /** @internal */
   syncMany: NonNullable<FileSystem['syncMany']> = (paths, onSynced, done) =>
     this.#fs.syncMany?.(
       paths.map((path) => this.#real(path)),

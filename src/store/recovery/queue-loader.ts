@@ -328,7 +328,7 @@ export class QueueLoader {
     return new ConsumeQueueStore({
       ...this.#options,
       root: this.#folder,
-      cutsNote: this.#layout.sides.length === 1 ? `${this.#options.root}/gantry/unsynced-cuts` : undefined,
+      cutsNote: this.#layout.sides.length === 1 ? `${this.#options.root}/gantry/truncating` : undefined,
       fileSize: this.#options.config.mappedFileSizeConsumeQueue,
     });
   }
