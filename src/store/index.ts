@@ -50,7 +50,7 @@ export { isLost, isStored, PutMessageStatus, PutRequest, PutResult, putStatusNam
 export { trustedRequest } from './put/put.ts';
 export { isBytes } from './put/request-fault.ts';
 export * from './read/get.ts';
-export { hasKey, type QueryResult } from './read/message-reader.ts';
+export { hasKey, MAX_QUERY_BYTES, type QueryResult } from './read/message-reader.ts';
 export type { KeyQuery, OlderMessages, OlderRecord, OlderRun } from './read/older-messages.ts';
 export type { TopicLimit } from './read/older-reads.ts';
 export { QueueUnits } from './read/queue-units.ts';
@@ -72,7 +72,7 @@ export * from './rows/index.ts';
 export { openRowDatabase } from './rows/row-database.ts';
 export { openTimedInRows } from './rows/timed-in-rows.ts';
 export { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from './scan/log-reader.ts';
-export { isPlaceholder } from './scan/placeholder-bytes.ts';
+export { isPlaceholder, LOST_PROPERTY } from './scan/placeholder-bytes.ts';
 export type { DamagedRun } from './scan/resync.ts';
 export { basesIn, ReadCache, ReadLane, type Ready, SegmentFile, segmentName } from './segment/index.ts';
 export {

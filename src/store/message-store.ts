@@ -2,8 +2,9 @@
 // classes in the folders beside this file do the work, and engine.ts connects them.
 
 import {
-  type GantryError,
+  GantryError,
   guardedClock,
+  nextTurn,
   ownerReporters,
   promised,
   type QueueOffset,
@@ -555,6 +556,24 @@ export class MessageStore {
       ...found,
       records: await this.older.completeQuery(found.records, { topic, key, type, begin, end, maxCount }),
     };
+  }
+
+  /**
+   * @internal Yields the physical offsets of all dispatched records that may have a key, in no particular order.
+   * @throws GantryError if the index may lack some.
+   */
+  async *keyCandidates(topic: string, key: string): AsyncGenerator<number, void> {
+    const { clock, dispatcher, index } = this.#deps;
+    // The index in RocksDB is of no use here, since it leaves out messages without a unique key.
+    if (index === undefined || !this.config.indexFileWriteEnable) {
+      throw new GantryError('CONFIG_VALUE', 'a read by key needs messageIndexEnable and indexFileWriteEnable');
+    }
+    for (const { dispatched } = dispatcher; ; await nextTurn(clock)) {
+      const trouble = index.trouble ?? this.failure?.message;
+      if (trouble !== undefined) throw new GantryError('IO', `the index may lack keys: ${trouble}`);
+      if (dispatcher.indexed >= Math.min(dispatched, dispatcher.dispatched))
+        return yield* index.allCandidates(topic, key);
+    }
   }
 
   hasQueue(topic: string, queueId: number): boolean {

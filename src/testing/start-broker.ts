@@ -48,6 +48,9 @@ export async function startBroker(given: StartBrokerOptions = {}): Promise<TestB
   const disk = options.dir === undefined ? (options.disk ?? new MemoryFileSystem({ clock, random })) : undefined;
   const dir = options.dir === undefined ? MEMORY_DIR : withHomeFolder(options.dir, warnings.warn);
   makeDirectoryDurably(disk ?? nodeFileSystem, dir);
+  if (disk === undefined && nodeFileSystem.stat(`${dir}/commitlog`) !== undefined) {
+    warnings.warn(`${dir} is a store, which this broker neither opens nor locks: its own store is ${dir}/store`);
+  }
 
   const nameServer =
     options.namesrvAddress === undefined

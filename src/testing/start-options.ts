@@ -63,7 +63,7 @@ export interface StartBrokerOptions {
   definitions?: string;
   /**
    * All files go into this folder. It is created if needed, and left as it is at the end. By default, the disk is in
-   * memory.
+   * memory. The broker's store is its sub-folder `store`, which is locked while the broker runs.
    */
   dir?: string;
   /**

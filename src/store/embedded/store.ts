@@ -7,7 +7,9 @@ import {
   GantryError,
   guardedLogger,
   is,
+  mark,
   type Rules,
+  sumBy,
   systemClock,
   type Warn,
   warningLogger,
@@ -19,6 +21,8 @@ import {
   GetMessageStatus,
   GetResult,
   getStatusName,
+  LOST_PROPERTY,
+  MAX_QUERY_BYTES,
   MessageStore,
   type MessageStoreConfig,
   refuseHalfChangedStore,
@@ -48,11 +52,15 @@ export interface ReadOptions {
   readonly from?: number | undefined;
   /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal | undefined;
+  /** By default a corrupt message is skipped with a warning. With `'throw'`, the iteration fails at its place. */
+  readonly onCorrupt?: 'skip' | 'throw' | undefined;
 }
 
-/** Unlike a broker, this store syncs before it answers, and deletes nothing unless it is told to. */
+/** Unlike a broker, this store syncs before it answers, waits for its disk, and deletes nothing unless it is told to. */
 const DEFAULTS: Partial<MessageStoreConfig> = {
   flushDiskType: 'SYNC_FLUSH',
+  syncFlushTimeout: 2 ** 31 - 1,
+  osPageCacheBusyTimeOutMills: 2 ** 31 - 1,
   fileReservedTime: 2 ** 31 - 1,
   cleanFileForciblyEnable: false,
   gantryDiskMinFreeBytes: UNCONFIGURED_FREE_BYTES,
@@ -63,6 +71,11 @@ const READ_RULES: Rules<ReadOptions> = {
   // A Date must not be taken for an offset.
   from: { ...is.whole(0), correct: () => undefined },
   signal: is.having('an AbortSignal', 'addEventListener'),
+  onCorrupt: is.oneOf('skip', 'throw'),
+};
+const KEY_RULES: Rules<Pick<ReadOptions, 'onCorrupt' | 'signal'>> = {
+  onCorrupt: READ_RULES.onCorrupt,
+  signal: READ_RULES.signal,
 };
 const PAGE = { maxMessages: 256, maxBytes: 1 << 20, filter: MATCH_ALL };
 
@@ -83,6 +96,8 @@ export class Store {
   /** Each follower that waits has a function here, which ends its wait if there is a reason. */
   readonly #followers = new Set<() => void>();
   readonly #reads = new Set<Promise<unknown>>();
+  /** The topics for which `findByKey` has warned of its limit. */
+  readonly #cutTopics = new Set<string>();
   #closing: Promise<void> | undefined;
 
   private constructor(store: MessageStore, appender: Appender, warn: Warn) {
@@ -138,8 +153,8 @@ export class Store {
   }
 
   /**
-   * Yields the messages that a queue has when the iteration begins. A corrupt one is skipped with a warning.
-   * @throws GantryError STORE_CLOSED if the store closes before the end.
+   * Yields the messages that a queue has when the iteration begins. Those that expire meanwhile are skipped with a warning.
+   * @throws GantryError STORE_CLOSED if the store closes before the end, and STORE_DAMAGED as `onCorrupt` says.
    */
   read(topic: string, options: ReadOptions = {}): AsyncGenerator<StoreMessage, void> {
     return this.#messages(topic, options, false);
@@ -153,7 +168,40 @@ export class Store {
     return this.#messages(topic, options, true);
   }
 
-  /** Returns the newest messages with a key, oldest first. `maxMsgsNumBatch`, by default 64, limits their number. */
+  /**
+   * Yields all messages that have a key when the iteration begins, oldest first.
+   * @throws GantryError as `read` does, and if the index is turned off or is known to lack keys.
+   */
+  async *readByKey(
+    topic: string,
+    key: string,
+    options: Pick<ReadOptions, 'onCorrupt' | 'signal'> = {},
+  ): AsyncGenerator<StoreMessage, void> {
+    checkArgument('topic', topic, is.text);
+    checkArgument('key', key, is.text);
+    const { onCorrupt, signal } = checkFields(options, KEY_RULES, { what: 'the options of a read', warn: this.#warn });
+    const positions = await this.#reading(() => this.#candidates(topic, key, Infinity));
+    let expired = 0;
+    for (const position of positions.sort((a, b) => a - b)) {
+      if (signal?.aborted) return;
+      const record = await this.#reading((store) => store.recordAt(position).catch(unlessRemoved));
+      const message = record && messageOf(decodeMessages(record)[0]!);
+      if (message !== undefined) {
+        if (message.topic === topic && message.keys.includes(key)) yield message;
+      } else if (position < this.#store.watermarks.minimum) expired++;
+      else {
+        const text = `a message of ${topic} with the key ${key} is corrupt, at offset ${position} of the log`;
+        if (onCorrupt === 'throw') throw new GantryError('STORE_DAMAGED', text);
+        this.#warn(text);
+      }
+    }
+    if (expired > 0) this.#warn(`${expired} messages of ${topic} with the key ${key} have expired during their read`);
+  }
+
+  /**
+   * Returns the newest messages with a key, oldest first: at most `maxMsgsNumBatch`, by default 64, and about 16 MiB. It
+   * warns the first time that it leaves out messages of a topic. `readByKey` has no limit.
+   */
   findByKey(topic: string, key: string): Promise<StoreMessage[]> {
     return this.#reading(async (store) => {
       checkArgument('topic', topic, is.text);
@@ -161,6 +209,8 @@ export class Store {
       const { maxMsgsNumBatch, messageIndexEnable } = store.config;
       if (!messageIndexEnable) throw new GantryError('CONFIG_VALUE', 'findByKey needs messageIndexEnable');
       const { records } = await store.queryMessage(topic, key, maxMsgsNumBatch, 0, Number.MAX_SAFE_INTEGER, 'K');
+      const isFull = records.length >= maxMsgsNumBatch || sumBy(records, ({ length }) => length) > MAX_QUERY_BYTES;
+      if (isFull && !this.#cutTopics.has(topic)) await this.#warnIfCut(topic, key, records.length);
       return records.flatMap((record) => decodeMessages(record)).map(messageOf);
     });
   }
@@ -211,17 +261,44 @@ export class Store {
     return work.finally(() => this.#reads.delete(work));
   }
 
+  async #candidates(topic: string, key: string, maxCount: number): Promise<number[]> {
+    const { minimum } = this.#store.watermarks;
+    const positions: number[] = [];
+    for await (const position of this.#store.keyCandidates(topic, key)) {
+      if (position >= minimum && positions.push(position) >= maxCount) break;
+    }
+    return positions;
+  }
+
+  async #warnIfCut(topic: string, key: string, count: number): Promise<void> {
+    const known = await this.#candidates(topic, key, count + 1).catch(() => undefined);
+    if (known !== undefined && known.length <= count) return;
+    this.#cutTopics.add(topic);
+    this.#warn(`findByKey has returned only ${count} messages of ${topic} with the key ${key}; readByKey yields all`);
+  }
+
   async *#messages(topic: string, options: ReadOptions, follows: boolean): AsyncGenerator<StoreMessage, void> {
     checkArgument('topic', topic, is.text);
     const {
       from = 0,
+      onCorrupt,
       queueId = 0,
       signal,
     } = checkFields(options, READ_RULES, { what: 'the options of a read', warn: this.#warn });
     const store = this.#store;
     const end = await this.#reading(() => (follows ? Infinity : store.maxOffsetInQueue(topic, queueId)));
     const result = new GetResult();
-    let offset = from;
+    let offset = Math.max(from, store.minOffsetInQueue(topic, queueId));
+    /** Moves on to `next`. The messages in between have expired or are corrupt. */
+    const skipTo = (next: number): void => {
+      if (next <= offset) return;
+      const kept = Math.min(next, Math.max(offset, store.minOffsetInQueue(topic, queueId)));
+      const queue = `queue ${queueId} of ${topic}`;
+      if (kept > offset) this.#warn(`the offsets ${offset} to ${kept - 1} of ${queue} have expired during their read`);
+      if (kept < next && onCorrupt === 'throw')
+        throw new GantryError('STORE_DAMAGED', `the message at offset ${kept} of ${queue} is corrupt`);
+      offset = next;
+    };
     const hasMore = (): boolean => offset < store.maxOffsetInQueue(topic, queueId);
     const isOver = (): boolean => signal?.aborted === true || (follows && this.#closing !== undefined);
     while (offset < end && !isOver()) {
@@ -230,10 +307,17 @@ export class Store {
         await this.#until(() => isOver() || hasMore() || store.failure !== undefined, signal);
         continue;
       }
-      for (const message of await this.#reading(() => this.#page(topic, queueId, offset, result))) {
-        if (message.queueOffset >= end || isOver()) return;
+      const page = await this.#reading(() => this.#page(topic, queueId, offset, result).catch(unlessRemoved));
+      if (page === undefined) continue;
+      for (const message of page) {
+        if (isOver()) return;
+        if (message.queueOffset >= end) break;
+        if (onCorrupt === 'throw' && message.properties.has(LOST_PROPERTY)) continue;
+        skipTo(message.queueOffset);
+        offset = message.queueOffset + Number(message.properties.get(PropertyName.INNER_NUM) ?? 1);
         yield messageOf(message);
       }
+      if (!isOver()) skipTo(Math.min(end, result.nextBeginOffset));
       offset = result.nextBeginOffset;
     }
   }
@@ -266,6 +350,11 @@ export class Store {
   #wake(): void {
     for (const look of this.#followers) look();
   }
+}
+
+function unlessRemoved(error: unknown): undefined {
+  if (!(error instanceof GantryError) || error.code !== 'REMOVED') throw error;
+  mark("retention removes a file under a Store's read");
 }
 
 function messageOf(message: StoredMessage): StoreMessage {

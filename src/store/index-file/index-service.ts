@@ -160,15 +160,27 @@ export class IndexService {
    * @param begin, end store times in ms, both inclusive. They are compared with the units' times, which are rounded
    * down to seconds.
    */
-  async *candidates(
+  candidates(
     topic: string,
     key: string,
     begin: number,
     end: number,
     type: IndexType = 'K',
   ): AsyncGenerator<IndexUnit, void, void> {
+    return this.#candidates(queryHash(topic, key, type), begin, end, false);
+  }
+
+  /** @internal Yields the offsets of all times. @throws GantryError IO, STORE_DAMAGED if some may be missing. */
+  async *allCandidates(topic: string, key: string): AsyncGenerator<number, void, void> {
+    for await (const unit of this.#candidates(queryHash(topic, key, 'K'), 0, Number.MAX_SAFE_INTEGER, true))
+      yield unit.physicalOffset;
+    const damaged = this.#files.find((file) => file.damaged);
+    if (damaged !== undefined)
+      throw new GantryError('STORE_DAMAGED', `${damaged.path} is corrupt; run gantry store rebuild`);
+  }
+
+  async *#candidates(hash: number, begin: number, end: number, throws: boolean): AsyncGenerator<IndexUnit, void, void> {
     const { fs, logger } = this.#options;
-    const hash = queryHash(topic, key, type);
     const seen = new Set<number>();
     const files = this.#files.slice();
     for (const unit of this.#lost.of(hash).toReversed()) {
@@ -190,7 +202,9 @@ export class IndexService {
         } catch (error) {
           if (!(error instanceof GantryError)) throw error;
           // A file that retention removed meanwhile holds nothing that is still in the log.
-          if (this.#files.includes(file)) logger.error(`index file ${file.path}: ${errorText(error)}`);
+          if (!this.#files.includes(file)) continue;
+          if (throws) throw error;
+          logger.error(`index file ${file.path}: ${errorText(error)}`);
         }
       }
       if (!file.damaged && file.header.beginTimestamp < begin) return;

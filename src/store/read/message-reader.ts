@@ -54,7 +54,7 @@ const HEAD_BYTES = 68;
 const INDEX_ROUNDING_MS = 999;
 
 /** A look-up by key reads no further record once it has this many bytes, since no client takes a longer answer. */
-const MAX_QUERY_BYTES = 16 * 1024 * 1024;
+export const MAX_QUERY_BYTES: number = 16 * 1024 * 1024;
 
 export interface QueryResult {
   /** Whole records as they are stored in the log, oldest first. */

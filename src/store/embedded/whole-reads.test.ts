@@ -1,0 +1,118 @@
+// A `Store` waits for its disk, and its reads are whole or say that they are not.
+
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { type TestContext, test } from 'node:test';
+import { CollectingLogger, FakeClock } from '../../common/index.ts';
+import { reaching } from '../../common/marks.test.support.ts';
+import { until } from '../../common/until.test.support.ts';
+import { MemoryFileSystem } from '../../io/index.ts';
+import { decodeOffsetMessageId } from '../../message/index.ts';
+import { startBroker } from '../../testing/index.ts';
+import type { MessageStoreConfig } from '../index.ts';
+import { flip } from '../repair/rot.test.support.ts';
+import { Store, type StoreMessage } from './index.ts';
+
+const SMALL = {
+  mappedFileSizeCommitLog: 1 << 16,
+  mappedFileSizeConsumeQueue: 20_000,
+  maxHashSlotNum: 100,
+  maxIndexNum: 4000,
+  gantrySelfRepair: false,
+};
+const FIRST_FILE = `/s/commitlog/${'0'.repeat(20)}`;
+const ALL = [...Array(100).keys()];
+
+/** Opens a store whose first file has 100 events with one key, which are no longer in memory. */
+async function events(t: TestContext, settings: Partial<MessageStoreConfig> = {}) {
+  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const disk = { holdsNext: false, held: undefined as (() => void) | undefined };
+  const schedule = (task: () => void): void => {
+    if (disk.holdsNext) [disk.held, disk.holdsNext] = [task, false];
+    else setImmediate(task);
+  };
+  const fs = new MemoryFileSystem({ clock, schedule });
+  const open = () => Store.open('/s', { ...SMALL, ...settings }, { fs, clock, logger });
+  const first = await open();
+  const places = await first.append(ALL.map((i) => ({ topic: 't', keys: i < 64 ? ['k', 'few'] : 'k', body: 'event' })));
+  await first.append(Array(3).fill({ topic: 'other', keys: 'k', body: Buffer.alloc(60_000, 1) }));
+  await first.close();
+  const store = await open();
+  t.after(() => store.close());
+  return { store, clock, disk, fs, places, warnings: () => logger.texts('warn') };
+}
+
+async function offsets(messages: AsyncIterable<StoreMessage>, into: number[] = []): Promise<number[]> {
+  for await (const { offset } of messages) into.push(offset);
+  return into;
+}
+
+test('an append has no deadline unless one is set', async (t) => {
+  for (const [settings, status] of [
+    [{}, 'fulfilled'],
+    [{ syncFlushTimeout: 1000 }, 'rejected'],
+  ] as const) {
+    const { store, clock } = await events(t, settings);
+    const appended = store.append({ topic: 't', body: 'a' });
+    clock.advance(60_000);
+    assert.equal((await Promise.allSettled([appended]))[0].status, status);
+  }
+});
+
+test('readByKey yields all, and findByKey warns when it cuts', async (t) => {
+  const { store, warnings } = await events(t);
+  await store.append({ topic: 't', keys: 'k', body: 'new' });
+  assert.deepEqual(await offsets(store.readByKey('t', 'k')), [...ALL, 100]);
+  assert.deepEqual([(await store.findByKey('t', 'few')).length, warnings()], [64, []]);
+  await store.findByKey('t', 'k');
+  assert.match(warnings().join(), /only 64 messages of t with the key k/);
+});
+
+test('readByKey throws if the index is off or cannot be read', async (t) => {
+  await assert.rejects(offsets((await events(t, { messageIndexEnable: false })).store.readByKey('t', 'k')), {
+    code: 'CONFIG_VALUE',
+  });
+  const { store, fs } = await events(t);
+  fs.fail({ operation: 'read' });
+  await assert.rejects(offsets(store.readByKey('t', 'k')), { code: 'IO' });
+});
+
+for (const bad of [0, 50, 99]) {
+  test(`a read skips the corrupt message ${bad}, or throws at its place`, async (t) => {
+    const { store, fs, places } = await events(t);
+    flip(fs, FIRST_FILE, decodeOffsetMessageId(places[bad]!.id).offset + 90);
+    for (const read of [store.read.bind(store, 't'), store.readByKey.bind(store, 't', 'k')]) {
+      assert.deepEqual(await offsets(read()), ALL.toSpliced(bad, 1));
+      const before: number[] = [];
+      await assert.rejects(offsets(read({ onCorrupt: 'throw' }), before), { code: 'STORE_DAMAGED' });
+      assert.deepEqual(before, ALL.slice(0, bad));
+    }
+  });
+}
+
+test('a read goes on after messages that expire while it waits for the disk', async (t) => {
+  const { store, clock, disk, fs, warnings } = await events(t, { gantryLocalReservedBytes: 1 << 16 });
+  await store.append({ topic: 't', body: 'new' });
+  await reaching("retention removes a file under a Store's read", async () => {
+    fs.onOperation = (operation, path) => {
+      if (operation === 'open' && path === FIRST_FILE) disk.holdsNext = disk.held === undefined;
+    };
+    const reading = offsets(store.read('t', { onCorrupt: 'throw' }));
+    await until(() => disk.held);
+    await until(() => fs.stat(FIRST_FILE) === undefined, { step: () => clock.advance(1000) }).finally(disk.held);
+    assert.deepEqual(await reading, [100]);
+  });
+  assert.match(warnings().join(), /the offsets 0 to 99 of queue 0 of t have expired/);
+});
+
+test('a test broker locks its store, and says so if its folder is another one', async (t) => {
+  const dir = mkdtempSync(`${tmpdir()}/gantry-locks-`);
+  t.after(() => rmSync(dir, { recursive: true }));
+  const store = await Store.open(`${dir}/store`, SMALL);
+  await assert.rejects(startBroker({ dir }), { code: 'STORE_LOCKED' });
+  const logger = new CollectingLogger();
+  await (await startBroker({ dir: `${dir}/store`, logger })).stop();
+  await store.close();
+  assert.match(logger.texts('warn').join(), /is a store, which this broker neither opens nor locks/);
+});
