@@ -22,6 +22,8 @@ function answer(): void {
   process.exitCode = 0;
   for (const stream of [process.stdout, process.stderr]) stream.removeAllListeners('error');
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.removeAllListeners(signal);
+  // Windows can't remove the working directory of a process.
+  process.chdir(import.meta.dirname);
   process.channel!.ref();
   process.send!(outcome);
 }

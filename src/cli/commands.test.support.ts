@@ -4,13 +4,14 @@
 
 import { type ChildProcess, execFile, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
 export const PROGRAM: string = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 const HOST = fileURLToPath(new URL('command-host.test.support.js', import.meta.url));
 /** Node, the loader of libraries, and RocksDB's binding read these only once in a process. */
 const READ_AT_START = /^(NODE_|LD_|UV_|GANTRY_ROCKSDB)/;
+/** A helper ends after this long without a command, or with its parent. That need not be a program of node:test. */
+const MAX_IDLE_MS = 10_000;
 
 export interface Command {
   readonly args: readonly string[];
@@ -25,13 +26,8 @@ export interface Outcome {
   stderr: string;
 }
 
-const hosts: ChildProcess[] = [];
-const idle: ChildProcess[] = [];
+const idle = new Map<ChildProcess, NodeJS.Timeout>();
 let hasSpawned = false;
-
-after(() => {
-  for (const host of hosts) host.kill('SIGKILL');
-});
 
 export function runCommand(
   args: readonly string[],
@@ -52,17 +48,22 @@ function spawn({ args, env, cwd }: Command): Promise<Outcome> {
 }
 
 async function call(command: Command): Promise<Outcome> {
-  const host = idle.pop() ?? startHost();
+  const [host = startHost()] = idle.keys();
+  clearTimeout(idle.get(host));
+  idle.delete(host);
+  host.ref();
   host.send(command);
   const [outcome] = await once(host, 'message');
-  idle.push(host);
+  host.unref();
+  idle.set(host, setTimeout(() => idle.delete(host) && host.kill('SIGKILL'), MAX_IDLE_MS).unref());
   return outcome;
 }
 
 function startHost(): ChildProcess {
   const host = fork(HOST, { env: {}, execArgv: [], stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
-  hosts.push(host);
+  host.channel!.unref();
   return host.on('exit', (code, signal) => {
-    if (!host.killed) host.emit('error', new Error(`a command has ended its process with ${signal ?? code}`));
+    if (idle.delete(host) || host.killed) return;
+    host.emit('error', new Error(`a command has ended its process with ${signal ?? code}`));
   });
 }

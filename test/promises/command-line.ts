@@ -94,7 +94,7 @@ function* settingPromises(old: Map<string, Setting>, today: Map<string, Setting>
 function metricNamesOf({ root }: Package): Set<string> {
   const files = readdirSync(join(root, 'dist/src'), { recursive: true, encoding: 'utf8' });
   const texts = files
-    .filter((name) => name.startsWith('metrics') && name.endsWith('.js') && !name.includes('.test.'))
+    .filter((name) => /^(monitoring.)?metrics/.test(name) && name.endsWith('.js') && !name.includes('.test.'))
     .map((name) => readFileSync(join(root, 'dist/src', name), 'utf8'));
   return new Set(texts.join('').match(/(?<=['`])(rocketmq|gantry)_\w+/g));
 }

@@ -24,6 +24,13 @@ test('the checkpoint covers a trickle of messages after flushConsumeQueueThoroug
   assert.equal((await checkpointAfter(small, 7)).logicsPhysicalOffset, last!.wroteOffset);
 });
 
+test('the checkpoint has the confirm offset, at which a Java broker continues its dispatch', async () => {
+  const small = await SmallStore.create({ enableControllerMode: true });
+  const [, , third] = await small.sendMany(3);
+  small.store.replication.confirm(third!.wroteOffset);
+  assert.equal((await checkpointAfter(small, 3)).confirmPhyOffset, third!.wroteOffset);
+});
+
 test('properties may have 32,767 bytes, and no more', async () => {
   const small = await SmallStore.create({ mappedFileSizeCommitLog: 1 << 17, maxMessageSize: 1 << 16 });
   const statusWith = (bytes: number) => small.put({ tags: 'x'.repeat(bytes - 'TAGS=;'.length) }).status;
