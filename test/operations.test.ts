@@ -10,6 +10,7 @@ import { until } from '../src/common/until.test.support.ts';
 import { world } from '../src/monitoring/dashboard/dashboard.test.support.ts';
 import { RequestCode, ResponseCode } from '../src/remoting/index.ts';
 import { Gantry } from './monitoring/gantry.ts';
+import { ok, World } from './security/world.ts';
 
 const [group, topic] = ['shipping', 'orders'];
 
@@ -90,4 +91,61 @@ test('a file, the command and AdminClient name the same risks of a change to a t
   assert.equal(gantry.stderr, ofFile);
   for (const readQueueNums of [2, 1]) await admin.createTopic(topic, { readQueueNums, writeQueueNums: 2 });
   assert.deepEqual(logger.texts('warn'), warnings);
+});
+
+test('a change that moves keys names the groups at risk, and no others', async (t) => {
+  const cluster = new World(t);
+  const a = await cluster.broker({});
+  await cluster.broker({ brokerName: 'b' }, '/b');
+  const gantry = new Gantry(cluster.namesrvAddr);
+  const warningOf = (words: string) => gantry.run(words).then(() => gantry.stderr);
+  const addReader = async (consumerGroup: string, order: string) => {
+    await gantry.run(`groups create ${consumerGroup} --orderly ${order}`);
+    await ok(cluster.asker(a.address)('UPDATE_CONSUMER_OFFSET', { consumerGroup, topic, queueId: 0, commitOffset: 0 }));
+  };
+  await gantry.run('topics create orders --queues 2 -b a');
+  await addReader('keyed', 'key');
+  const plain = new PushConsumer({
+    namesrvAddr: cluster.namesrvAddr,
+    logger: silentLogger,
+    group: 'plain',
+    handler() {},
+  });
+  cluster.atEnd.push(() => plain.close());
+  plain.subscribe(topic);
+  await plain.start();
+  assert.equal(await warningOf('topics set orders --queues 3 -b a'), '');
+  await addReader('queued', 'queue');
+  assert.equal(await warningOf('topics set orders --read-queues 4 -b a'), '');
+  assert.match(
+    await warningOf('topics set orders --queues 4 -b a'),
+    /other queues.*wait: queued is orderly by queue\. .*pause the producers/,
+  );
+  const both = /other brokers.*wait: keyed is orderly by key.*queued is orderly by queue/;
+  writeFileSync(`${base}/all.yaml`, 'topics: { orders: {} }');
+  for (const words of [`definitions apply ${base}/all.yaml -b b`, 'topics set orders']) {
+    assert.match(await warningOf(words), /orders is added to b,/);
+    assert.match(gantry.stderr, both);
+  }
+  for (const words of ['cluster drain -b b', 'writes stop -b b', 'config set brokerPermission 4 -b b'])
+    assert.match(await warningOf(words), both, words);
+});
+
+test('a trial broker gets only the topics for which it is named', async (t) => {
+  const cluster = new World(t);
+  await cluster.broker({});
+  const { topics } = (await cluster.broker({ brokerName: 'trial', gantryTrialBroker: true }, '/b')).internals;
+  const gantry = new Gantry(cluster.namesrvAddr);
+  const admin = new AdminClient({ namesrvAddr: cluster.namesrvAddr, logger: silentLogger });
+  await admin.start();
+  await admin.createTopic('called').finally(() => admin.close());
+  writeFileSync(`${base}/trial.yaml`, 'topics: { filed: {}, placed: { brokers: [trial] } }');
+  for (const words of [`definitions apply ${base}/trial.yaml --yes`, 'topics set typed', 'topics set named -b trial'])
+    await gantry.run(words);
+  assert.deepEqual(
+    ['called', 'filed', 'placed', 'typed', 'named'].filter((name) => topics.has(name)),
+    ['placed', 'named'],
+  );
+  await gantry.run('topics set named --queues 9');
+  assert.equal(topics.select('named')!.writeQueueNums, 9);
 });

@@ -6,6 +6,7 @@ import {
   AdminRequests,
   ANSWER_MS,
   type BrokerPlace,
+  brokerKeyRisks,
   type Choice,
   ClientInstance,
   chosenRoutes,
@@ -116,6 +117,12 @@ export class Cluster extends AdminRequests {
       warn(`${name} has no master and is left out; repeat this command when it is back`);
     }
     return scope;
+  }
+
+  /** Warns of the keys that move when all sends to the chosen brokers stop or resume. */
+  async warnOfMovedKeys(choice: Choice): Promise<void> {
+    const routes = await this.routes(ANSWER_MS, {}).catch(() => NO_ROUTES);
+    for (const risk of await brokerKeyRisks(scopeOf(this, routes, choice))) warn(risk);
   }
 
   /** Returns the addresses of the chosen brokers. @throws CommandFailure if there is none. */

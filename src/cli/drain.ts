@@ -21,6 +21,7 @@ export async function drain(cluster: Cluster, broker: string, options: DrainOpti
     if (cluster.options.json) printJson({ ...state, onlyHere, mayGo: mayGo(state, options) });
   };
 
+  if (isDraining === (options.undo === true)) await cluster.warnOfMovedKeys({ broker: brokerName });
   if (options.undo) {
     finish(await set({ undo: true }));
     return say(isDraining ? `${brokerName} takes sends again.` : `${brokerName} is not being drained.`);

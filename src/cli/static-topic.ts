@@ -10,7 +10,7 @@
 // MQAdminUtils.
 
 import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
-import { type TopicShape, topicFields, withoutMaster } from '../client/index.ts';
+import { keyRisks, type TopicShape, topicFields, withoutMaster } from '../client/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { CommandFailure } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
@@ -68,6 +68,13 @@ export async function setStaticTopic(cluster: Cluster, topic: string, spec: Stat
   const targets = [...new Set(spec.on ?? (present.length > 0 ? present : holders.keys()))].sort();
   const holder = (name: string): Holder => holders.get(name) ?? fail(`the name server knows no master named ${name}`);
   for (const name of [...targets, ...present]) holder(name);
+  // A logic queue keeps its keys when it moves, so only their number matters.
+  const places = [...new Set([...targets, ...present])].map((name) => ({
+    address: holder(name).address,
+    before,
+    after: totalQueues,
+  }));
+  for (const risk of await keyRisks(cluster, topic, places)) warn(risk);
 
   // Clients use the mapping with the highest epoch.
   let epoch = Math.max(Date.now(), ...details.map((detail) => detail.epoch + 1000));

@@ -27,6 +27,7 @@ export type { MessageQueue } from './message/queues.ts';
 export { MessageSelector } from './message/subscription.ts';
 export * from './operations/admin-requests.ts';
 export * from './operations/group.ts';
+export * from './operations/key-moves.ts';
 export * from './operations/masters.ts';
 export * from './operations/moved-topics.ts';
 export * from './operations/replay.ts';

@@ -34,5 +34,6 @@ test('AdminClient warns of a broker group that is down, until it is back', async
   assert.equal(afterQuery.match(/resetOffset: b /g)?.length, 2);
   assert.equal(await warningsOf((admin) => admin.createTopic(TOPIC, { cluster: 'A' })), '');
   await group.start({ brokerName: 'b' }, {}, other);
+  assert.match(await warningsOf(calls[0]!), /is added to b,/);
   for (const call of calls) assert.equal(await warningsOf(call), '');
 });

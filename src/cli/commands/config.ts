@@ -108,6 +108,7 @@ async function set(
   const addresses = others?.addresses ?? (await cluster.addresses());
   const asks = process.stdin.isTTY && process.stderr.isTTY && choice.yes !== true && !cluster.options.json;
   if (others === undefined) await warnOfShorterSetting(cluster, addresses, { key, value, asks });
+  if (others === undefined && key === 'brokerPermission') await cluster.warnOfMovedKeys(cluster.options);
   const change = async (address: string): Promise<void> => {
     const { remark } = await cluster.ask(address, `UPDATE_${others?.kind ?? 'BROKER'}_CONFIG`, null, { body });
     if (!remark) return;

@@ -81,10 +81,12 @@ async function get(cluster: Cluster, namespace: string, only: string | undefined
 
 async function setWrites(cluster: Cluster, brokerName: string, isOn: boolean): Promise<void> {
   const done = `producers ${isOn ? 'may write' : 'are no longer sent'} to ${brokerName}`;
-  return changeAll(cluster, await cluster.nameServers(), done, async (address) => {
+  await changeAll(cluster, await cluster.nameServers(), done, async (address) => {
     const request = isOn ? 'ADD_WRITE_PERM_OF_BROKER' : 'WIPE_WRITE_PERM_OF_BROKER';
     const { ext } = await cluster.ask(address, request, { brokerName });
     if (Number(ext[isOn ? 'addTopicCount' : 'wipeTopicCount']) > 0) return;
     throw new CommandFailure(`there is no route to a broker named ${brokerName}`);
   });
+  // The broker may hang, and the change must not wait for it.
+  await cluster.warnOfMovedKeys({ broker: brokerName });
 }

@@ -8,6 +8,7 @@ import {
   ATTRIBUTE,
   type BrokerDefinitions,
   type Definition,
+  isTrial,
   type Kind,
   only,
   prefixed,
@@ -52,7 +53,9 @@ function placement(brokers: readonly BrokerDefinitions[], name: string, warnings
   return {
     ...(readQueues === writeQueues && readQueues !== 0 ? { queues: readQueues } : { readQueues, writeQueues }),
     ...(open.length === 0 && { perm }),
-    ...(homes.length < brokers.length && { brokers: homes.map(({ brokerName }) => brokerName) }),
+    ...((homes.length < brokers.length || homes.some(isTrial)) && {
+      brokers: homes.map(({ brokerName }) => brokerName),
+    }),
   };
 }
 

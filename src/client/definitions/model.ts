@@ -87,6 +87,10 @@ export function checksUsers(settings: ReadonlyMap<string, string>): boolean {
   return ['authenticationEnabled', 'aclEnable'].some((key) => settings.get(key) === 'true');
 }
 
+export function isTrial({ settings }: BrokerDefinitions): boolean {
+  return settings.get('gantryTrialBroker') === 'true';
+}
+
 /** If a broker can't keep a definition at all, this returns what it lacks. */
 export function unkept({ lacks, settings }: BrokerDefinitions, kind: Kind, name: string): string | undefined {
   if (lacks.includes(kind)) return kind;

@@ -2,15 +2,18 @@
 
 import { GantryError } from '../../common/index.ts';
 import { KEEP_ATTRIBUTE, Perm, parseKeep } from '../../protocol/index.ts';
-import { type Plan, type Scope, topicRisks } from '../index.ts';
+import { type Plan, type Scope, takesUnnamed, topicRisks, topicsIfKnown } from '../index.ts';
 import { TOPIC_ATTRIBUTES } from './attributes.ts';
-import { asGroupChange, asTopicChange, type Change, changesFor, lossesAt, makeChange } from './change.ts';
+import { asGroupChange, asTopicChange, type Change, changesFor, holderOf, lossesAt, makeChange } from './change.ts';
 import { holdersOf } from './compare.ts';
 import type { FileEntry } from './file.ts';
 import { ATTRIBUTE, type BrokerDefinitions, type Definition, type Master, prefixed } from './model.ts';
 import { readDefinitions } from './read.ts';
 
 export interface FileScope extends Pick<Scope, 'requests'> {
+  /** Without this, the masters count as named. */
+  readonly isNamed?: boolean;
+  readonly others?: Scope['others'];
   readonly masters: readonly Master[];
   readonly nowMs: number;
   /** The user who will make the changes. */
@@ -19,17 +22,22 @@ export interface FileScope extends Pick<Scope, 'requests'> {
 
 /** @throws GantryError CONFIG_FILE for an entry that can't be applied. */
 export async function planFile(scope: FileScope, entries: readonly FileEntry[]): Promise<Plan<Change>> {
-  const { caller, masters, nowMs } = scope;
+  const { caller, isNamed = true, masters, nowMs, others = [] } = scope;
   const requests = scope.requests.remembering();
   const brokers = await Promise.all(masters.map((master) => readDefinitions(requests, master)));
   const changes: Change[] = [];
   const risks: string[] = [];
+  const outside = await Promise.all(
+    others.map(async (master) => ({ master, topics: await topicsIfKnown(requests, master.address, risks) })),
+  );
   const isOwn = ({ kind, name }: Change): boolean => kind === 'users' && name === caller;
   for (const entry of entries) {
     const { definition, kind, name, secretFault } = entry;
     const own: Change[] = [];
     const holders = holdersOf(brokers, kind, name);
     for (const broker of brokers.filter(({ brokerName }) => entry.brokers?.includes(brokerName) ?? true)) {
+      const isUnnamed = kind === 'topics' && !isNamed && entry.brokers === undefined;
+      if (isUnnamed && !(await takesUnnamed(requests, holderOf(broker, kind, name)))) continue;
       const model = broker[kind].has(name)
         ? undefined
         : holders.find((other) => clusterOf(other) === clusterOf(broker));
@@ -41,7 +49,13 @@ export async function planFile(scope: FileScope, entries: readonly FileEntry[]):
         own.push(change);
       }
     }
-    if (kind === 'topics') risks.push(...(await topicRisks(requests, own.map(asTopicChange), nowMs)));
+    if (kind === 'topics' && own.length > 0) {
+      const all = [
+        ...brokers.map((broker) => holderOf(broker, kind, name)),
+        ...outside.map(({ master, topics }) => ({ ...master, before: topics.get(name) })),
+      ];
+      risks.push(...(await topicRisks(requests, own.map(asTopicChange), all, nowMs)));
+    }
     if (kind === 'groups') risks.push(...own.flatMap((change) => asGroupChange(change).risks));
     changes.push(...own);
     if (secretFault !== undefined && holders.length > 0) risks.push(`${secretFault}, so ${name} keeps its password.`);

@@ -11,6 +11,7 @@ import {
   NO_MESSAGES,
   parseJson,
   type RemotingResponse,
+  RequestCode,
   type RequestName,
   ResponseCode,
   ServerRequests,
@@ -144,6 +145,18 @@ export class AdminRequests extends ServerRequests {
     const allowed = [...NOT_THERE, ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST];
     const { code, ext } = await this.ask(address, 'QUERY_CONSUMER_OFFSET', fields, { allowed });
     return code === ResponseCode.SUCCESS ? Number(ext['offset']) : undefined;
+  }
+
+  /** Whether a broker has `gantryTrialBroker`. It says so in this answer, because every user may ask for it. */
+  async isTrial(address: string): Promise<boolean> {
+    const { body, code } = await this.invoke(
+      address,
+      RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER,
+      {},
+      null,
+      this.timeoutMs,
+    );
+    return code === ResponseCode.SUCCESS && (parseJson(body) as JsonObject)['gantryTrial'] === true;
   }
 
   /** Returns undefined if nobody is connected. */

@@ -35,6 +35,8 @@ export interface Scope {
   readonly masters: readonly BrokerPlace[];
   /** The masters that are not chosen. A plan reads them, since a topic may be there too. */
   readonly others: readonly BrokerPlace[];
+  /** Whether the caller has named the broker. */
+  readonly isNamed: boolean;
   /** The chosen broker groups that have no master now. */
   readonly leftOut: readonly string[];
 }
@@ -75,7 +77,13 @@ export function scopeOf(requests: AdminRequests, routes: Routes, choice: Choice)
     ? [all.find((one) => one.address === address) ?? { address, brokerName: address, cluster: '' }]
     : all.filter((one) => isChosen(one, choice));
   const others = masters[0]?.cluster === '' ? [] : all.filter((one) => !masters.includes(one));
-  return { requests, masters, others, leftOut: withoutMaster(chosenRoutes(routes, choice)) };
+  return {
+    requests,
+    masters,
+    others,
+    isNamed: choice.broker !== undefined,
+    leftOut: withoutMaster(chosenRoutes(routes, choice)),
+  };
 }
 
 /** Returns one broker of each name: the master, or without one the slave that consumers turn to. */

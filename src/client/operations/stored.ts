@@ -1,6 +1,7 @@
 // Reads how the masters store one topic or group. A master that lacks it gets it as its cluster has it already.
 
 import { errorText } from '../../common/index.ts';
+import { TOPIC_PAGES } from '../../remoting/index.ts';
 import { type AdminRequests, ANSWER_MS } from './admin-requests.ts';
 import type { BrokerPlace, Scope } from './masters.ts';
 
@@ -59,6 +60,17 @@ export async function readStarts(
     return { ...one, model: { ...model, attributes: Object.fromEntries(shared), gantryHandlerMs: undefined } };
   });
   return { chosen: await Promise.all(chosen), all, risks };
+}
+
+/** Returns all topics of a master that a plan can do without. If it does not answer, `risks` says so. */
+export async function topicsIfKnown(
+  requests: AdminRequests,
+  address: string,
+  risks: string[],
+): Promise<Map<string, Stored>> {
+  const unknown = (error: unknown) => void risks.push(`The topics of ${address} are unknown: ${errorText(error)}`);
+  const tables = await requests.within(ANSWER_MS).table(address, TOPIC_PAGES).catch(unknown);
+  return new Map(Object.entries(tables?.['topicConfigTable'] ?? {}));
 }
 
 /** Joins inherited attributes and changes (`+name=value`, `-name`). Something new accepts only additions. */

@@ -1,9 +1,10 @@
 // Creates or changes a topic.
 
-import { countText, sumBy } from '../../common/index.ts';
+import { countText, GantryError, sumBy } from '../../common/index.ts';
 import { KEEP_ATTRIBUTE, Perm } from '../../protocol/index.ts';
 import { BrokerError } from '../../remoting/index.ts';
 import { type AdminRequests, type TopicShape, topicFields } from './admin-requests.ts';
+import { keyRisks, writableIn } from './key-moves.ts';
 import type { Scope } from './masters.ts';
 import { previewReset } from './reset.ts';
 import { keepRisks } from './retention.ts';
@@ -37,11 +38,20 @@ export async function planTopic(
       if (wish.isWhole && error instanceof BrokerError) return undefined;
       throw error;
     });
-  const { chosen, risks } = await readStarts(scope, topic, read);
-  const changes = chosen.map((holder) =>
-    topicChange(wish.isWhole ? { ...holder, model: undefined } : holder, topic, wish),
-  );
-  return { changes, risks: [...risks, ...(await topicRisks(scope.requests, changes, nowMs))] };
+  const { all, chosen, risks } = await readStarts(scope, topic, read);
+  const changes: TopicChange[] = [];
+  for (const holder of chosen) {
+    if (scope.isNamed || (await takesUnnamed(scope.requests, holder)))
+      changes.push(topicChange(wish.isWhole ? { ...holder, model: undefined } : holder, topic, wish));
+  }
+  if (changes.length === 0)
+    throw new GantryError('NO_ROUTE', `only a trial broker could take ${topic}, and it must be named for that`);
+  return { changes, risks: [...risks, ...(await topicRisks(scope.requests, changes, all, nowMs))] };
+}
+
+/** A change that does not name a trial broker reaches it only while the topic is in use there. */
+export async function takesUnnamed(requests: AdminRequests, { address, before }: Holder): Promise<boolean> {
+  return Boolean(before?.['perm']) || !(await requests.isTrial(address));
 }
 
 export function topicChange(holder: Holder, topic: string, { attributes = [], fields, keep }: TopicWish): TopicChange {
@@ -59,16 +69,29 @@ export async function applyTopic(requests: AdminRequests, change: TopicChange): 
   await requests.ask(address, 'UPDATE_AND_CREATE_TOPIC', fields, { what: `saving the topic ${topic}` });
 }
 
-/** The changes must be those of one topic, and not be made yet, since they hide the messages that are counted. */
+/**
+ * @param changes those of one topic, at least one. They must not be made yet, since they hide what is counted here.
+ * @param all every master, whether it changes or not
+ */
 export async function topicRisks(
   requests: AdminRequests,
   changes: readonly TopicChange[],
+  all: readonly Holder[],
   nowMs: number,
 ): Promise<string[]> {
+  const { topic } = changes[0]!;
+  const places = all.map(({ address, before, brokerName }) => {
+    const after = changes.find((change) => change.address === address)?.after ?? before;
+    return { address, brokerName, before: writableIn(before), after: writableIn(after) };
+  });
+  const added = places.filter(({ after, before }) => before === 0 && after > 0).map(({ brokerName }) => brokerName);
   const risks: string[] = [];
+  if (added.length > 0 && all.some(({ before, brokerName }) => before && !added.includes(brokerName)))
+    risks.push(`${topic} is added to ${added.join(', ')}, which will take a share of its sends.`);
+  risks.push(...(await keyRisks(requests, topic, places)));
   for (const change of changes) {
     if (change.after.writeQueueNums > change.after.readQueueNums)
-      risks.push(`${change.topic} has more write queues than read queues, so nobody will read some of its messages.`);
+      risks.push(`${topic} has more write queues than read queues, so nobody will read some of its messages.`);
     risks.push(...(await strandingRisks(requests, change)), ...(await keepRisks(requests, change, nowMs)));
   }
   return [...new Set(risks)];

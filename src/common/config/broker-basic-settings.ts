@@ -224,6 +224,12 @@ export const BASICS = {
     important: true,
     text: 'Create a missing topic when a producer first sends to it. Turn it off in production if a misspelt name must not create a topic.',
   },
+  gantryTrialBroker: {
+    type: 'bool',
+    default: false,
+    live: true,
+    text: 'Commands, files of definitions and AdminClient give this broker only the topics for which it is named. mqadmin does not know this setting. Also turn autoCreateTopicEnable off.',
+  },
   gantrySpreadNewTopics: {
     type: 'bool',
     default: true,

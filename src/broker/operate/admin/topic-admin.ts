@@ -36,7 +36,7 @@ export function registerTopicAdmin(registry: HandlerRegistry, context: Context &
   registry.register(RequestCode.GET_TOPIC_CONFIG, (request) => getTopic(context, request));
   registry.register(RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER, (request) => {
     const topicList = context.topics.systemTopics.names();
-    answerJson(request, { topicList });
+    answerJson(request, context.config.gantryTrialBroker ? { gantryTrial: true, topicList } : { topicList });
   });
 }
 
