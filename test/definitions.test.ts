@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { base, startServer } from '../src/cli/run.test.support.ts';
+import { base, Run, startServer, succeed } from '../src/cli/run.test.support.ts';
 import { loadDefinitions } from '../src/client/definitions/index.ts';
 import { until } from '../src/common/until.test.support.ts';
 import { nodeFileSystem } from '../src/io/index.ts';
@@ -127,6 +127,39 @@ test('a file means the same with other line ends, non-breaking spaces, a last se
     Buffer.from(`\ufeff${FILE}`, 'utf16le'),
   ];
   for (const form of forms) assert.deepEqual(await load(form), await load(FILE));
+});
+
+test('a file may come through a pipe, with aliases, null, and a time in another unit', async (t) => {
+  const broker = await startBroker({ definitions: fileWith(FILE) });
+  t.after(() => broker.stop());
+  const text =
+    'topics:\n  orders: &usual { queues: 2, keep: 120m, type: null }\n  bills: *usual\n  plain: ~\nusers: null';
+  const { changes } = JSON.parse(
+    await succeed(['definitions', 'apply', '-', '--json', '-n', broker.namesrvAddress], text),
+  );
+  assert.deepEqual(
+    changes.map(({ name }: { name: string }) => name),
+    ['bills', 'plain'],
+  );
+  assert.match(changes[0].text, /readQueues 2/);
+});
+
+test('a wrong or oversized file is refused before it exhausts a small heap', async () => {
+  const nested = Array.from({ length: 30 }, (_, i) => `a${i + 1}: &a${i + 1} [*a${i}, *a${i}]\n`).join('');
+  for (const [text, message] of [
+    ['{"topic":"orders","keys":["a","b"]}\n'.repeat(100_000), /line 2: /],
+    [`a:\n${'  b: c: d\n'.repeat(10_000)}`, /line 2: Nested mappings/],
+    [`[${'1,'.repeat(2_000_000)}]`, /does not fit into memory/],
+    [`a0: &a0 x\n${nested}`, /the aliases stand for more than/],
+    [' '.repeat(17 * 1024 * 1024), /larger than 16 MiB/],
+  ] as const) {
+    const run = new Run(['definitions', 'apply', '-', '-n', '127.0.0.1:1'], {
+      NODE_OPTIONS: '--max-old-space-size=128',
+    });
+    run.child.stdin.end(text);
+    await run.end();
+    assert.match(run.stderr, message);
+  }
 });
 
 test('gantry start and the test broker get the same from one file', async (t) => {

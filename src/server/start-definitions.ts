@@ -1,5 +1,6 @@
 // Applies the file of `gantry start --definitions` to the brokers of that start.
 
+import { createReadStream } from 'node:fs';
 import { credentialsIn, innerCredentials, tlsOf } from '../auth/index.ts';
 import type { Master } from '../client/definitions/index.ts';
 import type { Settings } from '../common/config/index.ts';
@@ -22,7 +23,7 @@ export async function planDefinitions(
   const { applyFile, changeText, loadDefinitions } = await import('../client/definitions/index.ts');
   const { AdminRequests, routesAt } = await import('../client/index.ts');
   const { MASTER_ID, RemotingClient } = await import('../remoting/index.ts');
-  const entries = await loadDefinitions(path, { fs: nodeFileSystem, environment });
+  const entries = await loadDefinitions(path, { fs: nodeFileSystem, environment, stream: createReadStream });
   if (isSlaveRole(settings.value('brokerRole')))
     throw new GantryError('CONFIG_VALUE', '--definitions needs a master; a slave copies what its master has');
   return async (nameServer, names, logger) => {

@@ -1,3 +1,4 @@
+import { createReadStream } from 'node:fs';
 import type { Command } from 'commander';
 import { countOf } from '../../common/index.ts';
 import { CommandFailure, failureLine, print, printJson, safeText } from '../../server/terminal/index.ts';
@@ -12,7 +13,7 @@ export function addDefinitions(program: Command): void {
     examples: ['gantry definitions export > definitions.yaml'],
   }).action(onCluster(exportAll));
   clusterCommand(definitions, 'apply <file>', 'Create and change what a file defines, on every master.', {
-    notes: 'It never deletes, and what the file does not name stays as it is.',
+    notes: 'It never deletes, and what the file does not name stays as it is. The file - is the standard input.',
     failsIf: 'the file has a mistake, or a server refused or did not answer',
     examples: ['gantry definitions apply definitions.yaml', 'gantry definitions apply definitions.yaml --yes'],
   })
@@ -33,7 +34,8 @@ async function apply(cluster: Cluster, file: string, { yes = false }: { yes?: bo
   const { changeText, loadDefinitions, makeChange, planFile } = await import('../../client/definitions/index.ts');
   const { nodeFileSystem } = await import('../../io/index.ts');
   const { options } = cluster;
-  const entries = await loadDefinitions(file, { fs: nodeFileSystem, environment: process.env });
+  const stream = (path: string) => (path === '-' || path === '/dev/stdin' ? process.stdin : createReadStream(path));
+  const entries = await loadDefinitions(file, { fs: nodeFileSystem, environment: process.env, stream });
   const scope = { ...(await cluster.scope()), nowMs: Date.now(), caller: process.env['ROCKETMQ_ACCESS_KEY'] };
   for (const { brokers, place } of (options.broker ?? options.cluster) === undefined ? entries : []) {
     const unknown = brokers?.find((name) => !scope.masters.some(({ brokerName }) => brokerName === name));

@@ -23,6 +23,8 @@ import { YamlValue } from './yaml-value.ts';
 export interface FileDependencies {
   readonly fs: FileSystem;
   readonly environment: Readonly<Record<string, string | undefined>>;
+  /** Opens the file as a stream, so that it may be a pipe. */
+  readonly stream?: (path: string) => AsyncIterable<Uint8Array>;
 }
 
 export interface FileEntry {
@@ -40,7 +42,7 @@ export interface FileEntry {
 /** Each reader returns the fields that one key sets. */
 type Readers = Readonly<Record<string, (value: YamlValue) => Definition>>;
 
-const MAX_FILE_BYTES = 64 * 1024 * 1024;
+const MAX_FILE_BYTES = 16 * 1024 * 1024;
 const MAX_QUEUES = 65_536;
 const MAX_HANDLER_MINUTES = 7 * 24 * 60;
 const MAX_CREDENTIAL_LENGTH = 1024;
@@ -79,13 +81,10 @@ const GROUP: Readers = {
 };
 
 /** @throws GantryError CONFIG_FILE, with the line of the first mistake. */
-export function readFile(path: string, deps: FileDependencies): FileEntry[] {
-  const stat = deps.fs.stat(path);
-  if (stat === undefined || stat.isDirectory) throw new GantryError('CONFIG_FILE', `there is no file ${path}`);
-  if (stat.size > MAX_FILE_BYTES) throw new GantryError('CONFIG_FILE', `${path} is larger than 64 MiB`);
-  const root = YamlValue.parse(textOf(deps.fs, path), path);
+export async function readFile(path: string, deps: FileDependencies): Promise<FileEntry[]> {
+  const root = YamlValue.parse(textOf(await bytesOf(path, deps)), path);
   const sections = root.fields(KINDS);
-  if (sections.size === 0) root.refuse(`the file has none of ${KINDS.join(', ')}`);
+  if (root.fields().size === 0) root.refuse(`the file has none of ${KINDS.join(', ')}`);
   const user: Readers = { password: (value) => secret(value, dirname(path), deps), super: flag, enabled: flag, acl };
   const readers = { topics: TOPIC, groups: GROUP, users: user };
   return KINDS.flatMap((kind) =>
@@ -95,8 +94,23 @@ export function readFile(path: string, deps: FileDependencies): FileEntry[] {
   );
 }
 
-function textOf(fs: FileSystem, path: string): string {
-  const bytes = readWhole(fs, path);
+async function bytesOf(path: string, { fs, stream }: FileDependencies): Promise<Uint8Array | undefined> {
+  const stat = fs.stat(path);
+  if (stat?.isDirectory ?? !(stream && path === '-')) throw new GantryError('CONFIG_FILE', `there is no file ${path}`);
+  const tooLarge = new GantryError('CONFIG_FILE', `${path} is larger than 16 MiB`);
+  if ((stat?.size ?? 0) > MAX_FILE_BYTES) throw tooLarge;
+  if (stream === undefined || stat?.size) return readWhole(fs, path);
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of stream(path)) {
+    size += chunk.length;
+    if (size > MAX_FILE_BYTES) throw tooLarge;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+function textOf(bytes: Uint8Array | undefined): string {
   // Windows PowerShell redirects output as UTF-16.
   return new TextDecoder(bytes?.[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8').decode(bytes);
 }
@@ -171,7 +185,9 @@ function secret(value: YamlValue, folder: string, { environment, fs }: FileDepen
   if (source === undefined || more.length > 0 || !['env', 'file'].includes(source.name))
     return value.refuse('a password is a reference: write { env: VARIABLE } or { file: PATH }');
   const [name, isVariable] = [source.text(), source.name === 'env'];
-  const password = isVariable ? environment[name] : attempt(() => textOf(fs, resolve(folder, name)).split(/\r?\n/)[0]);
+  const password = isVariable
+    ? environment[name]
+    : attempt(() => textOf(readWhole(fs, resolve(folder, name))).split(/\r?\n/)[0]);
   if (typeof password !== 'string' || password.trim() === '') {
     const fault = isVariable ? `the variable ${name} is not set` : `the file ${name} is empty or cannot be read`;
     return { secretFault: `${source.place}: ${fault}` };

@@ -2,6 +2,7 @@
 // `doctor`, `definitions apply` and `topics move`.
 
 import { isDeepStrictEqual } from 'node:util';
+import { KEEP_ATTRIBUTE, parseKeep } from '../../protocol/index.ts';
 import type { Product } from '../index.ts';
 
 export type Kind = 'topics' | 'groups' | 'users' | 'quotas';
@@ -109,7 +110,12 @@ export function fitted(definition: Definition, product: Product): Definition {
 
 /** Returns the fields of `wanted` that `present` lacks, or has with another value. */
 export function unmet(wanted: Definition, present: Definition = {}): Definition {
-  return only(wanted, (field, value) => !isDeepStrictEqual(value, present[field]));
+  return only(wanted, (field, value) => !isDeepStrictEqual(meaningOf(field, value), meaningOf(field, present[field])));
+}
+
+/** `2d` and `48h` mean the same. */
+function meaningOf(field: string, value: unknown): unknown {
+  return field === ATTRIBUTE + KEEP_ATTRIBUTE ? (parseKeep(String(value)) ?? value) : value;
 }
 
 /** It never shows a password. */

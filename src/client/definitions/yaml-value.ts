@@ -1,11 +1,12 @@
 // A value in a YAML file that knows its line, so that each mistake can name it.
 
-import { type Document, isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument, stringify } from 'yaml';
+import { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, stringify } from 'yaml';
 import { errorText, GantryError, nearestName } from '../../common/index.ts';
+import { parseYaml, type YamlDocument } from './yaml-document.ts';
 
 interface Source {
   readonly path: string;
-  readonly document: Document;
+  readonly document: YamlDocument;
   readonly lines: LineCounter;
 }
 
@@ -18,28 +19,25 @@ export class YamlValue {
   /** @throws GantryError CONFIG_FILE, as all methods do. */
   static parse(text: string, path: string): YamlValue {
     const lines = new LineCounter();
-    // All scalars are text, so that the name 007 stays as it is. The library's own check of keys takes quadratic time.
-    const document = parseDocument(normalized(text), {
-      schema: 'failsafe',
-      lineCounter: lines,
-      prettyErrors: false,
-      uniqueKeys: false,
+    const document = parseYaml(normalized(text), lines, (offset, reason) => {
+      throw new GantryError('CONFIG_FILE', `${path}, line ${lines.linePos(offset).line}: ${reason}`);
     });
-    const [error] = document.errors;
-    const root = new YamlValue({ path, document, lines }, 'the file', document.contents, error?.pos[0] ?? 0);
-    if (error?.code === 'MULTIPLE_DOCS') root.refuse('a second document begins here; remove the line ---');
-    return error === undefined ? root : root.refuse(error.message);
+    return new YamlValue({ path, document, lines }, 'the file', document.root, 0);
   }
 
   private constructor(source: Source, name: string, node: unknown, offset: number) {
     this.name = name;
     this.#source = source;
     this.#offset = offset;
-    this.#node = isAlias(node) ? (node.resolve(source.document) ?? this.refuse('this alias has no anchor')) : node;
+    this.#node = isAlias(node) ? source.document.targets.get(node) : node;
   }
 
   get place(): string {
     return `${this.#source.path}, line ${this.#source.lines.linePos(this.#offset).line}`;
+  }
+
+  get isNull(): boolean {
+    return isScalar(this.#node) && this.#node.type === 'PLAIN' && /^(~|null|Null|NULL)$/.test(this.text());
   }
 
   get isList(): boolean {
@@ -63,11 +61,11 @@ export class YamlValue {
     }
   }
 
-  /** An empty value counts as an empty mapping. */
+  /** An empty value or null counts as an empty mapping. A `known` field that is null counts as not named. */
   fields(known?: readonly string[]): Map<string, YamlValue> {
     const node = this.#node;
     const fields = new Map<string, YamlValue>();
-    if (node === null || (isScalar(node) && !node.value)) return fields;
+    if (node === null || this.isNull || (isScalar(node) && !node.value)) return fields;
     if (!isMap(node)) return this.refuse(`${this.name} must be a mapping of names to values`);
     for (const { key, value } of node.items) {
       const name = this.#child('a key', key, key).text();
@@ -82,7 +80,7 @@ export class YamlValue {
       }
       fields.set(name, field);
     }
-    return fields;
+    return known === undefined ? fields : new Map([...fields].filter(([, field]) => !field.isNull));
   }
 
   list(): YamlValue[] {
