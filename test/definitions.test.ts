@@ -1,4 +1,4 @@
-// Definitions hold on every master: when a broker creates something, in a file, and when a topic moves.
+// Definitions hold on every master: when a broker creates something, and in a file.
 
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
@@ -171,38 +171,4 @@ test('gantry start and the test broker get the same from one file', async (t) =>
   const exported = await new Gantry(namesrv).json('definitions export');
   assert.deepEqual(exported.topics, { orders: { queues: 2, keep: '2h' } });
   assert.deepEqual(await new Gantry(broker.namesrvAddress).json('definitions export'), exported);
-});
-
-test('a move keeps the target write-only until an offline group has finished, and a second run continues', async (t) => {
-  const world = new World(t);
-  const { a, askA, b, gantry } = await twoBrokers(world);
-  const perms = (): unknown[] => [a, b].map(({ internals }) => internals.topics.select('orders')?.perm);
-  const commit = (commitOffset: number) =>
-    ok(askA('UPDATE_CONSUMER_OFFSET', { consumerGroup: 'shop', topic: 'orders', queueId: 0, commitOffset }));
-  await ok(askA('SEND_MESSAGE_V2', sendFields('orders'), 'old'));
-  await commit(0);
-  await gantry.run('topics move orders --to b --yes --grace 0 --timeout 0', 1);
-  assert.match(gantry.stderr, /shop \(1 not consumed on a; no consumer is connected\)/);
-  assert.deepEqual(perms(), [4, 2]);
-  assert.match(await gantry.run('doctor --timeout 30s', 1), /orders is write-only on b/);
-  assert.deepEqual(b.internals.groups.find('shop'), a.internals.groups.find('shop'));
-  assert.equal(b.internals.offsets.query('shop', 'orders', 1), 0);
-  await ok(world.asker(b.address, SHOP)('SEND_MESSAGE_V2', sendFields('orders'), 'new'));
-  assert.match(await gantry.run('topics move orders --to a --yes', 1), /finish that move first/);
-  await commit(1);
-  assert.equal((await gantry.json('topics move orders --to b --yes --grace 0')).stage, 'done');
-  assert.deepEqual(perms(), [4, 6]);
-  await gantry.run('topics move orders --to a --yes --grace 0 --ignore shop');
-  assert.deepEqual(perms(), [6, 4]);
-  await gantry.run('topics create prices --attributes +cleanup.policy=COMPACTION -b a');
-  assert.match(await gantry.run('topics move prices --to b', 1), /is compacted/);
-});
-
-test('a move does not wait for a group that has unsubscribed from the topic', async (t) => {
-  const { askA, gantry } = await twoBrokers(new World(t));
-  await ok(askA('SEND_MESSAGE_V2', sendFields('orders'), 'unread'));
-  await ok(askA('UPDATE_CONSUMER_OFFSET', { consumerGroup: 'shop', topic: 'orders', queueId: 0, commitOffset: 0 }));
-  await gantry.run('topics move orders --to b --yes --grace 0 --timeout 0', 1);
-  await gantry.run('groups unsubscribe shop orders');
-  assert.equal((await gantry.json('topics move orders --to b --yes --grace 0 --timeout 1m')).stage, 'done');
 });

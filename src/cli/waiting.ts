@@ -8,7 +8,7 @@ import { figure } from './commands/cluster-command.ts';
 
 export interface WaitOptions {
   timeout?: number;
-  ignore?: string[];
+  ignore?: readonly string[];
 }
 
 const LOOK_MS = 500;

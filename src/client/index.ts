@@ -29,6 +29,7 @@ export * from './operations/admin-requests.ts';
 export * from './operations/group.ts';
 export * from './operations/key-moves.ts';
 export * from './operations/masters.ts';
+export * from './operations/move-record.ts';
 export * from './operations/moved-topics.ts';
 export * from './operations/replay.ts';
 export * from './operations/reset.ts';

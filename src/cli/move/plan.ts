@@ -1,263 +1,230 @@
-// Reads from the cluster how far a topic has moved, what the target lacks, and what can't be promised.
+// Reads how far a topic has moved, what its targets lack, and what can't be promised. It changes nothing.
 
+import { ATTRIBUTE } from '../../client/definitions/index.ts';
 import {
-  ACL,
-  type AclEntry,
-  ATTRIBUTE,
-  type BrokerDefinitions,
-  type Change,
-  changesFor,
-  checksUsers,
-  type Definition,
-  fitted,
-  holdersOf,
-  type Kind,
-  lossesAt,
-  only,
-  PLACEMENT,
-  prefixed,
-  readDefinitions,
-  unmet,
-} from '../../client/definitions/index.ts';
-import { withoutMaster } from '../../client/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../protocol/index.ts';
-import { MASTER_ID } from '../../remoting/index.ts';
+  keyRisks,
+  MOVES_NAMESPACE,
+  type MoveRecord,
+  moveCommand,
+  type Placement,
+  readMoves,
+  scopeOf,
+  withoutMaster,
+} from '../../client/index.ts';
+import { Perm } from '../../protocol/index.ts';
 import { CommandFailure } from '../../server/terminal/index.ts';
 import type { Cluster } from '../cluster.ts';
-import type { WaitOptions } from '../waiting.ts';
-import { orderReason, type Reader, readersAt } from './readers.ts';
-
-export interface MoveOptions extends WaitOptions {
-  to: string;
-  from?: string[];
-  yes?: boolean;
-  force?: boolean;
-  unordered?: boolean;
-  grace: number;
-}
-
-interface Parties {
-  readonly topic: string;
-  readonly target: BrokerDefinitions;
-  /** Those that still take sends come first. */
-  readonly sources: readonly BrokerDefinitions[];
-  readonly readers: readonly Reader[];
-}
+import { awaited, named } from '../waiting.ts';
+import { OPEN, readBroker, takesSends } from './brokers.ts';
+import { caveatsOf, obstaclesOf } from './caveats.ts';
+import { courseOf, type Found, isUnderWay, type MoveOptions } from './course.ts';
+import { type Copies, copiesFor, type Parties } from './definitions.ts';
+import { orderOf, readersAt, remainsOf } from './readers.ts';
 
 export interface MovePlan extends Parties {
-  readonly stage: 'copy' | 'close' | 'wait';
-  readonly changes: readonly Change[];
-  /** If there is one, nobody may read the target until the sources are consumed. */
+  /** The brokers of the move that have no master, or whose master does not answer. */
+  readonly away: readonly string[];
+  readonly copies: readonly Copies[];
+  /** If there is one, nobody may read the targets until the sources are consumed. */
   readonly orderReasons: readonly string[];
   readonly caveats: readonly string[];
   /** Sends would fail for these reasons, so the move needs --force. */
   readonly obstacles: readonly string[];
 }
 
-/** Clients notice if the target differs in one of these. */
-const NOTICED_SETTINGS = [
-  'messageDelayLevel',
-  'maxMessageSize',
-  'enablePropertyFilter',
-  'timerWheelEnable',
-  'rejectTransactionMessage',
-];
-
-export function permAt({ stored }: BrokerDefinitions, topic: string): number {
-  return Number(stored.topics.get(topic)?.['perm'] ?? 0);
-}
+type Survey = Found & { readonly records: readonly MoveRecord[]; readonly lost: readonly string[] };
 
 /** @throws CommandFailure if the topic can't be moved. */
 export async function planMove(cluster: Cluster, topic: string, options: MoveOptions): Promise<MovePlan> {
-  const route = await cluster.admin.topicRoute(topic);
+  const found = await survey(cluster, topic, options.to);
+  const course = courseOf(found, options);
+  // What --finish gives up is no group that a later wait may leave out.
+  const ignore = options.finish ? course.ignore : [...new Set([...course.ignore, ...(options.ignore ?? [])])];
+  const parties = await partiesOf(cluster, found, { ...course, ignore });
+  const { away, copies, record, targets } = parties;
+  refuseUnsafe(found, parties, options);
+  const caveats = [...copies.flatMap((one) => one.caveats), ...targets.flatMap((one) => [...caveatsOf(parties, one)])];
+  let orderReasons = options.unordered ? [] : await reasonsForOrder(cluster, parties);
+  const lostOrder = orderReasons.length > 0 && record.isBack && (await whyNoOrder(cluster, found, parties));
+  if (lostOrder) {
+    caveats.push(`Messages can change places, although ${named(orderReasons)}: ${lostOrder}.`);
+    orderReasons = [];
+  }
+  if (orderReasons.length > 0) {
+    caveats.push(
+      'No group gets new messages until the wait is over and its clients have the new route: 44 to 106 s in healthy moves of stock clients.',
+      'Two producers of one key may have routes of different age, so their messages can change places.',
+    );
+  }
+  if (record.stage === 'copy' && !options.unordered) caveats.push(...(await movedKeys(cluster, found, record)));
+  caveats.push(...away.map((name) => awayText(found, record, name)));
+  if (record.isBack && record.from.length === 0 && found.saved === undefined)
+    caveats.push(
+      `If ${topic} had moved to a broker that is away, what waits there is stranded. When it returns, run this command again.`,
+    );
+  const refusals =
+    record.stage === 'copy' ? [...new Set(targets.flatMap((one) => [...obstaclesOf(parties, one)]))] : [];
+  // The former brokers have served these clients before, and the way back must not be blocked.
+  if (record.isBack) caveats.push(...refusals.map((refusal) => `Clients may be refused: ${refusal}.`));
+  const [isOrdered, obstacles] = [orderReasons.length > 0, record.isBack ? [] : refusals];
+  return { ...parties, record: { ...record, isOrdered }, orderReasons, obstacles, caveats: [...new Set(caveats)] };
+}
+
+/** Reads the brokers of a move again, since groups may have begun, and masters may have changed. */
+export async function refreshed(cluster: Cluster, plan: MovePlan): Promise<MovePlan> {
+  const found = await survey(cluster, plan.topic, undefined, plan.away);
+  const now = await partiesOf(cluster, found, plan.record);
+  if (now.record.stage !== plan.record.stage)
+    throw new CommandFailure(`somebody else has changed the permissions of ${plan.topic}; run this command again`);
+  return { ...plan, ...now };
+}
+
+async function survey(
+  cluster: Cluster,
+  topic: string,
+  to: string | undefined,
+  away: readonly string[] = [],
+): Promise<Survey> {
+  const [route, routes, all] = await Promise.all([
+    cluster.admin.topicRoute(topic),
+    cluster.routes(),
+    readMoves(cluster, await cluster.nameServers()),
+  ]);
+  const saved = all.get(topic);
+  if (saved === null)
+    throw new CommandFailure(
+      `the record of the move is unreadable; remove it with "gantry kv delete ${MOVES_NAMESPACE} ${topic}"`,
+    );
   if (route === undefined) throw new CommandFailure(`there is no topic ${topic}; see "gantry topics"`);
   if (route.orderTopicConf)
     throw new CommandFailure(
       `the name servers fix the queues of ${topic} (ORDER_TOPIC_CONFIG), so producers would not follow`,
     );
-  const routes = await cluster.routes();
-  const read = async (name: string): Promise<BrokerDefinitions> => {
-    const master = routes.brokers.find(
-      ({ address, brokerId, brokerName }) => brokerId === MASTER_ID && [brokerName, address].includes(name),
-    );
-    if (master === undefined) throw new CommandFailure(`the name server knows no master named ${name}`);
-    return readDefinitions(cluster, master);
-  };
-  const target = await read(options.to);
-  const others = route.queueDatas.map(({ brokerName }) => brokerName).filter((name) => name !== target.brokerName);
-  const unknownSource = options.from?.find((name) => !others.includes(name));
-  if (unknownSource !== undefined)
-    throw new CommandFailure(`${topic} cannot move from ${unknownSource}; see "gantry topics route ${topic}"`);
-  const isOpen = (broker: BrokerDefinitions): boolean => (permAt(broker, topic) & Perm.WRITE) !== 0;
-  const sources = await Promise.all([...new Set(options.from ?? others.sort())].map(read));
-  sources.sort((a, b) => Number(isOpen(b)) - Number(isOpen(a)));
-  for (const broker of [...sources, target]) refuseSpecial(broker, topic);
-  const readers = (await Promise.all(sources.map((source) => readersAt(cluster, source, topic)))).flatMap(
-    (one) => one.readers,
+  const shapes = new Map<string, Placement[string]>();
+  for (const { brokerName, perm, readQueueNums: readQueues, writeQueueNums: writeQueues } of route.queueDatas)
+    shapes.set(brokerName, { readQueues, writeQueues, perm });
+  const names = [...shapes.keys(), to, saved?.to, ...Object.keys(saved?.before ?? {})];
+  const masters = scopeOf(cluster, routes, {}).masters.filter(
+    ({ address, brokerName }) => (names.includes(brokerName) || address === to) && !away.includes(brokerName),
   );
-  const halfway = readers.find(({ source, unread }) => unread > 0 && !(permAt(source, topic) & Perm.READ))?.source
-    .brokerName;
-  if (halfway !== undefined)
-    throw new CommandFailure(
-      `${topic} is on its way to ${halfway}, which holds newer messages; finish that move first`,
-    );
-  // A source that is down is in no route, and may hold the older messages.
-  const [away] = options.from === undefined ? withoutMaster({ ...routes, stopped: [] }) : [];
-  if (permAt(target, topic) === Perm.WRITE && (sources.length === 0 || away !== undefined) && !options.force)
-    throw new CommandFailure(
-      `${away ?? 'the source'} is away, and may hold older messages of ${topic}; start it, or add --force`,
-    );
-
-  const parties = { topic, target, sources, readers };
-  const stage = !isOpen(target) ? 'copy' : sources.some(isOpen) ? 'close' : 'wait';
-  const { changes, losses } = copiesFor(parties, stage === 'wait');
-  const isReadAlready = stage === 'wait' && (permAt(target, topic) & Perm.READ) !== 0;
-  const orderReasons = options.unordered || isReadAlready ? [] : await reasonsForOrder(cluster, parties, options);
-  const caveats = new Set([...losses, ...caveatsOf(parties), ...trialCaveats(parties)]);
-  if (orderReasons.length > 0) {
-    caveats.add('Two producers of one key may have routes of different age, so their messages can change places.');
-    const writable = route.queueDatas.filter(({ perm }) => perm & Perm.WRITE);
-    if (writable.length > 1)
-      caveats.add(
-        'Several brokers take sends. A key that changes between two readable queues, or two of the target, can be overtaken.',
-      );
-  }
-  return {
-    ...parties,
-    stage,
-    changes,
-    orderReasons,
-    caveats: [...caveats],
-    obstacles: stage === 'wait' ? [] : [...new Set(obstaclesOf(parties))],
-  };
+  const read = await Promise.all(masters.map((master) => readBroker(cluster, master, topic, saved?.held ?? [])));
+  const brokers = read.filter((broker) => broker !== undefined);
+  for (const { brokerName, shape } of brokers) shapes.set(brokerName, shape);
+  const placement = Object.fromEntries([...shapes].filter(([, { perm }]) => perm !== 0));
+  const records = [...all.values()].filter((record) => record !== null);
+  return { topic, saved, brokers, placement, records, lost: withoutMaster({ ...routes, stopped: [] }) };
 }
 
-function refuseSpecial({ staticTopics, stored, topics }: BrokerDefinitions, topic: string): void {
-  const definition = topics.get(topic);
-  let why: string | undefined;
-  if (staticTopics.has(topic)) why = 'is a static topic; "gantry topics static" moves its queues';
-  else if (definition === undefined && stored.topics.has(topic)) why = 'belongs to its broker';
-  else if (definition?.[`${ATTRIBUTE}cleanup.policy`] === 'COMPACTION')
-    why = 'is compacted, and the latest values of its keys would stay behind';
-  else if (definition?.[`${ATTRIBUTE}message.type`] === 'LITE')
-    why = 'has lite topics, which are bound to their brokers';
-  if (why !== undefined) throw new CommandFailure(`${topic} cannot be moved: it ${why}`);
+/** The brokers may be behind the record, as when one that was away returns with its old permission. */
+async function partiesOf(cluster: Cluster, { brokers, records, topic }: Survey, course: MoveRecord) {
+  const { ends, from, goal } = course;
+  const targets = brokers.filter(({ brokerName }) => brokerName in goal);
+  const sources = brokers
+    .filter(
+      ({ brokerName, end, shape }) =>
+        from.includes(brokerName) && (shape.perm !== 0 || end > (ends[brokerName] ?? end)),
+    )
+    .sort((a, b) => Number(takesSends(b)) - Number(takesSends(a)));
+  const away = [...Object.keys(goal), ...from].filter(
+    (name) => !(name in ends) && !brokers.some(({ brokerName }) => brokerName === name),
+  );
+  const writers = targets.filter(({ brokerName }) => goal[brokerName]!.perm & Perm.WRITE);
+  if (targets.length === 0 || (writers.length === 0 && away.some((name) => name in goal)))
+    throw new CommandFailure(
+      `${named(away)} is away, so ${topic} cannot go there${course.isBack ? '' : '; --back undoes the move'}`,
+    );
+  let { stage } = course;
+  if (sources.some(takesSends) || !writers.every(takesSends)) stage = 'copy';
+  else if (stage !== 'copy' && writers.some(({ shape }) => shape.perm === Perm.WRITE)) stage = 'wait';
+  else if (stage === 'done' && sources.length > 0) stage = 'moved';
+  const readers = (await Promise.all(sources.map((source) => readersAt(cluster, source, topic)))).flat();
+  const retired = Object.entries(ends).filter(
+    ([name]) => !sources.some((one) => one.brokerName === name && one.shape.perm !== 0),
+  );
+  const parties = { topic, record: { ...course, stage, ends: Object.fromEntries(retired) }, targets, sources, readers };
+  return { ...parties, away, copies: targets.map((target) => copiesFor(parties, target, records)) };
 }
 
-async function reasonsForOrder(
+function refuseUnsafe(
+  { lost, saved, topic }: Survey,
+  parties: Parties & { away: string[] },
+  options: MoveOptions,
+): void {
+  const { readers, record, sources, targets } = parties;
+  const halfway = readers.find(({ source, unread }) => unread > 0 && source.shape.perm === Perm.WRITE)?.source;
+  if (halfway !== undefined && options.to !== undefined && !saved?.isBack)
+    throw new CommandFailure(
+      `${topic} is on its way to ${halfway.brokerName}, which holds newer messages; finish that move first${saved ? ', or use --back' : ''}`,
+    );
+  if (sources.length === 0 && targets.some(({ topics }) => !topics.has(topic)))
+    throw new CommandFailure(`no broker that answers has ${topic} in use; see "gantry topics route ${topic}"`);
+  if (record.isBack || options.force || !isUnderWay(record)) return;
+  let [away] = parties.away;
+  // Without a record, any broker that is down may be the source of a move that has begun.
+  if (saved === undefined && targets[0]!.shape.perm === Perm.WRITE)
+    away ??= (options.from ? undefined : lost[0]) ?? (sources.length === 0 ? 'the source' : undefined);
+  if (away !== undefined)
+    throw new CommandFailure(`${away} is away, and may hold older messages of ${topic}; start it, or add --force`);
+}
+
+export function isOrderedTopic({ sources, topic }: Parties): boolean {
+  return sources
+    .map(({ topics }) => topics.get(topic))
+    .some((one) => one?.['order'] || one?.[`${ATTRIBUTE}message.type`] === 'FIFO');
+}
+
+async function reasonsForOrder(cluster: Cluster, parties: Parties): Promise<string[]> {
+  const { readers, record, sources, targets, topic } = parties;
+  if (sources.length === 0 || !isUnderWay(record)) return [];
+  if (targets.some(({ shape }) => shape.perm === Perm.WRITE) || (record.stage === 'wait' && record.isOrdered))
+    return ['the move has begun that way'];
+  if (record.stage === 'wait') return [];
+  if (isOrderedTopic(parties)) return [`${topic} is an ordered topic`];
+  const awaitedReaders = readers.filter(({ group }) => !record.ignore.includes(group));
+  const orders = await Promise.all(awaitedReaders.map((reader) => orderOf(cluster, reader)));
+  return [...new Set(orders.filter(({ kind }) => kind !== 'none').map(({ reason }) => reason))];
+}
+
+/** The way back keeps the order only if the former brokers hold nothing unread. */
+async function whyNoOrder(
   cluster: Cluster,
-  { readers, sources, target, topic }: Parties,
-  { ignore = [] }: MoveOptions,
-): Promise<string[]> {
-  if (permAt(target, topic) === Perm.WRITE) return ['the move has begun that way'];
-  const definitions = sources.map(({ topics }): Definition => topics.get(topic) ?? {});
-  if (definitions.some((one) => one['order'] || one[`${ATTRIBUTE}message.type`] === 'FIFO'))
-    return [`${topic} is an ordered topic`];
-  const reasons = await Promise.all(
-    readers.filter(({ group }) => !ignore.includes(group)).map((reader) => orderReason(cluster, reader)),
+  { saved, topic }: Found,
+  { record, targets }: Parties,
+): Promise<string | undefined> {
+  if (record.stage !== 'copy' || targets.some(({ shape }) => shape.perm === Perm.WRITE)) return undefined;
+  const open = targets.find(({ shape }) => shape.perm === OPEN);
+  if (open !== undefined) return `${open.brokerName} takes sends already`;
+  if (saved === undefined || !isUnderWay(saved)) return undefined;
+  if (saved.isBack) return saved.isOrdered ? undefined : 'the way back has begun without order';
+  const readers = (await Promise.all(targets.map((target) => readersAt(cluster, target, topic)))).flat();
+  const [behind] = awaited(remainsOf(readers), record);
+  return (
+    behind &&
+    `${behind.name} has older messages that are ${behind.text}. To keep the order, first run "${moveCommand(topic, saved)}"`
   );
-  return [...new Set(reasons.filter((reason) => reason !== undefined))];
 }
 
-/** Once the sources are closed, the target's own settings are the newer ones, so `onlyMissing` leaves them alone. */
-function copiesFor(parties: Parties, onlyMissing: boolean): { changes: Change[]; losses: string[] } {
-  const { readers, sources, target, topic } = parties;
-  const changes: Change[] = [];
-  const losses: string[] = [];
-  const open = sources.filter((source) => permAt(source, topic) & Perm.WRITE);
-  const copy = (kind: Kind, name: string, more: Definition = {}): void => {
-    const model = holdersOf(open, kind, name)[0] ?? holdersOf(sources, kind, name)[0];
-    const present = target[kind].get(name);
-    if (model === undefined || (present !== undefined && (onlyMissing || kind === 'quotas'))) return;
-    const all = only(model[kind].get(name)!, (field) => !PLACEMENT.includes(field));
-    // A user keeps what it has on the target. Others keep what the source can't express, such as order by key.
-    const wanted =
-      kind === 'users'
-        ? only(all, (field) => present === undefined || (field.startsWith(ACL) && !(field in present)))
-        : unmet(all, present && fitted(present, model.product));
-    if (kind === 'users' && present === undefined && all['password'] === undefined) return;
-    losses.push(...lossesAt(target, kind, name, all));
-    changes.push(...changesFor(target, kind, name, { ...wanted, ...more }, model));
-  };
-  const [users, groups] = [usersOf(parties), [...new Set(readers.map(({ group }) => group))]];
-  for (const name of users) copy('users', name);
-  for (const name of groups) copy('groups', name);
-  for (const name of [
-    `Topic:${topic}`,
-    ...groups.map((group) => `Group:${group}`),
-    ...users.map((user) => `User:${user}`),
-  ])
-    copy('quotas', name);
-  // With the same number of queues, a producer's selector gives each key the queue id that it had.
-  const writeQueues = Math.max(
-    1,
-    ...(open.length > 0 ? open : sources).map(({ topics }) => Number(topics.get(topic)?.['writeQueues'] ?? 0)),
+/** From one broker to one other, the wait keeps the order. With more, a key can change between queues that are both read. */
+async function movedKeys(cluster: Cluster, { brokers, topic }: Found, { from, goal }: MoveRecord): Promise<string[]> {
+  const writable = ({ perm, writeQueues }: Placement[string]): number => (perm & Perm.WRITE ? writeQueues : 0);
+  const places = brokers.map(({ address, brokerName, shape }) => ({
+    address,
+    before: writable(shape),
+    after: from.includes(brokerName) ? 0 : writable(goal[brokerName] ?? shape),
+  }));
+  const isShared = (['before', 'after'] as const).some((when) => places.filter((one) => one[when] > 0).length > 1);
+  return isShared ? keyRisks(cluster, topic, places) : [];
+}
+
+function awayText({ placement, topic }: Found, record: MoveRecord, name: string): string {
+  const again = `run "${moveCommand(topic, { ...record, stage: 'copy' })}"`;
+  if (name in record.goal) return `${name} is away, and does not get ${topic} back. When it returns, ${again}.`;
+  const isRouted = ((placement[name]?.perm ?? 0) & Perm.WRITE) !== 0;
+  return (
+    `${name} is away. Its unread and delayed messages, open transactions, retries and changed definitions are stranded there. ` +
+    `When it returns it may take sends again, so then ${again}, which delivers them.` +
+    (isRouted
+      ? ` The route still names it; "gantry writes stop -b ${name}" keeps the producers of all its topics away.`
+      : '')
   );
-  const readQueues = Math.max(writeQueues, Number(target.topics.get(topic)?.['readQueues'] ?? 0));
-  const perm = permAt(target, topic);
-  copy('topics', topic, perm & Perm.WRITE ? {} : { readQueues, writeQueues, perm });
-  return { changes, losses };
-}
-
-/** Returns the users who may use the topic or one of its groups. */
-function usersOf({ readers, sources, topic }: Parties): string[] {
-  const resources = [`Topic:${topic}`, ...readers.map(({ group }) => `Group:${group}`)];
-  const matches = ({ decision, resource }: AclEntry): boolean =>
-    decision === 'Allow' &&
-    resources.some((one) => (resource.endsWith('*') ? one.startsWith(resource.slice(0, -1)) : one === resource));
-  const names = new Set<string>();
-  for (const { settings, users } of sources) {
-    const allowsAll = settings.get('authorizationEnabled') !== 'true' && settings.get('aclEnable') !== 'true';
-    for (const [name, user] of users) {
-      if (allowsAll || user['super'] || prefixed(user, ACL).some(([, entry]) => matches(entry as AclEntry)))
-        names.add(name);
-    }
-  }
-  return [...names];
-}
-
-function* obstaclesOf(parties: Parties): Iterable<string> {
-  const { sources, target } = parties;
-  const permission = Number(target.settings.get('brokerPermission') ?? 6);
-  if (!(permission & Perm.WRITE && permission & Perm.READ))
-    yield `${target.brokerName} has brokerPermission=${permission}`;
-  if (!checksUsers(target.settings)) return;
-  const names = target.lacks.includes('users') ? [] : usersOf(parties);
-  for (const { brokerName, settings, users } of sources) {
-    if (!checksUsers(settings)) yield `${target.brokerName} checks users and ${brokerName} does not`;
-    for (const name of names.filter((one) => users.has(one))) {
-      const [password, there] = [users.get(name)!['password'], target.users.get(name)];
-      if (there === undefined && password === undefined)
-        yield `the password of ${name} cannot be read from ${brokerName}`;
-      else if (password && there?.['password'] && there['password'] !== password)
-        yield `${name} has another password on ${target.brokerName}`;
-    }
-  }
-}
-
-function* caveatsOf({ readers, sources, target }: Parties): Iterable<string> {
-  const to = target.brokerName;
-  for (const { group, isBroadcasting } of readers) {
-    if (isBroadcasting)
-      yield `${group} broadcasts. Its members keep their own offsets, so they are not waited for, and may skip the first messages on ${to}.`;
-  }
-  for (const { brokerName, lacks, product, settings } of sources) {
-    if (checksUsers(settings) && !checksUsers(target.settings))
-      yield `${brokerName} checks users and ${to} does not, so anybody can use the topic there.`;
-    if (checksUsers(settings) && lacks.includes('users'))
-      yield `The rights in the plain_acl.yml of ${brokerName} cannot be read from here. Give ${to} the same users first.`;
-    if (target.product === 'RocketMQ 4' && product !== 'RocketMQ 4')
-      yield `${to} is RocketMQ 4, which serves no gRPC clients, pops or delivery times.`;
-    for (const key of NOTICED_SETTINGS) {
-      const [old, next] = [settings.get(key), target.settings.get(key)];
-      if (old !== undefined && next !== undefined && old !== next)
-        yield `${key} is ${old} on ${brokerName}, but ${next} on ${to}.`;
-    }
-  }
-}
-
-function* trialCaveats({ sources, target }: Parties): Iterable<string> {
-  const isTrial = target.product === 'Gantry' && sources.some(({ product }) => product !== 'Gantry');
-  if (isTrial && permAt(target, AUTO_CREATE_TOPIC_KEY_TOPIC) & Perm.WRITE)
-    yield `${target.brokerName} offers ${AUTO_CREATE_TOPIC_KEY_TOPIC}, so it attracts the new topics of other teams. Start a trial broker with autoCreateTopicEnable=false, on an empty store.`;
 }

@@ -1,91 +1,130 @@
-// Finds the groups that read a topic on a broker, with requests that RocketMQ 4.9 knows too.
+// Finds the groups that read a topic on a broker, and what they have yet to consume. Gantry tells what it owes them.
+// RocketMQ tells only offsets, so there the group's filter is applied to what lies beyond them.
 
 import type { Remainder } from '../../broker/index.ts';
-import type { BrokerDefinitions } from '../../client/definitions/index.ts';
-import { ANSWER_MS, previewReset } from '../../client/index.ts';
+import { type Members, orderOfReader, previewReset, type ReaderOrder } from '../../client/index.ts';
 import { sumBy } from '../../common/index.ts';
 import { reportOf } from '../../monitoring/survey/index.ts';
+import { popRetryTopicV1, popRetryTopicV2, TOOLS_GROUP } from '../../protocol/index.ts';
+import { ResponseCode } from '../../remoting/index.ts';
 import type { Cluster } from '../cluster.ts';
+import { FORBIDDEN, MODE, type MoveBroker } from './brokers.ts';
 
 export interface Reader {
   readonly group: string;
-  readonly source: BrokerDefinitions;
+  readonly source: MoveBroker;
   /** The connected members, if they subscribe to the topic. */
-  readonly clientIds: readonly string[];
+  readonly members: Members | undefined;
+  /** RocketMQ's proxy registers no members, so a group may be online without them. */
+  readonly isOnline: boolean;
   readonly isBroadcasting: boolean;
-  /** Only the listener of a push consumer that pulls tells whether it needs order. */
-  readonly hasListener: boolean;
+  readonly isKnownToPop: boolean;
   readonly unread: number;
+  /** What waits in the retry topics of its pops, which are read only together with the topic. */
+  readonly retries: number;
 }
 
-/** `end` is the sum of the queues' end offsets. */
-export async function readersAt(
-  cluster: Cluster,
-  source: BrokerDefinitions,
-  topic: string,
-): Promise<{ readers: Reader[]; end: number }> {
-  const queues = await cluster.queuesAt(source.address, topic);
-  const readers: Reader[] = [];
-  for (const group of await cluster.readersOf(source.address, topic))
-    readers.push(await readerAt(cluster, source, group, topic));
-  return { readers, end: sumBy(queues, ({ maxOffset }) => maxOffset) };
-}
+type Subscription = NonNullable<Members['subscriptionTable']>[string];
+type Progress = Pick<Reader, 'isKnownToPop' | 'isOnline' | 'retries' | 'unread'>;
 
-async function readerAt(cluster: Cluster, source: BrokerDefinitions, group: string, topic: string): Promise<Reader> {
+/** A pull passes at least 800 messages that its filter rejects. Beyond this many pulls, a queue's rest counts as wanted. */
+const MAX_FILTER_PULLS = 2000;
+
+export async function readersAt(cluster: Cluster, source: MoveBroker, topic: string): Promise<Reader[]> {
   const { address, product } = source;
-  const members = await cluster.members(address, group);
-  const own = product === 'Gantry' ? (await reportOf(cluster, address, group)).report?.groups[0] : undefined;
-  const owed = own?.topics.find((one) => one.topic === topic);
-  const steps = own === undefined ? await previewReset(cluster, address, { group, topic }) : [];
-  const subscribes = Object.hasOwn(members?.subscriptionTable ?? {}, topic);
+  const [names, groups] = await Promise.all([cluster.readersOf(address, topic), cluster.groups(address)]);
+  const readers: Reader[] = [];
+  // The offsets of a deleted group may have stayed behind.
+  for (const group of names.filter((name) => groups.has(name))) {
+    const all = await cluster.members(address, group);
+    const members = Object.hasOwn(all?.subscriptionTable ?? {}, topic) ? all : undefined;
+    const reader = { group, source, members, isBroadcasting: all?.messageModel === 'BROADCASTING' };
+    readers.push({
+      ...reader,
+      ...(await (product === 'Gantry' ? owedByGantry : unreadOnJava)(cluster, reader, topic)),
+    });
+  }
+  return readers;
+}
+
+async function owedByGantry(
+  cluster: Cluster,
+  { group, members, source }: Omit<Reader, keyof Progress>,
+  topic: string,
+): Promise<Progress> {
+  const { mode, topics = [] } = (await reportOf(cluster, source.address, group)).report?.groups[0] ?? {};
+  const own = topics.find((one) => one.topic === topic);
   return {
-    group,
-    source,
-    clientIds: subscribes ? members!.connectionSet.map(({ clientId }) => clientId) : [],
-    isBroadcasting: members?.messageModel === 'BROADCASTING',
-    hasListener: members?.consumeType === 'CONSUME_PASSIVELY' && own?.mode !== 'pop',
-    unread: owed?.lag ?? sumBy(steps, ({ skipped }) => skipped),
+    isOnline: members !== undefined || (await subscriptionOf(cluster, source, group, topic)) !== undefined,
+    isKnownToPop: mode === 'pop',
+    unread: own?.lag ?? 0,
+    retries: sumBy(topics, (one) => (one.retryOf === topic ? one.lag : 0)) + (own?.retrying ?? 0),
   };
+}
+
+async function unreadOnJava(
+  cluster: Cluster,
+  { group, members, source }: Omit<Reader, keyof Progress>,
+  topic: string,
+): Promise<Progress> {
+  const { address, product, rules } = source;
+  const subscription = members?.subscriptionTable?.[topic] ?? (await subscriptionOf(cluster, source, group, topic));
+  let [unread, retries] = [0, 0];
+  for (const step of await previewReset(cluster, address, { group, topic }))
+    unread += Math.max(0, step.to - (await firstWanted(cluster, { ...step, address, topic }, subscription)));
+  for (const name of product === 'RocketMQ 4' ? [] : [popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)])
+    retries += sumBy(await previewReset(cluster, address, { group, topic: name }), ({ skipped }) => skipped);
+  const isKnownToPop =
+    members?.consumeType === 'CONSUME_POP' || (rules[MODE + group] as { mode?: string })?.mode === 'POP';
+  return { isOnline: subscription !== undefined, isKnownToPop, unread, retries };
+}
+
+/** A broker remembers the subscription that comes with a pop, by default for ten minutes. */
+async function subscriptionOf(
+  cluster: Cluster,
+  { address, product }: MoveBroker,
+  group: string,
+  topic: string,
+): Promise<Subscription | undefined> {
+  if (product === 'RocketMQ 4') return undefined;
+  type Answer = { subscriptionData?: Subscription | null };
+  const answer = await cluster.json<Answer>(address, 'QUERY_SUBSCRIPTION_BY_CONSUMER', { group, topic });
+  return answer?.subscriptionData ?? undefined;
+}
+
+/** Returns the offset up to which a filter rejects everything. Some clients commit only what they were given. */
+async function firstWanted(
+  cluster: Cluster,
+  { address, from, queueId, to, topic }: { address: string; topic: string; queueId: number; from: number; to: number },
+  { expressionType = 'TAG', subString: subscription }: Subscription = { subString: '*' },
+): Promise<number> {
+  const fields = { consumerGroup: TOOLS_GROUP, topic, queueId, maxMsgNums: 1, subscription, expressionType };
+  let queueOffset = from;
+  for (let pulls = 0; subscription !== '*' && queueOffset < to && pulls < MAX_FILTER_PULLS; pulls++) {
+    const { next, records } = await cluster.pull(address, { ...fields, queueOffset }, [ResponseCode.NO_PERMISSION]);
+    if (records.length > 0 || next <= queueOffset) break;
+    queueOffset = next;
+  }
+  return queueOffset;
 }
 
 export function remainsOf(readers: readonly Reader[]): Remainder[] {
   return readers
     .filter(({ isBroadcasting, unread }) => unread > 0 && !isBroadcasting)
-    .map(({ clientIds, group, source, unread }) => {
-      let why = clientIds.length === 0 ? '; no consumer is connected' : '';
+    .map(({ group, isOnline, source, unread }) => {
+      let why = isOnline ? '' : '; no consumer is connected';
       if (source.groups.get(group)?.['consume'] === false) why = '; the group is suspended (consumeEnable)';
-      return {
-        kind: 'group',
-        name: group,
-        count: unread,
-        text: `not consumed on ${source.brokerName}${why}`,
-        isStuck: why !== '',
-      };
+      if (source.rules[FORBIDDEN + group]) why = '; the group is forbidden to read it';
+      const text = `not consumed on ${source.brokerName}${why}`;
+      return { kind: 'group', name: group, count: unread, text, isStuck: why !== '' };
     });
 }
 
-/** Says why a group may need order. A client can choose order without any setting, so only its own word rules it out. */
-export async function orderReason(
+/** The listener of a consumer that pops says nothing about its order. */
+export async function orderOf(
   cluster: Cluster,
-  { clientIds, group, hasListener, source }: Reader,
-): Promise<string | undefined> {
-  if (source.groups.get(group)?.['orderly']) return `${group} is orderly`;
-  if (clientIds.length === 0) return `${group} is offline, and may consume in order`;
-  const ask = (clientId: string): Promise<string> =>
-    cluster
-      .within(ANSWER_MS)
-      .json<{ properties?: Record<string, unknown> }>(source.address, 'GET_CONSUMER_RUNNING_INFO', {
-        consumerGroup: group,
-        clientId,
-        jstackEnable: false,
-      })
-      .then(
-        (info) => String(info?.properties?.['PROP_CONSUMEORDERLY']),
-        () => 'unknown',
-      );
-  const answers = hasListener ? await Promise.all(clientIds.map(ask)) : ['unknown'];
-  if (answers.includes('true')) return `${group} consumes in order`;
-  return answers.every((answer) => answer === 'false')
-    ? undefined
-    : `${group} does not say whether it consumes in order`;
+  { group, isKnownToPop, members, source }: Reader,
+): Promise<ReaderOrder> {
+  const asked = members && isKnownToPop ? { ...members, consumeType: 'CONSUME_POP' } : members;
+  return orderOfReader(cluster, source.address, { group, members: asked, stored: source.stored.groups.get(group) });
 }

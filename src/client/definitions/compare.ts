@@ -34,9 +34,10 @@ export function namesIn(brokers: readonly BrokerDefinitions[], kind: Kind): stri
 
 /** Returns the brokers that have a definition. Those that can keep most of it come first. */
 export function holdersOf(brokers: readonly BrokerDefinitions[], kind: Kind, name: string): BrokerDefinitions[] {
-  return brokers
-    .filter((broker) => broker[kind].has(name))
-    .sort((a, b) => BY_DETAIL.indexOf(a.product) - BY_DETAIL.indexOf(b.product));
+  const all = brokers.filter((broker) => broker[kind].has(name));
+  // The copy that a move has left behind has no permissions, and may be out of date.
+  const inUse = all.filter((broker) => broker[kind].get(name)!['perm'] !== 0);
+  return (inUse.length > 0 ? inUse : all).sort((a, b) => BY_DETAIL.indexOf(a.product) - BY_DETAIL.indexOf(b.product));
 }
 
 export function* differences(brokers: readonly BrokerDefinitions[]): Iterable<Difference> {

@@ -115,7 +115,13 @@ export class AdminRequests extends ServerRequests {
    */
   async pull(
     address: string,
-    fields: { consumerGroup: string; topic: string; queueId: number; queueOffset: number; maxMsgNums: number },
+    fields: {
+      consumerGroup: string;
+      topic: string;
+      queueId: number;
+      queueOffset: number;
+      maxMsgNums: number;
+    } & ExtFields,
     allowed: readonly number[] = [],
   ): Promise<{ records: Uint8Array; next: number }> {
     const more = { allowed: [...NO_MESSAGES, ...allowed] };

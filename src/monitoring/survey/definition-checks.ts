@@ -58,7 +58,7 @@ function* unfinishedMoves(brokers: readonly BrokerDefinitions[]): Iterable<Findi
         severity: 'warning',
         figures: { kind: 'topics', name },
         text: `${name} is write-only on ${target.brokerName}, as during a move, so nobody can read its messages there.`,
-        advice: `Unless that command still runs, finish it: "gantry topics move ${name} --to ${target.brokerName} --yes".`,
+        advice: `Unless that command still runs, finish it: "gantry topics move ${name} --to ${target.brokerName} --yes", or go --back.`,
       };
     }
   }

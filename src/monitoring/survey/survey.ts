@@ -17,6 +17,7 @@ import { type LogExtent, lacksOldLog, logExtentOf } from '../../protocol/index.t
 import { parseJson } from '../../remoting/index.ts';
 import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
 import { definitionFindings } from './definition-checks.ts';
+import { moveFindings } from './move-checks.ts';
 import { PROMPT_MS, promptReport, type Reported, reportOf } from './reports.ts';
 
 export interface SurveyOptions {
@@ -184,12 +185,14 @@ export async function surveyCluster(options: SurveyOptions): Promise<Survey> {
   const current = [...members.values()].filter((member) => !isFormerAddress(member, controllers, nameServers));
   const groups = byKey(current, ({ brokerName }) => brokerName);
   const masters = groups.flatMap((group) => group.find(({ isMaster }) => isMaster) ?? []);
-  const [compared, lag, definitions] = await Promise.all([
+  const answering = nameServers.filter(({ error }) => error === undefined).map(({ address }) => address);
+  const [compared, lag, differences, moves] = await Promise.all([
     Promise.all(groups.map((group) => compareLogs(quick, clock, group, ends))),
     lagOf(requests, groups, clock.now()),
     options.comparesDefinitions ? definitionFindings(quick, masters) : [],
+    options.comparesDefinitions ? moveFindings(quick, masters, answering) : [],
   ]);
-  return { nameServers, controllers, members: compared.flat(), definitions, ...lag };
+  return { nameServers, controllers, members: compared.flat(), definitions: [...differences, ...moves], ...lag };
 }
 
 /** Returns the masters that slaves follow under a controller, in the groups in which none was found. */

@@ -11,7 +11,7 @@ import { ACL_CONF, ADMIN, SHOP } from '../../security/world.ts';
 import { Child } from '../child.ts';
 import { JavaSystem } from '../java-system.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';
-import type { BrokerOptions, RunningBroker } from '../system.ts';
+import type { BrokerOptions, RunningBroker, SystemKind } from '../system.ts';
 import { prepareJava, prepareOldServers } from '../toolchain.ts';
 import { until } from '../wait.ts';
 
@@ -25,7 +25,7 @@ const LATE = {
 };
 const DEFINITIONS = `
 topics:
-  orders: { queues: 4, brokers: [java] }
+  orders: { queues: 4 }
 users:
   shop:
     password: { env: SHOP }
@@ -36,13 +36,18 @@ users:
       - { resource: "Group:shop*", allow: [Sub] }
 `;
 
-function startOld(env: Env, conf: BrokerOptions['conf'] = {}): Promise<RunningBroker> {
+function startOld(
+  env: Env,
+  conf: BrokerOptions['conf'] = {},
+  second?: { namesrvAddr: string },
+): Promise<RunningBroker> {
+  const brokerName = second ? 'java2' : 'java';
   const system = new JavaSystem(
     prepareOldServers(() => {}),
     { take: () => env.freePort() },
-    join(env.dir, 'old'),
+    join(env.dir, `old-${brokerName}`),
   );
-  return system.startBroker({ storeDir: join(env.dir, 'old-store'), brokerName: 'java', conf });
+  return system.startBroker({ storeDir: join(env.dir, `old-${brokerName}-store`), brokerName, conf, ...second });
 }
 
 /** Kills the command as soon as it has reported a step. */
@@ -55,25 +60,37 @@ async function killAt(step: number, words: string, env: Record<string, string>):
   assert.deepEqual(await once(child, 'exit'), [null, 'SIGKILL']);
 }
 
-async function thereAndBack(env: Env, isOld: boolean): Promise<void> {
+/** A team has a second Java broker, and the clients that MovingLoad describes. */
+async function startShop(env: Env, isOld: boolean, isTeam: boolean) {
   const conf = isOld ? LATE : { ...LATE, ...ACL_CONF };
   const { namesrvAddr } = await (isOld ? startOld(env, conf) : env.startBroker('java', { brokerName: 'java', conf }));
-  await env.startBroker('gantry', {
-    namesrvAddr,
-    brokerName: 'trial',
-    conf: { ...conf, autoCreateTopicEnable: false },
-  });
+  if (isTeam)
+    await (isOld
+      ? startOld(env, conf, { namesrvAddr })
+      : env.startBroker('java', { namesrvAddr, brokerName: 'java2', conf }));
+  const trialConf = { ...conf, autoCreateTopicEnable: false, gantryTrialBroker: true };
+  const startTrial = () =>
+    env.startBroker('gantry', { namesrvAddr, brokerName: 'trial', storeDir: join(env.dir, 'trial'), conf: trialConf });
+  const trial = await startTrial();
   const keys = isOld ? {} : { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.secretKey };
   const variables = { ...keys, NAMESRV_ADDR: namesrvAddr, SHOP: SHOP.secretKey } as Record<string, string>;
   const gantry = new Gantry(namesrvAddr, variables);
   const file = join(env.dir, 'definitions.yaml');
   writeFileSync(file, DEFINITIONS);
-  await gantry.run(`definitions apply ${file} -b java --yes`);
+  for (const name of isTeam ? ['java', 'java2'] : ['java'])
+    await gantry.run(`definitions apply ${file} -b ${name} --yes`);
   assert.match(await gantry.run(`definitions apply ${file} -b java`), /Nothing to change/);
 
   const old = prepareJava(() => {}, 'java-4').classPath;
   const classPath = isOld ? old : `${env.javaClassPath}:${old.split(':').at(-1)}`;
-  const jvm = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', `-Duser.home=${env.dir}`, '-cp', classPath];
+  const jvm = [
+    '-XX:TieredStopAtLevel=1',
+    '-XX:+UseSerialGC',
+    `-Duser.home=${env.dir}`,
+    `-Dteam=${isTeam}`,
+    '-cp',
+    classPath,
+  ];
   const user = isOld ? [] : [SHOP.accessKey, SHOP.secretKey];
   const load = Child.client('the load', 'java', [...jvm, 'gantry.interop.MovingLoad', namesrvAddr, ...user], {
     logFile: join(env.dir, 'load.log'),
@@ -89,6 +106,11 @@ async function thereAndBack(env: Env, isOld: boolean): Promise<void> {
     }
   };
   await load.until('both groups read', () => bodies('ordered').length > 10 && bodies('plain').length > 10);
+  return { allArrive, bodies, gantry, load, startTrial, trial, variables };
+}
+
+async function thereAndBack(env: Env, isOld: boolean): Promise<void> {
+  const { allArrive, bodies, gantry, load, variables } = await startShop(env, isOld, false);
   for (const to of ['trial', 'java']) {
     load.write('hold');
     await load.until('a backlog', () => bodies('sent').length - new Set(bodies('ordered')).size > BACKLOG);
@@ -99,10 +121,13 @@ async function thereAndBack(env: Env, isOld: boolean): Promise<void> {
     for (const step of [1, 2, 3]) await killAt(step, `${move} --yes`, variables);
     await gantry.run(`${move} --yes --timeout 2s`, 1);
     assert.match(gantry.stderr, /waits for: .*shop-ordered/);
+    const newest = bodies('sent').at(-1)!;
+    await load.until('the other group reads on', () => bodies('plain').includes(newest));
     load.write('go');
     assert.match(await gantry.run(`${move} --yes --timeout 2m`), /has moved/);
+    await gantry.run('topics move orders --finish --yes --timeout 2m');
     for (const { brokerName, perm } of await gantry.json('topics route orders'))
-      assert.equal(perm, brokerName === to ? 6 : 4);
+      assert.equal(perm, brokerName === to ? 6 : 0);
     await allArrive();
   }
   load.write('stop');
@@ -115,12 +140,62 @@ async function thereAndBack(env: Env, isOld: boolean): Promise<void> {
   }
 }
 
-async function withGrpcClients(env: Env): Promise<void> {
+async function withDyingTarget(env: Env, isOld: boolean): Promise<void> {
+  const shop = await startShop(env, isOld, true);
+  const { allArrive, bodies, gantry, load, variables } = shop;
+  const move = 'topics move orders --yes --grace 3s --timeout 3m';
+  const [there, finish] = [`${move} --to trial --ignore forgotten`, `${move} --finish --ignore forgotten`];
+  await load.until('the filter passes a message', () => bodies('filtered').length > 0);
+  await gantry.run('groups create forgotten');
+  await gantry.run('consume orders --group forgotten --from-start --count 1');
+  await gantry.run(`${move} --to trial`, 1);
+  assert.match(gantry.stderr, /does not begin.*forgotten/);
+
+  const state = async () => {
+    const route: Array<{ brokerName: string; perm: number }> = await gantry.json('topics route orders');
+    const inUse = route.filter(({ perm }) => perm !== 0).map((row) => [row.brokerName, row]);
+    return [
+      Object.fromEntries(inUse),
+      await gantry.json('definitions export -b java'),
+      await gantry.json('definitions export -b java2'),
+    ];
+  };
+  const more = (what: string, count: number) => {
+    const wanted = bodies(what).length + count;
+    return load.until(`more of ${what}`, () => bodies(what).length >= wanted);
+  };
+  const before = await state();
+  for (const step of [1, 2, 3, 4, 5]) {
+    if (step <= 3) await killAt(step, there, variables);
+    else assert.match(await gantry.run(there), /cannot end yet.*forgotten/);
+    if (step === 5) {
+      await gantry.run(finish);
+      assert.deepEqual(Object.keys((await state())[0]), ['trial']);
+      await Promise.all([more('first', 30), more('second', 30)]);
+    }
+    await shop.trial.kill();
+    assert.match(await gantry.run(`${move} --back`), /trial is away/);
+    // The producer fetches its route once in ten sends, so twenty include a whole period.
+    await more('sent', 20);
+    const failed = bodies('failed').length;
+    assert.deepEqual(await state(), before);
+    await more('sent', 20);
+    assert.equal(bodies('failed').length, failed);
+
+    shop.trial = await shop.startTrial();
+    await gantry.run(`${move} --back --grace 6s`);
+    await gantry.run(finish);
+    assert.deepEqual(await state(), before);
+    await allArrive();
+  }
+}
+
+async function withGrpcClients(env: Env, proxy: SystemKind): Promise<void> {
   const java = await env.startBroker('java', { brokerName: 'java' });
   await env.startBroker('gantry', { namesrvAddr: java.namesrvAddr, brokerName: 'trial' });
   const gantry = new Gantry(java.namesrvAddr);
   await gantry.run('topics create orders --queues 2 --attributes +message.type=NORMAL -b java');
-  const common = { endpoints: (await env.startProxy('gantry', java)).grpcAddr!, topic: 'orders' };
+  const common = { endpoints: (await env.startProxy(proxy, java)).grpcAddr!, topic: 'orders' };
   const consumer = env.grpc('node').start('simple', common);
   await consumer.until('its start', (rows) => rows.some((row) => row['ready']));
   const producer = env.grpc('node').start('steady', common);
@@ -168,7 +243,16 @@ async function besideOldMaster(env: Env): Promise<void> {
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'move-4': { name: 'from 4.9.7 and back, killed at each step', run: (env) => thereAndBack(env, true) },
   'move-5': { name: 'from 5.5.0 with ACL and back, killed at each step', run: (env) => thereAndBack(env, false) },
-  'move-grpc': { name: 'from 5.5.0 and back, with gRPC clients', run: withGrpcClients },
+  'move-grpc': { name: 'from 5.5.0 and back, with gRPC clients', run: (env) => withGrpcClients(env, 'gantry') },
+  'move-java-proxy': { name: "from 5.5.0 and back, behind Java's proxy", run: (env) => withGrpcClients(env, 'java') },
+  'move-dead-4': {
+    name: 'back to two of 4.9.7 from a target that dies at each step',
+    run: (env) => withDyingTarget(env, true),
+  },
+  'move-dead-5': {
+    name: 'back to two of 5.5.0 from a target that dies at each step',
+    run: (env) => withDyingTarget(env, false),
+  },
   'java-4': { name: 'commands work on a master of 4.9.7, and a Gantry slave follows it', run: besideOldMaster },
 };
 
@@ -178,6 +262,7 @@ export const topicMove: readonly Suite[] = Object.entries(SCENARIOS).map(([name,
   needs: ['java'],
   shared: 'none',
   long: true,
+  hasJavaProxy: name === 'move-java-proxy',
   prepare: (log) => [prepareJava(log, 'java-4'), prepareOldServers(log)],
   scenarios: [scenario],
 }));

@@ -117,6 +117,8 @@ async function topicsByGroup(
     const online = consumers.find(config.groupName);
     if (online === undefined || online.isBroadcasting || bindTopicOf(config) !== undefined) return;
     for (const topic of online.subscriptions.keys()) {
+      // Clients also send heartbeats to a broker from which their topic has moved away.
+      if (topics.select(topic)?.perm === 0) continue;
       // Every push consumer subscribes to its retry topic, which would only clutter the lists while it is empty.
       if (topics.has(topic) && !isLightQueue(topic) && topic !== retryTopic(config.groupName))
         byGroup.get(config.groupName)!.add(topic);

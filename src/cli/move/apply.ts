@@ -1,0 +1,189 @@
+// Takes a move through its stages. The record is saved before each change that a later run or the way back must know of,
+// and every step may be repeated.
+
+import type { Remainder } from '../../broker/index.ts';
+import { applyGroup, groupChange, type MoveRecord, readMoves, saveMove } from '../../client/index.ts';
+import { systemClock } from '../../common/index.ts';
+import { Perm } from '../../protocol/index.ts';
+import { CommandFailure } from '../../server/terminal/index.ts';
+import { warn } from '../client-side.ts';
+import type { Cluster } from '../cluster.ts';
+import { masterOf } from '../drain.ts';
+import { awaited, deadlineOf, poll, remainsText } from '../waiting.ts';
+import { endAt } from './brokers.ts';
+import { prepareTargets } from './copy.ts';
+import type { MoveOptions } from './course.ts';
+import { fingerprintsOf } from './definitions.ts';
+import { lateAt } from './late-messages.ts';
+import { isOrderedTopic, type MovePlan, refreshed } from './plan.ts';
+import { orderOf, remainsOf } from './readers.ts';
+import { expectRoute, type Perms, setPerms } from './route.ts';
+import { type Sighting, watchSources } from './source-watch.ts';
+
+/** The targets stay write-only for at most this long after --grace. Then only the groups that are behind are held. */
+const MAX_OVERTIME_MS = 30_000;
+
+export class RunningMove {
+  readonly #cluster: Cluster;
+  readonly #options: MoveOptions;
+  readonly #deadlineMs: number;
+  #plan: MovePlan;
+  /** A name server that has failed once is not waited for again. */
+  #nameServers: readonly string[] | undefined;
+
+  constructor(cluster: Cluster, plan: MovePlan, options: MoveOptions) {
+    this.#cluster = cluster;
+    this.#plan = plan;
+    this.#options = options;
+    this.#deadlineMs = deadlineOf(options);
+  }
+
+  get record(): MoveRecord {
+    return this.#plan.record;
+  }
+
+  async prepare(): Promise<void> {
+    const { from, isBack } = this.record;
+    await this.#save({});
+    await prepareTargets(this.#cluster, this.#plan);
+    // After a turn, the held groups must be able to finish what is now a source.
+    await this.#release(({ brokerName }) => from.includes(brokerName));
+    if (!isBack) await this.#save({ prints: fingerprintsOf(await refreshed(this.#cluster, this.#plan)) });
+  }
+
+  async openTargets(): Promise<void> {
+    if (this.record.stage === 'copy' || !this.record.isOrdered) await this.#set(this.#goal(this.record.isOrdered));
+  }
+
+  async closeSources(): Promise<void> {
+    await this.#set(this.#plan.sources.map(({ brokerName }) => [brokerName, Perm.READ]));
+  }
+
+  /** Whatever it returns, the targets are readable by then. If it still waits for something, groups may be held. */
+  async awaitSources(): Promise<Sighting> {
+    const { readers, record, sources, targets } = this.#plan;
+    const isWriteOnly =
+      record.isOrdered && (record.stage === 'copy' || targets.some(({ shape }) => shape.perm === Perm.WRITE));
+    await this.#save({ stage: 'wait' });
+    // The targets of an ordered move are opened only after --grace, so a later run need not wait for it again.
+    const isGraceOver = sources.length === 0 || (record.isOrdered && !isWriteOnly);
+    const routesEndMs = systemClock.monotonic() + (isGraceOver ? 0 : this.#options.grace);
+    const look = watchSources(this.#cluster, this.#plan, this.#options.grace, routesEndMs);
+    const waitsFor = (one: Sighting): string | undefined => (one.isHopeless ? undefined : one.waitsFor);
+    const unseen = { readers, remains: remainsOf(readers), waitsFor: 'an answer of the source', isHopeless: false };
+    let seen: Sighting = await look().catch(() => unseen);
+    if (isWriteOnly) {
+      const untilMs = Math.max(routesEndMs, Math.min(this.#deadlineMs, routesEndMs + MAX_OVERTIME_MS));
+      seen = await poll(seen, look, waitsFor, untilMs);
+      await this.#openForReading(seen);
+    }
+    const release = async (one: Sighting): Promise<Sighting> => {
+      const behind = record.isOrdered ? awaited(one.remains, record).map(({ name }) => name) : [];
+      await this.#release(({ group }) => !behind.includes(group));
+      return one;
+    };
+    seen = await poll(await release(seen), () => look().then(release), waitsFor, this.#deadlineMs);
+    if (seen.waitsFor !== undefined) return seen;
+    await this.#openForReading(seen);
+    await this.#save({ stage: 'moved' });
+    return seen;
+  }
+
+  /** Takes each source out of the route on which nothing can surface any more, and returns what keeps the others. */
+  async retireSources(): Promise<Remainder[]> {
+    const [cluster, { away, sources, topic }] = [this.#cluster, this.#plan];
+    // A group that the move has not waited for may still read its backlog, so only --finish gives rows up.
+    const { finish, timeout = 0 } = this.#options;
+    const [givenUp, deadlineMs] = finish ? [this.#options, deadlineOf({ timeout })] : [{}, 0];
+    const left = awaited(awayRows(away), givenUp);
+    await this.closeSources();
+    for (const source of sources) {
+      const { address, brokerName } = source;
+      const look = async () => ({
+        end: await endAt(cluster, address, topic),
+        rows: awaited(await lateAt(cluster, source, topic), givenUp),
+      });
+      const { end, rows } = await poll(await look(), look, (one) => remainsText(one.rows, 0, {}), deadlineMs);
+      left.push(...rows);
+      if (rows.length > 0) continue;
+      await this.#save({ ends: { ...this.record.ends, [brokerName]: end } });
+      await this.#set([[brokerName, 0]]);
+      const count = (await endAt(cluster, address, topic)) - end;
+      if (count === 0) continue;
+      await this.#set([[brokerName, Perm.READ]]);
+      left.push({ kind: 'topic', name: topic, count, text: `new on ${brokerName}, which still grows`, isStuck: false });
+    }
+    await expectRoute(cluster, topic, this.#goal(false));
+    await this.#save({ stage: left.length === 0 ? 'done' : 'moved' });
+    return left;
+  }
+
+  /** A group that is behind and may need order is suspended on the targets first, so that the others can go on. */
+  async #openForReading({ readers, remains }: Sighting): Promise<void> {
+    const isAllOrdered = isOrderedTopic(this.#plan);
+    this.#plan = await refreshed(this.#cluster, this.#plan);
+    await this.prepare();
+    const rows = awaited(remains, this.record);
+    if (rows.some(({ kind }) => kind === 'topic'))
+      warn('the source still grows after --grace; what arrives there from now on can be overtaken');
+    for (const reader of readers.filter(({ group }) => rows.some(({ name }) => name === group))) {
+      if (isAllOrdered || (await orderOf(this.#cluster, reader)).kind !== 'none') await this.#hold(reader.group);
+    }
+    await this.#set(this.#goal(false));
+  }
+
+  async #hold(group: string): Promise<void> {
+    // A group that an operator has suspended must stay so afterwards.
+    for (const { brokerName } of this.#plan.targets.filter(({ groups }) => groups.get(group)?.['consume'] !== false)) {
+      const { held } = this.record;
+      if (!held.some((one) => one.group === group && one.brokerName === brokerName)) {
+        await this.#save({ held: [...held, { brokerName, group }] });
+        warn(`${group} is behind, and is suspended on ${brokerName}, for all its topics there, to keep its order`);
+      }
+      await this.#setConsume(brokerName, group, false);
+    }
+  }
+
+  async #release(isDue: (hold: MoveRecord['held'][number]) => boolean): Promise<void> {
+    for (const hold of this.record.held.filter((one) => isDue(one) && !this.#plan.away.includes(one.brokerName))) {
+      await this.#setConsume(hold.brokerName, hold.group, true);
+      await this.#save({ held: this.record.held.filter((other) => other !== hold) });
+    }
+  }
+
+  async #setConsume(brokerName: string, group: string, consumeEnable: boolean): Promise<void> {
+    const address = await masterOf(this.#cluster, brokerName);
+    const before = (await this.#cluster.groups(address)).get(group);
+    if (before) await applyGroup(this.#cluster, groupChange({ address, before }, group, { fields: { consumeEnable } }));
+  }
+
+  #goal(isWriteOnly: boolean): Perms {
+    return this.#plan.targets.map(({ brokerName }) => {
+      const { perm } = this.record.goal[brokerName]!;
+      return [brokerName, isWriteOnly && perm & Perm.WRITE ? Perm.WRITE : perm];
+    });
+  }
+
+  #set(perms: Perms): Promise<void> {
+    return setPerms(this.#cluster, this.#plan.topic, perms);
+  }
+
+  /** A run that finds a newer record ends, so that it can't undo the way back that somebody has taken meanwhile. */
+  async #save(change: Partial<MoveRecord>): Promise<void> {
+    const [cluster, { topic }] = [this.#cluster, this.#plan];
+    const nameServers = this.#nameServers ?? (await cluster.nameServers());
+    if (((await readMoves(cluster, nameServers)).get(topic)?.revision ?? 0) > this.record.revision)
+      throw new CommandFailure(`another command has taken over the move of ${topic}`);
+    // With the time, a record also outranks one on a name server that was away when this move began.
+    const record = { ...this.record, ...change, revision: Math.max(this.record.revision + 1, Date.now()) };
+    const failures = await saveMove(cluster, nameServers, topic, record);
+    for (const [address, reason] of failures)
+      warn(`the name server ${address} lacks the record of this move: ${reason}`);
+    this.#nameServers = nameServers.filter((address) => !failures.has(address));
+    this.#plan = { ...this.#plan, record };
+  }
+}
+
+export function awayRows(names: readonly string[]): Remainder[] {
+  return names.map((name) => ({ kind: 'topic', name, count: 1, text: 'broker that is away', isStuck: true }));
+}

@@ -1,0 +1,202 @@
+// `gantry topics move`, between brokers with access control. The consumers are only heartbeats and commits.
+
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import type { Broker } from '../src/broker/index.ts';
+import { fingerprintOf } from '../src/cli/move/fingerprints.ts';
+import { Run } from '../src/cli/run.test.support.ts';
+import { until } from '../src/common/until.test.support.ts';
+import { Gantry } from './monitoring/gantry.ts';
+import { ACL_CONF, ADMIN, createShop, createTopic, ok, SHOP, sendFields, World } from './security/world.ts';
+
+const topic = 'orders';
+const KEYS = { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.secretKey };
+
+/** The topic is on the broker a, where the group `shop` has read it. */
+async function shop(t: TestContext) {
+  const world = new World(t);
+  const start = (brokerName: string) => world.broker({ ...ACL_CONF, brokerName }, `/${brokerName}`);
+  const [a, b] = [await start('a'), await start('b')];
+  const gantry = new Gantry(world.namesrvAddr, KEYS);
+  const at = (broker: Broker) => world.asker(broker.address, ADMIN);
+  const setGroup = (broker: Broker, groupName: string, fields = {}) =>
+    ok(at(broker)('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName, ...fields }));
+  const commit = (broker: Broker, consumerGroup: string, commitOffset: number) =>
+    ok(at(broker)('UPDATE_CONSUMER_OFFSET', { consumerGroup, topic, queueId: 0, commitOffset }));
+  const addGroup = (broker: Broker, group: string, offset = 0) =>
+    setGroup(broker, group).then(() => commit(broker, group, offset));
+  const connect = (broker: Broker, groupName: string, subString = '*') => {
+    const subscriptionDataSet = [{ topic, subString, expressionType: 'TAG', subVersion: 1 }];
+    const consumer = { groupName, consumeType: 'CONSUME_ACTIVELY', messageModel: 'CLUSTERING', subscriptionDataSet };
+    return ok(at(broker)('HEART_BEAT', {}, { clientID: 'c', consumerDataSet: [consumer], producerDataSet: [] }));
+  };
+  await createShop(at(a));
+  await addGroup(a, 'shop');
+  return {
+    ...{ a, b, world, gantry, start, at, setGroup, commit, addGroup, connect },
+    send: (broker: Broker, fields = {}) => ok(at(broker)('SEND_MESSAGE_V2', { ...sendFields(topic), ...fields }, 'x')),
+    move: (words: string, exitCode = 0) => gantry.run(`topics move orders --yes --grace 0 ${words}`, exitCode),
+    background: (words: string) =>
+      new Run(`topics move orders --yes ${words}`.split(' '), { ...KEYS, NAMESRV_ADDR: world.namesrvAddr }),
+    async doctor(): Promise<string> {
+      const run = new Run(['doctor', '--json', '--timeout', '30s', '-n', world.namesrvAddr], KEYS);
+      await run.end();
+      return run.stdout;
+    },
+  };
+}
+
+function perms(...brokers: Broker[]): unknown[] {
+  return brokers.map(({ internals }) => internals.topics.select(topic)?.perm);
+}
+
+test('a move does not begin to wait for a forgotten group, and leaves it its backlog until that is given up', async (t) => {
+  const { a, b, doctor, gantry, move, send, world } = await shop(t);
+  await send(a);
+  await move('--to b', 1);
+  assert.match(gantry.stderr, /does not begin.*shop \(1 not consumed on a; no consumer is connected\)/);
+  assert.deepEqual(perms(a, b), [6, undefined]);
+  assert.match(await move('--to b --ignore shop'), /are idle.*"gantry topics move orders --finish --yes"/s);
+  assert.deepEqual(b.internals.groups.find('shop'), a.internals.groups.find('shop'));
+  await ok(world.asker(b.address, SHOP)('SEND_MESSAGE_V2', sendFields(topic), 'new'));
+  assert.match(await doctor(), /a is still in its route/);
+  await move('--finish', 1);
+  assert.deepEqual(perms(a, b), [4, 6]);
+  await move('--finish --ignore shop');
+  assert.deepEqual(perms(a, b), [0, 6]);
+  assert.doesNotMatch(await doctor(), /topics move/);
+  assert.match(await move('--to b'), /only on b already/);
+});
+
+test('a move waits for --grace, with a write-only target if the order of a group is unknown', async (t) => {
+  const { a, addGroup, b, background, connect, doctor, move, send } = await shop(t);
+  await connect(a, 'shop');
+  const run = background('--to b --grace 1h');
+  await run.until(/waiting for: the routes of clients/);
+  assert.match(run.stdout, /shop does not say whether it consumes in order.*44 to 106 s/s);
+  assert.deepEqual(perms(a, b), [4, 2]);
+  await run.stop('SIGKILL');
+  assert.match(await doctor(), /orders is write-only on b/);
+  // A group that begins during the wait must get what the target has taken meanwhile.
+  await send(b);
+  await addGroup(a, 'late');
+  assert.match(await move('--to a', 1), /finish that move first/);
+  await move('--to b');
+  assert.equal(b.internals.offsets.query('late', topic, 0), 0);
+  assert.deepEqual(perms(a, b), [0, 6]);
+});
+
+for (const way of ['--to b', '--back']) {
+  test(`after a time-out only the group that is behind is held, and ${way} releases it`, async (t) => {
+    const { a, addGroup, b, commit, connect, doctor, move, send } = await shop(t);
+    const reading = () => ['shop', 'quick'].map((group) => b.internals.groups.find(group)!.consumeEnable);
+    await send(a);
+    await Promise.all([connect(a, 'shop'), addGroup(a, 'quick', 1)]);
+    await move('--to b --timeout 0', 1);
+    assert.deepEqual([...perms(a, b), ...reading()], [4, 6, false, true]);
+    assert.match(await doctor(), /suspended shop on b/);
+    if (way === '--back') assert.match(await move(way), /can change places.*shop has older messages/);
+    else await commit(a, 'shop', 1).then(() => move(way));
+    assert.deepEqual([...perms(a, b), ...reading()], [...(way === '--back' ? [6, 0] : [0, 6]), true, true]);
+    assert.equal(a.internals.groups.find('shop')!.consumeEnable, true);
+  });
+}
+
+test('a move does not wait for a group that has unsubscribed, or whose filter wants nothing', async (t) => {
+  const { a, addGroup, b, connect, gantry, move, send } = await shop(t);
+  await send(a);
+  await addGroup(a, 'refunds');
+  await connect(a, 'refunds', 'refund');
+  await gantry.run('groups unsubscribe shop orders');
+  await move('--to b --timeout 1m');
+  assert.deepEqual(perms(a, b), [0, 6]);
+  await connect(a, 'newer');
+  await addGroup(b, 'newer');
+  assert.doesNotMatch(await gantry.run('lag newer --json'), /"lag": ?1/);
+});
+
+test('a source stays in the route for its own delays, timers and transactions, and returns for a late send', async (t) => {
+  const { a, b, doctor, gantry, move, send } = await shop(t);
+  const late = [
+    { i: 'DELAY\u000118\u0002' },
+    { i: 'TIMER_DELAY_SEC\u00013600\u0002' },
+    { f: 4, i: 'TRAN_MSG\u0001true\u0002PGROUP\u0001p\u0002' },
+  ];
+  for (const fields of late) for (const name of [topic, 'secret']) await send(a, { ...fields, b: name });
+  await until(() => a.internals.timer.metrics.count('secret') === 1);
+  const { isFinished, remains, stage } = JSON.parse(await move('--to b --json'));
+  assert.deepEqual([stage, isFinished, ...perms(a, b)], ['done', false, 4, 6]);
+  assert.deepEqual(
+    remains.map(({ count, text }: { count: number; text: string }) => `${count} ${text}`),
+    ['1 open transactions on a', '1 delayed messages on a', '1 timed messages on a'],
+  );
+  await move('--finish --ignore transactions --ignore delayed --ignore timers');
+  await send(a);
+  assert.match(await doctor(), /1 message on a after it moved away/);
+  await move('--to b --from a');
+  assert.deepEqual(perms(a, b), [4, 6]);
+  await gantry.run('topics delete orders');
+  assert.match(await gantry.run('kv get GANTRY_TOPIC_MOVES'), /No values/);
+});
+
+test('the way back restores both brokers, and copies only what has changed on the target alone', async (t) => {
+  const { a, addGroup, at, b, commit, move, send, setGroup, start } = await shop(t);
+  const c = await start('c');
+  await createTopic(at(c), topic, 3);
+  await send(a);
+  await commit(a, 'shop', 1);
+  await move('--to b');
+  assert.deepEqual(perms(a, b, c), [0, 6, 0]);
+  await ok(at(a)('AUTH_DELETE_USER', { username: 'shop' }));
+  await setGroup(a, 'shop', { retryMaxTimes: 5, consumeTimeoutMinute: 1 });
+  await setGroup(b, 'shop', { retryMaxTimes: 7, retryQueueNums: 2 });
+  await addGroup(b, 'newer');
+  assert.match(await move('--back'), /user shop is not copied.*a keeps its own retries of the group shop/s);
+  assert.deepEqual(perms(a, b, c), [6, 0, 6]);
+  assert.deepEqual(
+    [a, c].map(({ internals }) => internals.topics.select(topic)!.writeQueueNums),
+    [1, 3],
+  );
+  const { consumeTimeoutMinute, retryMaxTimes, retryQueueNums } = a.internals.groups.find('shop')!;
+  assert.deepEqual([retryMaxTimes, consumeTimeoutMinute, retryQueueNums], [5, 1, 2]);
+  for (const broker of [a, c])
+    assert.doesNotMatch(Buffer.from((await ok(at(broker)('AUTH_LIST_USER'))).body).toString(), /shop/);
+  assert.equal(a.internals.offsets.query('newer', topic, 0), 1);
+});
+
+for (const way of ['--back', '--to a']) {
+  test(`${way} reopens the source at once if the target is dead, and drains the target when it returns`, async (t) => {
+    const { a, b, commit, doctor, move, send, start } = await shop(t);
+    await move('--to b');
+    await send(b);
+    await b.stop();
+    assert.match(await move(`${way} --grace 1h`), /b is away.*stranded/);
+    assert.deepEqual(perms(a), [6]);
+    const returned = await start('b');
+    assert.match(await doctor(), /b takes sends for it again/);
+    await move(way, 1);
+    assert.deepEqual(perms(a, returned), [6, 4]);
+    await commit(returned, 'shop', 1);
+    await move(way);
+    assert.deepEqual(perms(a, returned), [6, 0]);
+  });
+}
+
+test('a move that 0.6.0 has begun, without a record, is finished and taken back', async (t) => {
+  const { a, b, gantry, move } = await shop(t);
+  for (const words of ['--perm 2 -b b', '--perm 4 -b a']) await gantry.run(`topics set orders ${words}`);
+  assert.match(await move('--back', 1), /no record/);
+  await move('--to b');
+  assert.deepEqual(perms(a, b), [0, 6]);
+  await move('--back');
+  assert.deepEqual(perms(a, b), [6, 0]);
+  await gantry.run('kv set GANTRY_TOPIC_MOVES orders {}');
+  assert.match(await move('--to b', 1), /unreadable.*gantry kv delete/);
+  await gantry.run('kv delete GANTRY_TOPIC_MOVES orders');
+  await gantry.run('topics create prices --attributes +cleanup.policy=COMPACTION -b a');
+  assert.match(await gantry.run('topics move prices --to b', 1), /is compacted/);
+});
+
+test('a fingerprint does not depend on a password', () => {
+  assert.equal(fingerprintOf({ super: true, password: 'a' }), fingerprintOf({ super: true }));
+});
