@@ -336,7 +336,8 @@ export class NameServerPeer {
       if (whole === 'if changed' && this.#owesPart) await this.#registerPart(channel);
       if (names.length === 0) return;
       if (singleTopics) return await this.#registerOneByOne(channel, names);
-      const body = names.length > MAX_NAMES ? await bodies.many(names) : bodies.some(names);
+      const body =
+        names.length > MAX_NAMES ? await bodies.many(names, this.#version) : bodies.some(names, this.#version);
       // A body that arrived after the unregistration would bring the broker back.
       if (this.#closed && names.length > MAX_NAMES) return;
       const response = await this.#register(channel, body);

@@ -281,6 +281,15 @@ test('a new topic is registered at once, alone, under the version of the table',
   });
 });
 
+test('a topic that is announced late does not come under the version that the name server has', async () => {
+  const { registration, servers, topics } = harness();
+  await registration.start();
+  for (const name of 'VWX') topics.put(name);
+  for (const name of 'VWX') await registration.registerTopics([name]);
+  const versions = servers['n:1']!.asked.map((request) => wrapperOf(request)['dataVersion']);
+  for (const at of [1, 2, 3]) assert.notDeepEqual(versions[at], versions[at - 1]);
+});
+
 test('one request is under way at a time; what changes meanwhile shares the next one', async () => {
   const { registration, servers, topics } = harness();
   const server = servers['n:1']!;

@@ -112,24 +112,36 @@ export class RegistrationBodies {
   part(round: number): Promise<RegistrationBody> {
     const all = [...this.#topics.all()];
     const from = (round % Math.ceil(all.length / PART_TOPICS)) * PART_TOPICS;
-    return this.#buildSome(all.slice(from, from + PART_TOPICS));
+    return this.#buildSome(all.slice(from, from + PART_TOPICS), this.dataVersion());
   }
 
   /** Works like `some` for up to PART_TOPICS names, in slices. */
-  many(names: readonly string[]): Promise<RegistrationBody> {
-    return this.#buildSome(names.flatMap((name) => this.#topics.select(name) ?? []));
-  }
-
-  #buildSome(topics: readonly TopicConfig[]): Promise<RegistrationBody> {
-    const mappings = topics.flatMap(({ topicName }) => this.#mappings?.find(topicName) ?? []);
-    return this.#build(this.dataVersion(), topics, mappings);
+  many(names: readonly string[], confirmed?: string): Promise<RegistrationBody> {
+    return this.#buildSome(
+      names.flatMap((name) => this.#topics.select(name) ?? []),
+      this.#versionAfter(confirmed),
+    );
   }
 
   /**
-   * Returns a body with only the named topics, and with the table's current version. Topics that no longer exist are
+   * A topic is announced only when it is saved, so an earlier body may have carried its version without it. A name server
+   * ignores the changes in a body whose version it has already, and RocketMQ 4 even the new topics.
+   */
+  #versionAfter(confirmed: string | undefined): string {
+    const fields = this.#topics.dataVersion.fields();
+    return toJson(confirmed === this.dataVersion() ? { ...fields, timestamp: fields.timestamp - 1 } : fields);
+  }
+
+  #buildSome(topics: readonly TopicConfig[], dataVersion: string): Promise<RegistrationBody> {
+    const mappings = topics.flatMap(({ topicName }) => this.#mappings?.find(topicName) ?? []);
+    return this.#build(dataVersion, topics, mappings);
+  }
+
+  /**
+   * Returns a body with only the named topics, and with a version other than `confirmed`. Topics that no longer exist are
    * left out.
    */
-  some(names: Iterable<string>): RegistrationBody {
+  some(names: Iterable<string>, confirmed?: string): RegistrationBody {
     const parts: string[] = [];
     const mappings: TopicQueueMappingDetail[] = [];
     for (const name of names) {
@@ -139,7 +151,7 @@ export class RegistrationBodies {
       const mapping = this.#mappings?.find(name);
       if (mapping !== undefined) mappings.push(mapping);
     }
-    const dataVersion = this.dataVersion();
+    const dataVersion = this.#versionAfter(confirmed);
     const bytes = Buffer.from(before(dataVersion) + parts.join(',') + behind(mappings), 'utf8');
     return { bytes, crc: crc32(bytes), compressed: false, dataVersion };
   }
