@@ -88,7 +88,7 @@ test('messages in queues that are taken away are named, and stay in the lag', as
     await producer.send({ topic: 'orders', body: 'x' }, { queue });
   await broker.messages('orders');
   broker.broker.internals.offsets.commit('test', 'billing', 'orders', 3, 1);
-  assert.equal((await gantry('topics set orders --queues 3')).stderr, '');
+  assert.match((await gantry('topics set orders --queues 3')).stderr, /^gantry: The keys of orders move[^\n]*\n$/);
   const { stderr } = await gantry('topics set orders --queues 1');
   assert.match(stderr, /messages wait: 2 for billing\. .*--read-queues 3 --write-queues 1/);
   const rows: Array<{ queueId: number; lag: number }> = JSON.parse((await gantry('lag billing --json')).stdout);
