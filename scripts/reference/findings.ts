@@ -70,6 +70,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'consumers-behind': "a group's oldest message is a minute old",
   'keys-blocked':
     'in a group that is ordered by key, a message has failed three times or is held for too long (a note after fewer failures)',
+  'successors-expire': 'an ordered message with successors waits for its retry beyond 80 % of its retention time',
   'too-many-open-keys':
     'a queue has 10,000 open keys, and later messages wait (a note unless half of the keys are blocked)',
   'consumer-stuck':

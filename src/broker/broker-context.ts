@@ -38,10 +38,12 @@ import { LiteService } from './consume/lite/lite-service.ts';
 import { PopState } from './consume/pop/pop-state.ts';
 import { QueueLevelConsumerManager } from './consume/pop/queue-level-consumer-manager.ts';
 import { PopReviveService } from './consume/pop/revive/pop-revive-service.ts';
+import { KeptJobs } from './consume/retries/kept-jobs.ts';
 import { StrandedRetries } from './consume/retries/stranded-retries.ts';
 import { type ServerState, Watch } from './operate/diagnosis/watch.ts';
 import { DoubleWriteCheck } from './operate/doublewrite/double-write-check.ts';
 import { ScheduleMessageService } from './produce/schedule/schedule-message-service.ts';
+import { delayRetry } from './produce/send/retry-delay.ts';
 import { TimerMessageService } from './produce/timer/timer-message-service.ts';
 import { TransactionService } from './produce/transaction/transaction-service.ts';
 import { MessageRequestModeManager } from './state/assignment/message-request-mode-manager.ts';
@@ -137,6 +139,9 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   readonly transactions: TransactionService;
   readonly timer: TimerMessageService;
   readonly pop: PopState;
+  readonly keptJobs: KeptJobs;
+  /** Whether an operator has set a setting, even to its default. */
+  readonly isGiven: (setting: string) => boolean;
   readonly revive: PopReviveService;
   /** Counts the messages that were removed before a group had consumed them. */
   readonly unread: UnreadRemoved;
@@ -245,6 +250,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     isSystemTopic: (topic) => topics.systemTopics.isSystem(topic),
     hasOffsets: (key) => offsets.has(key) || isBound(groups, key),
   });
+  const settings = options.settings ?? readBrokerSettings({});
   const shared = {
     config,
     clock,
@@ -261,6 +267,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     offsets,
     reach,
     stats,
+    isGiven: (setting: string): boolean => settings.isGiven(setting),
   };
   const schedule = new ScheduleMessageService(deps, { ...shared, traffic });
   const rights = new Rights(options.access, store);
@@ -296,8 +303,14 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     checkPoints: pop.revive,
     queues: pop.queues,
     leases: pop.leases,
+    late: pop.late,
   });
-  for (const floor of [schedule, transactions, timer, revive, unread]) store.retention.addFloor(floor, true);
+  const keptJobs = new KeptJobs({
+    ...shared,
+    pop,
+    delay: (copy, ms) => delayRetry({ ...shared, schedule, timer }, copy, ms),
+  });
+  for (const floor of [schedule, transactions, timer, revive, keptJobs, unread]) store.retention.addFloor(floor, true);
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const broadcasts = new BroadcastOffsetManager(config, clock, consumers, offsets);
   store.watchLog({ cut: () => broadcasts.forget(), topicDeleted: (topic) => broadcasts.forget(topic) });
@@ -309,7 +322,8 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     ...shared,
     fs,
     definitions,
-    keeping: new TopicKeeping(shared),
+    keeping: new TopicKeeping({ ...shared, firstNeeded: (move) => keptJobs.firstNeeded(move) }),
+    keptJobs,
     mappings,
     peers,
     mappingCleaner: new MappingCleanService({ config, clock, logger, mappings, peers, deleteWhen: store.config }),
@@ -376,7 +390,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       fs,
       logger,
       nowMs: clock.now(),
-      settings: options.settings ?? readBrokerSettings({}),
+      settings,
       tables: [config, store.config],
       blackList: config.configBlackList,
       // A running master may switch between ASYNC_MASTER and SYNC_MASTER. Any other change of role needs a restart.
@@ -406,6 +420,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     },
   });
   role.addMasterDuty(definitions.joining());
+  role.addMasterDuty(keptJobs);
   role.addMasterDuty(members);
   role.addMasterDuty(context.savedClients);
   role.addMasterDuty(new StrandedRetries(context));

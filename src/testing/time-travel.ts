@@ -2,6 +2,7 @@
 
 import type { Broker } from '../broker/index.ts';
 import { nextTurn, pause, systemClock } from '../common/index.ts';
+import { RunningHandlers } from './running-handlers.ts';
 import type { MovableClock } from './test-clock.ts';
 
 /** One advance takes at most this many steps, however long it is. */
@@ -30,8 +31,10 @@ const MAX_COPY_MS = 3000;
 export async function travel(clock: MovableClock, ms: number, brokers: readonly Broker[]): Promise<void> {
   const patience = { leftMs: MAX_COPY_MS };
   const least = ms / MAX_STEPS;
+  const handlers = new RunningHandlers(brokers);
   let steps = 0;
   for (let left = ms; left > 0; ) {
+    await handlers.ended(clock.now() + left);
     const before = position(brokers);
     const next = steps < QUIET_STEPS ? clock.nextMs() : Math.min(MAX_STEP_MS, clock.nextMs(LOOK_MS));
     const step = Math.min(left, Math.max(1, least, next));

@@ -10,7 +10,7 @@ import { type Scenario, scenario, TOPIC } from '../sim/brokers/scenario.ts';
 import { BROKER_NAME } from '../sim/brokers/set-up.ts';
 import { checkContract } from './clauses.ts';
 import { clusterStage } from './cluster-stage.ts';
-import { OUR_CONSUMERS } from './our-consumers.ts';
+import { OUR_CONSUMERS, WORKER } from './our-consumers.ts';
 import type { Stage } from './stage.ts';
 import { ORDERS } from './stage.ts';
 
@@ -62,6 +62,30 @@ scenario(
     await s.time.sleep(500);
     (await s.master()).end('power cut');
     assert.equal((await s.operator.requests.groups(addressOf(added))).get('ledger')?.['consumeMessageOrderly'], true);
+  },
+);
+
+scenario(
+  'doctor notices a key that goes to two brokers in turn, and messages without a key',
+  { mode: 'single' },
+  async (s) => {
+    const stage = await stageOf(s, 'direct');
+    const producer = new Producer({ ...stage.clientOptions(), group: 'shop' });
+    await producer.start();
+    for (const [topic, brokers] of Object.entries({
+      'cell-moved': 'aabb',
+      'cell-split': 'abab',
+      'cell-keyless': 'a',
+    })) {
+      await stage.create(topic, 'key', undefined);
+      await WORKER.start(stage, topic, 'key', async () => {});
+      for (const letter of brokers) {
+        const queue = { topic, brokerName: `broker-${letter}`, queueId: 0 };
+        await producer.send({ topic, body: 'x', ...(topic !== 'cell-keyless' && { shardingKey: 'k' }) }, { queue });
+        await s.time.sleep(1000);
+      }
+      assert.deepEqual(await stage.findings(topic), topic === 'cell-moved' ? [] : ['order-not-in-force']);
+    }
   },
 );
 

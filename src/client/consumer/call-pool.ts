@@ -7,6 +7,7 @@ export class CallPool<T> {
   readonly #logger: Logger;
   readonly #failStop: FailStop;
   readonly #call: (task: T) => Promise<void>;
+  readonly #mayStart: () => boolean;
   readonly #waiting = new Fifo<T>();
   #running = 0;
   #stopped = false;
@@ -14,7 +15,14 @@ export class CallPool<T> {
   #idle: Array<() => void> = [];
 
   /** `call` rejects only for a bug of ours. After a broken invariant, no further call begins. */
-  constructor(limit: number, logger: Logger, failStop: FailStop, call: (task: T) => Promise<void>) {
+  constructor(
+    limit: number,
+    logger: Logger,
+    failStop: FailStop,
+    call: (task: T) => Promise<void>,
+    mayStart = (): boolean => true,
+  ) {
+    this.#mayStart = mayStart;
     this.#logger = logger;
     this.#failStop = failStop;
     this.#limit = limit;
@@ -35,10 +43,14 @@ export class CallPool<T> {
     return this.#running + this.#waiting.length;
   }
 
+  get waiting(): number {
+    return this.#waiting.length;
+  }
+
   setPaused(paused: boolean): void {
     this.#paused = paused;
     // No handler begins inside the program's call of `resume`.
-    void Promise.resolve().then(() => this.#pump());
+    void Promise.resolve().then(() => this.pump());
   }
 
   /** Takes waiting tasks out, the oldest first, until one does not match. */
@@ -52,7 +64,7 @@ export class CallPool<T> {
   add(task: T): void {
     if (this.#stopped) return;
     this.#waiting.push(task);
-    this.#pump();
+    this.pump();
   }
 
   /** Starts no more calls, and resolves when the running ones have ended. */
@@ -63,10 +75,10 @@ export class CallPool<T> {
     return new Promise((resolve) => this.#idle.push(resolve));
   }
 
-  #pump(): void {
-    while (this.#running < this.#limit && this.isOpen) {
-      const task = this.#waiting.shift();
-      if (task === undefined) return;
+  /** Starts what may start. The owner calls this when `mayStart` has become true again. */
+  pump(): void {
+    while (this.#running < this.#limit && this.isOpen && this.#waiting.length > 0 && this.#mayStart()) {
+      const task = this.#waiting.shift()!;
       this.#running++;
       this.#call(task).then(this.#ended, this.#failed);
     }
@@ -74,7 +86,7 @@ export class CallPool<T> {
 
   readonly #ended = (): void => {
     this.#running--;
-    this.#pump();
+    this.pump();
     if (this.#running === 0) for (const resolve of this.#idle.splice(0)) resolve();
   };
 

@@ -22,6 +22,7 @@ export class HandlerCall {
   /** Why the signal was aborted. */
   reason: Error | undefined;
   isAbandoned = false;
+  hasSucceeded = false;
   // An AbortController costs more than an empty handler, so it is made only for one that reads its signal.
   #controller: AbortController | undefined;
 
@@ -66,5 +67,10 @@ export class CallContext {
 
   get signal(): HandlerSignal {
     return this.#call.signal;
+  }
+
+  /** Programs from before the context had a signal may keep one of their own here. */
+  set signal(value: HandlerSignal) {
+    Object.defineProperty(this, 'signal', { value, writable: true, enumerable: true, configurable: true });
   }
 }

@@ -111,6 +111,7 @@ export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends
     }
     running.delete(call);
     const ok = status === success;
+    call.hasSucceeded = ok;
     stalls.ended(messages[0]!, !ok);
     if (traced !== undefined) {
       // These are the cases that RocketMQ's consume hooks tell apart.

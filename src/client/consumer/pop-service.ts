@@ -4,12 +4,12 @@
 //   PopSources -> Leases.hold -> CallPool -> handler -> Leases.ack, retry or deadLetter
 //                                        \-> Leases.giveBack, at a pause, at the close, or if no slot frees up soon
 
-import { endsWithin, RETRY_MS, type Timer, type Waiter } from '../../common/index.ts';
+import { endsWithin, RETRY_MS, type Timer, type Waiter, within } from '../../common/index.ts';
 import { MAX_POP_MESSAGES, PropertyName } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
 import { type Lease, Leases, START_WITHIN_MS } from '../fetch/leases.ts';
-import type { PopKernel, PopOrder, PopResult } from '../fetch/pop-kernel.ts';
+import type { GroupPolicy, PopKernel, PopOrder, PopResult } from '../fetch/pop-kernel.ts';
 import type { PopDemand } from '../fetch/pop-sources.ts';
 import { type PopSource, PopSources } from '../fetch/pop-sources.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
@@ -24,7 +24,9 @@ import {
   type MessageListener,
 } from './consume-service.ts';
 import { HandlerCall } from './handler-call.ts';
+import { LateSuccesses } from './late-successes.ts';
 import { ListenerCalls, type ListenerOptions, RETURNED_FAILURE } from './listener-calls.ts';
+import { Pace } from './pace.ts';
 import type { Failure } from './retry-plan.ts';
 
 /** These limits apply to a Worker, and while a PushConsumer pops, which it does only with `clientRebalance: false`. */
@@ -52,7 +54,8 @@ export interface PopServiceOptions extends PopLimits, ListenerOptions {
   kernel: PopKernel;
   initMode: 0 | 1;
   order: PopOrder | undefined;
-  maxReconsumeTimes: number;
+  /** Is called with each answer, before its messages are handled. */
+  notePolicy?: (policy: GroupPolicy | undefined) => void;
   consumeTimeoutMs: number;
   waiter: Waiter;
   subscription: (topic: string) => SubscriptionData | undefined;
@@ -97,20 +100,24 @@ export class PopService {
   readonly #successors = new Map<string, Task[]>();
   /** Ordered handlers that have lost their slot, but still run. */
   readonly #overdue = new Underway();
-  readonly #maxPrefetch: number;
+  readonly #pace: Pace;
+  readonly #late = new LateSuccesses();
   #prefetch = 0;
+  #lateReports = 0;
   #suspect: Task | undefined;
   #surplusTimer: Timer | undefined;
 
   constructor(client: ClientInstance, options: PopServiceOptions) {
-    const { group, concurrency, batchSize, popInvisibleTime: invisibleMs } = options;
+    const { group, concurrency, popInvisibleTime: invisibleMs } = options;
     this.#client = client;
     this.#options = options;
-    this.#maxPrefetch = options.maxReconsumeTimes < MIN_RETRIES_TO_PREFETCH ? 0 : MAX_PREFETCH;
-    this.#pool = new CallPool(concurrency, client.logger, client.failStop, (task) => this.#run(task));
-    this.#leases = new Leases(client, group, invisibleMs, (lease, reason) => {
-      for (const { leases, call } of this.#running) if (leases.includes(lease)) call.abandon(reason);
+    this.#pace = new Pace(client.clock, concurrency, invisibleMs, () => {
+      this.#pool.pump();
+      this.sources.fillSoon();
     });
+    const mayStart = (): boolean => this.#pace.mayStart();
+    this.#pool = new CallPool(concurrency, client.logger, client.failStop, (task) => this.#run(task), mayStart);
+    this.#leases = new Leases(client, group, invisibleMs, (lease, reason) => this.#lost(lease, reason));
     this.calls = new ListenerCalls({
       ...options,
       success: 'CONSUME_SUCCESS',
@@ -120,7 +127,8 @@ export class PopService {
     this.sources = new PopSources(client, {
       ...options,
       demand: (source, share) => this.#demand(source, share),
-      room: () => (this.#pool.isOpen ? (concurrency - this.#pool.size) * batchSize + this.#prefetch : 0),
+      room: () => this.#room(),
+      state: () => (this.#pool.isOpen ? 'busy' : 'paused'),
       popped: (from, result) => this.#submit(from, result),
     });
   }
@@ -128,7 +136,7 @@ export class PopService {
   setPaused(isPaused: boolean): void {
     this.#pool.setPaused(isPaused);
     if (isPaused) this.#giveBackUnstarted();
-    else this.sources.fillSoon();
+    this.sources.fillSoon();
   }
 
   /** Starts no more calls, and resolves when the running ones have ended and all messages are settled. */
@@ -147,8 +155,27 @@ export class PopService {
   async close(): Promise<void> {
     const { clock, settings } = this.#client;
     this.calls.stop();
+    this.#pace.stop();
     this.#leases.stop();
     await endsWithin(clock, settings.requestTimeoutMs, this.#leases.settled());
+  }
+
+  #room(): number {
+    const { isOpen, size, waiting } = this.#pool;
+    const { isStartSlow, limit } = this.#pace;
+    const slots = Math.min(limit - size, isStartSlow ? 1 - waiting : limit);
+    return isOpen && this.#lateReports === 0 ? slots * this.#options.batchSize + this.#prefetch : 0;
+  }
+
+  /** A handler that reads its signal may return without having done its work, so only that of another counts. */
+  #lost(lease: Lease, reason: string): void {
+    const { failsWithErrors, order } = this.#options;
+    const call = [...this.#running].find(({ leases }) => leases.includes(lease))?.call;
+    call?.abandon(reason);
+    if (call === undefined || call.hasSignal || order !== undefined || !failsWithErrors) return;
+    const outcome = call.ended!.then(() => call.hasSucceeded && !call.hasSignal);
+    this.#late.note(lease.message, outcome);
+    void outcome.then((isDone) => isDone && !this.#pool.isStopped && this.#leases.ack(lease));
   }
 
   #demand({ pops, waiting }: PopSource, share: number): PopDemand | undefined {
@@ -159,15 +186,33 @@ export class PopService {
     return { maxMessages, invisibleMs: popInvisibleTime, inOrder: order !== undefined, isLeased: true };
   }
 
-  #submit(from: PopSource, { messages, unwanted, isGroupOrderly }: PopResult): void {
-    const { batchSize, maxReconsumeTimes, clock } = this.#options;
+  #submit(from: PopSource, { messages, unwanted, isGroupOrderly, groupPolicy }: PopResult): void {
+    const knowsLeases = isGroupOrderly !== undefined;
+    const leases: Lease[] = [];
+    this.#options.notePolicy?.(groupPolicy);
     for (const lease of this.#leases.hold(unwanted)) this.#leases.ack(lease);
+    for (const lease of this.#leases.hold(messages)) {
+      const outcome = this.#late.take(lease.message);
+      if (outcome === undefined) leases.push(lease);
+      else void this.#admitUnless(outcome, from, lease, knowsLeases);
+    }
+    this.#admit(from, leases, knowsLeases);
+  }
+
+  async #admitUnless(isDone: Promise<boolean>, from: PopSource, lease: Lease, knowsLeases: boolean): Promise<void> {
+    if (await within(this.#client.clock, START_WITHIN_MS, isDone, false)) this.#leases.ack(lease);
+    else this.#admit(from, [lease], knowsLeases);
+  }
+
+  #admit(from: PopSource, leases: readonly Lease[], knowsLeases: boolean): void {
+    const { batchSize, clock, retries } = this.#options;
+    const { maxReconsumeTimes } = retries;
     const fresh: Lease[] = [];
     const suspects: Lease[] = [];
-    for (const lease of this.#leases.hold(messages)) {
+    for (const lease of leases) {
       const { reconsumeTimes, lastError } = lease.message;
       // A broker that knows leases keeps the error of a failure, so without one the last attempt has ended in a crash.
-      const hasCrashed = isGroupOrderly !== undefined && reconsumeTimes > 0 && lastError === undefined;
+      const hasCrashed = knowsLeases && reconsumeTimes > 0 && lastError === undefined;
       // Messages without tries left become dead letters. RocketMQ's client acknowledges them instead, which loses them.
       if (reconsumeTimes > maxReconsumeTimes)
         this.#giveUp(lease, lastError ?? 'the lease expired, as it does when a consumer is killed');
@@ -208,12 +253,13 @@ export class PopService {
   }
 
   #watchSurplus(): void {
-    const { clock, concurrency } = this.#options;
-    if (this.#pool.size <= concurrency) return;
+    const { clock } = this.#options;
+    if (this.#pool.waiting === 0) return;
     this.#surplusTimer ??= clock.after(START_WITHIN_MS / 4, () => {
       this.#surplusTimer = undefined;
       const poppedBy = clock.monotonic() - START_WITHIN_MS;
       for (const task of this.#pool.withdraw(({ poppedAt }) => poppedAt <= poppedBy)) this.#giveBack(task);
+      this.sources.fillSoon();
       this.#watchSurplus();
     });
   }
@@ -226,7 +272,16 @@ export class PopService {
   #giveBack({ from, leases }: Task): void {
     this.#prefetch = 0;
     from.waiting -= leases.length;
-    for (const lease of leases) this.#leases.giveBack(lease);
+    for (const lease of leases) this.#leases.giveBackUnstarted(lease);
+    if (leases[0]!.renewal !== undefined) void this.#awaitReport();
+  }
+
+  /** The lease may have expired. Then the broker must hear that its message never began before this pops it again. */
+  async #awaitReport(): Promise<void> {
+    this.#lateReports++;
+    await endsWithin(this.#client.clock, RETRY_MS, new Promise<void>((resolve) => this.#leases.afterRequests(resolve)));
+    this.#lateReports--;
+    this.sources.fillSoon();
   }
 
   async #run(task: Task): Promise<void> {
@@ -239,11 +294,14 @@ export class PopService {
       const messages = leases.map(messageOf);
       for (const message of messages) message.consumeStarts(clock.now());
       this.#running.add(task);
+      this.#pace.began();
       const failure = await this.calls.call(messages, context, call);
       this.#running.delete(task);
+      this.#pace.ended(call.beganAt);
+      const maxPrefetch = this.#options.retries.maxReconsumeTimes < MIN_RETRIES_TO_PREFETCH ? 0 : MAX_PREFETCH;
       if (this.#suspect === task) this.#suspect = undefined;
       const isQuick = clock.monotonic() - call.beganAt < QUICK_CALL_MS;
-      this.#prefetch = isQuick ? Math.min(this.#prefetch + 1, this.#maxPrefetch) : this.#prefetch >> 1;
+      this.#prefetch = isQuick ? Math.min(this.#prefetch + 1, maxPrefetch) : this.#prefetch >> 1;
       // An ordered message keeps its lease for as long as its handler runs, which holds back its successors.
       if (key === undefined || !call.isAbandoned) this.#finish(task, key, context, failure);
       else this.#overdue.add(call.ended!.then(() => this.#finish(task, key, context, failure)));
@@ -269,10 +327,13 @@ export class PopService {
     const done = failure === undefined ? doneCount(context, leases.length) : 0;
     // A handler that the close or a lost lease has interrupted has not failed.
     const isInterrupted = call.reason?.name === 'AbortError';
+    const now = this.#client.clock.monotonic();
     from.waiting -= leases.length;
     this.calls.count(from.queue.topic, done, leases.length - done);
     for (let at = 0; at < leases.length; at++) {
       const lease = leases[at]!;
+      if (at < done && key === undefined && lease.expiresAt <= now)
+        this.#late.note(lease.message, Promise.resolve(true));
       if (at < done) this.#leases.ack(lease);
       else if (isInterrupted || lease.isLost) this.#leases.giveBack(lease);
       else this.#fail(lease, context.delayLevelWhenNextConsume, failure);
@@ -284,10 +345,10 @@ export class PopService {
   }
 
   #fail(lease: Lease, delayLevel: number, failure: Failure = RETURNED_FAILURE): void {
-    const { maxReconsumeTimes, retries, order } = this.#options;
+    const { retries, order } = this.#options;
     const { reconsumeTimes } = lease.message;
     const { givesUp, delayMs, lastError } = retries.plan(lease.message, failure, delayLevel);
-    if (givesUp || reconsumeTimes >= maxReconsumeTimes) return this.#giveUp(lease, lastError);
+    if (givesUp || reconsumeTimes >= retries.maxReconsumeTimes) return this.#giveUp(lease, lastError);
     const level = Math.min(delayLevel === 0 ? reconsumeTimes : delayLevel, RETRY_SECONDS.length - 1);
     const usualMs = order !== undefined && delayLevel === 0 ? ORDERED_RETRY_MS : RETRY_SECONDS[level]! * 1000;
     this.#leases.retry(lease, Math.max(1, delayMs ?? usualMs), lastError);

@@ -33,10 +33,18 @@ export interface RetryPlannerOptions {
 const MAX_CAUSES = 3;
 
 export class RetryPlanner {
-  readonly #options: RetryPlannerOptions;
+  #options: RetryPlannerOptions;
 
   constructor(options: RetryPlannerOptions) {
     this.#options = options;
+  }
+
+  get maxReconsumeTimes(): number {
+    return this.#options.maxReconsumeTimes;
+  }
+
+  setPolicy(maxReconsumeTimes: number, retryDelayMs: RetryDelay | undefined): void {
+    this.#options = { ...this.#options, maxReconsumeTimes, retryDelayMs };
   }
 
   /**
@@ -55,6 +63,8 @@ export class RetryPlanner {
         ? (decision?.delayMs ?? (delayLevel === 0 ? this.#delayOf(message, error) : undefined))
         : undefined;
     const delayMs = chosen === undefined ? undefined : Math.min(Math.ceil(chosen), MAX_RETRY_DELAY_MS);
+    if (chosen !== undefined && chosen > MAX_RETRY_DELAY_MS)
+      this.#options.warn(`a retry waits at most ${MAX_RETRY_DELAY_MS} ms, which is less than was asked for`);
     events.emit('handlerFailed', { message, error, outcome, delayMs });
     return { givesUp, delayMs, lastError: error === undefined ? undefined : describeError(error) };
   }

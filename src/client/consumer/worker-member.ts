@@ -5,13 +5,17 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import type { Events } from '../connection/events.ts';
 import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
 import type { OwnProblem } from '../connection/readiness.ts';
+import type { GroupPolicy } from '../fetch/pop-kernel.ts';
 import type { PopSources } from '../fetch/pop-sources.ts';
+import type { ReceivedMessage } from '../message/message-types.ts';
 import { ConcurrentContext, type MessageListener } from './consume-service.ts';
 import type { RunningState } from './consumer-running-info.ts';
 import { HandlerHost, MINUTE_MS } from './handler-host.ts';
 import { PopMember } from './pop-member.ts';
 import { PopService } from './pop-service.ts';
 import type { WorkerOptions } from './worker.ts';
+
+const GROUP_DEFAULT_RETRIES = 16;
 
 export class WorkerMember extends PopMember {
   protected readonly consumeType = 'CONSUME_PASSIVELY';
@@ -34,6 +38,7 @@ export class WorkerMember extends PopMember {
       listener,
       popInvisibleTime: options.popInvisibleTime ?? 30_000,
       failsWithErrors: true,
+      notePolicy: (policy) => this.#notePolicy(policy),
       order: options.order,
       initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
       consumeTimeoutMs: Math.ceil((options.consumeTimeoutMinutes ?? Number.POSITIVE_INFINITY) * MINUTE_MS),
@@ -86,6 +91,26 @@ export class WorkerMember extends PopMember {
       popQueues: this.#service.sources.list(),
       consumed: this.#service.calls.counts,
     };
+  }
+
+  #notePolicy(policy: GroupPolicy | undefined): void {
+    const { maxReconsumeTimes, retryDelayMs, retryPolicy } = this.#options;
+    const { retries: planner } = this.#host.shared;
+    const warn = (text: string): void => this.client.repeated.once(`${this.group} retries`, `${this.group}: ${text}`);
+    if (policy === undefined) {
+      if (retryPolicy === 'group')
+        warn("retryPolicy 'group' needs Gantry 0.7, and a broker does not tell the group's retries");
+      return;
+    }
+    const { delaysMs, retries } = policy;
+    if (retryPolicy === 'group') {
+      const delayOf = ({ reconsumeTimes }: ReceivedMessage) => delaysMs?.[reconsumeTimes] ?? delaysMs?.at(-1);
+      planner.setPolicy(maxReconsumeTimes === undefined ? retries : planner.maxReconsumeTimes, retryDelayMs ?? delayOf);
+    }
+    const ignoresLimit = maxReconsumeTimes === undefined && retries !== GROUP_DEFAULT_RETRIES;
+    if (retryPolicy !== undefined || !(ignoresLimit || (retryDelayMs === undefined && delaysMs !== undefined))) return;
+    const what = ignoresLimit ? `limit of ${retries} retries` : 'delays of retries';
+    warn(`this Worker ignores the group's ${what}; set retryPolicy: 'group' to follow the group`);
   }
 
   #refusals(topic: string): OwnProblem[] {

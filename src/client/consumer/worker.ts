@@ -47,6 +47,11 @@ export interface WorkerOptions extends ClosableOptions, PopLimits, TraceOptions 
    */
   retryDelayMs?: RetryDelay;
   /**
+   * With `group`, the group's number of retries and its delays apply where the two options above are not given. With
+   * `worker`, their defaults do. That is also so without this option, but then a group that differs causes a warning.
+   */
+  retryPolicy?: 'group' | 'worker';
+  /**
    * After this many minutes, which may be a fraction, a handler's signal is aborted, its slot is freed, and its attempt
    * has failed. By default, there is no limit.
    */
@@ -61,6 +66,7 @@ const RULES: Rules<WorkerOptions> = {
   ...HANDLER_RULES,
   group: is.required(is.text),
   handler: is.required(is.function),
+  retryPolicy: is.oneOf('group', 'worker'),
   order: is.oneOf('key', 'queue'),
   consumeFromWhere: is.oneOf('CONSUME_FROM_FIRST_OFFSET', 'CONSUME_FROM_LAST_OFFSET'),
   consumeTimeoutMinutes: is.number(0.0001),

@@ -97,6 +97,16 @@ export class Leases {
     );
   }
 
+  /** Works like `giveBack`, for a message that never reached a handler. That is worth saying even of a lost lease. */
+  giveBackUnstarted(lease: Lease): void {
+    if (lease.renewal !== undefined) {
+      this.#requests.add(this.release(lease).then(() => this.giveBackUnstarted(lease)));
+      return;
+    }
+    lease.isLost = false;
+    this.giveBack(lease);
+  }
+
   /** Acknowledges a message after `storeCopy` has put it into the dead letter topic. */
   deadLetter(lease: Lease, storeCopy: () => Promise<void>): void {
     const stored = this.repeat(lease, storeCopy).then(() => this.ack(lease));
@@ -195,7 +205,7 @@ export class Leases {
     lease.isLost = true;
     if (!this.#held.delete(lease)) return;
     const reason = `the lease of message ${lease.message.msgId} was lost: ${why}`;
-    this.#client.logger.warn(`${this.#group}: ${reason}; the result of its handler is ignored`);
+    this.#client.logger.warn(`${this.#group}: ${reason}; another member may get it`);
     this.#lost(lease, reason);
   }
 

@@ -64,6 +64,14 @@ export interface PopResult {
   order?: PopOrder | undefined;
   /** Whether the group is set to be ordered. It is undefined unless the broker knows leases. */
   isGroupOrderly?: boolean | undefined;
+  /** A Gantry broker tells this to a consumer that leases, from release 0.7 on. */
+  groupPolicy?: GroupPolicy | undefined;
+}
+
+export interface GroupPolicy {
+  readonly retries: number;
+  /** The last one is repeated. They are undefined if the group has none of its own. */
+  readonly delaysMs: readonly number[] | undefined;
 }
 
 export interface PopRequest {
@@ -83,6 +91,8 @@ export interface PopRequest {
   order?: PopOrder | undefined;
   /** Tells a Gantry broker that the messages are renewed for as long as they are worked on. */
   isLeased?: boolean;
+  /** Makes the pop a mere notice that the consumer has no room. The broker then ends its long polls. */
+  state?: 'busy' | 'paused';
 }
 
 const STATUS: ReadonlyMap<number, PopStatus> = new Map([
@@ -119,7 +129,11 @@ export class PopKernel {
     }
     const status = STATUS.get(response.code);
     if (status === undefined) throw new BrokerError(`a pop from ${popText(queue)}`, address, response);
-    return status === 'FOUND' ? this.#read(response, request) : { status, messages: [], unwanted: [] };
+    const result = status === 'FOUND' ? this.#read(response, request) : { status, messages: [], unwanted: [] };
+    const { gantryRetries: retries, gantryRetryDelaysMs: delays } = response.ext;
+    return retries === undefined
+      ? result
+      : { ...result, groupPolicy: { retries: Number(retries), delaysMs: delays?.split(',').map(Number) } };
   }
 
   /**
@@ -270,6 +284,7 @@ export class PopKernel {
       order: request.inOrder,
       bname: queue.brokerName,
       gantryOrder: request.order,
+      gantryState: request.state,
       gantryLease: request.isLeased || undefined,
     };
     // A late answer is better than none, whose messages would lose an attempt, while their lease can still be renewed.

@@ -4,6 +4,7 @@
 // their room. Each of the other sources has one long poll, which reserves nothing, since it may stay empty. So more can
 // arrive than there is room for, and the consumer then gives the surplus back.
 
+import type { Timer } from '../../common/index.ts';
 import { errorText, RETRY_MS, type Waiter } from '../../common/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { isMasterAway, isResponse, isTemporary } from '../connection/client-errors.ts';
@@ -23,6 +24,9 @@ const ORDERED_POLL_MS = 2000;
  */
 const AT_ONCE_MS = 20;
 const AT_ONCE_PAUSE_MS = 50;
+/** A consumer that has had no room for this long says so, and repeats that. */
+const FIRST_NOTICE_MS = 50;
+const NOTICE_MS = 10_000;
 const BROKER_FLOW_CONTROL_MS = 20;
 const MAX_POPS_PER_SOURCE = 4;
 /** The room that a pop has reserved is freed after this time, so that a silent broker does not hold up the others. */
@@ -43,6 +47,8 @@ export interface PopSource {
   /** No pop begins while this is set. */
   pause: Promise<unknown> | undefined;
   hasBacklog: boolean;
+  /** Whether its broker has shown that it knows the notice that a consumer has no room. */
+  takesNotices: boolean;
   /** The order that the broker has confirmed. It then hands out one message of a key or queue at a time. */
   order: PopOrder | undefined;
   /** Why the broker refuses pops, if waiting won't change that. */
@@ -65,6 +71,8 @@ export interface PopSourcesOptions {
   subscription(topic: string): SubscriptionData | undefined;
   /** Returns how many more messages the consumer can start soon. */
   room(): number;
+  /** Says why there is no room. Without this, long polls stay open meanwhile. */
+  state?(): 'busy' | 'paused';
   /** `share` is the source's part of the room. With undefined, the source is left out for now. */
   demand(source: PopSource, share: number): PopDemand | undefined;
   /** A pop can't be cancelled, so this is also called for a dropped source, and when there is no room. */
@@ -78,6 +86,7 @@ export class PopSources {
   #turn = 0;
   #reserved = 0;
   #isFillDue = false;
+  #noticeTimer: Timer | undefined;
 
   constructor(client: ClientInstance, options: PopSourcesOptions) {
     this.#client = client;
@@ -106,6 +115,7 @@ export class PopSources {
         pops: 0,
         pause: undefined,
         hasBacklog: this.#sources.length + missing.size > 1,
+        takesNotices: false,
         order: undefined,
         refusal: undefined,
       });
@@ -140,11 +150,15 @@ export class PopSources {
   #keep(isWanted: (source: PopSource) => boolean): void {
     for (const source of this.#sources) source.dropped = !isWanted(source);
     this.#sources = this.#sources.filter(({ dropped }) => !dropped);
+    if (this.#sources.length === 0) this.#cancelNotices();
   }
 
   #fill(): void {
     const { room } = this.#options;
     const sources = this.#sources;
+    if (room() > 0) this.#cancelNotices();
+    else if (this.#options.state !== undefined && sources.length > 0)
+      this.#noticeTimer ??= this.#client.clock.after(FIRST_NOTICE_MS, () => this.#sendNotices());
     for (let skipped = 0; skipped < sources.length; ) {
       const free = room() - this.#reserved;
       if (free <= 0) return;
@@ -160,6 +174,34 @@ export class PopSources {
       skipped = 0;
       void this.#takeTurn(source, demand);
     }
+  }
+
+  /** The first notice ends the long polls, and the later ones tell `doctor` why nobody asks. */
+  #sendNotices(isFirst = true): void {
+    const { initMode, kernel } = this.#options;
+    const notice = {
+      initMode,
+      maxMessages: 0,
+      invisibleMs: 0,
+      pollMs: 0,
+      inOrder: false,
+      state: this.#options.state!(),
+    };
+    for (const { pops, queue, takesNotices } of this.#sources) {
+      const subscription = this.#options.subscription(queue.topic);
+      if (!takesNotices || subscription === undefined || (isFirst && pops === 0)) continue;
+      kernel.pop({ ...notice, queue, subscription }).catch(() => {});
+    }
+    this.#noticeTimer = this.#client.clock.after(NOTICE_MS, () => this.#sendNotices(false));
+  }
+
+  /** Messages may have piled up in every source whose long poll a notice has ended, so those take turns again. */
+  #cancelNotices(): void {
+    if (this.#noticeTimer === undefined) return;
+    this.#noticeTimer.cancel();
+    this.#noticeTimer = undefined;
+    if (this.#sources.length > 1)
+      for (const source of this.#sources) source.hasBacklog ||= source.takesNotices && source.pops === 0;
   }
 
   async #takeTurn(source: PopSource, demand: PopDemand): Promise<void> {
@@ -187,6 +229,7 @@ export class PopSources {
     const isThrottled = isResponse(error, ResponseCode.FLOW_CONTROL);
     const hasNewMaster = isMasterAway(error) && changes !== this.#client.masterChanges;
     source.hasBacklog = false;
+    source.takesNotices = false;
     source.order = undefined;
     source.refusal = isTemporary(error) ? undefined : errorText(error);
     if (demand.missed !== undefined) demand.missed(hasNewMaster ? undefined : error);
@@ -212,6 +255,7 @@ export class PopSources {
     try {
       const result = await this.#options.kernel.pop(request);
       source.refusal = undefined;
+      source.takesNotices ||= result.groupPolicy !== undefined;
       source.hasBacklog = result.messages.length + result.unwanted.length >= maxMessages;
       if (result.messages.length === 0) demand.missed?.();
       if (result.status === 'POLLING_FULL') return RETRY_MS;

@@ -254,6 +254,17 @@ export interface GroupQueue {
   blockedKeys?: Maybe<
     ReadonlyArray<{ key: string; offset: number; failures: number; waiting: number; lastError?: Maybe<string> }>
   >;
+  /** The oldest popped messages that run, since `atMs`, or that wait for their retry until then. */
+  jobs?: Maybe<
+    ReadonlyArray<{
+      offset: number;
+      messages: number;
+      isRunning: boolean;
+      atMs: number;
+      consumer: Maybe<string>;
+      lastError: Maybe<string>;
+    }>
+  >;
   /** The age of the message at `offset`. */
   ageMs?: Maybe<number>;
 }

@@ -8,6 +8,7 @@ import { groupFindings, pairOfVoters, spareText } from './group-checks.ts';
 import { identityFindings } from './identity-checks.ts';
 import { missingTopics } from './missing-topics.ts';
 import { adviceFor } from './silence.ts';
+import { splitKeys } from './split-keys.ts';
 import {
   advertised,
   CATCH_UP_MS,
@@ -60,7 +61,10 @@ export function diagnoseCluster(survey: Survey): Diagnosis[] {
     { subject: 'definitions', findings: survey.definitions ?? [] },
     { subject: 'names and addresses of brokers', findings: identityFindings(survey) },
     { subject: 'stopped brokers', findings: [...stoppedGroups(survey)] },
-    { subject: 'consumer groups', findings: firstFindings(untouchedTopics(survey), MAX_UNREAD_FINDINGS) },
+    {
+      subject: 'consumer groups',
+      findings: firstFindings([...splitKeys(survey), ...untouchedTopics(survey)], MAX_UNREAD_FINDINGS),
+    },
   ];
   const brokers = groups.flat().map((member) => ({
     subject: memberSubject(member),

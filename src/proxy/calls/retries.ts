@@ -1,10 +1,10 @@
 // Serves ChangeInvisibleDuration and ForwardMessageToDeadLetterQueue. RocketMQ calls these
 // ChangeInvisibleDurationActivity and ForwardMessageToDLQActivity.
 
+import { retryDelayMs } from '../../protocol/index.ts';
 import type { Taken } from '../clients/auto-renewal.ts';
 import { UNKNOWN_GROUP } from '../clients/client-settings.ts';
 import * as heldMessages from '../clients/held-messages.ts';
-import { retryDelayMs } from '../clients/retry-policy.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { readHandle } from '../messages/receipt-handles.ts';
 import { msOf } from '../messages/times.ts';

@@ -6,13 +6,13 @@
 // hour.
 
 import { durationText, errorText, InTurns, innerMap, SeldomWarning, type Timer } from '../../common/index.ts';
+import { retryDelayMs } from '../../protocol/index.ts';
 import { readHandle, visibleAt } from '../messages/receipt-handles.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
 import type { ClientSession } from './client-session.ts';
 import type { ClientsDependencies } from './client-sessions.ts';
 import { UNKNOWN_GROUP } from './client-settings.ts';
 import { changeInvisibleTime, type Held } from './held-messages.ts';
-import { retryDelayMs } from './retry-policy.ts';
 
 /** The log names a client that has had a message for this long. `gantry doctor` does so from the same age on. */
 const HANGING_MS = 60_000;

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { retryDelayMs } from '../../protocol/index.ts';
 import { msOf } from '../messages/times.ts';
 import { LanguageOfAgent } from '../protocol/codes.ts';
 import type { Settings } from '../protocol/types.ts';
 import { UNKNOWN_GROUP } from './client-settings.ts';
-import { retryDelayMs, retryPolicyFor } from './retry-policy.ts';
+import { retryPolicyFor } from './retry-policy.ts';
 
 const orderly = { ...UNKNOWN_GROUP, consumeMessageOrderly: true };
 const sum = (pause: (failures: number) => number): number =>

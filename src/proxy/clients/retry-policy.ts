@@ -1,39 +1,26 @@
 // Says how often a failed message of a push consumer is tried again, and after what pauses. RocketMQ calls this
 // GroupRetryPolicy.
 
-import { isOrderedByKey } from '../../protocol/index.ts';
+import type { Exponential } from '../../protocol/index.ts';
+import {
+  EXPONENTIAL,
+  isOrderedByKey,
+  MAX_FITTED_PAUSES,
+  pauseOf,
+  retryDelayMs,
+  stepsOf,
+} from '../../protocol/index.ts';
 import type { GroupInfo } from '../brokers/brokers.ts';
 import { timeOf } from '../messages/times.ts';
 import { LanguageOfAgent } from '../protocol/codes.ts';
 import type { RetryPolicy, Settings } from '../protocol/types.ts';
 
-/** The pauses of RocketMQ's CustomizedRetryPolicy. */
-const STEPS_MS = [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200].map(
-  (seconds) => seconds * 1000,
-);
-/** The defaults of RocketMQ's ExponentialRetryPolicy. */
-const EXPONENTIAL = { initial: 5000, max: 7_200_000, multiplier: 2 };
-/** Only this many pauses are compared when an exponential policy is fitted to steps. */
-const MAX_FITTED_PAUSES = 64;
 /** The versions of the Node client that read the seconds of a pause as milliseconds. */
 const NODE_WITH_WRONG_UNIT = /^1\.0\.[0-8](?!\d)/;
-
-type Exponential = typeof EXPONENTIAL;
 
 /** Returns the number of deliveries that a message has before it goes to the dead letters. */
 export function maxAttempts({ retryMaxTimes }: GroupInfo): number {
   return retryMaxTimes + 1;
-}
-
-/**
- * Returns the pause after a failure, if the message has failed `failures` times before. The Java client chooses the
- * same pause.
- */
-export function retryDelayMs(group: GroupInfo, failures: number): number {
-  const { exponential = EXPONENTIAL, type } = group.groupRetryPolicy;
-  if (type === 'EXPONENTIAL') return pauseOf(exponential, failures);
-  const steps = stepsOf(group);
-  return steps[Math.min(failures, steps.length - 1)]!;
 }
 
 /**
@@ -50,14 +37,6 @@ export function retryPolicyFor({ userAgent }: Settings, group: GroupInfo): Retry
   const unit = retriesInNode && NODE_WITH_WRONG_UNIT.test(userAgent.version) ? 1000 : 1;
   const exponentialBackoff = { initial: timeOf(initial * unit), max: timeOf(max * unit), multiplier };
   return { maxAttempts: maxAttempts(group), exponentialBackoff };
-}
-
-function stepsOf({ groupRetryPolicy: { customizedNext } }: GroupInfo): readonly number[] {
-  return customizedNext?.length ? customizedNext : STEPS_MS;
-}
-
-function pauseOf({ initial, max, multiplier }: Exponential, failures: number): number {
-  return Math.min(max, initial * multiplier ** Math.min(failures, MAX_FITTED_PAUSES));
 }
 
 /**

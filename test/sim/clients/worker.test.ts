@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
+import { pause, systemClock } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
 import {
   Producer,
@@ -325,4 +326,22 @@ test('a Worker without an order warns in an ordered group', async (t) => {
   await w.add('b');
   await w.count(2);
   assert.match(w.warnings().join(), /G is an ordered group/);
+});
+
+test('a handler may assign the signal of its context', async (t) => {
+  const w = await jobs(t);
+  const { signal } = new AbortController();
+  const seen: unknown[] = [];
+  await w.add('a');
+  await w.worker({ handler: (_, context) => seen.push(Object.assign(context, { signal }).signal) });
+  await until(() => seen.includes(signal), POLL);
+});
+
+test("the test broker's clock waits for a short handler", async (t) => {
+  const w = await jobs(t);
+  await w.add('a');
+  await w.worker({ handler: (message) => w.handler(message).then(() => pause(systemClock, 100)) });
+  await w.count(1);
+  await w.broker.advance('5m');
+  assert.deepEqual(w.texts(), ['a']);
 });

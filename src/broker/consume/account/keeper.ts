@@ -48,3 +48,8 @@ export interface Keeper<Taken> {
 export function changedInOrder({ handle: { popTime } }: Change, outcome: ChangeOutcome, dueMs: number): Changed {
   return { outcome, popTime, invisibleTimeMs: dueMs - popTime };
 }
+
+/** Names one delivery of a message. */
+export function deliveryKey({ group, queueId, topic }: GroupQueue, offset: number, popTime: number): string {
+  return `${topic}@${group}@${queueId}@${offset}@${popTime}`;
+}

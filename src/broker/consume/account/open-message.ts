@@ -57,6 +57,10 @@ export class OpenMessage {
     return this.state === MessageState.DELIVERED || this.state === MessageState.LEASED;
   }
 
+  get isLeased(): boolean {
+    return this.state === MessageState.LEASED;
+  }
+
   /** When its consumer received it. */
   get sinceMs(): number {
     return this.popTime;

@@ -10,7 +10,8 @@ import { changedInOrder } from '../account/keeper.ts';
 import { MessageState } from '../account/open-message.ts';
 import type { OrderContext } from './adoption.ts';
 import { adoptIfUnknown } from './adoption.ts';
-import { type KeyQueue, nameOfMessage } from './keys/key-queue.ts';
+import type { KeyQueue } from './keys/key-queue.ts';
+import type { SampledKey } from './keys/key-sample.ts';
 import { headOf } from './keys/key-table.ts';
 import type { ReadLock } from './read-lock.ts';
 
@@ -122,6 +123,15 @@ export class Account {
     return this.#deps.pop.queues.hasAcknowledged(topic, group, sinceMs);
   }
 
+  /** Returns when a consumer last said that it has no free slot. */
+  busyMs(topic: string, group: string): number {
+    return this.#deps.pop.queues.find(topic, group, 0)?.busyMs ?? 0;
+  }
+
+  sampledKeys(topic: string, group: string): SampledKey[] | undefined {
+    return this.#deps.pop.keys.current({ topic, group, queueId: 0 })?.table.sample.list(this.#deps.clock.now());
+  }
+
   /** For OwedMessages: a group that is ordered by key has also finished messages beyond its offset. */
   scannedKeys(queue: GroupQueue): Pick<KeyQueue, 'scanned' | 'unfinishedBetween'> | undefined {
     return this.#deps.pop.keys.current(queue);
@@ -132,7 +142,7 @@ export class Account {
     const { queueId, queueOffset, topic } = message;
     const queue = this.#deps.pop.keys.current({ group, queueId, topic });
     if (queue === undefined || queueOffset < queue.lowest) return undefined;
-    const name = nameOfMessage(queue, message);
+    const name = queue.nameOf(message.queueOffset, message.properties);
     const own = queue.find(name);
     if (queueOffset < (own?.offset ?? queue.scanned)) return 'finished';
     const first = queue.table.siblingsOf(name || queue.keyless);

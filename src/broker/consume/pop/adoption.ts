@@ -9,7 +9,7 @@ import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import { placeOf } from '../../state/offset/group-history.ts';
 import type { Receipt } from '../account/keeper.ts';
 import { messageInQueue } from '../account/message-in-queue.ts';
-import { type KeyQueue, nameOfMessage } from './keys/key-queue.ts';
+import type { KeyQueue } from './keys/key-queue.ts';
 import type { PopQueue } from './pop-queue.ts';
 import type { PopState, PopStateDependencies } from './pop-state.ts';
 
@@ -82,7 +82,7 @@ async function adopt(
     return queue.commit(offset);
   }
   if (!(await scanTo(context, queue, keys, offset))) return;
-  const name = nameOfMessage(keys, message);
+  const name = keys.nameOf(message.queueOffset, message.properties);
   const key = keys.find(name);
   if (key === undefined || key.popTime > popTime || key.last < offset) return;
   for (let one = keys.table.siblingsOf(name || keys.keyless); one !== undefined; one = one.sibling)
@@ -110,7 +110,7 @@ async function scanTo(context: OrderContext, queue: PopQueue, keys: KeyQueue, of
     const result = await selectLater(store, queue.topic, queue.queueId, keys.scanned, READ_MESSAGES, READ_BYTES);
     const messages = await messagesOf(store, result);
     if (!isCurrent() || result.nextBeginOffset <= keys.scanned) return false;
-    const refused = messages.find((one) => !keys.scan(nameOfMessage(keys, one), one));
+    const refused = messages.find((one) => !keys.scan(keys.nameOf(one.queueOffset, one.properties), one));
     keys.scanned = refused?.queueOffset ?? result.nextBeginOffset;
     pop.keys.commit(keys);
   }

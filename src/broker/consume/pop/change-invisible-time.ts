@@ -11,6 +11,7 @@ import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../../base/req
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { Change, Changed } from '../account/keeper.ts';
+import { deliveryKey } from '../account/keeper.ts';
 import { messageInQueue } from '../account/message-in-queue.ts';
 import type { ChangeReason } from '../account/open-message.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
@@ -23,6 +24,7 @@ type Context = Pick<
   | 'config'
   | 'consumers'
   | 'groups'
+  | 'keptJobs'
   | 'lite'
   | 'logger'
   | 'offsets'
@@ -152,7 +154,7 @@ export class ChangeInvisibleTimeProcessor {
       if (isLease) responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
       else responder.respond(ResponseCode.NO_MESSAGE, NO_REMARK_SET, NO_FIELDS);
     } else if (isLease) await this.#changeLease(responder, change);
-    else this.#answerWhenSafe(responder, change, this.#store(change));
+    else await this.#changeLater(responder, change);
   }
 
   /** Returns the change of a lease with the handle that has replaced its own, if one has. */
@@ -173,13 +175,23 @@ export class ChangeInvisibleTimeProcessor {
       const { invisibleTimeMs, popTime } = change.handle;
       const ck = pop.checkPoints.checkPointOf(change, change.offset, { popTime, invisibleTimeMs, isLease: true });
       const holds = pop.leases.protects(popTime) && !(await revive.wasRevived(ck));
-      if (!holds || !pop.leases.protects(popTime))
+      if (!holds || !pop.leases.protects(popTime)) {
+        if (change.reason.kind === 'unseen') pop.late.report(change, change.offset, 'unseen');
         return responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
+      }
     }
-    this.#answerWhenSafe(responder, change, this.#store(this.#latest(change, key), key));
+    await this.#changeLater(responder, this.#latest(change, key), key);
+  }
+
+  async #changeLater(responder: Responder, change: AskedChange, leaseKey?: string): Promise<void> {
+    const { keptJobs } = this.#context;
+    const copied = keptJobs.mayCopy(change) ? await keptJobs.copyFailed(change) : undefined;
+    this.#answerWhenSafe(responder, change, copied ?? this.#store(change, leaseKey));
   }
 
   #change(request: Request, change: AskedChange, leaseKey?: string): void {
+    if (this.#context.keptJobs.mayCopy(change))
+      return answerLater(request, (responder) => this.#changeLater(responder, change, leaseKey));
     const stored = this.#store(change, leaseKey);
     if (typeof stored === 'string' || stored.logEnd === undefined) {
       this.#answerWhenSafe(request.defer(), change, stored);
@@ -240,8 +252,8 @@ export class ChangeInvisibleTimeProcessor {
   }
 }
 
-function leaseKey({ group, handle, offset, queueId, topic }: Change): string {
-  return `${topic}@${group}@${queueId}@${offset}@${handle.popTime}`;
+function leaseKey(change: Change): string {
+  return deliveryKey(change, change.offset, change.handle.popTime);
 }
 
 function fieldsOf({ handle, isLease }: Change, { invisibleTimeMs, outcome, popTime }: Changed): ExtFields {

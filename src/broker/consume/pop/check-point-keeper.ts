@@ -24,7 +24,7 @@ interface Taken {
   readonly distances: number[];
 }
 
-type Dependencies = PopStateDependencies & Pick<PopState, 'buffer' | 'queues' | 'revive' | 'unstored'>;
+type Dependencies = PopStateDependencies & Pick<PopState, 'buffer' | 'late' | 'queues' | 'revive' | 'unstored'>;
 
 export class CheckPointKeeper implements Keeper<Taken> {
   readonly #deps: Dependencies;
@@ -76,7 +76,9 @@ export class CheckPointKeeper implements Keeper<Taken> {
 
   /** Returns false if the pop is not kept in memory, so that its acknowledgements must be stored. */
   acknowledgeInMemory(receipt: Receipt, offsets: readonly number[]): boolean {
-    const { buffer, unstored } = this.#deps;
+    const { buffer, clock, late, unstored } = this.#deps;
+    const { invisibleTimeMs, popTime } = receipt.handle;
+    if (clock.now() >= popTime + invisibleTimeMs) for (const offset of offsets) late.report(receipt, offset, 'done');
     const isDone = unstored.ack(receipt, offsets) || buffer.ack(this.#ackOf(receipt, offsets[0]!), offsets);
     if (isDone) this.#count(receipt, offsets);
     return isDone;
@@ -108,6 +110,19 @@ export class CheckPointKeeper implements Keeper<Taken> {
       popTime,
       invisibleTimeMs,
       ...(synced ? { synced } : { logEnd: Math.max(logEnd, revive.logEnd) }),
+    };
+  }
+
+  /** Ends the pop of a failed message whose retry is a durable copy by now. */
+  endCopied(change: Change): Changed {
+    const { queues, revive } = this.#deps;
+    this.#ackOrigin(change);
+    queues.copied(change);
+    return {
+      outcome: 'changed',
+      popTime: this.#nextPopTime(change),
+      invisibleTimeMs: change.invisibleTimeMs,
+      logEnd: revive.logEnd,
     };
   }
 

@@ -9,7 +9,7 @@
 
 import { isSlaveRole } from '../../../common/index.ts';
 import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
-import { isOrderedByKey, isSystemGroup, ORDER_ATTRIBUTE } from '../../../protocol/index.ts';
+import { isOrderedByKey, isSystemGroup, ORDER_ATTRIBUTE, ownRetryDelays } from '../../../protocol/index.ts';
 import {
   AnswerBody,
   type Channel,
@@ -33,12 +33,12 @@ import { OVERTIME_MS } from '../delivery/read-permissions.ts';
 import { KeyVisit } from './keys/key-visit.ts';
 import { MAX_OWN_BODY_BYTES, POP, Pop, type PopRunner, type PopStage } from './pop.ts';
 import { PopFilters } from './pop-filters.ts';
+import { stagesOf } from './pop-stages.ts';
 import { QueueVisit } from './queue-visit.ts';
 import { RetryRecords } from './retry-records.ts';
-import { retryTopicsToRead } from './retry-topics.ts';
 import type { VisitContext, VisitDependencies } from './visit-dependencies.ts';
 
-type Context = VisitContext & Pick<BrokerContext, 'peerClock' | 'quotas' | 'random' | 'stats'>;
+type Context = VisitContext & Pick<BrokerContext, 'isGiven' | 'peerClock' | 'quotas' | 'random' | 'stats'>;
 
 const SPARE_RESULTS = 32;
 /** The number of body buffers kept for reuse. */
@@ -128,10 +128,20 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       request.respond(ResponseCode.SUBSCRIPTION_PARSE_FAILED, "parse the consumer's subscription failed", POP.noFields);
       return;
     }
+    const state = header.get('gantryState');
+    if (state !== undefined) return this.#hasNoRoom(request, pop, state === 'busy');
     pop.serial = ++this.#arrivals;
     if (order === 'key') this.#orderByKey(this.context.delivery.permissions.group);
     this.context.delivery.accept(request, pop);
     this.#begin(pop);
+  }
+
+  /** A busy or paused consumer ends its long polls, which would take what an idle member could start. */
+  #hasNoRoom(request: Request, { channel, group, topic }: Pop, isBusy: boolean): void {
+    const { clock, pop } = this.context;
+    this.dismiss(channel, group);
+    if (isBusy) pop.queues.of(topic, group, 0).busyMs = clock.now();
+    request.respond(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', POP.noFields);
   }
 
   /** A consumer may give an order to a group that has none. Only an administrator may weaken one. */
@@ -157,7 +167,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const { clock, config, delivery, offsets, random, unordered } = this.context;
     const { group, topic } = delivery.permissions;
     const { isOrder } = pop.wants;
-    if (pop.wants.isLease) pop.isGroupOrderly = this.context.groups.find(pop.group)?.consumeMessageOrderly;
+    if (pop.wants.isLease) pop.leasingGroup = this.context.groups.find(pop.group);
     pop.isByKey = isOrder && isOrderedByKey(this.context.groups.find(pop.group));
     pop.maxRetries = group.retryMaxTimes;
     if (!delivery.admits(pop)) return;
@@ -170,8 +180,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     if (pop.body.length === 0) pop.body = this.#bodies.pop() ?? pop.body;
     // As in RocketMQ, each queue of a priority topic stands for one priority, and the highest one always comes first.
     const turn = byPriority ? 0 : this.#turnOf(pop, topic, chance);
-    const retryChance = byPriority ? config.popFromRetryProbabilityForPriority : config.popFromRetryProbability;
-    pop.begin(clock.now(), reviveQueueId, turn, this.#stages(pop, topic, chance, chance < retryChance));
+    const firstQueue = byPriority ? undefined : this.#queueAt(0, turn, topic.readQueueNums);
+    pop.begin(clock.now(), reviveQueueId, turn, stagesOf(this.context, pop, topic, chance, firstQueue));
     this.goOn(pop);
   }
 
@@ -207,32 +217,6 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     if (store.watermarks.wrote - otherPosition <= store.config.gantryReadCacheBytes) return chance;
     const lead = positionOf(chance) - otherPosition;
     return lead > MIN_LEAD_BYTES && lead < MAX_LEAD_BYTES ? other : chance;
-  }
-
-  /**
-   * Returns the topics to visit, in order. A group can have two retry topics, with a V1 and a V2 name. As in RocketMQ,
-   * a pop reads one of them, before or after the topic itself. Unlike in RocketMQ, it also reads the other one if it
-   * finds nothing else.
-   */
-  #stages(pop: Pop, { topicName, readQueueNums }: TopicConfig, chance: number, retryFirst: boolean): PopStage[] {
-    const { config, topics } = this.context;
-    const { group, isOrder, queueId } = pop.wants;
-    const own: PopStage = { topic: topicName, isRetry: false, queues: readQueueNums, only: queueId };
-    const names = retryTopicsToRead(config, topicName, group);
-    if (config.enableRetryTopicV2 && chance % 2 === 0) names.reverse();
-    const retryStage = (topic: string | undefined, isLast: boolean): PopStage[] => {
-      const queues = topic === undefined ? 0 : (topics.select(topic)?.readQueueNums ?? 0);
-      return queues === 0 ? [] : [{ topic: topic!, isRetry: true, queues, only: -1, isLast }];
-    };
-    if (isOrder) {
-      // Retries are older than anything unfinished in the topic, and are read by key in both orders.
-      const keyed = [...names.flatMap((name) => retryStage(name, false)), ...(pop.isByKey ? [own] : [])];
-      const stages = keyed.map((stage): PopStage => ({ ...stage, only: -1, keys: 'prepare' }));
-      if (stages.length > 0) stages.push({ ...own, only: 0, keys: 'take' });
-      return pop.isByKey ? stages : [...stages, own];
-    }
-    const retry = retryStage(names[0], false);
-    return [...(retryFirst ? [...retry, own] : [own, ...retry]), ...retryStage(names[1], true)];
   }
 
   /** Visits the remaining queues, and then answers the pop or lets it wait. */
@@ -483,7 +467,9 @@ function fieldsOf(pop: Pop): ExtFields {
     msgOffsetInfo: pop.offsets,
     orderCountInfo: pop.wants.isOrder ? pop.orderCounts : undefined,
     gantryOrder: orderOf(pop),
-    gantryOrderly: pop.isGroupOrderly,
+    gantryOrderly: pop.leasingGroup?.consumeMessageOrderly,
+    gantryRetries: pop.leasingGroup?.retryMaxTimes,
+    gantryRetryDelaysMs: pop.leasingGroup && ownRetryDelays(pop.leasingGroup)?.join(),
   };
 }
 

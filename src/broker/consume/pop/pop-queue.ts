@@ -39,6 +39,8 @@ export class PopQueue extends ReadLock {
   readonly open: OpenPops = new OpenPops();
   /** The wall-clock time in ms of the last pop. */
   usedMs = 0;
+  /** Only in queue 0: when a consumer of the topic last said that it has no free slot. */
+  busyMs = 0;
   /**
    * The start offset and the pop time of the last check point. The next check point must differ in one of them, or an
    * acknowledgement could not tell the two apart.

@@ -171,6 +171,14 @@ export class PopQueues {
     return held?.sinceMs === handle.popTime;
   }
 
+  /** Counts a failed message as no longer in flight, because a copy waits for its retry. */
+  copied({ group, handle, queueId, topic }: Change): void {
+    const queue = this.find(topic, group, queueId);
+    queue?.open.remove(handle.popTime, 1);
+    this.#options.failing.popFailed(topic, group, handle.popTime, 'reported');
+    this.#lower(queue, handle.popTime, 1);
+  }
+
   #lower(queue: PopQueue | undefined, popTime: number, count: number): void {
     if (queue === undefined || popTime < this.#startMs) return;
     const before = queue.inFlight;
@@ -255,7 +263,11 @@ export class PopQueues {
         for (const queue of queues) queue?.open.dropStale(this.#clock.now());
         if (this.#options.topics.has(topic) && this.#options.groups.has(group)) {
           const isUsed = (queue: PopQueue): boolean =>
-            queue !== undefined && (queue.isLocked || queue.usedMs > before || queue.inFlight > 0 || queue.pending > 0);
+            queue !== undefined &&
+            (queue.isLocked ||
+              Math.max(queue.usedMs, queue.busyMs) > before ||
+              queue.inFlight > 0 ||
+              queue.pending > 0);
           if (queues.some(isUsed)) continue;
         }
         this.#forget(queues);

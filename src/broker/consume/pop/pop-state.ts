@@ -52,6 +52,7 @@ import { Account } from './account.ts';
 import { CheckPointKeeper } from './check-point-keeper.ts';
 import { KeyKeeper } from './keys/key-keeper.ts';
 import { type KvPut, openKvStore } from './kv/kv-put.ts';
+import { LateResults } from './late-results.ts';
 import { Leases } from './leases.ts';
 import { PopBufferMerge } from './pop-buffer-merge.ts';
 import { PopLongPolling } from './pop-long-polling.ts';
@@ -92,6 +93,7 @@ export class PopState {
   /** Blocks a queue that is popped in order, until its messages are acknowledged or visible again. */
   readonly order: QueueLevelConsumerManager;
   readonly leases: Leases;
+  readonly late: LateResults;
   /** The popped messages in the RocksDB database kvStore. It is undefined unless a setting asks for that database. */
   readonly rows: KvPut['rows'] | undefined;
 
@@ -109,6 +111,7 @@ export class PopState {
     orders.whenFree((queue) => this.#freed(queue));
     deps.offsets.whenReset((group, topic, queueId) => orders.byKey.remove({ group, topic, queueId }));
     this.leases = new Leases(deps, () => this.waiting.notifyAll());
+    this.late = new LateResults(deps.store);
     this.#kv = openKvStore(deps);
     this.rows = this.#kv?.rows;
     this.revive = this.#kv ?? new RevivePut(deps);
@@ -125,7 +128,14 @@ export class PopState {
       const asked = normalTopicOf(topic, group);
       if (!this.waiting.notify(asked, group, queueId)) this.waiting.notify(asked, group, -1);
     });
-    this.checkPoints = new CheckPointKeeper({ ...deps, queues, revive, buffer: this.buffer, unstored: this.unstored });
+    this.checkPoints = new CheckPointKeeper({
+      ...deps,
+      queues,
+      revive,
+      buffer: this.buffer,
+      late: this.late,
+      unstored: this.unstored,
+    });
     this.keys = new KeyKeeper({ ...deps, queues, tables: orders.byKey });
     this.account = new Account({ ...deps, pop: this });
   }
@@ -198,6 +208,7 @@ export class PopState {
   /** Ends that work. The pops in `buffer` are stored. Those in `unstored` are forgotten, and will be popped again. */
   stop(): void {
     this.leases.stop();
+    this.late.forget();
     this.buffer.stop();
     this.unstored.stop();
     this.queues.stop();

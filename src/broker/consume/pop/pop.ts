@@ -5,6 +5,7 @@ import type { Clock } from '../../../common/index.ts';
 import type { GroupOrderKind } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { TagFilter } from '../../../store/index.ts';
+import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import type { Handout } from '../account/open-message.ts';
 import type { ReadWay } from '../delivery/read-permissions.ts';
 import { ReadRequest } from '../delivery/read-request.ts';
@@ -81,8 +82,8 @@ export class Pop extends ReadRequest implements WaitingPop {
   serial = 0;
   /** These two come from the group's settings. */
   isByKey = false;
-  /** It is known only for a lease. */
-  isGroupOrderly: boolean | undefined = undefined;
+  /** The answer to a lease tells the group's order and its policy of retries. */
+  leasingGroup: SubscriptionGroupConfig | undefined = undefined;
   maxRetries = 0;
 
   // A run is one pass over the queues. The following fields hold the progress and the results of the current run.

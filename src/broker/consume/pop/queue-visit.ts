@@ -23,6 +23,7 @@ import { countToTake, MessageState } from '../account/open-message.ts';
 import { keepFirst } from '../delivery/keep-first.ts';
 import type { PoppedMessages } from '../delivery/read-offsets.ts';
 import { appendRecords, attemptsAt, raiseAttempts, recodeRetries } from './answer-records.ts';
+import { isHeldByRetry } from './keys/key-visit.ts';
 import { INIT_MIN, type Pop, type PopStage } from './pop.ts';
 import type { PopQueue } from './pop-queue.ts';
 import type { VisitDependencies } from './visit-dependencies.ts';
@@ -174,7 +175,9 @@ export class QueueVisit implements PoppedMessages {
     if (byQueue.isBlocked(queue, isByKey ? undefined : wants.attemptId, wants.invisibleTimeMs)) return true;
     if (byQueue.list(queue).some(({ popTime, state }) => state === MessageState.LEASED && leases.protects(popTime)))
       return true;
-    const keys = isByKey ? undefined : byKey.find(queue, offset);
+    if (isByKey) return false;
+    if (isHeldByRetry(this.#deps.context, this.#pop, queue.queueId)) return true;
+    const keys = byKey.find(queue, offset);
     if (keys === undefined) return false;
     byKey.watch(keys.table);
     if (keys.open.items.some((key) => key.isHeld(clock.now()))) return true;
@@ -260,10 +263,28 @@ export class QueueVisit implements PoppedMessages {
     if (result.count === 0) return this.#nothing(result);
     // The client is gone; the messages would be hidden although nobody receives them.
     if (!pop.isWanted) return true;
+    if (this.#stage.isRetry && !this.#isAgain && !this.#applyLateResults(result)) return true;
     if (pop.wants.isOrder || this.#stage.isRetry) this.#separateLastAttempt(result);
     if (result.count > 0) return this.#take(result);
     pop.rest += result.maxOffset - this.#request.offset;
     return true;
+  }
+
+  /** Returns false if the read begins with copies that are done. The group moves past them, and the pop looks again. */
+  #applyLateResults(result: GetResult): boolean {
+    const { late, queues } = this.#deps.context.pop;
+    const pop = this.#pop;
+    const { positions, sizes } = result;
+    const isFirstDone = late.ofCopy(positions[0]!) === 'done';
+    for (let i = 0, at = pop.bodyBytes; i < result.count; at += sizes[i++]!) {
+      const reported = late.ofCopy(positions[i]!);
+      if ((reported === 'done') !== isFirstDone) keepFirst(result, i);
+      else if (reported === 'unseen') raiseAttempts(pop.body, at, sizes[i]!, -1);
+    }
+    if (!isFirstDone) return true;
+    queues.add(this.#queue, this.#request.offset, result.nextBeginOffset, 0);
+    pop.hasMore = true;
+    return false;
   }
 
   #separateLastAttempt(result: GetResult): void {

@@ -7,7 +7,8 @@ import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-m
 import { TopicConfig } from '../../state/topic/topic-config.ts';
 import type { TopicConfigManager } from '../../state/topic/topic-config-manager.ts';
 
-interface Dependencies {
+export interface RetryTopicDependencies {
+  readonly isGiven?: (setting: string) => boolean;
   readonly config: BrokerConfig;
   readonly offsets: ConsumerOffsetManager;
   readonly topics: TopicConfigManager;
@@ -25,19 +26,33 @@ export function retryTopicsToRead(config: BrokerConfig, topic: string, group: st
   return config.retrieveMessageFromPopRetryTopicV1 ? [v2, v1] : [v2];
 }
 
-/** Returns the number of queues that a retry topic must get, or 0 if it is already right. */
-export function missingRetryQueues({ config, topics }: Dependencies, topic: string, group: string): number {
-  const queues = topics.select(topic)?.writeQueueNums ?? 0;
-  let wanted = 1;
-  if (config.useSeparateRetryQueue) wanted = topics.select(normalTopicOf(topic, group))?.writeQueueNums ?? 1;
-  return queues < 1 || (config.useSeparateRetryQueue && queues !== wanted) ? wanted : 0;
+/** Unlike in RocketMQ, the retries of a priority topic keep their queue by default, because it is their priority. */
+export function hasSeparateRetryQueues(
+  { config, isGiven }: Pick<RetryTopicDependencies, 'config' | 'isGiven'>,
+  topic: TopicConfig | undefined,
+): boolean {
+  if (config.useSeparateRetryQueue) return true;
+  return topic?.attributes.get('message.type') === 'PRIORITY' && !isGiven?.('useSeparateRetryQueue');
+}
+
+/** Returns the queue of the retry topic `topic` for a message from the queue `queueId`. */
+export function retryQueueOf(deps: RetryTopicDependencies, topic: string, group: string, queueId: number): number {
+  const isSeparate = hasSeparateRetryQueues(deps, deps.topics.select(normalTopicOf(topic, group)));
+  return isSeparate && queueId < deps.topics.select(topic)!.writeQueueNums ? queueId : 0;
+}
+
+/** Returns the number of queues that a retry topic must get, or 0 if it is already right. It never loses a queue. */
+export function missingRetryQueues(deps: RetryTopicDependencies, topic: string, group: string): number {
+  const normal = deps.topics.select(normalTopicOf(topic, group));
+  const wanted = (hasSeparateRetryQueues(deps, normal) && normal?.writeQueueNums) || 1;
+  return (deps.topics.select(topic)?.writeQueueNums ?? 0) < wanted ? wanted : 0;
 }
 
 /**
  * Creates a retry topic or corrects its number of queues, and gives the group offsets in it.
  * @throws if the topic cannot be saved
  */
-export async function makeRetryTopic(deps: Dependencies, topic: string, group: string): Promise<void> {
+export async function makeRetryTopic(deps: RetryTopicDependencies, topic: string, group: string): Promise<void> {
   const { offsets, topics } = deps;
   const wanted = missingRetryQueues(deps, topic, group);
   for (let queueId = 0; queueId < wanted; queueId++) {

@@ -7,18 +7,11 @@
 // A failure in between repeats a retry. What has nowhere to go, as for lite topics, stays and counts as lag.
 
 import { type BaseDependencies, type Findings, Rounds, TimeSlice } from '../../../common/index.ts';
-import {
-  DELIVERY_PROPERTIES,
-  normalTopicOf,
-  PropertyName,
-  popRetryTopic,
-  type StoredMessage,
-} from '../../../message/index.ts';
+import { normalTopicOf, PropertyName } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
-import { type MessageStore, PutMessageStatus } from '../../../store/index.ts';
+import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
-import { copyOf, putInternal } from '../../base/internal-put.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { ConsumerGroupInfo } from '../../state/client/consumer-group-info.ts';
 import type { ConsumerManager } from '../../state/client/consumer-manager.ts';
@@ -29,7 +22,8 @@ import type { ReturningMembers } from '../../state/owed/returning-members.ts';
 import type { Subscriptions } from '../../state/owed/subscriptions.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import { bindTopicOf } from '../lite/lite-metadata.ts';
-import { makeRetryTopic, retryTopicsToRead } from '../pop/retry-topics.ts';
+import { retryTopicsToRead } from '../pop/retry-topics.ts';
+import { retryCopyOf, storeCopy } from './retry-copies.ts';
 
 interface Dependencies extends BaseDependencies, ConsumptionTables {
   readonly config: BrokerConfig;
@@ -133,7 +127,9 @@ export class StrandedRetries {
       const mode = this.#modeOf(group, origin);
       if (mode === 'ended') continue;
       if (mode === (isPulled ? 'pop' : 'pull')) {
-        failure = await this.#copy(message, group, origin, mode).catch((error: unknown) => error);
+        failure = await retryCopyOf(this.#deps, message, group, origin, mode)
+          .then((copy) => storeCopy(this.#deps, copy))
+          .catch((error: unknown) => error);
         if (failure === undefined) continue;
       }
       to = message.queueOffset;
@@ -147,22 +143,5 @@ export class StrandedRetries {
     }
     if (failure !== undefined) throw failure;
     return to > from;
-  }
-
-  /** The copy keeps the number of its deliveries. */
-  async #copy(message: StoredMessage, group: string, origin: string, mode: 'pop' | 'pull'): Promise<void> {
-    const { config, store, storeHost, topics } = this.#deps;
-    const topic = mode === 'pop' ? popRetryTopic(origin, group, config.enableRetryTopicV2) : retryTopic(group);
-    if (mode === 'pop') await makeRetryTopic(this.#deps, topic, group);
-    else await topics.durable(topic);
-    if (!topics.select(topic)?.readQueueNums) throw new Error(`${topic} has no queue`);
-    const copy = { ...copyOf(message), topic, queueId: 0, preparedTransactionOffset: 0 };
-    for (const name of DELIVERY_PROPERTIES) if (name !== PropertyName.LAST_ERROR) copy.properties.delete(name);
-    copy.properties.set(PropertyName.ORIGIN_GROUP, group).set(PropertyName.RETRY_TOPIC, origin);
-    await new Promise<void>((resolve, reject) => {
-      putInternal(store, copy, storeHost, (status, _, reason) =>
-        status === PutMessageStatus.PUT_OK ? resolve() : reject(new Error(`${topic}: ${reason}`)),
-      );
-    });
   }
 }

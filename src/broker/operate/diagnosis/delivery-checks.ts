@@ -3,7 +3,7 @@
 import { countOf, durationText, findingsOfFirst, rateText, totalLag } from '../../../common/index.ts';
 import { BEHIND_MS, isLate } from './group-state.ts';
 import { isReported } from './stuck-checks.ts';
-import type { BrokerSnapshot, Finding, GroupSnapshot, TopicLag } from './types.ts';
+import type { BrokerSnapshot, Finding, GroupSnapshot, PopLimit, TopicLag } from './types.ts';
 
 const LATE_MS = 30_000;
 /** A queue that has not moved for this long may be about to get stuck, so its consumers are not called slow. */
@@ -189,6 +189,7 @@ function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy:
     const why = `its consumers are connected, but have sent no heartbeat for ${durationText(group.silentMs)}`;
     return [why, 'Check whether their processes are frozen or their network is down.'];
   }
+  if (topic.limit !== undefined) return whyLimited(topic.limit, topic);
   const standing = topic.queues.filter(({ lagMs = 0, stuck }) => lagMs >= BEHIND_MS && stuck === undefined);
   if (standing.length > 0 && standing.every(({ standsMs = 0 }) => standsMs >= MOVING_MS)) {
     const why = `queue ${standing[0]!.queueId} has not moved for ${durationText(standing[0]!.standsMs)}`;
@@ -198,4 +199,26 @@ function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy:
   if (topic.rateOut > 0) return [`its consumers are too slow, and take only ${rateText(topic.rateOut)}`, faster];
   if (topic.inFlight > 0) return ['its consumers are too slow for the messages that they have fetched', faster];
   return ['its consumers ask for nothing', 'Check that all of them subscribe to the same topics.'];
+}
+
+function whyLimited(limit: PopLimit, { rateOut }: TopicLag): [why: string, remedy: string] {
+  const faster = 'More consumers do not help: make the handler faster, or';
+  switch (limit.by) {
+    case 'key':
+      return [
+        `${countOf(limit.messages, 'message')} have the key ${JSON.stringify(limit.key)}, and run one after the other`,
+        `${faster} choose a finer key.`,
+      ];
+    case 'order':
+      return ['its order lets no more messages run at once', `${faster} order by key, with more keys.`];
+    case 'failures':
+      return ['failing messages hold it back', "Read the consumer's log."];
+    case 'slots':
+      return [
+        `its consumers are too slow: all their slots are busy${rateOut > 0 ? `, and they take only ${rateText(rateOut)}` : ''}`,
+        'Add consumers, raise their concurrency, or make them faster.',
+      ];
+    default:
+      return ['its consumers ask for nothing', 'Check that none is paused, and that all subscribe to the same topics.'];
+  }
 }

@@ -11,7 +11,7 @@ import {
   queuesNotReadable,
   timerBehind,
 } from './delivery-checks.ts';
-import { keysBlocked, tooManyOpenKeys } from './key-checks.ts';
+import { keysBlocked, successorsExpire, tooManyOpenKeys } from './key-checks.ts';
 import { unacknowledgedLosses } from './loss-checks.ts';
 import {
   coldReads,
@@ -54,6 +54,7 @@ const GROUP_CHECKS: readonly Check[] = [
   consumersStuck,
   keysBlocked,
   tooManyOpenKeys,
+  successorsExpire,
   messagesKeepFailing,
   queuesNotRead,
   queuesNotReadable,

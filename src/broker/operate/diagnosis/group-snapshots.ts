@@ -29,6 +29,7 @@ import { deadLetterState } from './dead-letter-state.ts';
 import { BEHIND_MS, groupState } from './group-state.ts';
 import { handlerMsOf, MIN_HANDLER_MS } from './handler-time.ts';
 import { isAwaited, keyLag } from './ordered-lag.ts';
+import { expiryOfSuccessors, jobsOf, popLimitOf } from './popping-groups.ts';
 import { liteStandstills, silenceOf, standstillOf } from './standstill.ts';
 import type { GroupSnapshot, QueueLag, TopicLag } from './types.ts';
 import { ageOf } from './waiting-messages.ts';
@@ -82,6 +83,7 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
       snapshots[i] = await groupSnapshot(context, config, topics.get(config.groupName)!, retries, slice);
   };
   await Promise.all(configs.slice(0, GROUPS_AT_ONCE).map(lane));
+  if (only !== undefined) for (const snapshot of snapshots) addJobs(context, snapshot);
   return snapshots;
 }
 
@@ -182,16 +184,32 @@ async function groupSnapshot(
   return Object.assign(snapshot, { state: groupState(snapshot) }, lagByMinute && { lagByMinute });
 }
 
+function addJobs(context: GroupSource, { group, topics }: GroupSnapshot): void {
+  for (const { queues, topic } of topics) {
+    for (const queue of queues) {
+      const jobs = jobsOf(context, { group, topic, queueId: queue.queueId });
+      if (jobs.length > 0) Object.assign(queue, { jobs });
+    }
+  }
+}
+
 async function topicLag(context: GroupSource, group: string, topic: string, retries: RetryCounts): Promise<TopicLag> {
   const queues: QueueLag[] = [];
   const retry = retryTopic(group);
   const { readQueueNums = 0 } = context.topics.select(topic) ?? {};
   if (context.config.enableNotifyBeforePopCalculateLag) await wakePops(context, group, topic, readQueueNums);
   for (let queueId = 0; queueId < readQueueNums; queueId++) {
-    const retrying = topic === retry ? retries.byQueue.get(retryKey(topic, queueId)) : undefined;
+    const retrying = topic.startsWith(retry) ? retries.byQueue.get(retryKey(topic, queueId)) : undefined;
     const queue = await queueLag(context, group, topic, queueId);
     const retryingMs = retrying ? await oldestRetryMs(context, retries, retryKey(topic, queueId)) : 0;
-    queues.push(retrying ? { ...queue, retrying, ...(retryingMs > 0 && { retryingMs }) } : queue);
+    const expiresAtMs = queue.inFlight > 0 && (await expiryOfSuccessors(context, { group, topic, queueId }, queue.lag));
+    if (expiresAtMs) Object.assign(queue, { expiresAtMs });
+    if (retrying)
+      Object.assign(queue, { retrying: retrying + (queue.retrying ?? 0) }, retryingMs > 0 && { retryingMs });
+    // A popped message counts as in flight until its retry, whether it waits as a check point or as a copy.
+    if (retrying && topic !== retry)
+      Object.assign(queue, { lag: queue.lag + retrying, inFlight: queue.inFlight + retrying });
+    queues.push(queue);
   }
   let unreadable = 0;
   for (const queueId of unreadableQueues(context, group, topic)) {
@@ -216,8 +234,13 @@ async function topicLag(context: GroupSource, group: string, topic: string, retr
     ...deliveries(context, group, topic),
     ...totalLag(queues),
   };
+  const limit = popLimitOf(context, group, lag);
+  if (limit !== undefined && limit.by !== 'nobody') lag.queues = queues.map(({ isNeglected, ...queue }) => queue);
+  const sampledKeys = isRetry ? undefined : context.pop.account.sampledKeys(topic, group);
   return Object.assign(
     lag,
+    limit && { limit },
+    sampledKeys && { sampledKeys },
     difference && { difference },
     isInHandlerTime(context, group, lag) && { isInHandlerTime: true },
   );

@@ -1,4 +1,4 @@
-// Checks of groups that are ordered by key.
+// Checks of groups that are ordered.
 
 import { countOf, durationText, firstFindings, listText, sumBy, timeText } from '../../../common/index.ts';
 import { isKeyStuck } from './group-state.ts';
@@ -50,11 +50,25 @@ export function tooManyOpenKeys(_: BrokerSnapshot, groups: readonly GroupSnapsho
   });
 }
 
+export function successorsExpire(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  return ofEachTopic(groups, (group, { queues, topic }) => {
+    const { expiresAtMs, queueId } = queues.find((queue) => queue.expiresAtMs !== undefined) ?? {};
+    if (expiresAtMs === undefined) return undefined;
+    return {
+      id: 'successors-expire',
+      severity: 'warning',
+      figures: { group, topic, queueId, expiresAtMs },
+      text: `${group} waits for an ordered retry in queue ${queueId} of ${topic}. That message is kept, but those behind it may expire from ${timeText(expiresAtMs)} on.`,
+      advice: `Raise the retention time, or end the message with "gantry dead-letters move ${group} ID".`,
+    };
+  });
+}
+
 function ofEachTopic(
   groups: readonly GroupSnapshot[],
   check: (group: string, lag: TopicLag) => Finding | undefined,
 ): Iterable<Finding> {
-  const ordered = groups.filter((group) => group.order === 'key' && isReported(group));
+  const ordered = groups.filter((group) => group.mode === 'pop' && isReported(group));
   const findings = ordered.flatMap(({ group, topics }) => topics.flatMap((lag) => check(group, lag) ?? []));
   findings.sort((a, b) => Number(a.severity === 'note') - Number(b.severity === 'note'));
   return firstFindings(findings, MAX_GROUPS);

@@ -224,6 +224,10 @@ export interface QueueLag extends Lag {
   readonly isAwaited?: boolean;
   /** It is set if the group is ordered by key. @internal */
   readonly keys?: QueueKeys;
+  /** Messages wait behind an ordered retry for so long that they may expire, from this time on. @internal */
+  readonly expiresAtMs?: number;
+  /** The oldest popped messages that run or wait for a retry. Only the snapshot of a single group has them. @internal */
+  readonly jobs?: readonly Job[];
 }
 
 export interface QueueKeys {
@@ -295,6 +299,10 @@ export interface TopicLag extends Lag {
   readonly failures?: FailureState | undefined;
   /** @internal True if its messages are old only because handlers take a long time, which the group has declared. */
   readonly isInHandlerTime?: boolean;
+  /** What limits a group that pops, while it has a backlog. @internal */
+  readonly limit?: PopLimit;
+  /** Some keys that this broker has lately stored, with their first and last store times. @internal */
+  readonly sampledKeys?: ReadonlyArray<{ readonly key: string; readonly firstMs: number; readonly lastMs: number }>;
   /** @internal True if the group has connected members, but none of them subscribes to the topic. */
   readonly isUnattended?: boolean;
   /** True for the parent of lite topics, whose own queues the group does not read. */
@@ -401,4 +409,21 @@ export interface Busiest {
   readonly topics: ReadonlyArray<{ topic: string; rateIn: number; rateOut: number }>;
   /** The rates are bytes, in the last 10 to 20 s. A client has no id before its first heartbeat. */
   readonly clients: ReadonlyArray<{ address: string; clientId: string | undefined; rateIn: number; rateOut: number }>;
+}
+
+/** `order`: every key or queue that has messages has one running. @internal */
+export type PopLimit =
+  | { readonly by: 'quota' | 'failures' | 'order' | 'slots' | 'nobody' }
+  | { readonly by: 'key'; readonly key: string; readonly messages: number };
+
+/** Without order, the messages that were popped or changed in the same millisecond are one entry. @internal */
+export interface Job {
+  readonly offset: number;
+  readonly messages: number;
+  readonly isRunning: boolean;
+  /** When it began to run, or when its retry is due. */
+  readonly atMs: number;
+  readonly key: string | undefined;
+  readonly consumer: string | undefined;
+  readonly lastError: string | undefined;
 }

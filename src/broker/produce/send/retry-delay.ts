@@ -1,11 +1,21 @@
 // Makes a retry wait for the time that its consumer has chosen. RocketMQ knows only delay levels here.
 
+import type { Clock } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import { applyDelayLevel, type Destination } from '../../base/internal-put.ts';
-import type { BrokerContext } from '../../broker-context.ts';
+import type { ScheduleMessageService } from '../schedule/schedule-message-service.ts';
+import type { TimerMessageService } from '../timer/timer-message-service.ts';
+import type { TimerPutDependencies } from '../timer/timer-put.ts';
 import { timerSlotOf, toTimerTopic } from '../timer/timer-put.ts';
 
-export type RetryDelayContext = Pick<BrokerContext, 'clock' | 'config' | 'random' | 'schedule' | 'timer'>;
+export type RetryDelayContext = TimerPutDependencies & {
+  readonly clock: Clock;
+  readonly timer: TimerMessageService;
+  readonly schedule: ScheduleMessageService;
+};
+
+/** The timer stores a message again every two days, so a wait needs an end. This is a year. */
+const MAX_RETRY_MS = 366 * 86_400_000;
 
 /** An earlier wait has left these in the message, and they would decide the next one too. */
 const OF_EARLIER_WAITS = [
@@ -21,22 +31,24 @@ const OF_EARLIER_WAITS = [
 
 /**
  * Redirects a retry to the timer, or to a delay level of exactly that length. If the timer is off or refuses it, the
- * retry takes the shortest level that is long enough, or else the longest.
+ * retry takes the shortest level that is long enough, or else the longest. timerMaxDelaySec limits only senders.
+ * Returns the delay that applies.
  */
-export function delayRetry(context: RetryDelayContext, retry: Destination, delayMs: number): void {
+export function delayRetry(context: RetryDelayContext, retry: Destination, delayMs: number): number {
   const { clock, schedule } = context;
   for (const name of OF_EARLIER_WAITS) retry.properties.delete(name);
-  if (delayMs <= 0) return;
+  if (delayMs <= 0) return delayMs;
   const levels = Array.from({ length: schedule.maxDelayLevel }, (_, at) => at + 1);
   levels.sort((a, b) => schedule.delayOf(a) - schedule.delayOf(b));
   const level = levels.find((one) => schedule.delayOf(one) >= delayMs) ?? levels.at(-1) ?? 0;
   const now = clock.now();
-  const slot = schedule.delayOf(level) === delayMs ? undefined : timerSlotOf(context, now + delayMs, now);
+  const slot = schedule.delayOf(level) === delayMs ? undefined : timerSlotOf(context, now + delayMs, now, MAX_RETRY_MS);
   if (typeof slot === 'number') {
     retry.properties.set(PropertyName.TIMER_DELIVER_MS, String(now + delayMs));
     toTimerTopic(retry, slot);
-  } else {
-    retry.properties.set(PropertyName.DELAY, String(level));
-    applyDelayLevel(retry, schedule.maxDelayLevel);
+    return delayMs;
   }
+  retry.properties.set(PropertyName.DELAY, String(level));
+  applyDelayLevel(retry, schedule.maxDelayLevel);
+  return schedule.delayOf(level);
 }

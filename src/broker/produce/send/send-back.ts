@@ -191,7 +191,10 @@ function makeCopy(context: Context, message: StoredMessage, spec: Spec, queueId:
       properties.set(PropertyName.ORIGIN_GROUP, spec.group);
     copy.queueId = queueId;
     if (spec.delayMs === undefined) applyDelayLevel(copy, context.schedule.maxDelayLevel);
-    else delayRetry(context, copy, spec.delayMs);
+    else if (delayRetry(context, copy, spec.delayMs) < spec.delayMs)
+      context.logger.warn(
+        `a retry of ${spec.group} waits only for the longest delay level: the timer refuses ${spec.delayMs} ms`,
+      );
     return copy;
   }
   copy.topic = dlqTopic(spec.group);

@@ -60,10 +60,14 @@ export function applyTimer(deps: TimerPutDependencies, message: Destination): Ti
 /**
  * Returns the slot for a message that is due at `deliver`, which must be later than `now`, or the reason for a refusal.
  */
-export function timerSlotOf(deps: TimerPutDependencies, deliver: number, now: number): number | TimerRefusal {
+export function timerSlotOf(
+  deps: TimerPutDependencies,
+  deliver: number,
+  now: number,
+  maxMs: number = deps.config.timerMaxDelaySec * 1000,
+): number | TimerRefusal {
   const { config, timer } = deps;
   if (!config.timerWheelEnable) return notEnabled(TIMER_DELIVER_MS);
-  const maxMs = config.timerMaxDelaySec * 1000;
   if (deliver - now > maxMs)
     return illegal(`the delay is ${deliver - now} ms, and timerMaxDelaySec is ${config.timerMaxDelaySec}`);
   const precision = timerPrecision(config);

@@ -31,6 +31,8 @@ export interface TopicKeepingDependencies extends BaseDependencies {
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
   readonly config: { readonly gantryBucket: string };
+  /** Returns the first message in a range that must stay readable, or the end of the range. */
+  readonly firstNeeded?: (move: QueueMove) => number;
 }
 
 /**
@@ -44,6 +46,17 @@ export function keepFault(
   const { fileReservedTime } = store.config;
   if (config.gantryBucket !== '' || (parseKeep(value) ?? 0) <= fileReservedTime * HOUR_MS) return undefined;
   return `${KEEP_ATTRIBUTE}=${value} is longer than fileReservedTime (${fileReservedTime} h), which needs gantryBucket`;
+}
+
+/** Returns for how long a topic's messages can be read, unless the disk fills up. */
+export function retentionMs(
+  { config, store, topics }: Pick<TopicKeepingDependencies, 'config' | 'store' | 'topics'>,
+  topic: string,
+): number {
+  const logMs = store.config.fileReservedTime * HOUR_MS;
+  const own = keepOf(topics.select(topic)?.attributes ?? new Map());
+  if (config.gantryBucket === '') return own?.appliesToLog ? Math.min(own.ms, logMs) : logMs;
+  return own?.appliesToLog ? own.ms : Math.max(logMs, own?.ms ?? store.config.gantryBucketReservedHours * HOUR_MS);
 }
 
 export class TopicKeeping {
@@ -120,6 +133,10 @@ export class TopicKeeping {
       queueId,
       from: store.minOffsetInQueue(topic, queueId),
     }));
+    for (const move of before) {
+      const to = offsets.get(move.queueId)!;
+      offsets.set(move.queueId, this.#deps.firstNeeded?.({ ...move, to }) ?? to);
+    }
     store.older.setLimits(this.#limits.set(topic, { since, offsets, appliesToLog }));
     const moves: QueueMove[] = before
       .map((move) => ({ ...move, to: store.minOffsetInQueue(topic, move.queueId) }))

@@ -122,7 +122,7 @@ function queueRows(
 ): GroupQueue[] {
   const broker = brokers.labelOf(brokerName);
   const queues = groups[0]?.topics.find((part) => part.topic === topic)?.queues ?? [];
-  return queues.map(({ queueId: queue, consumerOffset, maxOffset: max, lag, inFlight, lagMs, keys }) => {
+  return queues.map(({ queueId: queue, consumerOffset, maxOffset: max, lag, inFlight, lagMs, keys, jobs }) => {
     // A group without an offset is shown at the queue's first offset. For another broker, that offset is not known
     // here. But such a group's lag covers the whole queue, so the first offset is `max - lag`.
     const offset =
@@ -139,6 +139,7 @@ function queueRows(
       inFlight,
       ageMs: offset < max ? lagMs : undefined,
       blockedKeys: keys?.named,
+      jobs,
     };
   });
 }

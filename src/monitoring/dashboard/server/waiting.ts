@@ -2,17 +2,16 @@
 
 import { brokerSnapshot, topicNames } from '../../../broker/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
-import { REVIVE_TOPIC_PREFIX } from '../../../protocol/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { Place, Waiting, WaitingMessage } from '../api.ts';
 import type { Call } from './call.ts';
 import { messageRow, readFrom } from './records.ts';
+import { UserTimers } from './user-timers.ts';
 
 const { SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC } = topicNames;
 export const MAX_ROWS = 25;
 const ROWS_PER_LEVEL = 5;
 /** One list reads only this much, because the page asks again and again. */
-const MAX_READ_MESSAGES = 200;
 const MAX_READ_BYTES = 4 * 1024 * 1024;
 
 export async function waiting(call: Call): Promise<Waiting> {
@@ -75,18 +74,22 @@ async function rowsAt(
     }));
 }
 
-function timedRows(call: Call): Promise<WaitingMessage[]> {
-  const { store, timer } = call.context;
+const userTimers = new WeakMap<MessageStore, UserTimers>();
+
+async function timedRows(call: Call): Promise<WaitingMessage[]> {
+  const { peerClock, store, timer } = call.context;
+  if (!userTimers.has(store)) userTimers.set(store, new UserTimers(peerClock, store));
+  const places = (await userTimers.get(store)!.newest()).map((offset) => ({ topic: TIMER_TOPIC, queue: 0, offset }));
   const { readMs = 0, queueOffset: unreadFrom = 0 } = timer.position ?? {};
   // A recall, or a newer copy of a message with a long delay, has the same id and hides the older record.
   const seen = new Set<string>();
-  return rowsAt(call, newestFirst(store, TIMER_TOPIC, MAX_READ_MESSAGES), ({ messageId, properties, queueOffset }) => {
+  return rowsAt(call, places, ({ messageId, properties, queueOffset }) => {
     const slotMs = Number(properties.get(PropertyName.TIMER_OUT_MS));
     const topic = properties.get(PropertyName.REAL_TOPIC) ?? '';
     const key = `${topic} ${slotMs} ${messageId}`;
     if (seen.has(key)) return undefined;
     seen.add(key);
-    if (properties.has(PropertyName.TIMER_DEL_UNIQKEY) || topic.startsWith(REVIVE_TOPIC_PREFIX)) return undefined;
+    if (properties.has(PropertyName.TIMER_DEL_UNIQKEY)) return undefined;
     return slotMs >= readMs || queueOffset >= unreadFrom ? slotMs + timer.precisionMs : undefined;
   });
 }

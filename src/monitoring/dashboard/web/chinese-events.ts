@@ -157,6 +157,7 @@ export const CHINESE_FINDINGS: Readonly<Record<string, string>> = {
   'topic-missing': '主题不存在',
   'consumers-may-skip': '消费者可能跳过消息',
   'keys-blocked': '部分 Key 被阻塞',
+  'successors-expire': '排在顺序重试之后的消息即将过期',
   'too-many-open-keys': '未完成的 Key 达到上限',
   'order-not-in-force': '消费组的顺序未生效',
   'fifo-topic-read-without-order': 'FIFO 主题未按顺序消费',

@@ -125,6 +125,11 @@ export const CHINESE = {
   'Order by key': '按 Key 保序',
   'This applies to consumers that pop. Restart them after a change.':
     '此设置适用于 Pop 模式的消费者。修改后请重启消费者。',
+  'Running jobs and waiting retries (up to five of each in a queue)':
+    '运行中的任务和等待中的重试（每个队列各最多五条）',
+  'No job is running.': '没有运行中的任务。',
+  'runs since {0} at {1}': '自 {0} 起在 {1} 运行',
+  'is retried at {0}': '将于 {0} 重试',
   'Oldest blocked keys': '阻塞最久的 Key',
   'No key is blocked.': '没有被阻塞的 Key。',
   'Failed attempts': '失败次数',

@@ -19,7 +19,7 @@ const FIELDS = Object.keys(Field).length;
 /** Its buffer is kept from one entry to the next. */
 const writer = new PackedRows(FIELDS, Buffer.alloc(0));
 
-export function entryOf({ goKeysFrom, markOffset, markStoreMs, open, scanned }: KeyQueue): PrettyBean {
+export function entryOf({ newNamesFrom, markOffset, markStoreMs, open, scanned }: KeyQueue): PrettyBean {
   const errors = new Map<string | undefined, number>();
   let errorChars = 0;
   const { row } = writer;
@@ -43,11 +43,11 @@ export function entryOf({ goKeysFrom, markOffset, markStoreMs, open, scanned }: 
   }
   return {
     errors: Array.from(errors.keys(), String),
-    goKeysFrom,
+    newNamesFrom,
     keys: writer.bytes.toString('base64', 0, writer.at),
     markOffset,
-    // Release 0.6 would not find Go's keys again, and skip their messages. The sign makes it discard the entry.
-    markStoreMs: goKeysFrom === undefined ? markStoreMs : -markStoreMs,
+    // Release 0.6 would not find such keys again, and skip their messages. The sign makes it discard the entry.
+    markStoreMs: newNamesFrom === undefined ? markStoreMs : -markStoreMs,
     open: open.size,
     scanned,
   };
@@ -67,8 +67,8 @@ export function readEntry(queue: KeyQueue, json: JsonObject): void {
   const markStoreMs = readInteger(json, 'markStoreMs') ?? 0;
   queue.scanned = readInteger(json, 'scanned') ?? 0;
   queue.markOffset = readInteger(json, 'markOffset') ?? 0;
-  queue.goKeysFrom = markStoreMs < 0 ? readInteger(json, 'goKeysFrom') : undefined;
-  queue.markStoreMs = queue.goKeysFrom === undefined ? markStoreMs : -markStoreMs;
+  queue.newNamesFrom = markStoreMs < 0 ? readInteger(json, 'newNamesFrom') : undefined;
+  queue.markStoreMs = queue.newNamesFrom === undefined ? markStoreMs : -markStoreMs;
   queue.isVerified = false;
   const errors = [undefined, ...(readList(json, 'errors')?.map(String) ?? [])];
   const reader = new PackedRows(FIELDS, Buffer.from(packed, 'base64'));

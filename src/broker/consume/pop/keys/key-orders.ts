@@ -58,10 +58,6 @@ export class KeyOrders extends KeyedManager {
     return this.#byName.get(topic)?.get(group);
   }
 
-  tableOf(queue: GroupQueue): KeyTable | undefined {
-    return this.#tables.size === 0 ? undefined : (this.peek(queue)?.table ?? this.#tables.get(tableId(queue)));
-  }
-
   /**
    * Returns a queue's state, brought in line with the group's offset, which a pulling member, a tool or another
    * version may have moved.

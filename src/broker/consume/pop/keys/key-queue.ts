@@ -9,7 +9,6 @@
 // So a message before `scanned` is finished unless its key is open at or before it.
 
 import { assert, mark, sumBy } from '../../../../common/index.ts';
-import type { StoredMessage } from '../../../../message/index.ts';
 import { PropertyName } from '../../../../message/index.ts';
 import { isRetryTopic } from '../../../../protocol/index.ts';
 import type { GroupQueue } from '../../../state/owed/owed-messages.ts';
@@ -32,6 +31,9 @@ export const MAX_OPEN_KEYS = 10_000;
 export const KEY_LIMITS: KeyLimits = { openKeys: MAX_OPEN_KEYS, cachedOfKey: 1024, cached: 65_536 };
 /** Go's remoting client sets this in place of __SHARDINGKEY. */
 export const GO_KEY_PROPERTY = 'SHARDING_KEY';
+/** The copy of a waiting message says when it is due, and which queue it holds back if it holds back no key. */
+export const DUE_PROPERTY = 'GANTRY_DUE_MS';
+export const HELD_QUEUE_PROPERTY = 'GANTRY_HELD_QUEUE';
 /** No log is this long. */
 const RETRY_HEAD_START = 2 ** 52;
 
@@ -61,8 +63,8 @@ export class KeyQueue {
   markOffset = -1;
   markStoreMs = 0;
   isVerified = true;
-  /** The first offset at which the scan has used Go's property. Release 0.6 took such messages for keyless. */
-  goKeysFrom: number | undefined = undefined;
+  /** From this offset on, the scan has named keys by properties that release 0.6 does not know. */
+  newNamesFrom: number | undefined = undefined;
   /** The last pop from when the group was ordered by queue. Its attempts still count. */
   before: OrderInfo | undefined = undefined;
   readonly open: Heap<'openAt', OpenKey> = new Heap('openAt', offsetOf);
@@ -105,11 +107,16 @@ export class KeyQueue {
     return this.isRetry ? physicalOffset - RETRY_HEAD_START : physicalOffset;
   }
 
-  /** Returns the name of a message's key, from the properties __SHARDINGKEY and SHARDING_KEY. */
-  nameOf(offset: number, key: string | undefined, goKey: string | undefined): string {
-    if (key !== undefined || goKey === undefined) return keyName(key ?? '');
-    if (offset >= this.scanned) this.goKeysFrom ??= this.scanned;
-    return offset >= (this.goKeysFrom ?? this.scanned) ? keyName(goKey) : '';
+  /** Returns the name of a message's key. */
+  nameOf(offset: number, properties: { get(name: string): string | undefined }): string {
+    const held = this.isRetry ? properties.get(HELD_QUEUE_PROPERTY) : undefined;
+    const key = held === undefined ? properties.get(PropertyName.SHARDING_KEY) : undefined;
+    if (key !== undefined) return keyName(key);
+    const newer = held === undefined ? properties.get(GO_KEY_PROPERTY) : keylessName(held);
+    if (newer === undefined) return '';
+    if (offset >= this.scanned) this.newNamesFrom ??= this.scanned;
+    if (offset >= (this.newNamesFrom ?? this.scanned)) return keyName(newer);
+    return keyName(properties.get(PropertyName.SHARDING_KEY) ?? '');
   }
 
   find(name: string): OpenKey | undefined {
@@ -156,6 +163,7 @@ export class KeyQueue {
       key.count++;
       if (key.gapFrom < 0 && !this.#cache(key, offset, rank)) this.#setGap(key, offset);
     }
+    if (!this.isRetry && name !== '') this.table.sample.add(name, message.storeTimestamp);
     this.scanned = offset + 1;
     this.setMark(message);
     return key;
@@ -323,8 +331,4 @@ export function keylessName(queue: number | string): string {
 
 function offsetOf({ offset }: OpenKey): number {
   return offset;
-}
-
-export function nameOfMessage(queue: KeyQueue, { properties, queueOffset }: StoredMessage): string {
-  return queue.nameOf(queueOffset, properties.get(PropertyName.SHARDING_KEY), properties.get(GO_KEY_PROPERTY));
 }

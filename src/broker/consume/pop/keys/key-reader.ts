@@ -23,7 +23,7 @@ import { GetMessageStatus, type GetResult } from '../../../../store/index.ts';
 import type { Pop } from '../pop.ts';
 import type { VisitContext } from '../visit-dependencies.ts';
 import type { KeyQueue } from './key-queue.ts';
-import { GO_KEY_PROPERTY } from './key-queue.ts';
+import { GO_KEY_PROPERTY, HELD_QUEUE_PROPERTY } from './key-queue.ts';
 
 export type Steps<T = void> = Generator<undefined, T>;
 export type Ready = (error?: GantryError) => void;
@@ -35,10 +35,12 @@ const MAX_READS = 1024;
 const MAX_BYTES = 2 * 1024 * 1024;
 /** A read whose filter rejects everything may have looked at thousands of messages. */
 const EMPTY_READ_WEIGHT = 10;
-const SHARDING_KEY = nameBytes(PropertyName.SHARDING_KEY);
-const GO_SHARDING_KEY = nameBytes(GO_KEY_PROPERTY);
+const NAMES = new Map(
+  [PropertyName.SHARDING_KEY, GO_KEY_PROPERTY, HELD_QUEUE_PROPERTY].map((name) => [name, nameBytes(name)]),
+);
 const record = new RecordView();
 const properties = new PropertyTable();
+const byName = { get: (name: string) => properties.get(NAMES.get(name)!) };
 const message = { name: '', queueOffset: 0, physicalOffset: 0, storeTimestamp: 0 };
 
 export class KeyReader {
@@ -156,11 +158,10 @@ export class KeyReader {
     const isWhole =
       readRecord(body, this.#view!, at, at + sizes[index]!, Verify.STRUCTURE, record) === RecordOutcome.RECORD;
     properties.read(body, isWhole ? record.propertiesStart : 0, isWhole ? record.propertiesEnd : 0);
-    const key = properties.get(SHARDING_KEY);
     message.queueOffset = queueOffsets[index]!;
     message.physicalOffset = isWhole ? record.physicalOffset : positions[index]!;
     message.storeTimestamp = record.storeTimestamp;
-    message.name = queue.nameOf(message.queueOffset, key, key ?? properties.get(GO_SHARDING_KEY));
+    message.name = queue.nameOf(message.queueOffset, byName);
     return message;
   }
 }

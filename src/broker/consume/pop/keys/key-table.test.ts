@@ -142,9 +142,9 @@ test('all saved fields of a key come back', () => {
 
 test("Go's keys count only behind what release 0.6 has scanned, and that release discards a state with them", () => {
   const old = savedOf(variedQueue());
-  const queue = loaded({ ...old, goKeysFrom: 0 });
+  const queue = loaded({ ...old, newNamesFrom: 0 });
   const namesIn = (one: KeyQueue) =>
-    [old.scanned - 1, old.scanned].map((offset) => one.nameOf(offset, undefined, 'go'));
+    [old.scanned - 1, old.scanned].map((offset) => one.nameOf(offset, new Map([['SHARDING_KEY', 'go']])));
   assert.deepEqual(namesIn(queue), ['', 'go']);
   scanNext(queue, 'go');
   assert.deepEqual([namesIn(loaded(savedOf(queue))), savedOf(queue).markStoreMs], [['', 'go'], -7]);

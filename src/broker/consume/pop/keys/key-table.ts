@@ -13,12 +13,14 @@ import type { FailStop, Timer } from '../../../../common/index.ts';
 import { ReadLock } from '../read-lock.ts';
 import { Heap } from './heap.ts';
 import type { KeyQueue } from './key-queue.ts';
+import { KeySample } from './key-sample.ts';
 import { type Line, type OpenKey, UNKNOWN_RANK } from './open-key.ts';
 
 export class KeyTable extends ReadLock {
   readonly queues: Set<KeyQueue> = new Set();
   /** The queues in which a pop may now find what it could not find before. Whoever wakes the pops empties this. */
   readonly stirred: Set<KeyQueue> = new Set();
+  readonly sample: KeySample = new KeySample();
   readonly failStop: FailStop;
   /** It rises when a queue is removed, which outdates what a waiting visit knows. */
   generation = 0;

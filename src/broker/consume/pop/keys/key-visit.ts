@@ -7,8 +7,10 @@
 import { innerList } from '../../../../common/index.ts';
 import {
   addItem,
+  decodeMessages,
   messageOffsetsItem,
   offsetOrderCountItem,
+  PropertyName,
   queueOrderCountItem,
   startOffsetItem,
 } from '../../../../message/index.ts';
@@ -23,6 +25,7 @@ import { retryTopicsToRead } from '../retry-topics.ts';
 import type { VisitContext, VisitDependencies } from '../visit-dependencies.ts';
 import { reportVisitFailure } from '../visit-dependencies.ts';
 import type { KeyQueue } from './key-queue.ts';
+import { DUE_PROPERTY, keylessName } from './key-queue.ts';
 import { KeyReader, type Ready, SCAN_MESSAGES, type Steps } from './key-reader.ts';
 import type { KeyTable } from './key-table.ts';
 import type { OpenKey } from './open-key.ts';
@@ -203,7 +206,12 @@ export class KeyVisit {
     const { group, queueId, topic } = queue;
     if (!isChosen || !isOpen || this.#table.generation !== this.#generation) return 1;
     let length = 1;
-    while (chosen[from + length]?.queue === queue && chosen[from + length]!.offset === offset + length) length++;
+    while (
+      !queue.isRetry &&
+      chosen[from + length]?.queue === queue &&
+      chosen[from + length]!.offset === offset + length
+    )
+      length++;
     const filter = ownRetries(context, topic, group, pop.filter);
     const guard = consumers.differences
       .of(group, pop.topic)
@@ -224,10 +232,24 @@ export class KeyVisit {
     pop.reserve(result.totalBytes);
     while (result.count > 0 && !store.copyRecords(result, pop.body, pop.bodyBytes, this.#ready)) yield;
     if (!this.#reader.hasAdvanced(queue, offset)) return 1;
+    if (queue.isRetry && result.count > 0 && this.#hideUntilDue(chosen[from]!)) return 1;
     // The limit of bytes may have ended the read before the end of the run.
     const covered = Math.min(length, result.nextBeginOffset - offset);
     this.#deliver(queue, chosen.slice(from, from + covered));
     return covered;
+  }
+
+  /** The copy of a waiting message goes on waiting (retries/kept-jobs.ts). Returns false if it is due. */
+  #hideUntilDue(key: OpenKey): boolean {
+    const { body, bodyBytes, popTime } = this.#pop;
+    const [copy] = decodeMessages(body.subarray(bodyBytes, bodyBytes + this.#result.totalBytes));
+    const dueMs = Number(copy?.properties.get(DUE_PROPERTY));
+    if (!(dueMs > popTime)) return false;
+    key.queue.deliver(key, { popTime, invisibleTimeMs: 0, isLease: false });
+    key.queue.change(key, { kind: 'failure', lastError: copy!.properties.get(PropertyName.LAST_ERROR) }, dueMs);
+    key.attempts--;
+    this.#deps.context.pop.keys.commit(key.queue);
+    return true;
   }
 
   /** Wakes the other members for a message that only they want, once, as `QueueVisit` does. */
@@ -315,4 +337,13 @@ function queuesOf({ config, pop: pops, topics }: VisitContext, pop: Pop): KeyQue
     }
   }
   return queues;
+}
+
+/** For order by queue: whether a retry topic has, or may have, the copy of an unfinished message of this queue. */
+export function isHeldByRetry(context: VisitContext, pop: Pop, queueId: number): boolean {
+  if (pop.stages.length === 1 && !pop.hasWaited) return false;
+  const holds = (retries: KeyQueue): boolean =>
+    retries.scanned < context.store.maxOffsetInQueue(retries.topic, retries.queueId) ||
+    retries.find(keylessName(queueId)) !== undefined;
+  return queuesOf(context, pop)?.some(holds) ?? true;
 }

@@ -22,7 +22,7 @@ import {
 import { isRetryTopic } from '../../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../../store/index.ts';
 import { copyOf, type InternalMessage, toPutRequest } from '../../../base/internal-put.ts';
-import { makeRetryTopic, missingRetryQueues } from '../retry-topics.ts';
+import { makeRetryTopic, missingRetryQueues, retryQueueOf } from '../retry-topics.ts';
 import type { ReviveState } from './revive-state.ts';
 
 /** A put returns this instead of an offset if the store accepts nothing at the moment. */
@@ -49,11 +49,14 @@ export class RetryPut {
   revive(ck: PopCheckPoint, message: StoredMessage): number {
     const topic = this.retryTopicOf(ck, message);
     if (!this.isReady(topic, ck.group)) return LATER;
-    const queueId = this.#queueOf(message, this.#state.deps.topics.select(topic)!.writeQueueNums);
+    const queueId = retryQueueOf(this.#state.deps, topic, ck.group, message.queueId);
     let end = NEVER;
     for (const one of this.#membersOf(message)) {
       end = this.#copy(ck, one, topic, queueId);
       if (end < 0) return end;
+      const { checkPoints, late, store } = this.#state.deps;
+      const isOwnRecord = checkPoints.log.sink === store && message.topic === ck.topic && one === message;
+      if (ck.isLease && isOwnRecord) late.revived(ck, message.queueOffset, this.#result.wroteOffset);
     }
     if (end > 0) this.#state.landed(ck, message);
     return end;
@@ -75,13 +78,14 @@ export class RetryPut {
   }
 
   #copy(ck: PopCheckPoint, message: StoredMessage, topic: string, queueId: number): number {
-    const { storeHost } = this.#state.deps;
+    const { late, storeHost } = this.#state.deps;
     const copy = copyOf(message);
     copy.topic = topic;
     copy.queueId = queueId;
     copy.bornHost = storeHost;
     copy.preparedTransactionOffset = 0;
     if (!ck.suspend) copy.reconsumeTimes++;
+    if (copy.reconsumeTimes > 0 && late.ofCopy(message.physicalOffset) === 'unseen') copy.reconsumeTimes--;
     // If 1ST_POP_TIME and ORIGIN_GROUP would make the properties too long, the copy is stored without them. RocketMQ
     // fails to store such a message.
     const text =
@@ -118,11 +122,13 @@ export class RetryPut {
     const queues = deps.topics.select(topic)?.writeQueueNums ?? 0;
     if (queues === 0) return false;
     const tries = message.reconsumeTimes + (ck.suspend ? 0 : 1);
-    return await earlier.has(topic, this.#queueOf(message, queues), message, tries, reviveTimeOf(ck));
-  }
-
-  #queueOf(message: StoredMessage, queues: number): number {
-    return this.#state.deps.config.useSeparateRetryQueue && message.queueId < queues ? message.queueId : 0;
+    return await earlier.has(
+      topic,
+      retryQueueOf(deps, topic, ck.group, message.queueId),
+      message,
+      tries,
+      reviveTimeOf(ck),
+    );
   }
 
   /**

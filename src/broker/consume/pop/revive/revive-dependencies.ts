@@ -6,6 +6,7 @@ import type { BrokerStats } from '../../../base/broker-stats.ts';
 import type { NameServers } from '../../../base/name-servers.ts';
 import type { TimerMessageService } from '../../../produce/timer/timer-message-service.ts';
 import type { ConsumptionTables, PutDependencies } from '../../../state/dependencies.ts';
+import type { LateResults } from '../late-results.ts';
 import type { Leases } from '../leases.ts';
 import type { PopQueues } from '../pop-queues.ts';
 import type { RevivePut } from '../revive-put.ts';
@@ -17,6 +18,7 @@ export interface ReviveDependencies extends BaseDependencies, PutDependencies, C
   readonly stats: BrokerStats;
   readonly checkPoints: RevivePut;
   readonly queues: Pick<PopQueues, 'expired'>;
+  readonly late: LateResults;
   readonly leases: Pick<Leases, 'protectedAt'>;
   readonly reach: NameServers;
 }

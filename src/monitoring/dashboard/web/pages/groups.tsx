@@ -4,6 +4,7 @@ import { Amount, BrokerBadge, Card, Figure, Heading, Name, Progress } from '../p
 import { Change, Dialog, Form } from '../parts/forms.tsx';
 import { BlockedKeys, OrderChange } from '../parts/group-order.tsx';
 import { GroupState, LagTrend, reasonOf } from '../parts/group-state.tsx';
+import { Jobs } from '../parts/jobs.tsx';
 import { Plot, remember } from '../parts/plot.tsx';
 import { Problems } from '../parts/problems.tsx';
 import { ResetForm } from '../parts/reset.tsx';
@@ -130,6 +131,7 @@ export function GroupPage({ query }: { query: Query }) {
         </Card>
       </div>
       <BlockedKeys detail={data} />
+      <Jobs detail={data} />
       <Queues detail={data} />
     </>
   );

@@ -1,0 +1,86 @@
+// Decides in which order a pop visits a topic and the group's retry topics. The next job is chosen by its priority, and
+// then by the time at which it became ready, which is its place in the log. While retries and new messages both wait,
+// each get a share of the pops. An explicit setting has the meaning that it has in RocketMQ.
+
+import { attempt } from '../../../common/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
+import { GetResult } from '../../../store/index.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import type { TopicConfig } from '../../state/topic/topic-config.ts';
+import type { Pop, PopStage } from './pop.ts';
+import { hasSeparateRetryQueues, retryTopicsToRead } from './retry-topics.ts';
+
+type Context = Pick<BrokerContext, 'config' | 'delivery' | 'isGiven' | 'store' | 'topics'>;
+
+/** In this percentage of pops, the kind that has waited less goes first. It is the default of popFromRetryProbability. */
+const SHARE = 20;
+
+/**
+ * A group can have two retry topics, with a V1 and a V2 name. As in RocketMQ, a pop reads one of them beside the topic.
+ * Unlike in RocketMQ, it also reads the other one if it finds nothing else.
+ * @param chance a random number from 0 to 99
+ * @param firstQueue the queue of the topic that the pop visits first, or undefined if it follows the priorities
+ */
+export function stagesOf(
+  context: Context,
+  pop: Pop,
+  topic: TopicConfig,
+  chance: number,
+  firstQueue: number | undefined,
+): PopStage[] {
+  const { config, isGiven, topics } = context;
+  const own: PopStage = { topic: topic.topicName, isRetry: false, queues: topic.readQueueNums, only: pop.queueId };
+  const names = retryTopicsToRead(config, own.topic, pop.group);
+  if (config.enableRetryTopicV2 && chance % 2 === 0) names.reverse();
+  const [retry, other] = names.map((name): PopStage | undefined => {
+    const queues = topics.select(name)?.readQueueNums;
+    return queues ? { topic: name, isRetry: true, queues, only: -1 } : undefined;
+  });
+  if (pop.wants.isOrder)
+    return inOrder(
+      pop,
+      own,
+      [retry, other].filter((stage) => stage !== undefined),
+    );
+  const last = other === undefined ? [] : [{ ...other, isLast: true }];
+  if (retry === undefined) return [own, ...last];
+  const [setting, usual] =
+    firstQueue === undefined
+      ? (['popFromRetryProbabilityForPriority', 0] as const)
+      : (['popFromRetryProbability', SHARE] as const);
+  if (config[setting] !== usual || isGiven(setting))
+    return chance < config[setting] ? [retry, own, ...last] : [own, retry, ...last];
+  const byAge = (retries: PopStage, fresh: PopStage, queueId: number): PopStage[] =>
+    isOlder(context, pop.group, retries, own.topic, queueId) === chance >= SHARE ? [retries, fresh] : [fresh, retries];
+  if (firstQueue !== undefined || pop.queueId >= 0 || !hasSeparateRetryQueues(context, topic))
+    return [...byAge(retry, own, pop.queueId >= 0 ? pop.queueId : (firstQueue ?? 0)), ...last];
+  const levels = Array.from({ length: Math.max(own.queues, retry.queues) }, (_, only) =>
+    byAge({ ...retry, only }, { ...own, only }, only).filter(({ queues }) => only < queues),
+  );
+  return [...(config.priorityOrderAsc ? levels.reverse() : levels).flat(), ...last];
+}
+
+/** Retries are older than anything unfinished in the topic, and are read by key in both orders. */
+function inOrder({ isByKey }: Pop, own: PopStage, retries: readonly PopStage[]): PopStage[] {
+  const stages = (isByKey ? [...retries, own] : retries).map(
+    (stage): PopStage => ({ ...stage, only: -1, keys: 'prepare' }),
+  );
+  if (stages.length > 0) stages.push({ ...own, only: 0, keys: 'take' });
+  return isByKey ? stages : [...stages, own];
+}
+
+/** Whether the next retry is known to have become ready before the next message of a queue. */
+function isOlder(context: Context, group: string, retries: PopStage, topic: string, queueId: number): boolean {
+  const position = nextPosition(context, group, retries.topic, queueId < retries.queues ? queueId : 0);
+  return position !== undefined && position < (nextPosition(context, group, topic, queueId) ?? 0);
+}
+
+/** Returns undefined if the queue has no next message, or the answer would need the disk. */
+function nextPosition({ delivery, store }: Context, group: string, topic: string, queueId: number): number | undefined {
+  const offset = delivery.offsets.ofLook(group, topic, queueId);
+  if (offset >= store.maxOffsetInQueue(topic, queueId)) return undefined;
+  const result = new GetResult();
+  const request = { topic, queueId, offset, maxMessages: 1, maxBytes: 1, filter: MATCH_ALL };
+  // The visit of the queue meets the same error, and reports it.
+  return attempt(() => store.select(request, result, () => {})) && result.count > 0 ? result.positions[0] : undefined;
+}

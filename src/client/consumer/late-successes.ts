@@ -1,0 +1,30 @@
+// A handler may succeed after its lease has expired. The broker then skips the message's retry, unless that has been
+// popped. Usually it is this very consumer that has popped it, so it recognises the retry, and does not run it.
+
+import { createHash } from 'node:crypto';
+import { setNewest } from '../../common/index.ts';
+import type { ReceivedMessage } from '../message/message-types.ts';
+
+const MAX_REMEMBERED = 10_000;
+
+export class LateSuccesses {
+  readonly #outcomes = new Map<string, Promise<boolean>>();
+
+  note(message: ReceivedMessage, hasSucceeded: Promise<boolean>): void {
+    setNewest(this.#outcomes, idOf(message, message.reconsumeTimes + 1), hasSucceeded, MAX_REMEMBERED);
+  }
+
+  /** Returns the outcome of a message's previous attempt, if that was here and has outlasted its lease. */
+  take(message: ReceivedMessage): Promise<boolean> | undefined {
+    if (this.#outcomes.size === 0 || message.reconsumeTimes === 0) return undefined;
+    const id = idOf(message, message.reconsumeTimes);
+    const outcome = this.#outcomes.get(id);
+    this.#outcomes.delete(id);
+    return outcome;
+  }
+}
+
+/** A Java producer that reuses its message gives different messages one id. */
+function idOf({ bornTimestamp, msgId, storedBody, topic }: ReceivedMessage, retries: number): string {
+  return `${topic} ${msgId} ${bornTimestamp} ${retries} ${createHash('sha256').update(storedBody).digest('base64')}`;
+}
