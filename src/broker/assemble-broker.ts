@@ -48,6 +48,7 @@ import type { Replication } from './cluster/replication/role/replication.ts';
 import { takeBackProgress } from './cluster/replication/state/take-back.ts';
 import { loadTables, openStore, takeBrokerStore, versionedUsers } from './open-store.ts';
 import { SendDeduplication } from './produce/send/send-deduplication.ts';
+import type { WindowFollower } from './produce/send/window-follower.ts';
 import { withGuards } from './request-guards.ts';
 import { registerProcessors } from './request-processors.ts';
 import type { TopicRoutes } from './state/assignment/topic-routes.ts';
@@ -65,6 +66,7 @@ export interface BrokerParts {
   readonly releaseStore: () => void;
   readonly server: RemotingServer;
   readonly client: RemotingClient;
+  readonly follower: WindowFollower | undefined;
   readonly nameServerList: NameServerList;
   readonly ownNamesrvAddr: string | undefined;
   readonly registration: NameServerRegistration;
@@ -245,10 +247,11 @@ export async function assembleBroker(
   }
   spread = createTopicSpread(context, nameServers);
   const elector = ledger ?? replication?.elector;
+  const deduplication = await SendDeduplication.open(context);
   const { endTurn, ...serving } = registerProcessors(server, context, {
     processId: deps.processId ?? process.pid,
     heldInput: server.heldInput,
-    deduplication: await SendDeduplication.open(context),
+    deduplication,
     elections: elector && { elector, registration, server },
     replication,
   });
@@ -274,6 +277,7 @@ export async function assembleBroker(
     spread,
     superUsers: createSuperUserPush(context, innerCredentials(settings), registration, replication?.elector),
     tier,
+    follower: deduplication?.follower,
     ...serving,
   };
 }

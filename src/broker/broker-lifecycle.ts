@@ -54,6 +54,7 @@ export class BrokerLifecycle {
       'the lite topics': context.lite,
       'the cleaner of static topics': context.mappingCleaner,
       'the super users': parts.superUsers,
+      'the reader of send de-duplication': parts.follower,
       'the waiting pulls': hold,
       'the ordered pops': context.orders,
     };

@@ -44,6 +44,7 @@ import type { OlderReads } from './read/older-reads.ts';
 import type { QueueUnits } from './read/queue-units.ts';
 import { type RawRead, RawReader } from './read/raw-reader.ts';
 import type { RecoveryReport } from './recovery/report.ts';
+import type { ScanLimit } from './recovery/scan-since.ts';
 import { scanSince } from './recovery/scan-since.ts';
 import type { Replication } from './replica/replication.ts';
 import type { Retention } from './retention/index.ts';
@@ -387,10 +388,14 @@ export class MessageStore {
 
   /**
    * Calls `visit` for every record stored at `since` or later, in log order. Records of deleted topics are left out.
-   * Bytes and view are reused after each call. It is meant for a start only, since nothing may be stored meanwhile.
+   * Bytes and view are reused after each call. Records that are stored meanwhile are not visited.
    */
-  async scanSince(since: number, visit: (bytes: Uint8Array, record: RecordView) => void): Promise<void> {
-    await scanSince({ ...this.#deps, end: this.#log.committed, since, visit });
+  async scanSince(
+    since: number,
+    visit: (bytes: Uint8Array, record: RecordView) => void,
+    limit?: ScanLimit,
+  ): Promise<void> {
+    await scanSince({ ...this.#deps, end: this.#log.committed, since, visit }, limit);
   }
 
   /** Turns the arrival listener on or off for one queue. */

@@ -2,8 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { Producer, type ReceivedMessage, Worker } from '../../src/client/index.ts';
+import { MessageType } from '../../src/proxy/protocol/codes.ts';
 import { ADDED_NAME, addBroker } from '../sim/brokers/added-broker.ts';
 import { addressOf } from '../sim/brokers/cluster.ts';
+import { GrpcClient } from '../sim/brokers/grpc-client.ts';
 import { createGroup } from '../sim/brokers/model/feature.ts';
 import { PROXY_PORT } from '../sim/brokers/proxy.ts';
 import { type Scenario, scenario, TOPIC } from '../sim/brokers/scenario.ts';
@@ -101,3 +103,35 @@ scenario('a broker refuses the receipt handles of another', { mode: 'single' }, 
   const body = JSON.stringify({ brokerName: 'broker-b', acks });
   await assert.rejects(requests.ask(address, 'BATCH_ACK_MESSAGE', null, { body }), refusal);
 });
+
+scenario('an update that ends order by key without naming it is reported', { mode: 'single' }, async (s) => {
+  for (const group of ['meant', 'unmeant'])
+    await createGroup(s, group, { consumeMessageOrderly: true, attributes: { '+gantry.order': 'key' } });
+  await createGroup(s, 'meant', { attributes: { '-gantry.order': '' } });
+  assert.deepEqual(await s.operator.doctor(), []);
+  await createGroup(s, 'unmeant');
+  assert.match(await s.sees('order-not-in-force'), /unmeant is no longer ordered by key/);
+});
+
+scenario(
+  "a producer can hash keys as a proxy does, and a batch goes to its keys' broker",
+  { mode: 'single' },
+  async (s) => {
+    await (await stageOf(s, 'direct')).create('keyed', 'key', undefined);
+    const grpc = new GrpcClient(s.machine(), [await s.startProxy()]);
+    const producer = new Producer({ ...s.clientOptions(), group: 'shop', shardingHash: 'proxy' });
+    await producer.start();
+    const ofAdded: Array<{ topic: string; body: string; shardingKey: string }> = [];
+    for (const key of 'abcdefghijkl') {
+      const systemProperties = { messageId: key, messageType: MessageType.FIFO, messageGroup: key };
+      await grpc.call('SendMessage', {
+        messages: [{ topic: { name: 'keyed' }, systemProperties, body: Buffer.from(key) }],
+      });
+      const message = { topic: 'keyed', body: key, shardingKey: key };
+      const { queue, queueOffset } = await producer.send(message);
+      assert.equal(queueOffset % 2, 1, `${key} follows the message of the gRPC client`);
+      if (queue.brokerName === ADDED_NAME) ofAdded.push(message);
+    }
+    for (let i = 0; i < 4; i++) assert.equal((await producer.sendBatch(ofAdded)).queue.brokerName, ADDED_NAME);
+  },
+);

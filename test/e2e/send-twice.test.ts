@@ -86,6 +86,22 @@ function assertSame(first: Frame, second: Frame): void {
 }
 
 describe('a message that is sent twice', () => {
+  it('is another message if its content differs, also after a restart', async () => {
+    const sendAll = async (sender: Sender, traceparent: string): Promise<void> => {
+      const usual = { UNIQ_KEY: 'A1', z: '1', a: '2', traceparent };
+      for (const more of [{}, { KEYS: 'k' }, { TAGS: 't' }, { a: '1', z: '2' }])
+        await sender.send({ ...usual, ...more });
+      await sender.ask(SEND, fields(usual), 'another body');
+    };
+    const before = await Sender.open();
+    await sendAll(before, 'first');
+    const dropped = before.duplicates;
+    const after = await before.again('stop');
+    await sendAll(after, 'second');
+    await after.stop();
+    assert.deepEqual([dropped, after.duplicates], [0, 5]);
+  });
+
   it('is stored once and answered twice with its first place; the copy is counted', async () => {
     const sender = await Sender.open();
     const first = await sender.send({ UNIQ_KEY: 'A1' });

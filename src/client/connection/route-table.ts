@@ -25,10 +25,9 @@ const WATCH_MISSING_MS = 600_000;
 /** Called when the master of a broker name has changed. Either address is undefined if there was or is none. */
 export type MasterChanged = (brokerName: string, before: string | undefined, now: string | undefined) => void;
 
-/** Brokers of a route that have lost their master. */
+/** A broker of a route has lost its master. Each outage ends by itself. */
 interface Outage {
-  readonly brokers: ReadonlySet<string>;
-  /** The queues that messages were sent to before the outage. */
+  /** The queues that keys chose from before. */
   readonly queues: readonly MessageQueue[];
   readonly since: number;
 }
@@ -39,7 +38,8 @@ interface KnownRoute {
   text: string;
   publish: MessageQueue[];
   subscribe: MessageQueue[];
-  outage: Outage | undefined;
+  /** The keys are broker names. */
+  outages: ReadonlyMap<string, Outage>;
 }
 
 export class RouteTable {
@@ -84,9 +84,14 @@ export class RouteTable {
    * move to other queues for some seconds, and their messages would overtake each other.
    */
   keyedQueues(topic: string): readonly MessageQueue[] {
-    const outage = this.#routes.get(topic)?.outage;
-    const isKept = outage !== undefined && this.#clock.monotonic() - outage.since < KEEP_QUEUES_MS;
-    return isKept ? outage.queues : this.publishQueues(topic);
+    const publish = this.publishQueues(topic);
+    const outages = this.#routes.get(topic)?.outages;
+    if (!outages?.size) return publish;
+    const kept = new Map([...outages].filter(([, { since }]) => this.#clock.monotonic() - since < KEEP_QUEUES_MS));
+    if (kept.size === 0) return publish;
+    // Only the brokers whose time is over leave the list from before the outages, so it keeps its order.
+    const [first] = kept.values();
+    return first!.queues.filter(({ brokerName }) => kept.has(brokerName) || !outages.has(brokerName));
   }
 
   /** Returns the queues to read from, or none if the route is unknown. */
@@ -131,7 +136,7 @@ export class RouteTable {
     for (const data of route.brokerDatas) {
       const { brokerName, brokerAddrs } = data;
       const before = this.#brokers.get(brokerName)?.brokerAddrs[MASTER_ID];
-      const isKnown = this.#brokers.has(brokerName) || known?.outage?.brokers.has(brokerName);
+      const isKnown = this.#brokers.has(brokerName) || known?.outages.has(brokerName);
       if (isKnown && before !== brokerAddrs[MASTER_ID]) changes.push([brokerName, before, brokerAddrs[MASTER_ID]]);
       if (Object.keys(brokerAddrs).some((id) => Number(id) !== MASTER_ID)) this.#replicated.add(brokerName);
       this.#brokers.set(brokerName, data);
@@ -140,8 +145,8 @@ export class RouteTable {
     const isNew = known?.text !== text;
     if (isNew) {
       const publish = publishQueues(topic, route);
-      const outage = known === undefined ? undefined : this.#outageAfter(known, route, publish);
-      this.#routes.set(topic, { route, text, publish, subscribe: subscribeQueues(topic, route), outage });
+      const outages = known === undefined ? new Map() : this.#outagesAfter(topic, known, route, publish);
+      this.#routes.set(topic, { route, text, publish, subscribe: subscribeQueues(topic, route), outages });
       this.#dropUnnamedBrokers();
     }
     for (const change of changes) this.#masterChanged(...change);
@@ -172,9 +177,8 @@ export class RouteTable {
   missingBrokers(): Set<string> {
     const names = new Set<string>();
     const since = this.#clock.monotonic() - WATCH_MISSING_MS;
-    for (const { outage } of this.#routes.values()) {
-      if (outage !== undefined && outage.since > since) for (const name of outage.brokers) names.add(name);
-    }
+    for (const { outages } of this.#routes.values())
+      for (const [name, outage] of outages) if (outage.since > since) names.add(name);
     return names;
   }
 
@@ -269,14 +273,16 @@ export class RouteTable {
     if (topic !== undefined) await this.refresh(topic);
   }
 
-  #outageAfter(known: KnownRoute, route: TopicRoute, publish: readonly MessageQueue[]): Outage | undefined {
-    const before = known.outage?.queues ?? known.publish;
-    const isBack = (name: string): boolean => isServed(name, route, publish, before);
-    const still = [...(known.outage?.brokers ?? [])].filter((name) => !isBack(name));
-    const brokers = new Set([...still, ...lostMasters(known, route, publish).keys()]);
-    if (brokers.size === 0) return undefined;
-    if (still.length > 0) return { ...known.outage!, brokers };
-    return { brokers, queues: known.publish, since: this.#clock.monotonic() };
+  #outagesAfter(
+    topic: string,
+    known: KnownRoute,
+    route: TopicRoute,
+    publish: readonly MessageQueue[],
+  ): Map<string, Outage> {
+    const outages = new Map([...known.outages].filter(([name, { queues }]) => !isServed(name, route, publish, queues)));
+    const fresh = { queues: this.keyedQueues(topic), since: this.#clock.monotonic() };
+    for (const name of lostMasters(known, route, publish).keys()) if (!outages.has(name)) outages.set(name, fresh);
+    return outages;
   }
 
   async #ask(topic: string): Promise<boolean> {
@@ -293,8 +299,8 @@ export class RouteTable {
   }
 }
 
-function names({ route, outage }: KnownRoute, brokerName: string): boolean {
-  return route.brokerDatas.some((data) => data.brokerName === brokerName) || outage?.brokers.has(brokerName) === true;
+function names({ route, outages }: KnownRoute, brokerName: string): boolean {
+  return route.brokerDatas.some((data) => data.brokerName === brokerName) || outages.has(brokerName);
 }
 
 function masterOf(route: TopicRoute, brokerName: string): string | undefined {

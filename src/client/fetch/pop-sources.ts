@@ -247,7 +247,9 @@ export class PopSources {
     // A Java broker would hand out successors together with their predecessor, and count an attempt for each.
     const isUnconfirmed = order !== undefined && source.order === undefined;
     const maxMessages = isUnconfirmed ? 1 : demand.maxMessages;
-    const pollMs = hasBacklog ? 0 : (demand.maxPollMs ?? (isUnconfirmed ? ORDERED_POLL_MS : POLL_MS));
+    // The poll of a consumer whose loop is blocked ends before its leases do, or it would take their retries unseen.
+    const usualMs = isUnconfirmed ? ORDERED_POLL_MS : Math.min(POLL_MS, demand.invisibleMs >> 1);
+    const pollMs = hasBacklog ? 0 : (demand.maxPollMs ?? usualMs);
     const began = clock.monotonic();
     source.lastPopAt = began;
     const unreserve = hasBacklog ? this.#reserve(source, maxMessages) : undefined;

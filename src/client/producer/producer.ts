@@ -9,12 +9,13 @@ import {
   is,
   isRecord,
   javaStringHash,
+  RETRY_MS,
   type Rules,
   shown,
   type Timer,
 } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, replyTopic } from '../../protocol/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, consistentHash, replyTopic } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { type Abortable, abortable, SIGNAL, throwIfAborted } from '../connection/abort.ts';
 import { expectSuccess, isNetworkError } from '../connection/client-errors.ts';
@@ -34,6 +35,11 @@ import { type QueueSelector, SendKernel } from './send-kernel.ts';
 
 /** The settings of a Producer. */
 export interface ProducerOptions extends ClosableOptions, TraceOptions {
+  /**
+   * How a sharding key chooses its queue: as Java's remoting producer does (`java`, the default), or as a proxy does for
+   * gRPC clients (`proxy`). A change moves keys to other queues and brokers.
+   */
+  shardingHash?: 'java' | 'proxy';
   /** The producer group. */
   group: string;
   /**
@@ -73,6 +79,7 @@ export interface ProducerOptions extends ClosableOptions, TraceOptions {
 
 /** @internal */
 export const PRODUCER_RULES: Rules<ProducerOptions> = {
+  shardingHash: is.oneOf('java', 'proxy'),
   ...CLOSABLE_RULES,
   ...TRACE_RULES,
   group: is.required(is.text),
@@ -169,6 +176,7 @@ export class Producer extends Closable<'transactionFailed'> {
   readonly #kernel: SendKernel;
   readonly #telemetry: Telemetry;
   readonly #limits: EncodeLimits;
+  readonly #queueOfKey: typeof selectByShardingKey;
   readonly #timeoutMs: number;
   readonly #topics: readonly string[];
   /** The brokers of these topics know this producer and can push replies to it. */
@@ -188,6 +196,7 @@ export class Producer extends Closable<'transactionFailed'> {
     this.#telemetry = new Telemetry(this.client, options);
     this.#timeoutMs = options.sendTimeoutMs ?? 3000;
     this.#topics = options.topics ?? [];
+    this.#queueOfKey = options.shardingHash === 'proxy' ? selectAsProxy : selectByShardingKey;
     this.#limits = {
       maxMessageSize: options.maxMessageSize ?? 4_194_304,
       compressOverBytes: options.compressMsgBodyOverHowmuch ?? 4096,
@@ -272,13 +281,10 @@ export class Producer extends Closable<'transactionFailed'> {
 
   async #sendBatch(checked: readonly Message[], { queue, signal, timeoutMs }: SendOptions): Promise<BatchSendResult> {
     const encoded = encodeBatchMessage(checked, () => this.client.nextMessageId(), this.#limits);
-    const isOneKey = checked.every(({ shardingKey }) => shardingKey === checked[0]!.shardingKey);
-    if (!isOneKey && queue === undefined) {
-      this.client.warn(
-        'the sharding keys of a batch differ, so they do not choose its queue; send one batch for each key',
-      );
-    }
-    const selector = this.#fixed(queue, encoded.topic) ?? selectorByKey(isOneKey ? checked[0]!.shardingKey : undefined);
+    const keys = [...new Set(checked.map(({ shardingKey }) => shardingKey))];
+    const isMixed = keys.length > 1 && queue === undefined;
+    const key = isMixed ? await abortable(signal, this.#keyOfBatch(encoded.topic, keys)) : keys[0];
+    const selector = this.#fixed(queue, encoded.topic) ?? this.#selectorByKey(key);
     const result = await abortable(signal, this.#kernel.send(encoded, selector, timeoutMs, signal));
     return { ...result, msgIds: encoded.msgId.split(','), offsetMsgIds: result.offsetMsgId.split(',') };
   }
@@ -379,7 +385,7 @@ export class Producer extends Closable<'transactionFailed'> {
     const message = this.#checkMessage(given, mayBeDelayed);
     const { queue, selector } = options;
     if (queue !== undefined) return { message, options, selector: this.#fixed(queue, message.topic) };
-    if (selector === undefined) return { message, options, selector: selectorByKey(message.shardingKey) };
+    if (selector === undefined) return { message, options, selector: this.#selectorByKey(message.shardingKey) };
     const select: QueueSelector = (queues) =>
       this.#checkQueue(
         'the result of the selector',
@@ -387,6 +393,30 @@ export class Producer extends Closable<'transactionFailed'> {
         message.topic,
       );
     return { message, options, selector: select };
+  }
+
+  #selectorByKey(key: string | undefined): QueueSelector | undefined {
+    return key === undefined ? undefined : (queues) => this.#queueOfKey(queues, key);
+  }
+
+  /**
+   * A batch is stored as a whole, and its result names one queue, so it is not split. Returns a key that takes it to the
+   * broker of all its keys, if they have the same.
+   */
+  async #keyOfBatch(topic: string, given: ReadonlyArray<string | undefined>): Promise<string | undefined> {
+    const { random, routes } = this.client;
+    if (routes.keyedQueues(topic).length === 0) await routes.refreshIfOlder(topic, RETRY_MS);
+    const queues = routes.keyedQueues(topic);
+    const keys = given.filter((key) => key !== undefined);
+    const chosen = [...new Set(queues.length === 0 ? [] : keys.map((key) => this.#queueOfKey(queues, key)))];
+    const isOneBroker = new Set(chosen.map(({ brokerName }) => brokerName)).size === 1;
+    if (chosen.length !== 1) {
+      const lost = isOneBroker ? 'only a group that is ordered by key keeps their order' : 'their order is not kept';
+      this.client.warn(
+        `the sharding keys of a batch differ, so they do not choose its queue, and ${lost}; send one batch for each key`,
+      );
+    }
+    return isOneBroker ? keys[random.int(keys.length)] : undefined;
   }
 
   #checkMessage(given: OutgoingMessage, mayBeDelayed: boolean): Message {
@@ -492,6 +522,6 @@ export class Producer extends Closable<'transactionFailed'> {
   }
 }
 
-function selectorByKey(shardingKey: string | undefined): QueueSelector | undefined {
-  return shardingKey === undefined ? undefined : (queues) => selectByShardingKey(queues, shardingKey);
+function selectAsProxy(queues: readonly MessageQueue[], shardingKey: string): MessageQueue {
+  return queues[consistentHash(javaStringHash(shardingKey), queues.length)]!;
 }

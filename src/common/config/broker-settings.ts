@@ -43,7 +43,7 @@ const OTHERS = {
   gantrySendDeduplicationKey: {
     type: ['UNIQ_KEY', 'KEYS'],
     default: 'UNIQ_KEY',
-    text: 'How gantrySendDeduplicationEnable recognises a repeated message. UNIQ_KEY compares the id that the client gives each message and keeps when it tries again. KEYS compares the keys that the application sets.',
+    text: 'How gantrySendDeduplicationEnable recognises a repeated message. UNIQ_KEY compares the id that the client gives each message and keeps when it tries again, and also its body, tag, keys and user properties. KEYS compares the keys that the application sets.',
   },
   gantrySendDeduplicationWindowMs: {
     type: 'long',
@@ -71,7 +71,7 @@ const OTHERS = {
     default: 67_108_864,
     unit: 'bytes',
     min: 1_048_576,
-    text: 'Memory for gantrySendDeduplicationEnable. A message takes about 85 bytes. If the memory is full, the oldest messages are forgotten first. Unless it is set, it is at most an eighth of the memory of the machine or container.',
+    text: 'Memory for gantrySendDeduplicationEnable. A message takes about 75 bytes. If the memory is full, the oldest messages are forgotten first. Unless it is set, it is at most an eighth of the memory of the machine or container.',
   },
 
   // Cold data.

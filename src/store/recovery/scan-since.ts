@@ -19,16 +19,33 @@ export interface ScanSinceOptions extends BaseDependencies {
   deleted: DeletedTopics;
 }
 
+/** A scan begins no earlier than `from`, and leaves out the files before its last `maxRecords` records that count. */
+export interface ScanLimit {
+  readonly from: number;
+  readonly maxRecords: number;
+  counts(bytes: Uint8Array, record: RecordView): unknown;
+}
+
 /**
  * Visits the records stored at `since` or later, except those of deleted topics. It simply stops at a damaged record,
  * since handling damage is the job of recovery.
  */
-export async function scanSince(options: ScanSinceOptions): Promise<void> {
+export async function scanSince(options: ScanSinceOptions, limit?: ScanLimit): Promise<void> {
   const { end, since, visit, deleted, clock, logger } = options;
   // A file that begins at the end may not have been created yet.
   const files = options.files.filter(({ base }) => base < end);
   if (files.length === 0) return;
-  const from = startByTime(files, since - 1);
+  let from = Math.max(startByTime(files, since - 1), limit?.from ?? 0);
+  // Counting reads a file once more, which is not worth it for a short range.
+  for (let at = files.length - 1, count = 0; limit !== undefined && (files[at - 1]?.base ?? 0) > from; at--) {
+    const range = { from: files[at]!.base, to: files[at + 1]?.base ?? end };
+    const tally = (bytes: Uint8Array, record: RecordView): void => {
+      if (limit.counts(bytes, record)) count++;
+    };
+    const progress = scanProgress(clock, logger, range.to - range.from, 'the last sends are counted');
+    await scanLog({ files, ...range, verify: Verify.STRUCTURE, visit: tally, progress });
+    if (count > limit.maxRecords) from = range.from;
+  }
   await scanLog({
     files,
     from,

@@ -149,7 +149,9 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const { groups, store } = this.context;
     if (group.consumeMessageOrderly || group.attributes.has('lite.bind.topic')) return;
     if (isSystemGroup(group.groupName) || isSlaveRole(store.config.brokerRole)) return;
-    groups.update([{ ...group, consumeMessageOrderly: true, attributes: new Map([[`+${ORDER_ATTRIBUTE}`, 'key']]) }]);
+    const ordered = { ...group, consumeMessageOrderly: true, attributes: new Map([[`+${ORDER_ATTRIBUTE}`, 'key']]) };
+    this.context.unordered.updating(ordered);
+    groups.update([ordered]);
   }
 
   /** Resumes a waiting pop. Permissions are checked again. */

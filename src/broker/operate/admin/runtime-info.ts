@@ -156,6 +156,7 @@ function gantryInfo(
     gantryDispatchBehindMs: String(broker.log.dispatchBehind.ms),
     gantryRemovedCommitLogFiles: String(broker.retention.removedFiles),
     gantryRemovedCommitLogFilesForced: String(broker.retention.forcedFiles),
+    gantrySendDeduplicationReachMs: stats.deduplicationReachMs?.().toString(),
     gantrySendDuplicates: config.gantrySendDeduplicationEnable ? String(stats.putDuplicates) : undefined,
     gantrySendsRefusedNow: broker.unwritableReason,
     gantryDelayedMessagesSetAside: String(schedule.setAside),

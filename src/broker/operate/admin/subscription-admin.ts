@@ -67,7 +67,7 @@ export function registerSubscriptionAdmin(
   });
 }
 
-function listRules({ groups }: Context): ListRules<SubscriptionGroupConfig> {
+function listRules({ groups, unordered }: Context): ListRules<SubscriptionGroupConfig> {
   return {
     read(json, fresh) {
       const spec = readGroupConfig(json, readText(json, 'groupName') ?? '');
@@ -79,6 +79,7 @@ function listRules({ groups }: Context): ListRules<SubscriptionGroupConfig> {
       return spec;
     },
     store(specs) {
+      for (const spec of specs) unordered.updating(spec);
       groups.update(specs);
       return groups.saved();
     },

@@ -1,5 +1,5 @@
-// Send de-duplication (`gantrySendDeduplication...`, off by default): a message whose UNIQ_KEY (or KEYS) was already
-// sent to the same topic within the last minutes is not stored again. The response names the position of the first
+// Send de-duplication (`gantrySendDeduplication...`, off by default): a message whose UNIQ_KEY and content (or whose
+// KEYS) were sent to the same topic within the last minutes is not stored again. The response names the position of the first
 // message, once that is as durable as the request demands. So a producer can safely repeat a send if it got no
 // response. RocketMQ has no such feature.
 //
@@ -7,7 +7,7 @@
 // the entries from the end of the log. Retry and dead-letter topics are excluded, because clients send the same
 // UNIQ_KEY there after each failure.
 
-import { type Clock, copyBytes, viewOf } from '../../../common/index.ts';
+import { type Clock, viewOf } from '../../../common/index.ts';
 import {
   BatchMember,
   createOffsetMessageId,
@@ -24,6 +24,7 @@ import {
 import {
   DLQ_GROUP_TOPIC_PREFIX,
   isRetryTopic,
+  REVIVE_TOPIC_PREFIX,
   ROCKSDB_TRANS_HALF_TOPIC,
   SCHEDULE_TOPIC,
   TIMER_TOPIC,
@@ -35,9 +36,11 @@ import type { BrokerContext } from '../../broker-context.ts';
 import { logicPlaceOf } from '../../state/statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
 import type { SendHeader } from './send-header.ts';
+import { identityOf } from './send-identity.ts';
 import { answerPut } from './send-outcome.ts';
 import type { SendTopic } from './send-topics.ts';
 import { type FirstSend, SendWindow } from './send-window.ts';
+import { WindowFollower } from './window-follower.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'random' | 'role' | 'stats' | 'store' | 'storeHost'>;
 
@@ -74,6 +77,7 @@ interface Members extends BatchKeys {
 }
 
 export class SendDeduplication {
+  readonly follower: WindowFollower;
   readonly #context: Context;
   readonly #clock: Clock;
   readonly #window: SendWindow;
@@ -99,6 +103,9 @@ export class SendDeduplication {
       seed: random.int(0x7fffffff),
     });
     this.#key = nameBytes(config.gantrySendDeduplicationKey === 'KEYS' ? PropertyName.KEYS : PropertyName.UNIQ_KEY);
+    const isSend = (bytes: Uint8Array, record: RecordView): boolean => this.#sentTo(bytes, record) !== undefined;
+    this.follower = new WindowFollower(context, this.#window, isSend, (bytes, record) => this.#learn(bytes, record));
+    context.stats.deduplicationReachMs = () => this.#window.reachMs(clock.now());
   }
 
   /**
@@ -114,19 +121,16 @@ export class SendDeduplication {
     // Producers resend to a new master the messages that the old one did not answer.
     role.beforeLeading(() => own.#readLog());
     store.watchLog({
-      cut: (offset) => own.#window.forgetFrom(offset),
+      cut: (offset) => own.follower.truncated(offset),
       topicDeleted: (topic) => own.#window.forgetTopic(topic),
     });
     return own;
   }
 
   async #readLog(): Promise<void> {
-    const { config, store, clock, logger } = this.#context;
+    const { clock, logger } = this.#context;
     const began = clock.monotonic();
-    this.#window.forgetFrom(0);
-    await store.scanSince(clock.now() - config.gantrySendDeduplicationWindowMs, (bytes, record) => {
-      this.#learn(bytes, record);
-    });
+    await this.follower.catchUp();
     const ms = (clock.monotonic() - began).toFixed(0);
     logger.info(`send de-duplication: ${this.size} messages are remembered, read from the log in ${ms} ms`);
   }
@@ -151,9 +155,9 @@ export class SendDeduplication {
     if (header.batch && !(topic.config!.isBatchQueue && table.find(this.#uniqKey) >= 0)) {
       return this.#beginBatch(request, topic, table);
     }
-    const index = table.find(this.#key);
-    if (index < 0) return false;
-    const first = this.#find(topic.name, table.sourceOf(index), table.valueStart(index), table.valueEnd(index));
+    const key = this.#keyOf(table, request.buffer, request, header.properties, header);
+    if (key === undefined) return false;
+    const first = this.#find(topic.name, key, 0, key.length);
     this.#isPending = first === undefined;
     if (first === undefined) return false;
     const uniqKey = table.get(this.#uniqKey);
@@ -341,47 +345,55 @@ export class SendDeduplication {
     for (; at < body.length; at = member.end) {
       if (readBatchMember(view, at, body.length, member) !== undefined) return undefined;
       this.#table.read(body, member.propertiesStart, member.propertiesEnd);
-      const index = this.#table.find(this.#key);
-      keys.push(index < 0 ? undefined : this.#valueOf(index));
+      keys.push(this.#keyOf(this.#table, body, member, body, member));
       starts.push(at);
     }
     starts.push(at);
     return { topic, keys, starts };
   }
 
-  #valueOf(index: number): Uint8Array {
+  #keyOf(
+    table: PropertyTable,
+    bytes: Uint8Array,
+    { bodyEnd, bodyStart }: Pick<BatchMember, 'bodyEnd' | 'bodyStart'>,
+    properties: Uint8Array,
+    { propertiesEnd, propertiesStart }: Pick<BatchMember, 'propertiesEnd' | 'propertiesStart'>,
+  ): Uint8Array | undefined {
+    const index = table.find(this.#key);
+    if (index < 0) return undefined;
+    const id = table.sourceOf(index).subarray(table.valueStart(index), table.valueEnd(index));
+    if (this.#context.config.gantrySendDeduplicationKey === 'KEYS') return Buffer.from(id);
+    return identityOf(id, bytes.subarray(bodyStart, bodyEnd), properties.subarray(propertiesStart, propertiesEnd));
+  }
+
+  /** Returns where a record was sent to, or undefined if it is no send with a key. It leaves its properties in the table. */
+  #sentTo(bytes: Uint8Array, record: RecordView): { topic: string; queueId: number } | undefined {
+    // This record ends a transaction. What the client sent is the half message.
+    if ((record.sysFlag & TRANSACTION_ENDED) !== 0) return undefined;
     const table = this.#table;
-    return copyBytes(table.sourceOf(index), table.valueStart(index), table.valueEnd(index));
+    table.read(bytes, record.propertiesStart, record.propertiesEnd);
+    const stored = Buffer.from(bytes.subarray(record.topicStart, record.topicEnd)).toString('utf8');
+    const realTopic = table.get(this.#realTopic);
+    const waits = WAITING_TOPICS.includes(stored);
+    const topic = waits ? realTopic : stored;
+    // A record in its real topic is the broker's own copy of a message that waited in a system topic.
+    if (topic === undefined || realTopic === stored || isLeftOut(topic) || table.find(this.#key) < 0) return undefined;
+    return { topic, queueId: waits ? Number(table.get(this.#realQueue)) | 0 : record.queueId };
   }
 
   /** Adds a record from the end of the log. */
   #learn(bytes: Uint8Array, record: RecordView): void {
-    // This record ends a transaction. What the client sent is the half message.
-    if ((record.sysFlag & TRANSACTION_ENDED) !== 0) return;
-    const table = this.#table;
-    table.read(bytes, record.propertiesStart, record.propertiesEnd);
-    const index = table.find(this.#key);
-    if (index < 0) return;
-    let topic = Buffer.from(bytes.subarray(record.topicStart, record.topicEnd)).toString('utf8');
-    let { queueId } = record;
-    const realTopic = table.get(this.#realTopic);
-    if (WAITING_TOPICS.includes(topic)) {
-      if (realTopic === undefined) return;
-      topic = realTopic;
-      queueId = Number(table.get(this.#realQueue)) | 0;
-    } else if (realTopic === topic) {
-      // This is the broker's own copy of a message that waited in a system topic.
-      return;
-    }
-    if (isLeftOut(topic)) return;
-    const [start, end] = [table.valueStart(index), table.valueEnd(index)];
-    if (this.#window.find(topic, table.sourceOf(index), start, end, record.storeTimestamp) !== undefined) return;
-    this.#window.keep(record.physicalOffset, record.totalSize, record.queueOffset, queueId, record.storeTimestamp);
+    const sent = this.#sentTo(bytes, record);
+    if (sent === undefined) return;
+    const { physicalOffset, queueOffset, storeTimestamp, totalSize } = record;
+    const key = this.#keyOf(this.#table, bytes, record, bytes, record)!;
+    if (this.#window.find(sent.topic, key, 0, key.length, storeTimestamp) === undefined)
+      this.#window.keep(physicalOffset, totalSize, queueOffset, sent.queueId, storeTimestamp);
   }
 }
 
 function isLeftOut(topic: string): boolean {
-  return isRetryTopic(topic) || topic.startsWith(DLQ_GROUP_TOPIC_PREFIX);
+  return isRetryTopic(topic) || topic.startsWith(DLQ_GROUP_TOPIC_PREFIX) || topic.startsWith(REVIVE_TOPIC_PREFIX);
 }
 
 function memberBytes({ batchOffsets, wroteBytes, wroteOffset }: PutResult, index: number): number {

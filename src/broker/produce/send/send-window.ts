@@ -67,6 +67,8 @@ export class SendWindow {
   #next = 0;
   #oldest = 0;
   #bytes = 0;
+  /** The time of the newest entry that was removed at the front. */
+  #droppedMs = Number.NEGATIVE_INFINITY;
   /**
    * Each topic has a number. A topic that is deleted and created again gets a new one, so that its old entries don't
    * match.
@@ -86,6 +88,21 @@ export class SendWindow {
 
   get size(): number {
     return this.#next - this.#oldest;
+  }
+
+  /** It can hold no more entries than this. */
+  get capacity(): number {
+    return Math.max(CHUNK_ENTRIES, this.#maxBytes / (ENTRY_BYTES + TOPIC_BYTES + HEAD_BYTES));
+  }
+
+  get newestOffset(): number {
+    const chunk = this.#chunks.at(-1);
+    return chunk?.physicalOffsets[chunk.count - 1] ?? -1;
+  }
+
+  /** Returns how far back sends are recognised. That is less than the window while the memory is full. */
+  reachMs(nowMs: number): number {
+    return Math.max(0, Math.min(this.#windowMs, nowMs - this.#droppedMs));
   }
 
   get bytes(): number {
@@ -211,6 +228,7 @@ export class SendWindow {
       const isOver = oldest.count === CHUNK_ENTRIES && oldest.times[CHUNK_ENTRIES - 1]! <= since;
       if (!isOver && (this.bytes <= this.#maxBytes || this.#chunks.length === 1)) return;
       this.#chunks.shift();
+      this.#droppedMs = oldest.times[oldest.count - 1]!;
       this.#oldest = oldest.first + oldest.count;
       this.#bytes -= bytesOf(oldest);
     }

@@ -3,10 +3,11 @@
 
 import { type BaseDependencies, type Findings, setNewest } from '../../../common/index.ts';
 import { topicTypeOf } from '../../../message/index.ts';
-import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
+import { isOrderedByKey, isRetryTopic, ORDER_ATTRIBUTE } from '../../../protocol/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { RebalanceLockManager } from '../client/rebalance-lock-manager.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
+import type { SubscriptionGroupConfig } from './subscription-group-config.ts';
 import type { SubscriptionGroupManager } from './subscription-group-manager.ts';
 
 const ID = 'fifo-topic-read-without-order';
@@ -109,7 +110,23 @@ export class UnorderedReaders {
     this.#deps.findings.raise({ id: NOT_IN_FORCE, subject, severity, text, advice, forMs: FINDING_MS });
   }
 
+  /** Is called before an update. A tool that does not know order by key ends it, unless it is told to keep the order. */
+  updating({ attributes, consumeMessageOrderly, groupName: group }: SubscriptionGroupConfig): void {
+    const { findings, groups } = this.#deps;
+    const isMeant = [...attributes.keys()].some((name) => name.slice(1) === ORDER_ATTRIBUTE);
+    if (consumeMessageOrderly || isMeant || !isOrderedByKey(groups.find(group)))
+      return findings.clear(NOT_IN_FORCE, group);
+    findings.raise({
+      id: NOT_IN_FORCE,
+      subject: group,
+      severity: 'warning',
+      text: `Group ${group} is no longer ordered by key, because an update did not say that it is orderly.`,
+      advice: `Run "gantry groups set ${group} --orderly key", or with "false" to confirm it. Give "mqadmin updateSubGroup" the option "-o true".`,
+    });
+  }
+
   groupDeleted(group: string): void {
+    this.#deps.findings.clear(NOT_IN_FORCE, group);
     for (const cause of Object.keys(CAUSES)) this.#end(`${group} (${cause})`, NOT_IN_FORCE);
     for (const subject of this.#notedMs.keys()) if (subject.endsWith(`@${group}`)) this.#end(subject);
   }

@@ -22,7 +22,13 @@ export async function stateMetrics({ broker, context }: Reading): Promise<Family
     if (isLightQueue(topic)) lightQueues++;
     if (slice.step()) await slice.next();
   }
+  const { deduplicationReachMs, putDuplicates } = context.stats;
+  const reachMs = deduplicationReachMs?.();
   return [
+    counter('gantry_send_duplicates_total', 'Repeated sends that were not stored again', [[{}, putDuplicates]]),
+    gauge('gantry_send_deduplication_reach_seconds', 'How far back repeated sends are recognised', [
+      [{}, (reachMs ?? 0) / 1000],
+    ]),
     gauge('rocketmq_broker_permission', 'Permission bits: 4 read, 2 write', [[{}, broker.permission]]),
     gauge('rocketmq_topic_number', 'Topics', [[{}, broker.topicCount]]),
     gauge('rocketmq_consumer_group_number', 'Consumer groups', [[{}, broker.groupCount]]),

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { TIMER_TOPIC, TRANS_HALF_TOPIC } from '../../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../../remoting/index.ts';
 import type { Broker } from '../../../broker.ts';
+import { SendWindow } from '../../../produce/send/send-window.ts';
 import { decodeProgress } from '../../../produce/timer/peer-progress.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from './group.test.support.ts';
 
@@ -162,8 +163,10 @@ test('a new master recognises a send that its predecessor has stored', async (t)
   const group = new Group(t);
   const master = await group.start();
   const slave = await group.startSlave({ gantrySendDeduplicationEnable: true });
+  const keep = t.mock.method(SendWindow.prototype, 'keep');
   await group.send(master, { UNIQ_KEY: 'AB01' });
   await group.copied(master, slave);
+  await group.until(() => keep.mock.callCount() === 1);
   await promote(slave);
   assert.equal(await group.send(slave, { UNIQ_KEY: 'AB01' }), ResponseCode.SUCCESS);
   assert.equal(slave.internals.store.watermarks.wrote, master.internals.store.watermarks.wrote);

@@ -1,0 +1,44 @@
+// Says when two sends are the same message: their ids and their contents are equal. The id alone is not enough, because
+// Java's producer keeps it when a program fills the same Message object again.
+
+import { createHash } from 'node:crypto';
+import { PropertyName } from '../../../message/index.ts';
+
+const IDENTITY_BYTES = 20;
+const [NAME_END, PAIR_END] = [1, 2];
+const OF_CONTENT: readonly string[] = [
+  PropertyName.TAGS,
+  PropertyName.KEYS,
+  PropertyName.SHARDING_KEY,
+  PropertyName.LITE_TOPIC,
+];
+/** A broker adds or removes the other system properties, and a tracer gives each attempt a span of its own. */
+const IGNORED = new Set(
+  [...Object.values(PropertyName).filter((name) => !OF_CONTENT.includes(name)), 'traceparent', 'tracestate', 'sw8'].map(
+    (name) => hashOf(Buffer.from(name), 0, name.length, 0),
+  ),
+);
+const numbers = new Int32Array(3);
+
+/** A stored record has the same identity as its send. */
+export function identityOf(id: Uint8Array, body: Uint8Array, properties: Uint8Array): Uint8Array {
+  numbers.fill(0)[0] = id.length;
+  for (let start = 0, end = 0; start < properties.length; start = end + 1) {
+    const nameEnd = properties.indexOf(NAME_END, start);
+    end = properties.indexOf(PAIR_END, start);
+    if (end < 0) end = properties.length;
+    if (nameEnd < 0 || nameEnd + 1 >= end || IGNORED.has(hashOf(properties, start, nameEnd, 0))) continue;
+    // The store reorders the properties, which changes no sum. Two sums make 64 bits.
+    for (let lane = 1; lane <= 2; lane++) numbers[lane]! += hashOf(properties, start, end, lane);
+  }
+  return createHash('sha256').update(numbers).update(id).update(body).digest().subarray(0, IDENTITY_BYTES);
+}
+
+function hashOf(bytes: Uint8Array, start: number, end: number, lane: number): number {
+  let hash = lane;
+  for (let at = start; at < end; at++) {
+    hash = Math.imul(hash ^ bytes[at]!, lane === 2 ? 0x85ebca6b : 0x5bd1e995);
+    hash ^= hash >>> 15;
+  }
+  return hash;
+}
