@@ -27,6 +27,7 @@ export const LABELS: ReadonlyArray<[RegExp, string]> = [
   [/^rocketmq_consumer_group_create_/, 'invocation_status'],
   [/^gantry_findings$/, 'id severity'],
   [/^gantry_(lost_messages_total|unacknowledged_losses)$/, 'kind'],
+  [/^gantry_send_/, ''],
   [/^gantry_build_info$/, 'version commit store_format'],
   [/^gantry_certificate_/, 'file'],
   [/^gantry_watermark_/, 'watermark'],

@@ -121,7 +121,7 @@ export class UnorderedReaders {
       subject: group,
       severity: 'warning',
       text: `Group ${group} is no longer ordered by key, because an update did not say that it is orderly.`,
-      advice: `Run "gantry groups set ${group} --orderly key", or with "false" to confirm it. Give "mqadmin updateSubGroup" the option "-o true".`,
+      advice: `Run "gantry groups set ${group} --orderly key", or with "false" to confirm it. Other tools must repeat consumeMessageOrderly (-o true) in each update.`,
     });
   }
 
