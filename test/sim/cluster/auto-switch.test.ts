@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { AutoSwitchHAService } from '../../../src/cluster/replication/ha/index.ts';
 import { type MessageStoreConfig, PutMessageStatus as Status } from '../../../src/store/index.ts';
+import { flip } from '../../../src/store/repair/rot.test.support.ts';
 import type { Machine } from './machine.ts';
 import { i32, i64, Pair } from './pair.ts';
 
@@ -169,4 +170,19 @@ test('a slave that is given the address of an earlier master keeps its newer mes
   await pair.time.pass(20_000);
   assert.match(pair.slave.warnings.join(), /it is in epoch 1, and this log has messages of epoch 2/);
   assert.equal(pair.slave.log().records.length, 2);
+});
+
+test('a slave whose last confirmed record is corrupt copies it again', async () => {
+  const pair = new ElectedPair();
+  await pair.open(pair.master);
+  const slave = await pair.open(pair.slave);
+  await pair.send(3);
+  await pair.time.pass(6000);
+  await pair.time.settle(slave.close());
+  await pair.time.settle(pair.slave.store!.close());
+  pair.slave.end('kill');
+  // No CRC covers the time at which a record was born.
+  flip(pair.slave.fs, `/store/commitlog/${'0'.repeat(20)}`, 2000 + 47);
+  await pair.open(pair.slave);
+  await pair.expectCopy();
 });

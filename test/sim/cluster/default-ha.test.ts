@@ -38,6 +38,15 @@ describe('a master', () => {
     await pair.time.until(() => slave.isClosed, 'the slave is dropped', 14_200);
   });
 
+  it('reports how far a slave is behind', async () => {
+    const pair = new Pair();
+    const ha = await pair.start(pair.master);
+    await pair.send(2);
+    pair.rawSlave().say(i64(700));
+    await pair.time.pass(100);
+    assert.equal(ha.runtimeInfo().haConnectionInfo[0]!.diff, 1300);
+  });
+
   it('tells a sender whether the slave is missing, has the message, or is late', async () => {
     const pair = new Pair();
     await pair.start(pair.master, { inSyncReplicas: 2 });
