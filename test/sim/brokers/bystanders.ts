@@ -89,7 +89,9 @@ export class Bystanders {
 
   #send(bytes: number): Promise<void> {
     const { model, random, time } = this.#stage;
-    const [number, key = ''] = [this.#sends.length, KEYS[random.int(KEYS.length + 2)]];
+    const number = this.#sends.length;
+    // Under order by key, `doctor` rightly warns of a message without one.
+    const key = KEYS[random.int(KEYS.length + 2)] ?? (this.#deployments.order === 'key' ? `own${number}` : '');
     getOrCreate(this.#owed, key, () => []).push(number);
     // Random bytes don't shrink by compression.
     const filling = Uint8Array.from({ length: bytes }, () => random.int(256));

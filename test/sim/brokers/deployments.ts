@@ -18,7 +18,7 @@ export class Deployments {
   readonly #stage: Stage;
   readonly #topic: string;
   readonly #options: ClientOptions;
-  readonly #order: WorkerOptions['order'];
+  readonly order: WorkerOptions['order'];
   readonly #workers: Worker[] = [];
   readonly #resting = new Set<Worker>();
   readonly #begun = new Set<number>();
@@ -32,7 +32,7 @@ export class Deployments {
     this.#topic = topic;
     this.machine = new Machine('workers', '10.0.5.4', stage);
     this.#options = defaultClientOptionsOf(stage.cluster, this.machine, this.machine.boot());
-    this.#order = pick(stage.random, [undefined, 'key', 'queue'] as const);
+    this.order = pick(stage.random, [undefined, 'key', 'queue'] as const);
   }
 
   async start(): Promise<void> {
@@ -45,7 +45,7 @@ export class Deployments {
     const { time } = this.#stage;
     this.#isOver = true;
     for (const end = time.elapsed + MAX_REST_MS; this.#ended < jobs; await time.sleep(100))
-      assert.ok(time.elapsed < end, `Workers with the order ${this.#order} end only ${this.#ended} of ${jobs} jobs`);
+      assert.ok(time.elapsed < end, `Workers with the order ${this.order} end only ${this.#ended} of ${jobs} jobs`);
   }
 
   async #operate(): Promise<void> {
@@ -75,7 +75,7 @@ export class Deployments {
       ...this.#options,
       group: GROUP,
       instanceName: `worker-${random.int(1e9)}`,
-      order: this.#order,
+      order: this.order,
       concurrency: 2 + random.int(6),
       handler: (message, { signal }) => this.#handle(worker, message, signal).catch((error) => time.fail(error)),
     });
@@ -88,11 +88,11 @@ export class Deployments {
     const { random, time } = this.#stage;
     const [key = '', numberText] = message.text().split(' ');
     const number = Number(numberText);
-    const job = `with the order ${this.#order}, job ${number}`;
+    const job = `with the order ${this.order}, job ${number}`;
     assert.ok(!this.#resting.has(worker), `${job} begins on a Worker that is paused or closing`);
     assert.ok(!this.#begun.has(number), `${job} runs twice`);
     assert.equal(message.reconsumeTimes, 0, `${job} has lost an attempt before its handler was called`);
-    if (this.#order !== undefined && key !== '')
+    if (this.order !== undefined && key !== '')
       assert.ok(number > (this.#lastOf.get(key) ?? -1), `${job} is out of order`);
     this.#begun.add(number);
     this.#lastOf.set(key, Number.POSITIVE_INFINITY);
