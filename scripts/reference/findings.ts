@@ -67,6 +67,8 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'name-servers-not-found': 'an address server or a DNS name gives no name servers',
   'no-name-server': 'a request has emptied `namesrvAddr`',
   'wrong-address': 'the advertised address does not lead to the broker',
+  'groups-abandoned':
+    'groups with a backlog have had no consumer for `fileReservedTime`, and for at least three days. They share this note, in place of `consumers-behind`',
   'consumers-behind': "a group's oldest message is a minute old",
   'keys-blocked':
     'in a group that is ordered by key, a message has failed three times or is held for too long (a note after fewer failures)',

@@ -10,6 +10,7 @@ import type { RemotingResponse, ResponseCallback } from './types.ts';
  * `opaque` alone.
  */
 export const FIRST_OPAQUE = 0x4000_0000;
+const LAST_OPAQUE = 0x7fff_ffff;
 /** A server that shuts down ends with a response to FIRST_OPAQUE, which has the opaque of the last request that it has read. */
 export const LAST_READ_FIELD = 'gantryLastRead';
 
@@ -29,13 +30,15 @@ export class PendingCalls {
   /** Returns the peer's address, for the texts of errors. */
   readonly #peer: () => string;
   readonly #calls = new Map<number, PendingCall>();
-  #opaque: number = FIRST_OPAQUE;
+  #opaque: number;
   /** The newest opaque that was answered. The peer has read all requests up to that one. */
-  #answered: number = FIRST_OPAQUE;
+  #answered: number;
   #closeCause = '';
   #lastRead: number | undefined;
 
-  constructor(clock: Clock, peer: () => string) {
+  constructor(clock: Clock, peer: () => string, lastOpaque: number = FIRST_OPAQUE) {
+    this.#opaque = lastOpaque;
+    this.#answered = lastOpaque;
     this.#clock = clock;
     this.#peer = peer;
   }
@@ -46,7 +49,7 @@ export class PendingCalls {
 
   /** Returns an opaque that no open call has. */
   nextOpaque(): number {
-    do this.#opaque = (this.#opaque + 1) | 0;
+    do this.#opaque = this.#opaque === LAST_OPAQUE ? FIRST_OPAQUE + 1 : this.#opaque + 1;
     while (this.#calls.has(this.#opaque));
     return this.#opaque;
   }
@@ -90,9 +93,9 @@ export class PendingCalls {
     call.done(undefined, response);
   }
 
-  /** Tells whether the peer is known to have read this request. Opaques wrap around. */
+  /** Tells whether the peer is known to have read this request. */
   hasArrived(opaque: number): boolean {
-    return ((this.#answered - opaque) | 0) >= 0;
+    return !isLater(opaque, this.#answered);
   }
 
   /** Tells whether a call with such a code is open. */
@@ -119,7 +122,7 @@ export class PendingCalls {
     for (const [opaque, call] of calls) {
       call.timer.cancel();
       const error = this.closedError(call.code);
-      const isUnread = this.#lastRead !== undefined && ((opaque - this.#lastRead) | 0) > 0;
+      const isUnread = this.#lastRead !== undefined && isLater(opaque, this.#lastRead);
       call.done(isUnread ? new WithdrawnError(error.code, error.message) : error, undefined);
     }
   }
@@ -130,4 +133,9 @@ export class PendingCalls {
       `the connection to ${this.#peer()} was closed before it answered request ${code}${this.#closeCause}`,
     );
   }
+}
+
+/** Opaques wrap around within 30 bits, so the shift gives their difference its sign. */
+function isLater(opaque: number, other: number): boolean {
+  return (opaque - other) << 2 > 0;
 }

@@ -493,9 +493,11 @@ export class ClientInstance {
   }
 
   async #pollRoutes(): Promise<void> {
-    const topics = new Set<string>(this.routes.topics());
+    const topics = new Set<string>();
     for (const consumer of this.#consumers.values()) for (const topic of consumer.topics()) topics.add(topic);
-    const changed = await Promise.all([...topics].map((topic) => this.routes.refresh(topic)));
+    this.routes.forgetDeleted(topics);
+    const all = new Set([...this.routes.topics(), ...topics]);
+    const changed = await Promise.all([...all].map((topic) => this.routes.refresh(topic)));
     if (this.isRunning && changed.some((change) => change) && this.#consumers.size > 0) await this.rebalanceNow();
   }
 

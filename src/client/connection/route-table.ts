@@ -21,6 +21,8 @@ const KEEP_QUEUES_MS = 30_000;
  * later, the regular refresh of the routes finds it.
  */
 const WATCH_MISSING_MS = 600_000;
+/** A route is dropped when the name servers have lacked it for this long, and nothing was sent by it. */
+const KEEP_DELETED_MS = 3_600_000;
 
 /** Called when the master of a broker name has changed. Either address is undefined if there was or is none. */
 export type MasterChanged = (brokerName: string, before: string | undefined, now: string | undefined) => void;
@@ -56,6 +58,8 @@ export class RouteTable {
   readonly #replicated = new Set<string>();
   readonly #masterChanged: MasterChanged;
   readonly #asking = new Map<string, Promise<boolean>>();
+  /** Since when a route is unused and missing at the name servers, by the monotonic clock. */
+  readonly #missingSince = new Map<string, number>();
   readonly #askedAt = new Map<string, number>();
 
   constructor(nameServers: NameServers, clock: Clock, repeated: RepeatedLog, masterChanged: MasterChanged) {
@@ -76,6 +80,7 @@ export class RouteTable {
 
   /** Returns the queues to send to, or none if the route is unknown. */
   publishQueues(topic: string): readonly MessageQueue[] {
+    if (this.#missingSince.size > 0) this.#missingSince.delete(topic);
     return this.#routes.get(topic)?.publish ?? [];
   }
 
@@ -153,9 +158,16 @@ export class RouteTable {
     return isNew;
   }
 
+  /** @internal Drops the routes of topics that were deleted long ago, unless they are `subscribed`. */
+  forgetDeleted(subscribed: ReadonlySet<string>): void {
+    const before = this.#clock.monotonic() - KEEP_DELETED_MS;
+    for (const [topic, since] of this.#missingSince) if (since < before && !subscribed.has(topic)) this.forget(topic);
+  }
+
   /** Drops the route of a topic that was deleted. */
   forget(topic: string): void {
     this.#askedAt.delete(topic);
+    this.#missingSince.delete(topic);
     if (this.#routes.delete(topic)) this.#dropUnnamedBrokers();
   }
 
@@ -288,6 +300,8 @@ export class RouteTable {
   async #ask(topic: string): Promise<boolean> {
     const route = await this.#nameServers.topicRoute(topic);
     this.#repeated.clear(`route ${topic}`);
+    if (route !== undefined) this.#missingSince.delete(topic);
+    else getOrCreate(this.#missingSince, topic, () => this.#clock.monotonic());
     return route !== undefined && this.put(topic, route);
   }
 

@@ -1,7 +1,7 @@
 // Counts the broker's events by topic and group.
 
 import type { BrokerEvents } from '../../broker/index.ts';
-import type { Clock } from '../../common/index.ts';
+import { type Clock, removeInner } from '../../common/index.ts';
 import type { PutMessageStatus, PutResult } from '../../store/index.ts';
 import { Buckets } from './family.ts';
 import { type LeftOut, OVER_THE_LIMIT } from './left-out.ts';
@@ -50,6 +50,11 @@ export class Tally<Value> {
 
   map<T>(fn: (value: Value, topic: string, key: string) => T): T[] {
     return Array.from(this.entries(), ([value, topic, key]) => fn(value, topic, key));
+  }
+
+  forgetPair(topic: string, key: string): void {
+    if (this.#topics.get(topic)?.has(key)) this.#room++;
+    removeInner(this.#topics, topic, key);
   }
 
   forget(topic: string): void {

@@ -16,13 +16,20 @@ export function* subscriptions(
   }
 }
 
-/** Makes the counters that are missing. A topic gets the counters for the message type that it declares. */
+/** Makes the missing counters, and drops those of deleted groups. A topic gets the counters for the message type that it declares. */
 export async function startCounters(
   events: EventCounts,
-  { clock, topics }: BrokerContext,
+  { clock, groups: table, topics }: BrokerContext,
   groups: readonly GroupSnapshot[],
 ): Promise<void> {
   const slice = new TimeSlice(clock);
+  // The notes of a group's pops are still read after its deletion, so its counters can't be dropped only at that time.
+  for (const tally of [events.pops, events.deadLetters]) {
+    for (const [, topic, group] of tally.entries()) {
+      if (slice.step()) await slice.next();
+      if (!table.has(group)) tally.forgetPair(topic, group);
+    }
+  }
   for (const { topicName, attributes } of topics.all()) {
     if (slice.step()) await slice.next();
     if (topicName.startsWith('%') || topics.systemTopics.isSystem(topicName)) continue;

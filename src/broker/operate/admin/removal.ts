@@ -44,7 +44,10 @@ export type TopicRemovalContext = Pick<
 >;
 
 export type GroupRemovalContext = TopicRemovalContext &
-  Pick<BrokerContext, 'broadcasts' | 'coldData' | 'filters' | 'locks' | 'pop' | 'reach' | 'requestModes' | 'unordered'>;
+  Pick<
+    BrokerContext,
+    'broadcasts' | 'coldData' | 'filters' | 'locks' | 'pop' | 'reach' | 'requestModes' | 'unordered' | 'unread'
+  >;
 
 const MAX_ASK_MS = 1000;
 /** A retry topic that is deleted within this time after its group counts as part of the same deletion. */
@@ -126,9 +129,15 @@ export async function removeGroup(
   for (const name of retries) offsets.of(group, name);
   if (isRepeated && forgetsOffsets) for (const { topicName } of topics.all()) offsets.of(group, topicName);
   const unread = retries.reduce((sum, retry) => sum + countMessages(context, retry, group), 0);
+  offsets.starts.beingDeleted.add(group);
   groups.delete(group);
   // A crash must not leave the group without its offsets.
-  await groups.saved();
+  try {
+    await groups.saved();
+  } finally {
+    offsets.starts.beingDeleted.delete(group);
+  }
+  context.unread.byGroup.delete(group);
   if (unread > 0) logger.warn(`up to ${unread} messages that group ${group} was to retry are dropped with it`);
   // The check points of the group's pops stay in the log. The time of the deletion is noted, so that a later group of
   // this name does not get their messages.

@@ -1,6 +1,6 @@
 // Checks of messages that should have reached a consumer by now.
 
-import { countOf, durationText, findingsOfFirst, rateText, totalLag } from '../../../common/index.ts';
+import { countOf, durationText, findingsOfFirst, listText, rateText, totalLag } from '../../../common/index.ts';
 import { BEHIND_MS, isLate } from './group-state.ts';
 import { isReported } from './stuck-checks.ts';
 import type { BrokerSnapshot, Finding, GroupSnapshot, PopLimit, TopicLag } from './types.ts';
@@ -134,15 +134,28 @@ function isExplained(group: GroupSnapshot, topic: TopicLag): boolean {
   return late.length > 0 && late.every(({ stuck }) => stuck !== undefined);
 }
 
-/** Returns the pairs of a group and one of its topics that `isBad` chooses, those with most lag first. */
+/** Returns the pairs of a group and one of its topics that `isBad` chooses: live groups first, and then by lag. */
 function worst(
   groups: readonly GroupSnapshot[],
   isBad: (group: GroupSnapshot, topic: TopicLag) => boolean,
 ): Array<{ group: GroupSnapshot; topic: TopicLag }> {
   return groups
-    .filter(isReported)
+    .filter((group) => isReported(group) && !group.isAbandoned)
     .flatMap((group) => group.topics.filter((topic) => isBad(group, topic)).map((topic) => ({ group, topic })))
-    .sort((a, b) => b.topic.lag - a.topic.lag);
+    .sort((a, b) => Math.sign(b.group.clients.length) - Math.sign(a.group.clients.length) || b.topic.lag - a.topic.lag);
+}
+
+/** They share one note, so that they can't crowd out a service that has just gone down. */
+export function* abandonedGroups(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {
+  const names = groups.filter((one) => one.isAbandoned && isReported(one) && one.lag > 0).map(({ group }) => group);
+  if (names.length === 0) return;
+  yield {
+    id: 'groups-abandoned',
+    severity: 'note',
+    figures: { count: names.length },
+    text: `Messages wait for ${countOf(names.length, 'group')} that nobody has used for longer than fileReservedTime: ${listText(names, MAX_GROUPS)}.`,
+    advice: 'Start their consumers, or run "gantry groups delete GROUP" or "gantry groups silence GROUP".',
+  };
 }
 
 export function consumersBehind(_: BrokerSnapshot, groups: readonly GroupSnapshot[]): Iterable<Finding> {

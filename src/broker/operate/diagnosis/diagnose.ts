@@ -4,6 +4,7 @@ import { type Clock, isSlaveRole, TimeSlice } from '../../../common/index.ts';
 import { backupBehind, withOneBucketFinding } from './bucket-checks.ts';
 import { noMaster, noSnapshot, notRegistered, openToAll, replicas, wrongAddress } from './cluster-checks.ts';
 import {
+  abandonedGroups,
   consumersBehind,
   delayLevelStuck,
   hangingTransactions,
@@ -72,6 +73,7 @@ const MASTER_CHECKS: readonly Check[] = [
   timerBehind,
   hangingTransactions,
   ...GROUP_CHECKS,
+  abandonedGroups,
   unacknowledgedLosses,
 ];
 /** One step of a time slice checks this many groups. */

@@ -67,6 +67,7 @@ const GROUPS_AT_ONCE = 32;
 const MAX_QUEUE_GAP = 32;
 /** A client can commit an offset for any id, so the search needs an end of its own. */
 const MAX_QUEUE_ID = 65_535;
+const MIN_ABANDONED_HOURS = 72;
 
 /** Returns all groups, or only the named one. */
 export async function groupSnapshots(context: GroupSource, only?: string): Promise<GroupSnapshot[]> {
@@ -165,6 +166,7 @@ async function groupSnapshot(
     consumeEnable,
     ...(config.consumeMessageOrderly && { order: isOrderedByKey(config) ? ('key' as const) : ('queue' as const) }),
     ...(context.history.isSilenced(group) && { isSilenced: true }),
+    ...(isAbandoned(context, group) && { isAbandoned: true }),
     mode: pops ? 'pop' : type && MODES[type],
     clients: [...(online?.channels.values() ?? [])].map(({ channel, clientId, language, version }) => ({
       clientId,
@@ -191,6 +193,12 @@ function addJobs(context: GroupSource, { group, topics }: GroupSnapshot): void {
       if (jobs.length > 0) Object.assign(queue, { jobs });
     }
   }
+}
+
+/** With a short retention, a service that is down over a weekend must still be reported as such. */
+function isAbandoned({ consumers, store, subscriptions }: GroupSource, group: string): boolean {
+  const hours = Math.max(store.config.fileReservedTime, MIN_ABANDONED_HOURS);
+  return !consumers.find(group)?.channels.size && subscriptions.unusedMs(group) > hours * 3_600_000;
 }
 
 async function topicLag(context: GroupSource, group: string, topic: string, retries: RetryCounts): Promise<TopicLag> {

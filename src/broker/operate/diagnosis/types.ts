@@ -331,6 +331,8 @@ export interface GroupSnapshot extends Lag {
   readonly order?: 'key' | 'queue';
   /** True if an operator has silenced the group, and no consumer has connected since. */
   readonly isSilenced?: boolean;
+  /** @internal True if it has had neither a member nor a read for longer than messages are kept. */
+  readonly isAbandoned?: boolean;
   readonly mode: 'push' | 'pull' | 'pop' | undefined;
   readonly clients: ReadonlyArray<{ clientId: string; address: string; language: string; version: number }>;
   /** An older Gantry doesn't say. */
@@ -366,6 +368,7 @@ export type FindingId =
   | 'timer-behind'
   | 'hanging-transactions'
   | 'consumers-behind'
+  | 'groups-abandoned'
   | 'queues-not-read'
   | 'queues-not-readable'
   | 'long-restart'

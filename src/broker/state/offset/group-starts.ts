@@ -41,6 +41,8 @@ interface GroupStart {
 }
 
 export class GroupStarts extends KeyedManager {
+  /** These groups are deleted, and get their `deletedMs` once that is on disk. */
+  readonly beingDeleted: Set<string> = new Set();
   readonly #table = new Map<string, GroupStart>();
 
   constructor(deps: ConfigDependencies) {

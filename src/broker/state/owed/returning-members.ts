@@ -113,7 +113,7 @@ export class ReturningMembers {
       .slice(0, MAX_SAVED_MEMBERS)
       .sort();
     if (ids.join() === (subscriptions.find(group, ALL_TOPICS)?.members ?? []).join()) return;
-    subscriptions.note(group, ALL_TOPICS, { members: ids.length > 0 ? ids : undefined });
+    subscriptions.noteMembers(group, ids);
   }
 
   #giveUp(): void {

@@ -22,6 +22,8 @@ export interface SavedSubscription {
   readonly moved?: readonly number[] | undefined;
   /** The client ids of the group's members (returning-members.ts). */
   readonly members?: readonly string[] | undefined;
+  /** When the last of them left, in ms since 1970. */
+  readonly leftMs?: number | undefined;
 }
 
 interface Dependencies {
@@ -40,6 +42,7 @@ export class Subscriptions extends EntryTable {
   /** The entries by group and topic, each with the monotonic time of the last read that agreed with it. */
   readonly #byGroup = new Map<string, Map<string, { readonly saved: SavedSubscription; seenMs: number }>>();
   #isRoutine = false;
+  #loadedMs = this.deps.clock.monotonic();
 
   constructor(deps: ConfigDependencies, tables: Dependencies) {
     super(deps, 'gantryGroupTopics.json');
@@ -54,6 +57,20 @@ export class Subscriptions extends EntryTable {
 
   find(group: string, topic: string): SavedSubscription | undefined {
     return this.#byGroup.get(group)?.get(topic)?.saved;
+  }
+
+  /** Returns for how long a group without members has been unused at least. A consumer can read without being one. */
+  unusedMs(group: string): number {
+    const { clock } = this.deps;
+    let seenMs = this.#loadedMs;
+    for (const entry of this.#byGroup.get(group)?.values() ?? []) seenMs = Math.max(seenMs, entry.seenMs);
+    const leftMs = seenMs === this.#loadedMs ? this.find(group, ALL_TOPICS)?.leftMs : undefined;
+    return leftMs === undefined ? clock.monotonic() - seenMs : clock.now() - leftMs;
+  }
+
+  noteMembers(group: string, ids: readonly string[]): void {
+    const [members, leftMs] = ids.length > 0 ? [ids] : [undefined, this.deps.clock.now()];
+    this.note(group, ALL_TOPICS, { members, leftMs });
   }
 
   groups(): Iterable<string> {
@@ -134,6 +151,7 @@ export class Subscriptions extends EntryTable {
   protected override decode(json: JsonObject): void {
     super.decode(json);
     for (const key of this.keys()) this.#index(key);
+    this.#loadedMs = this.deps.clock.monotonic();
   }
 
   #index(key: string): void {
@@ -145,10 +163,11 @@ export class Subscriptions extends EntryTable {
 }
 
 /** An invalid field counts as missing, and the group's next read replaces it. */
-function savedIn({ handlerMs, members, mode, moved }: JsonObject): SavedSubscription {
+function savedIn({ handlerMs, leftMs, members, mode, moved }: JsonObject): SavedSubscription {
   return {
     mode: typeof mode === 'string' ? (mode as SavedSubscription['mode']) : undefined,
     handlerMs: typeof handlerMs === 'number' ? handlerMs : undefined,
+    leftMs: typeof leftMs === 'number' ? leftMs : undefined,
     moved: Array.isArray(moved) ? moved.map(Number) : undefined,
     members: Array.isArray(members) ? members.map(String) : undefined,
   };

@@ -138,6 +138,7 @@ export const CHINESE_FINDINGS: Readonly<Record<string, string>> = {
   'no-name-server': 'namesrvAddr 已被清空',
   'proxy-lacks-credentials': 'Proxy 缺少凭据',
   'proxy-reports': 'Proxy 报告了问题',
+  'groups-abandoned': '消费组长期无人使用',
   'consumers-behind': '消费组堆积',
   'queues-not-read': '部分队列无人读取',
   'queues-not-readable': '有消息位于不可读的队列',

@@ -46,7 +46,8 @@ export class ReviveState {
   /** Logs that a pop's topic or group is gone. That is a loss unless a deletion is on record. */
   logDropped(ck: PopCheckPoint, offsets: readonly number[], reason: string): void {
     const { offsets: table, store } = this.deps;
-    const isMeant = ck.popTime < table.starts.deletedMs(ck.group) || store.deletedBelow(ck.topic) > 0;
+    const isGroupDeleted = ck.popTime <= table.starts.deletedMs(ck.group) || table.starts.beingDeleted.has(ck.group);
+    const isMeant = isGroupDeleted || store.deletedBelow(ck.topic) > 0;
     if (isMeant) this.#log(`${nameOf(ck, offsets)} come back no more: ${reason}`);
     else this.logLostMessages(ck, offsets, reason);
   }

@@ -433,8 +433,12 @@ test('the pops of a group are a loss if the group is missing, but not if an oper
   await w.pop([1], { group: 'Deleted' });
   await w.pass(10);
   offsets.starts.groupDeleted('Deleted');
+  offsets.starts.groupDeleted('AtOnce');
+  await w.pop([2], { group: 'AtOnce' });
+  await w.pop([3], { group: 'OnSlowDisk' });
+  offsets.starts.beingDeleted.add('OnSlowDisk');
   await w.pass(5000 + ROUNDS_MS, 100);
-  assert.equal(w.lines('come back no more').length, 2);
+  assert.equal(w.lines('come back no more').length, 4);
   const losses = events.filter(({ kind }) => kind === 'discarded');
   assert.deepEqual(
     losses.map(({ group }) => group),

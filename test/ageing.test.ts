@@ -1,0 +1,67 @@
+// After months in which groups and topics come and go, an old broker and client must behave like fresh ones.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { brokerSnapshot, diagnose, groupSnapshots } from '../src/broker/index.ts';
+import { AdminClient, Producer, Worker } from '../src/client/index.ts';
+import { silentLogger } from '../src/common/index.ts';
+import { until } from '../src/common/until.test.support.ts';
+import { EventCounts } from '../src/monitoring/metrics/event-counts.ts';
+import { startCounters } from '../src/monitoring/metrics/start-counters.ts';
+import { startBroker } from '../src/testing/index.ts';
+import { TestClock } from '../src/testing/test-clock.ts';
+
+const [HOUR_MS, MONTH_MS] = [3_600_000, 30 * 86_400_000];
+
+test('after three months with churn, findings, counters and routes are those of a fresh start', async (t) => {
+  const [clock, clientClock] = [new TestClock(), new TestClock()];
+  const mq = await startBroker({ clock, topics: ['jobs'], config: { autoCreateTopicEnable: false } });
+  const options = { namesrvAddr: mq.namesrvAddress, logger: silentLogger };
+  const admin = new AdminClient(options);
+  const producer = new Producer({ ...options, group: 'old', clock: clientClock, sendTimeoutMs: 60_000 });
+  t.after(() => Promise.all([admin.close(), producer.close()]).then(() => mq.stop()));
+  await Promise.all([admin.start(), producer.start()]);
+  const use = async (group: string): Promise<void> => {
+    const worker = new Worker({ ...options, group, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', handler() {} });
+    worker.subscribe('jobs');
+    await worker.start();
+    await mq.waitUntilConsumed(group, { topic: 'jobs', timeoutMs: 60_000 }).finally(() => worker.close());
+  };
+  const newCounts = () => new EventCounts(clock, 1000, () => {});
+  const look = async (counts: EventCounts) => {
+    const { internals } = mq.broker;
+    const groups = await groupSnapshots(internals);
+    await startCounters(counts, internals, groups);
+    const all = diagnose(await brokerSnapshot(internals), groups).filter(({ text }) =>
+      /left-|gone-|billing/.test(text),
+    );
+    const counted = [counts.pops, counts.deadLetters].flatMap((tally) => tally.map((_value, _topic, group) => group));
+    return {
+      findings: all.map(({ figures, id }) => `${id} ${figures['group'] ?? figures['count']}`),
+      counted: new Set(counted),
+    };
+  };
+
+  const counts = newCounts();
+  for (const month of [1, 2, 3]) {
+    const name = `gone-${month}`;
+    await admin.createTopic(name);
+    for (const topic of ['jobs', name]) await producer.send({ topic, body: 'x' });
+    await Promise.all([name, ...[1, 2, 3, 4].map((i) => `left-${month}-${i}`)].map(use));
+    assert.ok((await look(counts)).counted.has(name));
+    await admin.deleteSubscriptionGroup(name);
+    await admin.deleteTopic(name);
+    clock.advance(MONTH_MS);
+  }
+  await use('billing');
+  await producer.send({ topic: 'jobs', body: 'waits' });
+  clock.advance(HOUR_MS);
+  const old = await look(counts);
+  assert.deepEqual(old.findings, ['consumers-behind billing', 'groups-abandoned 12']);
+  const { routes } = producer.client;
+  for (const topic of routes.topics()) await routes.refresh(topic);
+  clientClock.advance(2 * HOUR_MS);
+  await until(() => [...routes.topics()].join() === 'jobs');
+  await mq.restart();
+  assert.deepEqual(await look(newCounts()), old);
+});
