@@ -83,7 +83,7 @@ export { everyLive } from './live-interval.ts';
 export { CollectingLogger, guardedLogger, type Logger, loggerOf, silentLogger, warningLogger } from './logger.ts';
 export { loopShare, spareTime } from './loop-share.ts';
 export { mark } from './marks.ts';
-export { memoryLimit } from './memory-limit.ts';
+export { hardMemoryLimit, memoryLimit } from './memory-limit.ts';
 export { addressServerUrl, lookupOf, type NameServerLookup, splitEntries } from './name-server-entry.ts';
 export { nearestName } from './nearest.ts';
 export { type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';

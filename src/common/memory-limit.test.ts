@@ -7,7 +7,7 @@ const V2 = '0::/pod/app\n';
 
 const CASES: Array<[what: string, groups: string, files: Record<string, string>, limit: number]> = [
   ['no control group', '', {}, Infinity],
-  ['a soft limit alone', V2, { 'pod/app/memory.max': 'max\n', 'pod/app/memory.high': '100\n' }, Infinity],
+  ['a limit that throttles', V2, { 'pod/app/memory.max': 'max\n', 'pod/app/memory.high': '100\n' }, 100],
   ["a parent's lower limit", V2, { 'pod/app/memory.max': '900\n', 'pod/memory.max': '500\n' }, 500],
   ["a parent's higher limit", V2, { 'pod/app/memory.max': '300\n', 'pod/memory.max': '500\n' }, 300],
   ['a namespace of its own', '0::/\n', { 'memory.max': '500\n' }, 500],

@@ -1,7 +1,7 @@
 // Tells how much memory this process may use. The default sizes of budgets and caches follow it.
 //
-// `process.constrainedMemory` won't do. It takes a soft limit (memory.high, or Docker's --memory-reservation under
-// cgroup v1) for the limit, and misses that of a parent, such as a systemd slice or a pod.
+// `process.constrainedMemory` won't do. It takes Docker's --memory-reservation under cgroup v1 for the limit, and misses
+// that of a parent, such as a systemd slice or a pod.
 
 import { totalmem } from 'node:os';
 import { controlGroupFolders, readOrEmpty } from './control-group.ts';
@@ -11,7 +11,15 @@ export function memoryLimit(): number {
   return Math.min(totalmem(), controlGroupLimit(readOrEmpty));
 }
 
-/** Returns the lowest hard limit of the group and its ancestors, or Infinity. `read` returns '' for a missing file. */
+/** Leaves out `memory.high`, which only slows a process down, and so is no reason to refuse anything. */
+export function hardMemoryLimit(): number {
+  return Math.min(
+    totalmem(),
+    controlGroupLimit((path) => (path.endsWith('.high') ? '' : readOrEmpty(path))),
+  );
+}
+
+/** Returns the lowest limit of the group and its ancestors, or Infinity. `read` returns '' for a missing file. */
 export function controlGroupLimit(read: (path: string) => string): number {
   const { folders, isV1 } = controlGroupFolders('memory', read);
   const limits: Array<string | undefined> = [];
@@ -19,6 +27,7 @@ export function controlGroupLimit(read: (path: string) => string): number {
     limits.push(read(`${folder}/${isV1 ? 'memory.limit_in_bytes' : 'memory.max'}`));
     // This also covers the ancestors that a container can't see. Version 2 has nothing like it.
     if (isV1) limits.push(/^hierarchical_memory_limit (\d+)$/m.exec(read(`${folder}/memory.stat`))?.[1]);
+    else limits.push(read(`${folder}/memory.high`));
   }
   return Math.min(...limits.map(Number).filter((bytes) => bytes > 0));
 }

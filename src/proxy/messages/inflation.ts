@@ -4,7 +4,7 @@
 // An answer is first read with little room, which is enough for nearly all. Otherwise it waits for memory, and is read
 // again. It then ends with the message that uses its room up, and the later ones are put off.
 
-import { lazy, memoryLimit } from '../../common/index.ts';
+import { hardMemoryLimit, lazy } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import { type AnswerMemory, LONG_ANSWER_BYTES } from '../../remoting/index.ts';
 import { freeBuffer } from '../transport/free-buffer.ts';
@@ -15,7 +15,7 @@ const TRIAL_BYTES = MIB;
 const ANSWER_BYTES = 4 * MIB;
 
 /** A body is copied several times on its way, so one may take only a sixteenth of the process's memory. */
-const maxBodyBytes = lazy(() => Math.floor(Math.min(256 * MIB, Math.max(16 * MIB, memoryLimit() / 16))));
+const maxBodyBytes = lazy(() => Math.floor(Math.min(256 * MIB, Math.max(16 * MIB, hardMemoryLimit() / 16))));
 
 export class Inflation {
   /** Whether a body has not inflated within the room of a trial. It may be too long, or corrupt. */

@@ -4,7 +4,7 @@ import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { authConfigOf, credentialsIn, innerCredentials } from '../../auth/index.ts';
 import type { Override, Settings } from '../../common/config/index.ts';
-import { coreLimit, GantryError, memoryLimit } from '../../common/index.ts';
+import { coreLimit, GantryError, hardMemoryLimit } from '../../common/index.ts';
 import { makeDirectoryDurably, nodeFileSystem } from '../../io/index.ts';
 import { resolveFolders } from '../log-folders.ts';
 import { brokerNames, folderOf, type Layout, readLayout } from './layout.ts';
@@ -44,7 +44,7 @@ export function planLayout(
  * brokers than the store has.
  */
 function automaticCount(stored: number, replicas: number): number {
-  const fit = Math.floor(memoryLimit() / MIN_PROCESS_BYTES) - 1;
+  const fit = Math.floor(hardMemoryLimit() / MIN_PROCESS_BYTES) - 1;
   const processes = Math.min(Math.ceil(coreLimit()), fit);
   return Math.max(1, stored, Math.min(Math.floor(processes / replicas), MAX_BROKERS));
 }

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { readBrokerSettings, type Settings } from '../../common/config/index.ts';
-import { bytesText, GantryError, memoryLimit } from '../../common/index.ts';
+import { bytesText, GantryError, hardMemoryLimit } from '../../common/index.ts';
 import { lockStore } from '../../io/index.ts';
 import { type BrokerPlan, listenHost, planBroker } from '../open-broker.ts';
 import { checkPort } from '../preflight.ts';
@@ -30,7 +30,7 @@ export function memberSettings(
  * Refuses more members than the machine has memory for, counting their supervisor too.
  * @throws GantryError CONFIG_VALUE
  */
-export function checkMemory(members: number, limit: number = memoryLimit()): void {
+export function checkMemory(members: number, limit: number = hardMemoryLimit()): void {
   const needed = (members + 1) * MIN_PROCESS_BYTES;
   if (needed <= limit) return;
   const fit = Math.max(0, Math.floor(limit / MIN_PROCESS_BYTES) - 1);
