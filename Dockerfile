@@ -23,6 +23,8 @@ WORKDIR /gantry
 COPY --from=build /gantry/package.json ./
 COPY --from=build /gantry/node_modules node_modules
 COPY --from=build /gantry/dist/lib dist/lib
+# Findings point to the runbooks.
+COPY --from=build /gantry/docs docs
 RUN chmod +x dist/lib/gantry.js && ln -s /gantry/dist/lib/gantry.js /usr/local/bin/gantry
 # Any uid may make its store here. A new store closes its own folders to other users.
 RUN mkdir -m 1777 /data && chown node:node /data

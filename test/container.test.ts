@@ -3,16 +3,19 @@
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { parse } from 'yaml';
+import { base, startServer } from '../src/cli/run.test.support.ts';
 import { AdminClient } from '../src/client/index.ts';
 import { silentLogger } from '../src/common/index.ts';
+import { withRunbook } from '../src/common/runbooks.ts';
 import { defaultFolder } from '../src/server/data-folder.ts';
+import { Gantry } from './monitoring/gantry.ts';
 
 const root = join(import.meta.dirname, '../..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
@@ -39,6 +42,7 @@ test('the image starts from its own files, and advertises the address and port o
   const folder = mkdtempSync(join(tmpdir(), 'gantry-image-'));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   copyImageFiles(folder);
+  assert.match(readFileSync(join(folder, withRunbook({ id: 'any' }).runbook), 'utf8'), /^# /);
   const here: Record<string, string> = { '0.0.0.0': '127.0.0.1', [instruction('VOLUME')]: join(folder, 'data') };
   const command = [...wordsOf('ENTRYPOINT').slice(1), ...wordsOf('CMD').map((word) => here[word] ?? word)];
   const freePorts = ['--port', '--namesrv-port', '--proxy-port', '--dashboard-port'].flatMap((name) => [name, '0']);
@@ -83,4 +87,29 @@ test('the image runs without privileges, and compose.yaml has its ports on the l
       .map((port) => `\${GANTRY_PUBLISH:-127.0.0.1}:${port}:${port}`),
   );
   assert.deepEqual(volumes, [`data:${instruction('VOLUME')}`]);
+});
+
+test('without a file, the volume keeps a changed setting until a start gives another value', async () => {
+  const restarted = async (words: string[], ...options: string[]): Promise<string> => {
+    const { namesrv, run } = await startServer(
+      `${base}/volume`,
+      '--proxy-port',
+      '0',
+      '--dashboard-port',
+      '0',
+      ...options,
+    );
+    const gantry = new Gantry(namesrv);
+    let text = '';
+    for (const one of words) text += (await gantry.run(`config ${one}`)) + gantry.stderr;
+    await run.stop();
+    return text;
+  };
+  const set = await restarted(['set fileReservedTime 168', 'set diskMaxUsedSpaceRatio 80']);
+  assert.deepEqual(set.match(/(?<=only until the broker stops.*: )\w+/g), ['diskMaxUsedSpaceRatio']);
+  const get = ['get fileReservedTime'];
+  for (let start = 0; start < 2; start++) assert.match(await restarted(get), /\b168\b/);
+  writeFileSync(`${base}/other.conf`, 'fileReservedTime=96\n');
+  assert.match(await restarted(get, '-c', `${base}/other.conf`), /\b96\b/);
+  assert.match(await restarted(get), /\b72\b/);
 });

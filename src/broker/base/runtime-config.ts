@@ -12,6 +12,7 @@ import {
   type ChangePlan,
   decodeProperties,
   editProperties,
+  MACHINE_SETTINGS,
   parseProperties,
   type Settings,
   type SettingValue,
@@ -148,6 +149,14 @@ export class RuntimeConfig {
     );
     settings.apply(later);
     if (remark !== undefined) logger.warn(`settings: ${remark}`, values);
+    const passing = this.hasOwnFile
+      ? []
+      : changes.map(({ key }) => key).filter((key) => MACHINE_SETTINGS.includes(key));
+    if (passing.length > 0) {
+      const text = `in force only until the broker stops, since it has no file of its own: ${passing.join(', ')}`;
+      logger.warn(`settings: ${text}`);
+      return { ...plan, remark: remark === undefined ? text : `${remark}; ${text}` };
+    }
     if (settings.file?.isShared !== true) return plan;
     return { ...plan, remark: remark ?? `several brokers share ${settings.file.path}, so make the change there too` };
   }
@@ -186,18 +195,8 @@ export class RuntimeConfig {
   #save(changes: readonly Change[], ifFailed: string): void {
     const { settings, fs, logger } = this.#options;
     const path = settings.file?.path;
-    if (settings.file?.isShared === true) {
-      logger.warn(
-        `several brokers share ${path}, so the change is not saved there: without replicas, it lasts until this one stops`,
-      );
-      return;
-    }
-    if (path === undefined) {
-      logger.warn(
-        'the broker was started without a file of settings: without replicas, the change lasts until it stops',
-      );
-      return;
-    }
+    // Without a file of its own, the store keeps the change (setting-kind.ts).
+    if (path === undefined || !this.hasOwnFile) return;
     try {
       const { text, encoding } = decodeProperties(readWhole(fs, path) ?? new Uint8Array(0));
       const edited = changes.reduce((before, change) => editProperties(before, change.key, change.text), text);

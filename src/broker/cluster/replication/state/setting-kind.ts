@@ -58,8 +58,8 @@ export class SettingKind implements StateKind {
   }
 
   /**
-   * Makes the changes again that this start has lost: in a store that was restored or copied, and on a member of a
-   * group without a file of its own. A setting that has another value than at the last start stays as it is.
+   * Makes the changes again that this start has lost: in a store that was restored or copied, and on a broker
+   * without a file of its own. A setting that has another value than at the last start stays as it is.
    */
   restore(): void {
     const { isMember, logger, settings, table } = this.#deps;
@@ -69,7 +69,7 @@ export class SettingKind implements StateKind {
       // Each copy makes a change only once, because its file keeps it. A copy of that copy may have another file.
       const isNewCopy = copyId !== undefined && (entry['restoredIn'] !== copyId || !settings.hasOwnFile);
       const isRestored = isNewCopy || (isMember() && (entry['savedFor'] ?? folderId) !== folderId);
-      const isLost = isRestored || (!settings.hasOwnFile && entry['inGroup'] === true);
+      const isLost = isRestored || entry['isKept'] === true || (!settings.hasOwnFile && entry['inGroup'] === true);
       // The file of a restored broker may be the original one, which has none of the saved changes.
       const bases = [readText(entry, 'atStart'), isRestored ? readText(entry, 'original') : undefined];
       if (!isLost) continue;
@@ -77,6 +77,7 @@ export class SettingKind implements StateKind {
       if (!bases.includes(configured)) {
         if (saved !== configured)
           logger.info(`${key}=${configured} is configured, so the saved value ${saved} is not used`);
+        if (entry['isKept'] === true) table.adoptEntry(key, { ...entry, isKept: false });
         continue;
       }
       this.#change(key, saved);
@@ -131,7 +132,7 @@ export class SettingKind implements StateKind {
 
   /** A member takes the master's `original`, because its own file may have kept a change that its table has lost. */
   #note(key: string, value: string, atMs: number, theirs?: string): void {
-    const { hasReplicas, isMaster, table } = this.#deps;
+    const { hasReplicas, isMaster, settings, table } = this.#deps;
     const atStart = this.#atStart.get(key) ?? this.#valueOf(key);
     const original = theirs ?? readText(table.entry(key) ?? {}, 'original') ?? atStart;
     // The change of a single broker is noted too, for its backup and for replicas that may join it.
@@ -141,6 +142,8 @@ export class SettingKind implements StateKind {
       atStart,
       original,
       inGroup: !isMaster() || hasReplicas(),
+      // A single broker of 0.6.0 dropped its changes at the next start, and an upgrade must not bring those back.
+      ...(!settings.hasOwnFile && { isKept: true }),
       ...this.#markOfSingle,
     });
   }
