@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test';
 import type { Broker } from '../src/broker/index.ts';
 import { fingerprintOf } from '../src/cli/move/fingerprints.ts';
 import { Run } from '../src/cli/run.test.support.ts';
+import { Worker } from '../src/client/index.ts';
 import { until } from '../src/common/until.test.support.ts';
 import { Gantry } from './monitoring/gantry.ts';
 import { ACL_CONF, ADMIN, createShop, createTopic, ok, SHOP, sendFields, World } from './security/world.ts';
@@ -137,6 +138,25 @@ test('a source stays in the route for its own delays, timers and transactions, a
   assert.deepEqual(perms(a, b), [4, 6]);
   await gantry.run('topics delete orders');
   assert.match(await gantry.run('kv get GANTRY_TOPIC_MOVES'), /No values/);
+});
+
+test('a job with a retry in days does not hold up a move, but keeps its source in the route', async (t) => {
+  const { a, b, move, send, world } = await shop(t);
+  const { logger, namesrvAddr } = world;
+  const worker = new Worker({
+    namesrvAddr,
+    logger,
+    credentials: ADMIN,
+    group: 'shop',
+    retryDelayMs: 4 * 86_400_000,
+    handler: () => assert.fail(),
+  });
+  world.atEnd.push(() => worker.close());
+  worker.subscribe(topic);
+  await send(a);
+  await worker.start();
+  assert.match(await move('--to b --timeout 40s'), /cannot end yet.*shop \(1 retries on a/);
+  assert.deepEqual(perms(a, b), [4, 6]);
 });
 
 test('the way back restores both brokers, and copies only what has changed on the target alone', async (t) => {

@@ -52,13 +52,15 @@ async function owedByGantry(
   { group, members, source }: Omit<Reader, keyof Progress>,
   topic: string,
 ): Promise<Progress> {
-  const { mode, topics = [] } = (await reportOf(cluster, source.address, group)).report?.groups[0] ?? {};
-  const own = topics.find((one) => one.topic === topic);
+  const { mode, order, topics = [] } = (await reportOf(cluster, source.address, group)).report?.groups[0] ?? {};
+  const { lag = 0, retrying = 0 } = topics.find((one) => one.topic === topic) ?? {};
+  // Without order, a job in its back-off holds up nothing but the end of the move.
+  const backedOff = order === undefined ? retrying : 0;
   return {
     isOnline: members !== undefined || (await subscriptionOf(cluster, source, group, topic)) !== undefined,
     isKnownToPop: mode === 'pop',
-    unread: own?.lag ?? 0,
-    retries: sumBy(topics, (one) => (one.retryOf === topic ? one.lag : 0)) + (own?.retrying ?? 0),
+    unread: Math.max(0, lag - backedOff),
+    retries: backedOff + sumBy(topics, (one) => (one.retryOf === topic ? Math.max(one.lag, one.retrying ?? 0) : 0)),
   };
 }
 

@@ -228,6 +228,8 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
     };
   }
   for (const member of present) {
+    // A learner is not meant to be elected. Its master reports it if it falls behind.
+    if (!member.isMaster && member.settings?.get('asyncLearner') === 'true') continue;
     const address = advertised(member);
     const isAt = ({ brokerAddress }: { brokerAddress: string }): boolean => brokerAddress === address;
     const inSync = inSyncReplicas.filter(isAt);

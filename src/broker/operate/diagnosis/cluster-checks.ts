@@ -62,8 +62,8 @@ export function* replicas({ log, replication: { needed, replicas } }: BrokerSnap
     };
   }
   const isHeldBack = log.waitMs.confirmed >= STALL_MS;
-  for (const { address, behindBytes: bytes, inSync: counts } of replicas) {
-    if (counts && !(isHeldBack && bytes > 0)) continue;
+  for (const { address, behindBytes: bytes, inSync: counts, isCurrentLearner } of replicas) {
+    if (isCurrentLearner || (counts && !(isHeldBack && bytes > 0))) continue;
     const effect = counts ? '"confirmed" waits for it' : 'does not count as in sync';
     yield {
       id: 'replica-behind',

@@ -17,10 +17,11 @@ export function replicationState({ config, role, store, watch }: ReplicationSour
   }
   const ledger = watch.server?.ledgerInfo();
   if (ledger !== undefined) return { ...state, ...ledger, master: undefined };
-  const replicas = (info?.haConnectionInfo ?? []).map(({ addr, diff, inSync }) => ({
+  const replicas = (info?.haConnectionInfo ?? []).map(({ addr, diff, gantryLearner, inSync }) => ({
     address: addr,
     behindBytes: Math.max(0, diff),
     inSync,
+    ...(gantryLearner && diff <= store.config.haMaxGapNotInSync && { isCurrentLearner: true }),
   }));
   return { ...state, replicas, needed: info === undefined ? 0 : neededSlaves(store), master: undefined };
 }

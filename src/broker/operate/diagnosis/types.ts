@@ -190,7 +190,13 @@ export interface ReplicationState {
   readonly role: string;
   readonly brokerId: number;
   /** The connected slaves of a master. */
-  readonly replicas: ReadonlyArray<{ address: string; behindBytes: number; inSync: boolean }>;
+  readonly replicas: ReadonlyArray<{
+    address: string;
+    behindBytes: number;
+    inSync: boolean;
+    /** @internal An `asyncLearner` is never in sync. This one is within `haMaxGapNotInSync`. */
+    isCurrentLearner?: boolean;
+  }>;
   /** The number of slaves that must have a message before it is acknowledged. */
   readonly needed: number;
   /** Only a slave has one. */

@@ -111,6 +111,7 @@ export abstract class HAService {
         slaveAckOffset: slave.reported,
         diff: wrote - slave.reported,
         inSync: this.isInSync(slave),
+        ...(slave.hello?.asyncLearner && { gantryLearner: true }),
         transferredByteInSecond: slave.flow.lastSecond,
         transferFromWhere: slave.next,
       })),

@@ -8,6 +8,8 @@ export type HARuntimeInfo = {
     slaveAckOffset: number;
     diff: number;
     inSync: boolean;
+    /** @internal The slave has `asyncLearner`. */
+    gantryLearner?: boolean;
     transferredByteInSecond: number;
     transferFromWhere: number;
   }>;
