@@ -194,7 +194,7 @@ export interface ReplicationState {
     address: string;
     behindBytes: number;
     inSync: boolean;
-    /** @internal An `asyncLearner` is never in sync. This one is within `haMaxGapNotInSync`. */
+    /** An `asyncLearner` is never in sync. This one is within `haMaxGapNotInSync`. */
     isCurrentLearner?: boolean;
   }>;
   /** The number of slaves that must have a message before it is acknowledged. */
