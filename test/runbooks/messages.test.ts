@@ -163,7 +163,8 @@ follow('Lost messages', 'messages that expire unread', async (book, t) => {
   await expire();
   const lost = await book.sees('messages-lost');
   assert.match(lost.text, /^\d+ messages of T for group G expired unread\..* queue 0 offsets 0 to \d+/);
-  assert.doesNotMatch(await book.gantry('doctor --ignore-losses', 1), /expired unread/);
+  assert.doesNotMatch(await book.gantry('doctor --ignore-losses'), /expired unread/);
+  assert.match(await book.gantry('doctor --ignore-losses'), /nobody has used .*: G\./);
   book.names['ID'] = /not acknowledged, id (\S+)/.exec(await book.run('gantry events --unacknowledged'))![1]!;
   assert.ok(lost.advice.includes(`"gantry events ack ${book.names['ID']}"`));
   await book.run('gantry events ack ID');
