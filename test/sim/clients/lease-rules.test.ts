@@ -72,6 +72,16 @@ test('a request is repeated only while its answer could come within the lease', 
   assert.match(warnings(), /could not be given back/);
 });
 
+test('a lease outlasts a broker that is down', async (t) => {
+  const { broker, lease, warnings } = holder(t);
+  const cause = Object.assign(new Error('ECONNREFUSED'), { code: 'ECONNREFUSED' });
+  broker.answer = () => Promise.reject(new GantryError('REMOTING_CONNECT', 'cannot connect: ECONNREFUSED', { cause }));
+  await pass(3 * LEASE_MS);
+  broker.answer = async () => false;
+  await pass(LEASE_MS);
+  assert.deepEqual([lease.isLost, warnings()], [false, '']);
+});
+
 test('a refused renewal is tried each second, and a lost lease is not settled', async (t) => {
   const { broker, events, lease, leases } = holder(t);
   broker.answer = refuse;
@@ -113,10 +123,11 @@ test('after the stop nothing is renewed, and a request has one last try', async 
 
 test("a message that is too far from its pop's start for a batch is acknowledged alone", async (t) => {
   const far = { ...MESSAGE, receiptHandle: '0 1 9000 0 0 b 0 65536' } as ReceivedMessage;
+  const near = { ...MESSAGE, receiptHandle: '0 1 9000 0 0 b 0 0' } as ReceivedMessage;
   const ack = t.mock.method(PopKernel.prototype, 'ack', async () => {});
-  await new PopKernel({} as ClientInstance, 'G').ackAll([far]);
+  await new PopKernel({} as ClientInstance, 'G').ackAll([far, near]);
   assert.deepEqual(
     ack.mock.calls.map((call) => call.arguments[0]),
-    [far],
+    [far, near],
   );
 });
