@@ -4,24 +4,35 @@ import { drivePops } from './drive.ts';
 import { createTopic } from './requests.ts';
 import { each, Peer } from './scale/peer.ts';
 
-const TOPIC = 'BenchPopKeys';
 const KEYS = 10_000;
 const MESSAGES = 300_000;
-const QUEUES = 8;
 
-export async function fillKeys(addr: string): Promise<void> {
-  await createTopic(addr, TOPIC, QUEUES);
+const topicOf = (queues: number): string => `BenchPopKeys${queues}`;
+
+export async function fillKeys(addr: string, queues: number): Promise<void> {
+  const topic = topicOf(queues);
+  await createTopic(addr, topic, queues);
   const peer = await Peer.open(Number(addr.split(':').at(-1)));
   const body = Buffer.alloc(128, 'x');
-  const send = (i: number) => peer.send(TOPIC, i % QUEUES, `__SHARDINGKEY\x01order-${i % KEYS}\x02`, body);
+  const send = (i: number) => peer.send(topic, (i % KEYS) % queues, `__SHARDINGKEY\x01order-${i % KEYS}\x02`, body);
   await each(MESSAGES, 256, send).finally(() => peer.close());
 }
 
 /** A Java broker ignores the wish for order by key, and orders by queue. */
 export async function compareKeyPops(
   run: { addr: string; broker: string } & Record<'pid' | 'seconds' | 'warmup', number>,
+  queues: number,
 ): Promise<Record<string, number>> {
-  const shape = { ...run, topic: TOPIC, conns: 4, window: 64, batch: 32, invisibleMs: 60_000, ack: true, count: 0 };
+  const shape = {
+    ...run,
+    topic: topicOf(queues),
+    conns: 4,
+    window: 64,
+    batch: 32,
+    invisibleMs: 60_000,
+    ack: true,
+    count: 0,
+  };
   const ordered = await drivePops({ ...shape, byKey: true });
   const unordered = await drivePops(shape);
   return {

@@ -245,15 +245,17 @@ export const workloads: readonly Workload[] = [
       };
     },
   },
-  {
-    name: 'pop-keys',
-    title: 'the same pops in order by key, with 10,000 keys, and without order; Java orders by queue',
-    setup: 'async',
-    warmShare: 0.4,
-    prepare: ({ addr }) => fillKeys(addr),
-    run: ({ addr, pid, brokerName }, { seconds, warmup }) =>
-      compareKeyPops({ addr, broker: brokerName, pid, seconds, warmup }),
-  },
+  ...[8, 256].map(
+    (queues): Workload => ({
+      name: queues === 8 ? 'pop-keys' : `pop-keys-${queues}`,
+      title: `the same pops in order by key, with 10,000 keys in ${queues} queues, and without order; Java orders by queue`,
+      setup: 'async',
+      warmShare: 0.4,
+      prepare: ({ addr }) => fillKeys(addr, queues),
+      run: ({ addr, pid, brokerName }, { seconds, warmup }) =>
+        compareKeyPops({ addr, broker: brokerName, pid, seconds, warmup }, queues),
+    }),
+  ),
   {
     name: 'pop-memory',
     title: 'a million messages of 128 B popped by one group, none acknowledged',

@@ -2,6 +2,7 @@
 
 import { clientOptionsPage } from './client-options.ts';
 import { commandsPage } from './commands.ts';
+import { contractPage } from './contract.ts';
 import { errorCodesPage } from './error-codes.ts';
 import { exportsPage } from './exports.ts';
 import { findingsPage } from './findings.ts';
@@ -12,6 +13,7 @@ import { settingsPage } from './settings.ts';
 export function renderReference(): Record<string, string> {
   return {
     'docs/reference/commands.md': commandsPage(),
+    'docs/reference/contract.md': contractPage(),
     'docs/reference/settings.md': settingsPage(),
     'docs/reference/findings.md': findingsPage(),
     'docs/reference/metrics.md': metricsPage(),

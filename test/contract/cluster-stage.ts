@@ -6,7 +6,7 @@ import { decodeMessages } from '../../src/message/index.ts';
 import { clusterLag, diagnoseCluster, surveyCluster } from '../../src/monitoring/survey/index.ts';
 import { dlqTopic } from '../../src/protocol/index.ts';
 import type { Order, Stage } from './stage.ts';
-import { MAX_RETRIES } from './stage.ts';
+import { MAX_RETRIES, RETRY_DELAY_MS } from './stage.ts';
 
 export interface ClusterAccess extends Pick<Stage, 'clientOptions' | 'clock'> {
   readonly admin: AdminClient;
@@ -32,7 +32,15 @@ export async function clusterStage(access: ClusterAccess): Promise<Stage> {
     clock,
     clientOptions,
     async create(name: string, order: Order, mode) {
-      await admin.createSubscriptionGroup(name, { retryMaxTimes: MAX_RETRIES, ...(order !== 'none' && { order }) });
+      const group = {
+        groupName: name,
+        retryMaxTimes: MAX_RETRIES,
+        groupRetryPolicy: { type: 'CUSTOMIZED', customizedRetryPolicy: { next: [RETRY_DELAY_MS] } },
+        consumeMessageOrderly: order !== 'none',
+        attributes: order === 'key' ? { '+gantry.order': order } : {},
+      };
+      for (const address of masters)
+        await requests.ask(address, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { body: JSON.stringify(group) });
       for (const { address } of brokers) {
         await admin.createTopic(name, {
           brokerAddr: address,

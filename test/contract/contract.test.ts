@@ -13,10 +13,10 @@ import { BROKER_NAME } from '../sim/brokers/set-up.ts';
 import { checkContract } from './clauses.ts';
 import { clusterStage } from './cluster-stage.ts';
 import { OUR_CONSUMERS, WORKER } from './our-consumers.ts';
+import { ROUTES } from './rows.ts';
 import type { Stage } from './stage.ts';
 import { ORDERS } from './stage.ts';
 
-const ROUTES = ['direct', 'own proxy', "another broker's proxy", 'a separate proxy with ACL'] as const;
 const settings = { mappedFileSizeCommitLog: '1048576' };
 
 async function stageOf(s: Scenario, route: (typeof ROUTES)[number]): Promise<Stage> {

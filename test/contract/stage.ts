@@ -42,6 +42,8 @@ export interface ConsumerKind {
   readonly mode?: 'POP';
   /** It commits offsets, so a finished message counts as lag while an earlier one of its queue is unfinished. */
   readonly commitsOffsets?: true;
+  /** Without order, a popped message does not count as lag. */
+  readonly hidesPopped?: boolean;
   /** What its interface has no means for. */
   readonly lacks?: 'retries' | 'last error';
   /** The orders that it does not keep, each with the finding that says so. */

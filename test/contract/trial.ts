@@ -41,7 +41,7 @@ export class Trial {
     this.kind = kind;
     this.order = order;
     this.name = `cell-${order}-${kind.name.replaceAll(/\W/g, '')}-x`;
-    this.#producer = new Producer({ ...stage.clientOptions(), group: 'shop' });
+    this.#producer = new Producer({ ...stage.clientOptions(), group: 'shop', sendTimeoutMs: MAX_WAIT_MS });
   }
 
   /** The consumer finds a backlog. */

@@ -217,8 +217,11 @@ export function withJavaProxy(tools: JavaTools, log: (line: string) => void): Ja
 }
 
 /** The broker and name server of RocketMQ 4.9. */
-export function prepareOldServers(log: (line: string) => void): JavaTools {
-  return { java: 'java', classPath: `${prepareJars(log, 'java-4/servers')}/*` };
+export function prepareOldServers(
+  log: (line: string) => void,
+  folder: 'java-4/servers' | 'java-5.1' = 'java-4/servers',
+): JavaTools {
+  return { java: 'java', classPath: `${prepareJars(log, folder)}/*` };
 }
 
 /** Returns the class path of Kafka's broker and tools, which the benchmarks measure beside Gantry. */

@@ -10,6 +10,7 @@ import { mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { assignments } from './assignments.ts';
 import type { Break, Check, Subject } from './check.ts';
 import { commandLine } from './command-line.ts';
 import { EXCEPTIONS } from './exceptions.ts';
@@ -85,7 +86,7 @@ const chosen = (kinds: ReadonlyArray<(subject: Subject) => Check[]>) =>
     );
 
 const blocking = chosen([declarations]);
-const all = chosen([stores, rollbacks, commandLine, manual, oldTests, typedPrograms, releasedCalls]);
+const all = chosen([stores, rollbacks, commandLine, manual, oldTests, typedPrograms, releasedCalls, assignments]);
 const queue = [...new Map(all.map((one) => [one.check.identity?.() ?? one, one])).values()];
 const repeats = all.length - queue.length;
 if (values.list) {

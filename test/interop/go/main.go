@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"net/http"
 	"os"
 	"strconv"
 	"strings"
@@ -72,6 +73,7 @@ func main() {
 	flags.IntVar(&o.failFirst, "fail-first", 0, "deliveries of each message to refuse")
 	flags.IntVar(&o.maxReconsume, "max-reconsume", -1, "refusals after which a message is a dead letter")
 	flags.BoolVar(&o.orderly, "orderly", false, "consume in order")
+	handler := flags.String("handler", "", "the URL of the handler of the contract")
 	_ = flags.Parse(os.Args[2:])
 	var err error
 	switch os.Args[1] {
@@ -79,6 +81,8 @@ func main() {
 		err = produce(o)
 	case "consume":
 		err = consume(o)
+	case "contract":
+		err = contract(o, *handler)
 	case "transact":
 		err = transact(o)
 	case "request-reply":
@@ -306,6 +310,42 @@ func consume(o options) error {
 		return err
 	}
 	line(map[string]any{"started": true})
+	untilEndOfInput()
+	return c.Shutdown()
+}
+
+// contract consumes for the contract of delivery. Its handler is in the test's process, and answers 200 for a success.
+func contract(o options, handler string) error {
+	c, err := rocketmq.NewPushConsumer(
+		consumer.WithNameServer([]string{o.namesrv}),
+		consumer.WithGroupName(o.group),
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
+		consumer.WithConsumerOrder(o.orderly),
+		consumer.WithMaxReconsumeTimes(int32(o.maxReconsume)),
+	)
+	if err != nil {
+		return err
+	}
+	listener := func(ctx context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		answer, err := http.Get(fmt.Sprintf("%s/%s/%d", handler, messages[0].Body, messages[0].ReconsumeTimes+1))
+		if err == nil && answer.Body.Close() == nil && answer.StatusCode == http.StatusOK {
+			return consumer.ConsumeSuccess, nil
+		}
+		if concurrent, ok := primitive.GetConcurrentlyCtx(ctx); ok {
+			concurrent.DelayLevelWhenNextConsume = 2
+			return consumer.ConsumeRetryLater, nil
+		}
+		if orderly, ok := primitive.GetOrderlyCtx(ctx); ok {
+			orderly.SuspendCurrentQueueTimeMillis = 5000
+		}
+		return consumer.SuspendCurrentQueueAMoment, nil
+	}
+	if err = c.Subscribe(o.topic, consumer.MessageSelector{}, listener); err != nil {
+		return err
+	}
+	if err = c.Start(); err != nil {
+		return err
+	}
 	untilEndOfInput()
 	return c.Shutdown()
 }

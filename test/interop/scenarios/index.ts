@@ -9,6 +9,7 @@ import { coldTier } from './cold-tier.ts';
 import { compaction } from './compaction.ts';
 import { configFiles } from './config-files.ts';
 import { container } from './container.ts';
+import { contract } from './contract.ts';
 import { controller } from './controller.ts';
 import { dashboard, dashboardOfCluster } from './dashboard.ts';
 import { dayTwo } from './day-two.ts';
@@ -136,6 +137,7 @@ export const suites: readonly Suite[] = [
   messageRows,
   messageRowsLong,
   pop,
+  contract,
   popKv,
   popKvLong,
   tableRows,

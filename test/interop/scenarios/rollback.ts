@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { AdminClient, Producer, PullConsumer, Worker, type WorkerOptions } from '../../../src/client/index.ts';
 import { silentLogger } from '../../../src/common/index.ts';
 import { Gantry } from '../../monitoring/gantry.ts';
@@ -74,6 +75,19 @@ class Shop {
       this.orders.push(body);
     }
     return ids;
+  }
+
+  /** The second message of the key `failing` fails if `retryDelayMs` is given. */
+  workSpread(group: string, retryDelayMs = 0): Promise<Worker> {
+    const handler: WorkerOptions['handler'] = (message) => {
+      this.began.push(`${group}/${message.text()}`);
+      if (retryDelayMs && message.text() === 'failing 1') throw new Error('out of stock');
+      this.finished.push(`${group}/${message.text()}`);
+    };
+    const kind = ORDERED.includes(group) && ({ order: 'key' } as const);
+    const worker = new Worker({ ...this.#options, ...kind, group, handler, retryDelayMs });
+    worker.subscribe('spread');
+    return this.#started(worker);
   }
 
   /** With `hasTroubles`, the first message of the key `slow` hangs, and those of `failing` and `poison` fail. */
@@ -280,18 +294,50 @@ async function thereAndBack(env: Env, shop: Shop, namesrvAddr: string, to: 'rele
   await gantry.run(`store verify ${last.storeDir} -c ${last.confFile}`);
 }
 
+/** The older broker does not order a key across queues, so only completeness is checked. */
+async function withLongRetries(env: Env, shop: Shop, namesrvAddr: string, to: 'release' | 'java'): Promise<void> {
+  const options: BrokerOptions = { namesrvAddr, storeDir: join(env.dir, 'store'), smallFiles: true, conf: CONF };
+  const first = await env.startBroker('gantry', options);
+  options.port = portOf(first.brokerAddr);
+  for (const command of ['topics set spread --queues 3', 'groups set shipping --orderly key', 'groups set billing'])
+    await shop.gantry.run(command);
+  const producer = await shop.producer();
+  const bodies = [0, 1, 2, 3, 4].flatMap((turn) => KEYS.map((key) => `${key} ${turn}`));
+  for (const [at, body] of bodies.entries()) {
+    const queue = { topic: 'spread', brokerName: first.brokerName, queueId: at % 3 };
+    await producer.send({ topic: 'spread', body, shardingKey: keyOf(body) }, { queue });
+  }
+  const groups = ['shipping', 'billing'];
+  for (const group of groups) {
+    // A wait of over a minute is stored as a copy.
+    await shop.workSpread(group, 65_000);
+    await shop.untilFinished(group, ['fine 4', 'poison 4', 'slow 4']);
+    await until(`${group} has failed`, () => shop.attempts(`${group}/failing 1`) > 0);
+  }
+  await shop.closeClients();
+  assert.equal(shop.attempts('shipping/failing 2'), 0);
+  await stopWithoutErrors(first);
+
+  const older = await (to === 'java' ? env.startBroker('java', options) : startRelease(env, options));
+  for (const group of groups) await shop.workSpread(group);
+  await sleep(30_000);
+  for (const group of groups) await shop.untilFinished(group, bodies);
+  await shop.closeClients();
+  await stopWithoutErrors(older);
+}
+
 async function startRelease(env: Env, options: BrokerOptions): Promise<RunningBroker> {
   const { bin } = await buildRelease();
   return await new GantrySystem({ take: () => env.freePort() }, join(env.dir, 'release'), bin).startBroker(options);
 }
 
-function scenario(name: string, to: 'release' | 'java'): Scenario {
+function scenario(name: string, to: 'release' | 'java', course: typeof thereAndBack): Scenario {
   return {
-    name: `${name} opens a store in which the new features were used, and gives it back`,
+    name: `${to === 'java' ? 'Java' : 'the latest release'} opens a store ${name}`,
     async run(env) {
       const { addr } = await env.startNamesrv('gantry');
       const shop = new Shop(addr);
-      await thereAndBack(env, shop, addr, to).finally(() => shop.closeClients());
+      await course(env, shop, addr, to).finally(() => shop.closeClients());
     },
   };
 }
@@ -301,5 +347,8 @@ export const rollback: Suite = {
   needs: ['java'],
   shared: 'none',
   prepare: buildRelease,
-  scenarios: [scenario('the latest release', 'release'), scenario('Java', 'java')],
+  scenarios: (['release', 'java'] as const).flatMap((to) => [
+    scenario('in which the new features were used, and gives it back', to, thereAndBack),
+    scenario('with long retries and keys in several queues, and skips nothing', to, withLongRetries),
+  ]),
 };

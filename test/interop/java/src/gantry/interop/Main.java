@@ -45,6 +45,9 @@ public final class Main {
             case "throughput":
                 Throughput.run(args);
                 break;
+            case "contract":
+                Contract.run(args);
+                break;
             case "consume":
                 Consume.run(args);
                 break;

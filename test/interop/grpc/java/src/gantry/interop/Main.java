@@ -12,6 +12,7 @@ import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 import org.apache.rocketmq.client.apis.consumer.FilterExpressionType;
+import org.apache.rocketmq.client.apis.consumer.PushConsumer;
 import org.apache.rocketmq.client.apis.consumer.SimpleConsumer;
 import org.apache.rocketmq.client.apis.message.MessageBuilder;
 import org.apache.rocketmq.client.apis.message.MessageView;
@@ -50,6 +51,9 @@ public final class Main {
                     break;
                 case "simple":
                     simple(config);
+                    break;
+                case "contract":
+                    contract(config);
                     break;
                 case "push":
                     push(config);
@@ -267,6 +271,29 @@ public final class Main {
             line("sent", sent.get(), "consumed", consumed.get(), "failed", failed.get());
             Thread.sleep(50);
         }
+    }
+
+    /** The handler is in the test's process, and answers 200 for a success. */
+    private static boolean succeeds(String url, String body, int attempt) {
+        try {
+            new java.net.URL(url + "/" + body + "/" + attempt).openStream().close();
+            return true;
+        } catch (java.io.IOException e) {
+            return false;
+        }
+    }
+
+    private static void contract(ClientConfiguration config) throws Exception {
+        PushConsumer consumer = PROVIDER.newPushConsumerBuilder()
+            .setClientConfiguration(config)
+            .setConsumerGroup(option("group", ""))
+            .setSubscriptionExpressions(subscription())
+            .setMessageListener(m -> succeeds(option("handler", ""), body(m), m.getDeliveryAttempt())
+                ? ConsumeResult.SUCCESS
+                : ConsumeResult.FAILURE)
+            .build();
+        awaitEndOfInput();
+        consumer.close();
     }
 
     private static void push(ClientConfiguration config) throws Exception {
