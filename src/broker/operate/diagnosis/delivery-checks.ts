@@ -223,7 +223,10 @@ function whyLimited(limit: PopLimit, { rateOut }: TopicLag): [why: string, remed
         `${faster} choose a finer key.`,
       ];
     case 'order':
-      return ['its order lets no more messages run at once', `${faster} order by key, with more keys.`];
+      return [
+        'its handlers are too slow, and its order lets no more messages run at once',
+        `${faster} order by key, with more keys.`,
+      ];
     case 'failures':
       return ['failing messages hold it back', "Read the consumer's log."];
     case 'slots':

@@ -45,7 +45,7 @@ export function tooManyOpenKeys(_: BrokerSnapshot, groups: readonly GroupSnapsho
       severity: 2 * blocked >= open ? 'warning' : 'note',
       figures: { group, topic, queueId, open, blocked },
       text: `${group} has reached the limit of ${countOf(open, 'open key')} in queue ${queueId} of ${topic}, with ${countOf(blocked, 'key')} blocked, so later messages wait.`,
-      advice: 'Fix what makes its handlers fail, or give the group fewer retries. More queues allow more open keys.',
+      advice: 'Fix what makes its handlers fail, or give the group fewer retries.',
     };
   });
 }
