@@ -83,8 +83,9 @@ class Upgrade {
     await state.storeOldMessages(this.#clients);
     await this.#untilReplicasAgree();
     for (const { address } of deployment.brokers) {
-      await deployment.ask(address, 'UPDATE_BROKER_CONFIG', {}, 'fileReservedTime=0');
       await deployment.until('the removal of old files', async () => {
+        // The master's return to 72 hours can reach a replica after its own change, so that change is repeated.
+        await deployment.ask(address, 'UPDATE_BROKER_CONFIG', {}, 'fileReservedTime=0');
         await deployment.ask(address, 'DELETE_EXPIRED_COMMITLOG');
         return (
           (await deployment.ask(address, 'GET_MIN_OFFSET', { topic: 'expired', queueId: 0 })).ext['offset'] === '3'
