@@ -316,6 +316,10 @@ func consume(o options) error {
 
 // contract consumes for the contract of delivery. Its handler is in the test's process, and answers 200 for a success.
 func contract(o options, handler string) error {
+	// In order, this client itself counts the retries, and makes one more than its option says.
+	if o.orderly {
+		o.maxReconsume--
+	}
 	c, err := rocketmq.NewPushConsumer(
 		consumer.WithNameServer([]string{o.namesrv}),
 		consumer.WithGroupName(o.group),
