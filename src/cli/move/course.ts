@@ -50,10 +50,11 @@ export function courseOf(found: Found, options: MoveOptions): MoveRecord {
     fail(`no master named ${options.to} is registered and answers${saved ? '; --back undoes a move' : ''}`);
   const to = target.brokerName;
   const others = Object.keys(placement).filter((name) => name !== to);
-  const stranger = options.from?.find(
+  const unknownSource = options.from?.find(
     (name) => name === to || ![...others, ...(saved?.from ?? []), saved?.to].includes(name),
   );
-  if (stranger !== undefined) fail(`${topic} cannot move from ${stranger}; see "gantry topics route ${topic}"`);
+  if (unknownSource !== undefined)
+    fail(`${topic} cannot move from ${unknownSource}; see "gantry topics route ${topic}"`);
   const from = [...new Set(options.from ?? others.sort())];
   const sources = Object.fromEntries(Object.entries(placement).filter(([name]) => from.includes(name)));
   const goal = { [to]: shapeFor(target, Object.values(sources)) };
