@@ -118,7 +118,7 @@ test('a process may exit while it writes, flushes and compacts', withLibrary(), 
   const script = `
     import { randomBytes } from 'node:crypto';
     import { nodeFileSystem as fs } from '${SRC}/io/index.js';
-    import { openDatabase, WriteBatch } from '${SRC}/rocksdb/index.js';
+    import { openDatabase, WriteBatch } from '${SRC}/io/rocksdb/index.js';
     const db = openDatabase({ fs }, process.argv[1], { families: { default: { compression: 'zstd', writeBufferBytes: 1 << 18 } } });
     for (let round = 0; round < 8; round++) {
       const batch = new WriteBatch();
