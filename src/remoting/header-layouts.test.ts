@@ -73,3 +73,12 @@ test('what was found out about a layout is forgotten when one more of its bytes 
   assert.deepEqual([layout.varies(0), layout.varies(1)], [false, true]);
   assert.equal(view.get('e'), '15');
 });
+
+test('headers of one length and different shapes are all known', () => {
+  const [layouts, view] = [new HeaderLayouts(), new HeaderView()];
+  const texts = [header(1, { b: 'T9', e: '10' }), header(1, { b: 'T10', e: '9' })];
+  const known = [...texts, ...texts].map(
+    (text) => contents(Buffer.from(text), view, layouts) && view.layout !== undefined,
+  );
+  assert.deepEqual(known, [false, false, true, true]);
+});

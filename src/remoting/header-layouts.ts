@@ -12,7 +12,7 @@
 //   2. The next header of that length is compared with the layout (text-mask.ts). If only free bytes differ, the view
 //      borrows the layout's ranges, and nothing is scanned.
 //   3. Otherwise it is scanned. If it differs only inside quoted values, those bytes become free too. If it differs
-//      elsewhere, it replaces the layout.
+//      elsewhere, it becomes a further layout.
 //
 // This is safe because only plain bytes of values can be free, and they must stay plain: no quote and no backslash. So
 // no string ends at another place, all fields keep their positions, and the scanner would give the same result. A test
@@ -26,6 +26,8 @@ import { TextMask } from './text-mask.ts';
 
 /** The cache has this many slots. The length of a header chooses its slot. */
 const SLOTS = 128;
+/** Headers of one length can differ in shape, such as a longer topic with a shorter queue id. The oldest layout goes. */
+const MAX_LAYOUTS_PER_SLOT = 4;
 const MAX_HEADER_BYTES = 2048;
 /**
  * After MAX_MISSES misses in a slot, the slot is updated only at every MAX_MISSES-th miss. This keeps the cost low for
@@ -154,14 +156,17 @@ export class HeaderLayout {
 
 /** Holds the layouts of the headers that one server's clients send. */
 export class HeaderLayouts {
-  readonly #layouts: Array<HeaderLayout | undefined> = new Array(SLOTS).fill(undefined);
+  readonly #layouts: HeaderLayout[][] = Array.from({ length: SLOTS }, () => []);
   readonly #unknown = new Uint32Array(SLOTS);
 
   /** Fills `view` if the header is a known one. */
   read(buffer: Buffer, start: number, end: number, view: HeaderView): boolean {
-    const layout = this.#layouts[(end - start) & (SLOTS - 1)];
-    if (layout === undefined || layout.length !== end - start) return false;
-    return layout.read(buffer, view.wordsOf(buffer), start, view);
+    const layouts = this.#layouts[(end - start) & (SLOTS - 1)]!;
+    for (let i = 0; i < layouts.length; i++) {
+      const layout = layouts[i]!;
+      if (layout.length === end - start && layout.read(buffer, view.wordsOf(buffer), start, view)) return true;
+    }
+    return false;
   }
 
   /** Caches an unknown header that was just scanned into `view`. */
@@ -169,10 +174,11 @@ export class HeaderLayouts {
     const slot = (end - start) & (SLOTS - 1);
     const unknown = this.#unknown[slot]!++;
     if (unknown > MAX_MISSES && unknown % MAX_MISSES !== 0) return;
-    const layout = this.#layouts[slot];
-    if (layout?.length === end - start && layout.free(buffer, start)) return;
+    const layouts = this.#layouts[slot]!;
+    for (const layout of layouts) if (layout.length === end - start && layout.free(buffer, start)) return;
     const digits = view.opaqueEnd - view.opaqueStart;
     const isPlain = view.opaque > 0 && digits <= MAX_OPAQUE_DIGITS && view.count > 0 && view.remarkStart < 0;
-    if (isPlain && end - start <= MAX_HEADER_BYTES) this.#layouts[slot] = new HeaderLayout(buffer, start, end, view);
+    if (!isPlain || end - start > MAX_HEADER_BYTES) return;
+    if (layouts.unshift(new HeaderLayout(buffer, start, end, view)) > MAX_LAYOUTS_PER_SLOT) layouts.pop();
   }
 }

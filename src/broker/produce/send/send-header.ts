@@ -157,12 +157,12 @@ export class SendHeader {
 
   /**
    * Returns a mask with one byte for each byte of the raw properties. It is 0xff where headers of this layout may
-   * differ. The result is undefined if they may also differ in their topic.
+   * differ.
    */
   get freeProperties(): Uint8Array | undefined {
     const { layout } = this.#view;
     const index = this.#slots[PROPERTIES]!;
-    if (layout === undefined || index < 0 || layout.varies(this.#slots[TOPIC]!)) return undefined;
+    if (layout === undefined || index < 0) return undefined;
     return layout.freeOf(index);
   }
 

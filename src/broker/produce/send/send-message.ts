@@ -94,6 +94,8 @@ export class SendMessageProcessor {
   /** The logic queue of the current send, if its topic is static. */
   #logic: LogicQueue | undefined;
 
+  /** Counts the changes of the settings that a pattern's text holds. */
+  #settingChanges = 0;
   #answer: SendAnswer;
   #batchAnswer: BatchAnswer;
   readonly #batches: BatchOutcomes;
@@ -123,6 +125,7 @@ export class SendMessageProcessor {
     this.#longBatches = new LongBatchSends(context, this.#topics, this.#batches);
     [this.#answer, this.#batchAnswer] = answerWriters(context);
     context.settings.onChange(['regionId', 'traceOn'], () => {
+      this.#settingChanges++;
       [this.#answer, this.#batchAnswer] = answerWriters(context);
     });
     const pool = new ConnectionAnswersPool();
@@ -161,7 +164,8 @@ export class SendMessageProcessor {
     if (queueId < 0) queueId = this.#context.random.int(Math.max(1, topic.config!.writeQueueNums));
 
     const cached = header.notes?.pattern;
-    const pattern = cached && cached.topic === topic && cached.version === topic.version ? cached : undefined;
+    const version = topic.version + this.#settingChanges;
+    const pattern = cached && !topic.isRetry && cached.version === version ? cached : undefined;
     const table = pattern === undefined ? this.#readProperties(request, header) : pattern.fill(header);
     if (table === undefined || !this.#admits(request, header, topic, table)) return;
 
@@ -172,7 +176,7 @@ export class SendMessageProcessor {
     }
     this.#fill(this.#put, request, header, topic, queueId, sysFlag);
     if (pattern === undefined) this.#sendByRules(request, header, topic, table);
-    else this.#sendByPattern(request, pattern, queueId);
+    else this.#sendByPattern(request, topic, pattern, queueId);
   }
 
   /** Parses the properties of a send into `#table`. Returns undefined if it has refused the send. */
@@ -224,7 +228,8 @@ export class SendMessageProcessor {
     const { notes } = header;
     const isPlain = !rules.isSpecial && requester === undefined;
     if (isPlain && this.#once === undefined && notes !== undefined && notes.pattern !== null) {
-      notes.pattern = SendPattern.of(header, topic, table, put.waitStoreMsgOK, uniqKey, rules.ids);
+      const version = topic.version + this.#settingChanges;
+      notes.pattern = SendPattern.of(header, version, table, put.waitStoreMsgOK, uniqKey, rules.ids);
     }
     const id = table.sourceOf(uniqKey);
     this.#putOne(request, topic, rules.queueId, id, table.valueStart(uniqKey), table.valueEnd(uniqKey), rules.more);
@@ -243,9 +248,9 @@ export class SendMessageProcessor {
   }
 
   /** Stores the message in `#put` with the properties of a pattern that has just been filled. */
-  #sendByPattern(request: Request, pattern: SendPattern, queueId: number): void {
+  #sendByPattern(request: Request, topic: SendTopic, pattern: SendPattern, queueId: number): void {
     const put = this.#put;
-    const { topic, text } = pattern;
+    const { text } = pattern;
     pattern.writeId(request.now);
     put.propertyTable = undefined;
     put.properties = text;

@@ -50,6 +50,31 @@ test('sends that are like earlier ones are stored and answered as if each were t
   assert.ok(one!.equals(other!));
 });
 
+test('topics share a pattern, and a retry topic still makes dead letters', async (t) => {
+  const fill = t.mock.method(SendPattern.prototype, 'fill');
+  const broker = await BrokerFixture.open({ store: { mappedFileSizeCommitLog: 1024 * 1024 } });
+  const { topics, store } = broker.context;
+  topics.load();
+  const sender = new Sender(broker);
+  for (let round = 0; round < 10; round++) {
+    for (const b of ['OrdersEU', 'OrdersUS', '%RETRY%g']) await sender.send({ b, e: 0, j: 99, i: 'TAGS\u0001A\u0002' });
+  }
+  await store.whenDispatched(Infinity);
+  for (const topic of ['OrdersEU', 'OrdersUS', '%DLQ%g']) assert.equal(store.maxOffsetInQueue(topic, 0), 10, topic);
+  assert.ok(fill.mock.callCount() >= 10);
+});
+
+test('a pattern does not outlast a change of traceOn', async () => {
+  const broker = await BrokerFixture.open({ store: { mappedFileSizeCommitLog: 1024 * 1024 } });
+  const { topics, settings } = broker.context;
+  topics.load();
+  const sender = new Sender(broker);
+  for (let i = 0; i < 6; i++) await sender.send({ i: 'TAGS\u0001A\u0002' });
+  settings.change(Buffer.from('traceOn=false'), 'a request', 0);
+  await sender.send({ i: 'TAGS\u0001A\u0002' });
+  assert.ok(Buffer.from(readWhole(broker.fs, LOG)!).includes('TRACE_ON\u0001false'));
+});
+
 /** Each case names a topic's attributes, and values of equal length in bytes, so that its sends fit one pattern. */
 const CHECKED: Array<{ what: string; attributes: string[]; name: string; good: string[]; odd: string[] }> = [
   {

@@ -21,10 +21,11 @@
 // different outcome for the next send:
 //
 //   - the message needed a special step, such as a delay, a transaction or a retry;
-//   - the topic may change, or a free byte is outside the values that were kept, for example in a name;
+//   - a free byte is outside the values that were kept, for example in a name;
 //   - the value of WAIT may change, or a value that may change contains an escape.
 //
-// A pattern is dropped when the table of topics changes, and when one more byte of its layout becomes free.
+// The steps are the same for all topics but retry topics, so the others share a pattern. It is dropped when the table of
+// topics, regionId or traceOn changes, and when one more byte of its layout becomes free.
 
 import {
   copy,
@@ -35,15 +36,13 @@ import {
   type UniqueIds,
 } from '../../../message/index.ts';
 import type { SendHeader } from './send-header.ts';
-import type { SendTopic } from './send-topics.ts';
 
 export const SHARDING_KEY: NameBytes = nameBytes(PropertyName.SHARDING_KEY);
 const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
 
 export class SendPattern {
-  readonly topic: SendTopic;
-  /** The table of topics had this version when the pattern was made. */
+  /** The number of changes of topics and settings when the pattern was made. */
   readonly version: number;
   readonly waits: boolean;
   readonly hasShardingKey: boolean;
@@ -60,7 +59,7 @@ export class SendPattern {
   readonly #holes: readonly number[];
 
   private constructor(
-    topic: SendTopic,
+    version: number,
     waits: boolean,
     text: Uint8Array,
     idStart: number,
@@ -68,8 +67,7 @@ export class SendPattern {
     ids: UniqueIds | undefined,
     holes: readonly number[],
   ) {
-    this.topic = topic;
-    this.version = topic.version;
+    this.version = version;
     this.waits = waits;
     this.#table.read(text, 0, text.length);
     this.hasShardingKey = this.#table.find(SHARDING_KEY) >= 0;
@@ -86,7 +84,7 @@ export class SendPattern {
    */
   static of(
     header: SendHeader,
-    topic: SendTopic,
+    version: number,
     table: PropertyTable,
     waits: boolean,
     uniqKey: number,
@@ -118,7 +116,7 @@ export class SendPattern {
     if (left > 0) return null;
     const idStart = table.placeOf(uniqKey);
     const idEnd = idStart + table.valueEnd(uniqKey) - table.valueStart(uniqKey);
-    return new SendPattern(topic, waits, text, idStart, idEnd, ids, holes);
+    return new SendPattern(version, waits, text, idStart, idEnd, ids, holes);
   }
 
   /** Copies the values of a header into `text`, and returns the properties that it now holds. */
