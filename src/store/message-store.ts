@@ -257,9 +257,9 @@ export class MessageStore {
   }
 
   /**
-   * Tells whether the disk or dispatch lags behind. Heavy senders should then pause until `onProgress` fires, or else
-   * waiting messages will fill the memory. It is false while the store refuses messages, since a refused sender need
-   * not wait.
+   * Tells whether the disk, dispatch or the checkpoint lags behind. Heavy senders should then pause until `onProgress`
+   * fires, or else waiting messages will fill the memory. It is false while the store refuses messages, since a refused
+   * sender need not wait.
    */
   get pressed(): boolean {
     return this.#guard.pressed;
@@ -569,9 +569,9 @@ export class MessageStore {
    */
   async *keyCandidates(topic: string, key: string): AsyncGenerator<number, void> {
     const { clock, dispatcher, index } = this.#deps;
-    // The index in RocksDB is of no use here, since it leaves out messages without a unique key.
     if (index === undefined || !this.config.indexFileWriteEnable) {
-      throw new GantryError('CONFIG_VALUE', 'a read by key needs messageIndexEnable and indexFileWriteEnable');
+      if (this.rows?.answersQueries) return yield* await this.rows.allCandidates(topic, key);
+      throw new GantryError('CONFIG_VALUE', 'a read by key needs messageIndexEnable, and an index in files or RocksDB');
     }
     for (const { dispatched } = dispatcher; ; await nextTurn(clock)) {
       const trouble = index.trouble ?? this.failure?.message;

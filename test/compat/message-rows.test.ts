@@ -22,14 +22,22 @@ function worldAt(nowMs: number): TimerWorld {
   return w;
 }
 
-test("the rows built from the log are Java's", async () => {
+test("the rows built from the log are Java's, and those of the keys that Java leaves out", async () => {
   const w = worldAt(manifest.messages[0]!.storeTimestamp);
   w.fs.removeTree(DB);
   await w.start();
   await w.pass(1500);
   await w.stop();
   const ours = await readRows(w.fs, DB);
-  assert.deepEqual(ours['default'], java['default']);
+  const keyWithoutId = ([key]: readonly string[]) => /@K@([^@]+)@@/.exec(Buffer.from(key!, 'hex').toString())?.[1];
+  assert.deepEqual(
+    ours['default']!.flatMap((row) => keyWithoutId(row) ?? []),
+    ['empty-1', 'empty-2', 'more'],
+  );
+  assert.deepEqual(
+    ours['default']!.filter((row) => !keyWithoutId(row)),
+    java['default'],
+  );
   // Java delivers what is due within a second at once, without a row.
   const hasWaited = ([key]: readonly string[]): boolean => {
     const id = Buffer.from(key!.slice(16), 'hex').toString();

@@ -208,7 +208,9 @@ export class Store {
       checkArgument('key', key, is.text);
       const { maxMsgsNumBatch, messageIndexEnable } = store.config;
       if (!messageIndexEnable) throw new GantryError('CONFIG_VALUE', 'findByKey needs messageIndexEnable');
-      const { records } = await store.queryMessage(topic, key, maxMsgsNumBatch, 0, Number.MAX_SAFE_INTEGER, 'K');
+      const records = store.rows?.answersQueries
+        ? await store.rows.newest(topic, key, maxMsgsNumBatch)
+        : (await store.queryMessage(topic, key, maxMsgsNumBatch, 0, Number.MAX_SAFE_INTEGER, 'K')).records;
       const isFull = records.length >= maxMsgsNumBatch || sumBy(records, ({ length }) => length) > MAX_QUERY_BYTES;
       if (isFull && !this.#cutTopics.has(topic)) await this.#warnIfCut(topic, key, records.length);
       return records.flatMap((record) => decodeMessages(record)).map(messageOf);

@@ -60,14 +60,20 @@ test('an append has no deadline unless one is set', async (t) => {
   }
 });
 
-test('readByKey yields all, and findByKey warns when it cuts', async (t) => {
-  const { store, warnings } = await events(t);
-  await store.append({ topic: 't', keys: 'k', body: 'new' });
-  assert.deepEqual(await offsets(store.readByKey('t', 'k')), [...ALL, 100]);
-  assert.deepEqual([(await store.findByKey('t', 'few')).length, warnings()], [64, []]);
-  await store.findByKey('t', 'k');
-  assert.match(warnings().join(), /only 64 messages of t with the key k/);
-});
+for (const [index, settings] of Object.entries({
+  files: {},
+  RocksDB: { indexRocksDBEnable: true, indexFileWriteEnable: false },
+})) {
+  test(`readByKey yields all, and findByKey warns when it cuts, with the index in ${index}`, async (t) => {
+    const { store, warnings } = await events(t, settings);
+    await store.append({ topic: 't', keys: 'k', body: 'new' });
+    assert.deepEqual(await offsets(store.readByKey('t', 'k')), [...ALL, 100]);
+    assert.deepEqual([(await store.findByKey('t', 'few')).length, warnings()], [64, []]);
+    const newest = (await store.findByKey('t', 'k')).map(({ offset }) => offset);
+    assert.deepEqual(newest, [...ALL, 100].slice(-64));
+    assert.match(warnings().join(), /only 64 messages of t with the key k/);
+  });
+}
 
 test('readByKey throws if the index is off or cannot be read', async (t) => {
   await assert.rejects(offsets((await events(t, { messageIndexEnable: false })).store.readByKey('t', 'k')), {

@@ -72,7 +72,9 @@ export class IndexRows implements RowMaker {
     const time = record.storeTimestamp;
     if ((record.sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_ROLLBACK) return;
     p.scan(bytes, record.propertiesStart, record.propertiesEnd);
-    if (p.uniqKeyEnd === p.uniqKeyStart || time < HOUR_MS || !Number.isSafeInteger(time)) return;
+    // Unlike RocketMQ, keys get rows without a unique key too, as they do in the index files.
+    const hasId = p.uniqKeyEnd > p.uniqKeyStart;
+    if ((!hasId && p.keysEnd === p.keysStart) || time < HOUR_MS || !Number.isSafeInteger(time)) return;
     this.lastOffset = record.physicalOffset;
     this.lastTime = Math.max(this.lastTime, time);
     writeI64(this.#valueView, 0, time);
@@ -83,6 +85,7 @@ export class IndexRows implements RowMaker {
       while (end < p.keysEnd && bytes[end] !== BLANK) end++;
       if (end > start) this.#put(batch, typeAt, KEY, bytes, start, end);
     }
+    if (!hasId) return;
     if (p.tagsEnd > p.tagsStart) this.#put(batch, typeAt, TAG, bytes, p.tagsStart, p.tagsEnd);
     this.#put(batch, typeAt, UNIQUE, bytes, 0, 0);
   }

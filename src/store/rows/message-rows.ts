@@ -1,7 +1,7 @@
 // Keeps index, timed messages and open transactions in `rocksdbstore/` (`MessageStore.rows`). All rows derive from the
 // log.
 
-import { errorText, everyLive, SeldomWarning, type Timer } from '../../common/index.ts';
+import { errorText, everyLive, GantryError, SeldomWarning, type Timer } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';
 import { isDamage } from '../../io/rocksdb/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
@@ -15,6 +15,7 @@ import { TransRows } from './trans-rows.ts';
 export const DAMAGE_NOTE = 'gantry/rocksdbstore-damaged';
 /** A search, and a stop, wait at most this long for rows that lag behind the log. */
 const PATIENCE_MS = 2000;
+const ANY_TIME = { type: 'K', begin: 0, end: Number.MAX_SAFE_INTEGER, lastKey: undefined } as const;
 
 export interface MessageRowsDependencies extends RowDependencies, LogParts {
   readonly fs: FileSystem;
@@ -92,14 +93,30 @@ export class MessageRows {
     return { records, indexLastUpdateTimestamp: lastTime, indexLastUpdatePhyoffset: Math.max(0, lastOffset) };
   }
 
+  /** @internal Returns the offsets of all dispatched records that may have a key, newest first. @throws GantryError */
+  async allCandidates(topic: string, key: string): Promise<number[]> {
+    if (!(await this.index.follower.catchUp())) throw new GantryError('IO', 'the index may lack keys: it is paused');
+    const query = { ...ANY_TIME, topic, key };
+    const offsets = new Set<number>();
+    for await (const offset of this.index.candidates(query)) offsets.add(offset);
+    return [...offsets].sort((a, b) => b - a);
+  }
+
+  /** @internal Returns the newest records with a key, oldest first, as the index files do. @throws GantryError */
+  async newest(topic: string, key: string, maxCount: number): Promise<Uint8Array[]> {
+    const query = { ...ANY_TIME, topic, key };
+    const records = await this.#find(query, maxCount, await this.allCandidates(topic, key));
+    return records.length > 0 ? records.reverse() : this.#find({ ...query, type: 'U' }, maxCount);
+  }
+
   /**
    * Returns the messages in the order of their rows, because the client asks for the next page by naming the last
    * message. RocketMQ sorts each page by offset, so its next page can repeat messages.
    */
-  async #find(query: KeyQuery, maxCount: number): Promise<Uint8Array[]> {
+  async #find(query: KeyQuery, maxCount: number, offsets?: number[]): Promise<Uint8Array[]> {
     const records: Uint8Array[] = [];
     try {
-      for await (const offset of this.index.candidates(query)) {
+      for await (const offset of offsets ?? this.index.candidates(query)) {
         if (records.length >= maxCount) break;
         const record = offset < this.#deps.dispatched() ? await this.#deps.recordAt(offset) : undefined;
         if (record !== undefined && hasKey(record, query.topic, query.key, query.type)) records.push(record);
