@@ -27,7 +27,7 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
   readonly #suspect = new Set<SegmentFile>();
   /** The files that `FileSystem.syncMany` has yet to sync. */
   readonly #handedOver = new Set<SegmentFile>();
-  /** The number of finished syncs, of files and of folders. */
+  /** Rises with each finished sync of a file or folder, and with each sign of life of `FileSystem.syncMany`. */
   synced = 0;
   /** The number of files and folders that the running call has still to sync. */
   left = 0;
@@ -80,7 +80,7 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
     const written = files.map(([, queue]) => queue.written);
     let at = 0;
     const advance = (count: number): void => {
-      this.synced += count - at;
+      this.synced += Math.max(1, count - at);
       this.left -= count - at;
       for (const [i, [file, queue]] of files.slice(at, count).entries()) {
         if (this.#handedOver.delete(file)) onSynced?.(queue, file, written[at + i]!);

@@ -13,6 +13,7 @@ import {
   type Findings,
   GantryError,
   guarded,
+  isSlaveRole,
   promised,
   RETRY_MS,
   SeldomWarning,
@@ -28,6 +29,7 @@ import type { IndexService } from '../index-file/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { dropQueueBounds, saveQueueBounds, saveQueueBoundsLater } from '../notes/queue-bounds.ts';
 import { queueSums } from '../notes/queue-sums.ts';
+import type { LogThrottle } from './log-throttle.ts';
 
 /**
  * A flush starts when the log is this many files ahead of the checkpoint. Beyond MAX_AHEAD_FILES, writes to the log
@@ -36,13 +38,15 @@ import { queueSums } from '../notes/queue-sums.ts';
 const FLUSH_AHEAD_FILES = 2;
 const MAX_AHEAD_FILES = 7;
 /**
- * A flush also starts when the log is this many bytes ahead of the checkpoint. Each queue that must be synced raises
- * the limit, by as many bytes as a start could scan in the time of that sync. After such a flush, the next one waits
- * REST_FACTOR times as long as it took, but only until the log has grown by FLUSH_AHEAD_BYTES more.
+ * A flush also starts when the log is this many bytes ahead of the last one. Each queue that must be synced raises the
+ * limit, by as many bytes as a start could scan in the time of that sync. For REST_FACTOR times the duration of the
+ * last flush, the limit is at least twice FLUSH_AHEAD_BYTES.
  */
 const FLUSH_AHEAD_BYTES = 256 * 1024 * 1024;
 const FLUSH_AHEAD_BYTES_PER_QUEUE = 16 * 1024;
 const REST_FACTOR = 10;
+/** Once the log is this much further ahead during a flush, heavy senders are throttled. */
+const THROTTLE_AFTER_BYTES = 512 * 1024 * 1024;
 /** If the checkpoint is this many files behind, it no longer waits for stores that lag (see FurtherStore). */
 const LAG_FILES = 4;
 /** While the store closes, this many syncs run in parallel. */
@@ -62,6 +66,7 @@ export interface DerivedFlushDependencies extends LogParts {
   deleted: DeletedTopics;
   dispatcher: LogDispatcher;
   replicas: ReplicaState;
+  throttle: LogThrottle;
   /** Called when the checkpoint on disk covers more of the log. */
   onCheckpoint: () => void;
   compaction: () => FurtherStore | undefined;
@@ -94,6 +99,8 @@ export class DerivedFlush {
   #covered = -1;
   #coveredIndex = -1;
   #flushing = false;
+  /** While a thorough flush runs, heavy senders are throttled from this offset on. */
+  #throttleFrom = Number.POSITIVE_INFINITY;
   readonly #whenIdle: Array<() => void> = [];
   #closed = false;
   #givenUpFor: GantryError | undefined;
@@ -129,6 +136,8 @@ export class DerivedFlush {
   stop(): void {
     this.#closed = true;
     for (const timer of this.#timers) timer.cancel();
+    this.#throttleFrom = Number.POSITIVE_INFINITY;
+    this.#deps.throttle.release();
   }
 
   /**
@@ -164,6 +173,7 @@ export class DerivedFlush {
 
   #notFlushing(): void {
     this.#flushing = false;
+    this.#throttleFrom = Number.POSITIVE_INFINITY;
     for (const fn of this.#whenIdle.splice(0)) fn();
   }
 
@@ -182,6 +192,7 @@ export class DerivedFlush {
     if (this.#flushing) return done(undefined);
     const { fs, root, clock, findings, failStop, kinds, index, log, dispatcher } = this.#deps;
     this.#flushing = true;
+    this.#throttleFrom = this.#dueAt(true) + THROTTLE_AFTER_BYTES;
     const started = clock.monotonic();
     this.#lastFlush = started;
     const cuts = this.#cuts;
@@ -248,13 +259,25 @@ export class DerivedFlush {
    * quick. A Java broker needs that too: after a kill it scans only the last ten files (`commitLogRecoverMaxNum`).
    */
   logGrew(): void {
-    const { clock, log, kinds, dispatcher } = this.#deps;
+    const { clock, config, log, dispatcher, throttle } = this.#deps;
+    const { dispatched } = dispatcher;
+    // A slave that falls behind its master risks more than a long start.
+    if (dispatched > this.#throttleFrom && !isSlaveRole(config.brokerRole)) {
+      throttle.limit(log.wrote, dispatched - this.#throttleFrom);
+    }
     if (this.#flushing || (this.#retryAt > 0 && clock.monotonic() < this.#retryAt)) return;
     if (this.#filesAhead(log.wrote) >= FLUSH_AHEAD_FILES) return this.flush();
-    const ahead = dispatcher.dispatched - Math.max(this.#checkpointed, log.minimum);
-    const excess = ahead - FLUSH_AHEAD_BYTES - kinds.toFlush * FLUSH_AHEAD_BYTES_PER_QUEUE;
-    if (excess < 0) return;
-    if (excess >= FLUSH_AHEAD_BYTES || clock.monotonic() - this.#ended >= REST_FACTOR * this.#tookMs) this.flush();
+    if (dispatched < this.#dueAt(false)) return;
+    if (dispatched >= this.#dueAt(clock.monotonic() - this.#ended < REST_FACTOR * this.#tookMs)) this.flush();
+  }
+
+  /** Returns the offset at which the growth of the log starts a flush. */
+  #dueAt(isResting: boolean): number {
+    const { log, kinds } = this.#deps;
+    // `durableTo` counts too, or the next flush would begin while the checkpoint of the last one is being written.
+    const from = Math.max(this.#checkpointed, this.durableTo, log.minimum);
+    const more = Math.max(kinds.toFlush * FLUSH_AHEAD_BYTES_PER_QUEUE, isResting ? FLUSH_AHEAD_BYTES : 0);
+    return from + FLUSH_AHEAD_BYTES + more;
   }
 
   /** Tells whether the log may continue in the file that begins at `base`, or must wait for a flush. */

@@ -10,6 +10,7 @@ import { PutMessageStatus, type PutRequest, type PutResult } from '../put/put.ts
 import { requestFault } from '../put/request-fault.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { DiskGuard } from './disk-guard.ts';
+import type { LogThrottle } from './log-throttle.ts';
 import type { PoolCommit } from './pool-commit.ts';
 
 /** Heavy senders are asked to pause when more bytes than this wait to be written, or to be dispatched. */
@@ -39,6 +40,7 @@ export interface PutGuardDependencies {
   dispatcher: LogDispatcher;
   pool: PoolCommit | undefined;
   replicas: ReplicaState;
+  throttle: LogThrottle;
   /** These topics are being deleted. */
   deleting: ReadonlySet<string>;
 }
@@ -104,8 +106,8 @@ export class PutGuard {
   /** `MessageStore.pressed` describes this. */
   get pressed(): boolean {
     const { wrote, committed } = this.#deps.log;
-    if (wrote - committed <= PRESSED_UNCOMMITTED_BYTES && this.#undispatched <= PRESSED_HELD_BYTES) return false;
-    return this.unwritableReason === undefined;
+    const isBehind = wrote - committed > PRESSED_UNCOMMITTED_BYTES || this.#undispatched > PRESSED_HELD_BYTES;
+    return (isBehind || wrote > this.#deps.throttle.end) && this.unwritableReason === undefined;
   }
 
   /** `MessageStore.pressedBy` describes this. */
@@ -115,6 +117,7 @@ export class PutGuard {
     if (unwritten > PRESSED_UNCOMMITTED_BYTES) {
       return `${unwritten} bytes wait to be written to the log, the limit is ${PRESSED_UNCOMMITTED_BYTES}`;
     }
+    if (wrote > this.#deps.throttle.end) return 'the checkpoint is far behind the log, since syncs are slow';
     return `the queues are ${this.#undispatched} bytes behind the log, the limit is ${PRESSED_HELD_BYTES}`;
   }
 

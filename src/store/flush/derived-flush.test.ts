@@ -1,0 +1,75 @@
+// How closely the checkpoint follows a log that grows by gigabytes. The log and the queues are only their positions.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CollectingLogger, FakeClock, onlyLogging } from '../../common/index.ts';
+import { type Done, MemoryFileSystem } from '../../io/index.ts';
+import { DeletedTopics } from '../notes/deleted-topics.ts';
+import { DerivedFlush } from './derived-flush.ts';
+import { LogThrottle } from './log-throttle.ts';
+import { PutGuard } from './put-guard.ts';
+
+const MIB = 1024 * 1024;
+const STEP_MS = 10;
+
+/** A sender offers `mibPerSecond` for a minute, and pauses while the store is pressed. */
+async function load(mibPerSecond: number, flushMs: number, brokerRole = 'ASYNC_MASTER') {
+  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const fs = new MemoryFileSystem({ clock });
+  fs.makeDirectory('/s/gantry');
+  const after = (ms: number) => (done: Done) => clock.after(ms, () => done(undefined));
+  const log = {
+    wrote: 0,
+    minimum: 0,
+    fileSize: 1024 * MIB,
+    commit() {},
+    syncTo: (_: number, done: Done) => done(undefined),
+  };
+  const dispatcher = { lastStoreTimestamp: 1, times: { dropBelow() {} } };
+  const checkpoint = { logicsPhysicalOffset: 0, flushAsync: after(2 * STEP_MS) };
+  const deps = {
+    ...onlyLogging(logger),
+    ...{ clock, logger, fs, root: '/s', log, dispatcher, checkpoint, disk: {} },
+    config: { brokerRole },
+    deleted: DeletedTopics.load(fs, '/s', logger),
+    kinds: { toFlush: 20_000, all: () => [], flush: after(flushMs) },
+    replicas: { limit: Infinity },
+    throttle: new LogThrottle(clock, () => {}),
+    onCheckpoint() {},
+    compaction() {},
+  } as never;
+  const [derived, guard] = [new DerivedFlush(deps), new PutGuard(deps)];
+  const checkpoints = new Set<number>();
+  let [behindMib, pauseMs, longestPauseMs] = [0, 0, 0];
+  for (let ms = 0; ms < 60_000; ms += STEP_MS) {
+    pauseMs = guard.pressed ? pauseMs + STEP_MS : 0;
+    for (let part = 0; part < 50 && !guard.pressed; part++) {
+      const end = log.wrote + Math.round((mibPerSecond * MIB * STEP_MS) / 1000 / 50);
+      Object.assign(log, { wrote: end, committed: end, flushed: end });
+      Object.assign(dispatcher, { dispatched: end, lastPhysicalOffset: end });
+      derived.logGrew();
+    }
+    behindMib = Math.max(behindMib, (log.wrote - checkpoint.logicsPhysicalOffset) / MIB);
+    longestPauseMs = Math.max(longestPauseMs, pauseMs);
+    checkpoints.add(checkpoint.logicsPhysicalOffset);
+    clock.advance(STEP_MS);
+    await new Promise(setImmediate);
+  }
+  return { behindMib, longestPauseMs, flushes: checkpoints.size - 1 };
+}
+
+test('a flush that keeps up runs once for each 568 MiB with 20,000 queues, and slows nobody', async () => {
+  const { behindMib, longestPauseMs, flushes } = await load(100, 2000);
+  assert.deepEqual([flushes, longestPauseMs], [10, 0]);
+  assert.ok(behindMib < 800, `${behindMib} MiB`);
+});
+
+test('slow flushes throttle a fast sender in short pauses, so that the scan stays bounded', async () => {
+  const { behindMib, longestPauseMs, flushes } = await load(1000, 15_000);
+  assert.ok(behindMib < 2200, `${behindMib} MiB`);
+  assert.deepEqual([flushes, longestPauseMs], [3, 40]);
+});
+
+test('a slave is not throttled', async () => {
+  assert.equal((await load(200, 15_000, 'SLAVE')).longestPauseMs, 0);
+});
