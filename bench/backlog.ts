@@ -1,38 +1,52 @@
-// Reads the backlog of one topic of a hundred from disk, beside senders. Writing more than the machine's memory would
-// take too long, so the log is dropped from the page cache before each round, and every round reads another topic.
+// Stores a large backlog in a hundred topics, and reads one of them from disk, beside senders. The log is dropped from
+// the page cache before each round, and every round reads another topic. Only one broker's store exists at a time.
 
+import { join } from 'node:path';
 import { topicNames } from '../src/cli/bench/index.ts';
 import { storedMessages } from '../test/interop/probe.ts';
 import { loadOn } from './drive.ts';
 import { PACED } from './paced.ts';
 import type { WorkloadResult } from './report.ts';
 import { createAll } from './requests.ts';
-import type { SharedBroker } from './shared-brokers.ts';
+import type { RowDependencies } from './rows.ts';
+import { type SharedBroker, startShared } from './shared-brokers.ts';
 import { bytesFromDisk, dropLogFromCache } from './store-cache.ts';
 import type { Effort, Figures } from './workloads.ts';
 
 const OLD = { topic: 'BenchBacklog', topics: 100, queues: 4 };
 const LIVE = { ...PACED, topic: 'BenchLive' };
+const BODY_BYTES = 16_384;
 const MAX_SECONDS = 60;
 
-export async function measureBacklog(
-  brokers: readonly SharedBroker[],
-  count: number,
-  effort: Effort,
-  say: (line: string) => void,
-): Promise<WorkloadResult> {
-  const title = `one topic of 100 from a backlog of ${count} × 1 KiB on disk, beside ${LIVE.rate} sends/s`;
+export async function measureBacklog({
+  systems,
+  base,
+  effort,
+  isQuick,
+  say,
+}: RowDependencies): Promise<WorkloadResult> {
+  const bytes = isQuick ? 2e8 : 20e9;
+  const title = `one topic of 100 from a backlog of ${bytes / 1e9} GB on disk, beside ${LIVE.rate} sends/s`;
   const result: WorkloadResult = { name: 'backlog', title, java: [], gantry: [] };
-  for (const broker of brokers) {
-    await broker.run(async () => {
-      for (const topics of [OLD, LIVE]) await createAll(broker.addr, topics);
-      const send = { ...PACED, ...OLD, window: 64, rate: undefined, count };
-      await loadOn(broker, { send, warmup: 0, seconds: 5 * MAX_SECONDS });
-    });
-    for (const topic of topicNames(OLD).slice(0, effort.rounds)) {
-      const figures = await broker.run(() => readBeside(broker, topic, effort));
-      result[broker.kind].push(figures);
-      say(`backlog ${topic} ${broker.kind}: ${JSON.stringify(figures)}`);
+  const send = { ...PACED, ...OLD, size: BODY_BYTES, window: 16, rate: undefined, count: bytes / BODY_BYTES };
+  for (const system of systems) {
+    const broker = await startShared(system, 'async', join(base, 'store-backlog'));
+    try {
+      const { sends } = await broker.run(async () => {
+        for (const topics of [OLD, LIVE]) await createAll(broker.addr, topics);
+        return await loadOn(broker, { send, warmup: 0, seconds: 10 * MAX_SECONDS });
+      });
+      if (sends.accepted < send.count) throw new Error(`only ${sends.accepted} messages were stored in time`);
+      // The first topic is the warm-up.
+      for (const [round, topic] of topicNames(OLD)
+        .slice(0, 1 + effort.rounds)
+        .entries()) {
+        const figures = await broker.run(() => readBeside(broker, topic, effort));
+        if (round > 0) result[broker.kind].push({ 'sends/s': sends.figures().perSecond, ...figures });
+        say(`backlog ${topic} ${broker.kind}: ${JSON.stringify(figures)}`);
+      }
+    } finally {
+      await broker.remove();
     }
   }
   return result;

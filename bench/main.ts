@@ -22,7 +22,8 @@ import { SharedBrokers } from './shared-brokers.ts';
 import { type Effort, workloads } from './workloads.ts';
 
 const USAGE = `usage: npm run bench -- [options] [ROW…]
-  --table            the rows of docs/internals/performance.md in short rounds; records them, and writes that page
+  --table            the rows of docs/internals/performance.md in short rounds, or only the named ones.
+                     After each row, it updates the record and that page
   --against COMMIT   compare the CPU time for a message with that of a commit, or with \`release\`, the latest one.
                      OLD..NEW compares two commits.
                      The exit code is 1 if a row takes over 5 % more in three rounds of four
@@ -94,7 +95,6 @@ else if (values.against !== undefined) {
   process.exit((await compareWith(values.against, names, temporaryFolder(), effortOf({}), say)) ? 0 : 1);
 } else {
   const rows = await measureAll();
-  if (values.table) writePage(readRecord(recordFile!), join(ROOT, 'docs/internals'));
   const results = rows.flatMap((row) => row.results);
   const withLines = results.map((result) => ({ ...result, lines: linesOf(result) }));
   const text = values.json ? JSON.stringify({ machine, results: withLines }, null, 2) : `${machine}\n${table(results)}`;
@@ -136,16 +136,23 @@ async function measureAll(): Promise<RowRecord[]> {
     record.seconds = Math.round((Date.now() - began.getTime()) / 1000);
     records.push(record);
     if (recordFile !== undefined) addRow(recordFile, machine, record);
+    if (values.table) writePage(readRecord(recordFile!), join(ROOT, 'docs/internals'));
     const outcome = record.error === undefined ? '' : `, and FAILED: ${record.error}`;
     say(`== row ${i + 1} of ${chosen.length}, ${name}, took ${record.seconds} s${outcome}`);
   }
   return records;
 }
 
-function effortOf({ tableRounds = 1, tableWarmSeconds = 25 }: Partial<Row>): Effort {
+function effortOf({ tableRounds = 1, tableWarmSeconds = 25, tableSeconds = 2 }: Partial<Row>): Effort {
   const usual = { rounds: 3, seconds: 10, warmup: 5, jvmWarmSeconds: 30, manyTopics: 2000 };
   const quick = { rounds: 1, seconds: 2, warmup: 1, jvmWarmSeconds: 1, manyTopics: 100 };
-  const forTable = { ...usual, rounds: tableRounds, seconds: 2, warmup: 0.5, jvmWarmSeconds: tableWarmSeconds };
+  const forTable = {
+    ...usual,
+    rounds: tableRounds,
+    seconds: tableSeconds,
+    warmup: 0.5,
+    jvmWarmSeconds: tableWarmSeconds,
+  };
   const against = { ...usual, rounds: 12, seconds: 1.5, warmup: 0.3 };
   const preset = values.quick ? quick : values.table ? forTable : values.against === undefined ? usual : against;
   return {

@@ -12,6 +12,7 @@ export const MAX_P99_MS = 20;
 const TOPICS = { topic: 'BenchMixed', topics: 100, queues: 4, tags: true };
 const SEND = { ...TOPICS, conns: 16, window: 128, size: 1024, batch: 1, keys: true, mixQueues: true };
 const READ = { ...TOPICS, conns: 4, group: 'GID_bench_mixed', batch: 32, mode: 'follow' } as const;
+const WARM_RATE = 5000;
 const FIRST_RATE = 2500;
 /** Rates up to this one are tried even after a failure, so that the plot has a line. */
 const MIN_LAST_RATE = 10_000;
@@ -37,6 +38,8 @@ export async function measureMixed(
       await createAll(broker.addr, TOPICS);
       const seconds = broker.warmSeconds(effort.jvmWarmSeconds, 0.5);
       await loadOn(broker, { send: { ...SEND, window: 4 }, read: READ, warmup: 0, seconds });
+      // At a fixed rate the pulls wait for their messages, which is other code than under full load.
+      await loadOn(broker, { send: { ...SEND, rate: WARM_RATE }, read: READ, warmup: 0, seconds: effort.seconds });
     });
     steps[broker.kind] = await broker.run(() => climb(step));
     const best = steps[broker.kind].findLast(isMet);

@@ -7,10 +7,9 @@ import { hasRocksDbLibrary } from '../src/io/rocksdb/index.ts';
 import { RequestCode } from '../src/remoting/index.ts';
 import { call } from '../test/interop/probe.ts';
 import type { RunningBroker, System } from '../test/interop/system.ts';
-import { createTopics } from './broker-queues.ts';
 import { drive } from './drive.ts';
 import type { WorkloadResult } from './report.ts';
-import { createTopic, startTimed } from './requests.ts';
+import { createAll, startTimed } from './requests.ts';
 import type { Effort, Figures } from './workloads.ts';
 
 const TOPIC = 'BenchQueues';
@@ -54,7 +53,7 @@ async function measure(system: System, storeDir: string, conf: { storeType: stri
   let { broker } = await startTimed(system, storeDir, conf);
   try {
     const { brokerAddr: addr, pid } = broker;
-    await (load.topics === 1 ? createTopic(addr, TOPIC, load.queues) : createTopics(addr, load.topics, load.queues));
+    await createAll(addr, { ...load, topic: TOPIC });
     const writtenBefore = writtenBytes(broker);
     const sends = { conns: 8, window: 64, size: 128, batch: 1, keys: false, mixQueues: true };
     const driven = await drive('send', { ...sends, ...load, addr, pid, topic: TOPIC }, undefined);

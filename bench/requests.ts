@@ -4,10 +4,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Topics, topicNames } from '../src/cli/bench/index.ts';
 import { RequestCode } from '../src/remoting/index.ts';
-import { call, storedMessages } from '../test/interop/probe.ts';
+import { call, RawConnection } from '../test/interop/probe.ts';
 import type { RunningBroker, System } from '../test/interop/system.ts';
 
-const LIMIT_MS = 60_000;
+const LIMIT_MS = 180_000;
 
 /** Sends to `addr` until a message is accepted; the ms since the call. */
 export async function firstAcceptedSend(addr: string): Promise<number> {
@@ -89,16 +89,37 @@ export async function createAll(addr: string, topics: Topics): Promise<void> {
   for (const topic of topicNames(topics)) await createTopic(addr, topic, topics.queues);
 }
 
-/** Waits until a topic holds `expected` messages; the ms that took. @throws if it holds more, or less for a minute. */
-export async function untilDispatched(addr: string, topic: string, queues: number, expected: number): Promise<number> {
+/** Waits until the topics hold `expected` messages; the ms that took. @throws if they hold more, or less for too long. */
+export async function untilDispatched(
+  addr: string,
+  topic: string | string[],
+  queues: number,
+  expected: number,
+): Promise<number> {
   const start = performance.now();
   for (;;) {
-    const found = await storedMessages(addr, topic, queues);
+    const found = await storedIn(addr, [topic].flat(), queues);
     const elapsed = performance.now() - start;
     if (found === expected) return elapsed;
     if (found > expected || elapsed > LIMIT_MS) {
       throw new Error(`${topic} holds ${found} messages, and ${expected} were accepted`);
     }
     await delay(2);
+  }
+}
+
+async function storedIn(addr: string, topics: readonly string[], queues: number): Promise<number> {
+  const connection = new RawConnection(addr);
+  let total = 0;
+  try {
+    for (const topic of topics) {
+      const ends = Array.from({ length: queues }, (_, queueId) =>
+        connection.request(RequestCode.GET_MAX_OFFSET, { topic, queueId: String(queueId) }),
+      );
+      for (const { fields } of await Promise.all(ends)) total += Number(fields['offset']);
+    }
+    return total;
+  } finally {
+    connection.close();
   }
 }

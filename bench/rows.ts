@@ -7,8 +7,8 @@ import { memory } from '../src/cli/bench/index.ts';
 import type { Ports } from '../test/interop/ports.ts';
 import type { System } from '../test/interop/system.ts';
 import { hasCommand } from '../test/interop/toolchain.ts';
+import { measureActiveQueues } from './active-queues.ts';
 import { measureBacklog } from './backlog.ts';
-import { measureBrokerQueues } from './broker-queues.ts';
 import { measureColdReads } from './cold-reads.ts';
 import { measureDLedger } from './dledger.ts';
 import { measureFailover } from './failover.ts';
@@ -57,6 +57,8 @@ export interface Row {
   tableRounds?: number;
   /** In the table's run, the row's JVM gets this many seconds of load if it is new, rather than the usual. */
   tableWarmSeconds?: number;
+  /** In the table's run, a round takes this many seconds, rather than the usual. */
+  tableSeconds?: number;
   run(deps: RowDependencies): Promise<WorkloadResult | WorkloadResult[]> | WorkloadResult;
 }
 
@@ -87,24 +89,31 @@ function restartEffort({ effort, isQuick }: RowDependencies): RestartEffort {
   return { rounds: effort.rounds, bytes: isQuick ? 2e8 : 1.7e9, topics: isQuick ? 100 : 2500 };
 }
 
+/** In a shorter round, one pause of the machine would decide the p99. */
+const LATENCY = { tableSeconds: 10 };
+
 /** Rows with the same setup follow each other, so that a JVM is warmed up once and few stores are on the disk. */
 const TABLE: readonly Row[] = [
   { ...tableRows(3, '64x1')[0]!, tableWarmSeconds: 45 },
   ...tableRows(3, '1000x1', '1x1', 'send'),
-  ...tableRows(2, 'batch', 'pull', 'pop'),
-  { ...mixedRow('mixed', 'async', 'async flush'), tableRounds: 1 },
+  ...tableRows(2, 'batch', 'pull', 'pop', 'by-key'),
+  { ...mixedRow('mixed', 'async', 'async flush'), ...LATENCY, tableRounds: 1 },
   { ...clientRow('remoting', 'async'), tableRounds: 2 },
-  { name: 'neighbour', setup: 'async', tableRounds: 3, run: measureNeighbour },
-  ...tableRows(3, 'latency', 'pull-4k', 'job-1k', 'job-4k', 'job-64k', 'job-3s', '4k', '64k'),
-  { name: 'spare-core', tableRounds: 3, run: measureSpareCore },
+  { name: 'neighbour', setup: 'async', ...LATENCY, tableRounds: 2, run: measureNeighbour },
+  { ...tableRows(3, 'latency')[0]!, ...LATENCY },
+  ...tableRows(2, 'pull-4k', 'job-1k', 'job-4k', 'job-64k', 'job-3s', '4k', '64k'),
+  ...tableRows(2, 'sync-8x64', 'sync-1x1'),
+  { name: 'active-queues', tableRounds: 1, run: measureActiveQueues },
+  { name: 'backlog', tableRounds: 2, run: measureBacklog },
   { name: 'slow-disk', tableRounds: 2, run: measureSlowDisk },
   { name: 'production', tableRounds: 3, tableWarmSeconds: 60, run: measureProduction },
   ...['acl', 'tls', 'quota', 'bucket'].map((name) => ({ ...featureRow(name), tableRounds: 2 })),
   { name: 'start', tableRounds: 1, run: measureStarts },
-  { name: 'nats', tableRounds: 2, run: (d) => measurePeer(NATS, d) },
-  { name: 'bullmq', tableRounds: 3, run: measureJobs },
   { name: 'grpc', setup: 'grpc', tableRounds: 1, run: (d) => measureGrpc(d.brokers, d.effort, d.say) },
   { name: 'failover', tableRounds: 1, run: (d) => measureFailover(d.systems, d.base, d.effort.rounds, d.say) },
+  { name: 'spare-core', tableRounds: 3, run: measureSpareCore },
+  { name: 'nats', tableRounds: 2, run: (d) => measurePeer(NATS, d) },
+  { name: 'bullmq', tableRounds: 2, run: measureJobs },
   { name: 'kafka', tableRounds: 2, tableWarmSeconds: 30, run: (d) => measurePeer(KAFKA, d) },
 ];
 
@@ -114,11 +123,6 @@ export const ROWS: readonly Row[] = [
   ...TABLE,
   ...workloads.filter((workload) => !isInTable(workload)).map(workloadRow),
   ...FEATURES.filter((feature) => !isInTable(feature)).map(({ name }) => featureRow(name)),
-  {
-    name: 'backlog',
-    setup: 'async',
-    run: (d) => measureBacklog(d.brokers, d.isQuick ? 50_000 : 1_000_000, d.effort, d.say),
-  },
   mixedRow('mixed-sync', 'sync', 'sync flush'),
   mixedRow('mixed-replica', 'replica', 'a synchronous slave'),
   clientRow('grpc', 'grpc'),
@@ -133,7 +137,6 @@ export const ROWS: readonly Row[] = [
     name: 'light-queues',
     run: (d) => measureLight(d.gantry, d.base, { ...d.effort, most: d.isQuick ? 10_000 : 100_000 }, d.say),
   },
-  { name: 'broker-queues', run: (d) => measureBrokerQueues(d.gantry, d.base, d.isQuick ? 101 : 2501, d.effort, d.say) },
   { name: 'queue-stores', run: (d) => measureQueueStores(d.systems, d.base, d.effort, d.say) },
   { name: 'cold-reads', run: (d) => measureColdReads(d.systems, d.base, d.effort, d.say) },
   {

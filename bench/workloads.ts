@@ -7,6 +7,7 @@ import { maxOffset, storedMessages } from '../test/interop/probe.ts';
 import type { SendOptions } from './drive.ts';
 import { type DrivenFigures, drive, driveDelays, drivePops, driveTransactions } from './drive.ts';
 import { compareKeyPops, fillKeys } from './key-pops.ts';
+import { keyQueries } from './key-queries.ts';
 import type { Limit } from './limits.ts';
 import { follow, PACED } from './paced.ts';
 import { createTopic, untilDispatched } from './requests.ts';
@@ -195,7 +196,7 @@ export const workloads: readonly Workload[] = [
     name: 'latency',
     title: `from send to consumer at ${PACED.rate}/s, 1 KiB`,
     setup: 'async',
-    warmShare: 0.25,
+    warmShare: 0.6,
     prepare: (target) => createTopic(target.addr, 'BenchLatency', PACED.queues),
     async run(target, effort) {
       const { sends, reads } = await follow(target, { ...PACED, topic: 'BenchLatency' }, effort);
@@ -221,6 +222,7 @@ export const workloads: readonly Workload[] = [
   }),
   sending('batch', 'async flush, batches of 32, 8 × 8 in flight', { topic: 'BenchBatch', batch: 32, window: 8 }),
   pulling('pull', 128, 500_000),
+  keyQueries,
   {
     name: 'pop',
     title: 'pop of 32 × 128 B, 8 queues, each message acknowledged by itself; 4 × 64 in flight',
