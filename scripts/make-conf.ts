@@ -3,6 +3,7 @@
 // It also writes the pages of scripts/reference. Run it after a change of what they list: npm run conf
 
 import { readFileSync, writeFileSync } from 'node:fs';
+import { readersOfSettings } from '../src/cli/cluster-init/cluster-plan.ts';
 import {
   BROKER_TABLES,
   CONTAINER_TABLES,
@@ -84,6 +85,13 @@ function comment(text: string): string[] {
   return [...lines, line];
 }
 
+export const CHART_SETTINGS = 'charts/gantry/files/settings.yaml';
+
+export function renderChartSettings(): string {
+  const lines = Array.from(readersOfSettings(), ([key, kinds]) => `${key}: [${kinds.join(', ')}]\n`);
+  return `# The servers that read each setting. This file is made by scripts/make-conf.ts.\n${lines.sort().join('')}`;
+}
+
 export const COMPATIBILITY_PAGE = 'docs/reference/compatibility.md';
 const GENERATED = /(?<=<!-- scripts\/make-conf\.ts writes from here\. -->\n).*(?=<!-- It writes up to here\. -->)/s;
 
@@ -127,6 +135,7 @@ if (import.meta.filename === process.argv[1]) {
   const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/scripts$/, '');
   for (const [path, text] of Object.entries({ ...renderConfFiles(), ...renderReference() }))
     writeFileSync(`${root}/${path}`, text);
+  writeFileSync(`${root}/${CHART_SETTINGS}`, renderChartSettings());
   const page = `${root}/${COMPATIBILITY_PAGE}`;
   writeFileSync(page, withMissingSettings(readFileSync(page, 'utf8')));
 }

@@ -147,7 +147,7 @@ async function startControlPlane(t: TestContext): Promise<void> {
     contexts: [{ name: 'own', context: { cluster: 'own', user: 'own' } }],
   };
   write('kubeconfig', JSON.stringify({ apiVersion: 'v1', kind: 'Config', 'current-context': 'own', ...lists }));
-  start(`etcd --data-dir=etcd --unsafe-no-fsync --listen-client-urls=${etcd} --advertise-client-urls=${etcd}
+  start(`etcd --data-dir=etcd-${port} --unsafe-no-fsync --listen-client-urls=${etcd} --advertise-client-urls=${etcd}
     --listen-peer-urls=http://127.0.0.1:${peer}`);
   start(`kube-apiserver --etcd-servers=${etcd} --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --secure-port=${port}
     --endpoint-reconciler-type=none --token-auth-file=tokens --tls-cert-file=tls.crt --tls-private-key-file=tls.key
@@ -194,3 +194,69 @@ test(
     assert.deepEqual(await column('pods', 'metadata.uid'), pods);
   },
 );
+
+test('a value replaces only the pods that depend on it', needs('helm'), async () => {
+  const templates = async (values: string): Promise<string[]> => {
+    const find = await render(`--set brokers=2 --set ${values}`);
+    return parts.map((part) =>
+      JSON.stringify(find(part === 'proxy' ? 'Deployment' : 'StatefulSet', `mq-${part}`).spec.template),
+    );
+  };
+  const parts = ['broker-a', 'broker-b', 'namesrv', 'proxy'];
+  const before = await templates('proxies=2');
+  const replaced = {
+    'brokers=3,proxies=3': [],
+    'replicas=5': ['broker-a', 'broker-b'],
+    'settings.fileReservedTime=168': ['broker-a', 'broker-b'],
+    'settings.brokerClusterName=shop': ['broker-a', 'broker-b', 'proxy'],
+    'settings.maxDelayTimeMills=1000': ['proxy'],
+    'settings.orderMessageEnable=true': ['namesrv'],
+    'settings.ofANewerImage=1': parts,
+  };
+  for (const [values, expected] of Object.entries(replaced)) {
+    const after = await templates(values);
+    assert.deepEqual(
+      parts.filter((_, at) => after[at] !== before[at]),
+      expected,
+      values,
+    );
+  }
+});
+
+test('an unsafe upgrade is refused, and a confirmation counts only once', KUBERNETES, async (t) => {
+  await startControlPlane(t);
+  const upgrade = (values: string) => sh(`helm upgrade steps charts/gantry --reuse-values --set ${values}`);
+  await sh('helm install steps charts/gantry --set brokers=2,acl.enabled=true,acl.adminPassword=a,acl.clusterSecret=b');
+  for (const [name, secret] of Object.entries({ same: 'b', other: 'c' }))
+    await sh(
+      `kubectl create secret generic ${name} --from-literal=adminPassword=a --from-literal=clusterSecret=${secret}`,
+    );
+  const refused = {
+    'controllers=5,confirm.controllers=2': /only by one at a time/,
+    'controllers=1': /only by one at a time/,
+    'controllers=4': /controllers add n3 steps-namesrv-3\..*confirm.controllers=2/,
+    'controllers=2': /controllers delete n2/,
+    'brokers=1': /drain -b broker-b.*confirm.brokers=2/,
+    'replicas=2': /confirm.replicas=2/,
+    'tls.existingSecret=tls': /change of tls.existingSecret,/,
+    'ports.controller=9999': /change of ports.controller,/,
+    'acl.clusterSecret=c': /locked out/,
+    'acl.existingSecret=other': /locked out/,
+    'acl.clusterSecret=c,acl.clusterUser=cluster-2': /users create cluster-2/,
+    'acl.adminPassword=c': /users set admin/,
+  };
+  for (const [values, stderr] of Object.entries(refused)) await assert.rejects(upgrade(values), { stderr }, values);
+  await upgrade('brokers=1,confirm.brokers=2');
+  await upgrade('brokers=2,replicas=5,proxies=1,acl.existingSecret=same');
+  await assert.rejects(upgrade('brokers=1'), { stderr: /confirm.brokers=4/ });
+  await upgrade('acl.existingSecret=other,acl.clusterUser=cluster-2,confirm.clusterUser=4');
+  await upgrade('settings.fileReservedTime=168');
+});
+
+test('the test on Kubernetes runs only where KUBECONFIG names a cluster', async () => {
+  const words = ['dist/test/kubernetes/main.js', '--image=a:1', '--from-image=a:0', '--java-image=j:1'];
+  for (const named of [{}, { KUBECONFIG: join(folder, 'missing') }]) {
+    const running = promisify(execFile)(process.execPath, words, { env: { PATH: folder, HOME: folder, ...named } });
+    await assert.rejects(running, { code: 2, stderr: /^usage: KUBECONFIG=/ });
+  }
+});

@@ -10,10 +10,13 @@ image:
 brokers: 1
 # Brokers in each group. With three, one may be away.
 replicas: 3
-# Name servers, each with a controller inside. Changing their number takes the steps in docs/reference/controller.md.
+# Name servers, each with a controller inside. Their number changes by one at a time.
 controllers: 3
 # Proxies, which serve gRPC clients and all clients outside the cluster.
 proxies: 2
+
+# An upgrade that needs preparation is refused, with the steps and the entry to add here. That counts for one revision.
+confirm: {}
 
 # More settings, such as fileReservedTime: 168. Each goes to the servers that know it.
 settings: {}
@@ -58,6 +61,8 @@ acl:
   existingSecret: ""
   adminPassword: ""
   clusterSecret: ""
+  # The user as which the servers log in to each other. A new clusterSecret needs a new user (docs/kubernetes.md).
+  clusterUser: cluster
 
 tls:
   # A Secret with the keys tls.crt, tls.key and ca.crt. With it, all ports but those of metrics and dashboard demand TLS.

@@ -3,7 +3,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { COMPATIBILITY_PAGE, renderConfFiles, withMissingSettings } from '../../scripts/make-conf.ts';
+import {
+  CHART_SETTINGS,
+  COMPATIBILITY_PAGE,
+  renderChartSettings,
+  renderConfFiles,
+  withMissingSettings,
+} from '../../scripts/make-conf.ts';
 import { readBrokerSettings, readContainerSettings, readNamesrvSettings } from '../../src/common/config/index.ts';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/test\/conf$/, '');
@@ -30,4 +36,8 @@ test(`${COMPATIBILITY_PAGE} lists the missing settings (npm run conf makes the l
   const page = readFileSync(`${root}/${COMPATIBILITY_PAGE}`, 'utf8');
   assert.equal(page, withMissingSettings(page));
   assert.match(page, /^\| `duplicationEnable` \|.*stops the start/m);
+});
+
+test(`${CHART_SETTINGS} is what the tables say (npm run conf makes it anew)`, () => {
+  assert.equal(readFileSync(`${root}/${CHART_SETTINGS}`, 'utf8'), renderChartSettings());
 });

@@ -69,6 +69,11 @@ spec:
         storage: {{ .size | quote }}
 {{- end }}
 
+{{/* "helm upgrade --reuse-values" does not add the defaults of a newer chart. */}}
+{{- define "gantry.clusterUser" -}}
+{{ .Values.acl.clusterUser | default "cluster" }}
+{{- end }}
+
 {{/* A variable whose value is a key of the Secret for access control. Takes root, name and key. */}}
 {{- define "gantry.secretVariable" -}}
 - name: {{ .name }}

@@ -16,6 +16,9 @@ metadata:
   annotations:
     {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString $metricsPort) }}
     {{- merge (deepCopy ($extra.podAnnotations | default dict)) $scrape | toYaml | nindent 4 }}
+    {{- if $values.acl.enabled }}
+    gantry/cluster-user: {{ include "gantry.clusterUser" .root | quote }}
+    {{- end }}
 spec:
   {{- with include "gantry.serviceAccount" . }}
   serviceAccountName: {{ quote . }}
@@ -56,6 +59,12 @@ spec:
         {{- if $values.acl.enabled }}
         {{- include "gantry.secretVariable" (dict "root" .root "name" "GANTRY_ADMIN_PASSWORD" "key" "adminPassword") | nindent 8 }}
         {{- include "gantry.secretVariable" (dict "root" .root "name" "GANTRY_CLUSTER_SECRET" "key" "clusterSecret") | nindent 8 }}
+        {{- if $values.acl.existingSecret }}
+        - { name: GANTRY_CLUSTER_USER, value: {{ include "gantry.clusterUser" .root | quote }} }
+        {{- else }}
+        {{- /* A pod that restarts before its turn in a rotation must not pair the old user with the new secret. */}}
+        {{- include "gantry.secretVariable" (dict "root" .root "name" "GANTRY_CLUSTER_USER" "key" "clusterUser") | nindent 8 }}
+        {{- end }}
         {{- end }}
       volumeMounts:
         - { name: conf, mountPath: /etc/gantry }
@@ -99,6 +108,7 @@ spec:
           valueFrom: { fieldRef: { fieldPath: metadata.name } }
         - name: POD_IP
           valueFrom: { fieldRef: { fieldPath: status.podIP } }
+        - { name: GANTRY_CONFIG_TEMPORARY, value: "true" }
         - name: NAMESRV_ADDR
           value: {{ printf "%s%s" (replace "," (print $port ";") $nameServers) $port | quote }}
         {{- if eq .kind "broker" }}
@@ -180,15 +190,32 @@ securityContext:
 
 {{- define "gantry.initArguments" -}}
 {{- $values := .root.Values }}
-{{- $hosts := include "gantry.hosts" (dict "root" .root "parts" (include "gantry.groups" .root | splitList " ") "count" $values.replicas) }}
-{{- $settings := deepCopy $values.settings }}
+{{- /*
+A changed argument replaces the pod, so each gets only what its own file depends on. A group is named after its place
+in the list of hosts. The files of name servers and proxies name no broker, so they get a list that never changes.
+*/}}
+{{- $groups := list "broker-a" }}
+{{- $replicas := 3 }}
+{{- if eq .kind "broker" }}
+{{- $replicas = int $values.replicas }}
+{{- range include "gantry.groups" .root | splitList " " | rest }}
+{{- if le . $.part }}{{ $groups = append $groups . }}{{ end }}
+{{- end }}
+{{- end }}
+{{- $hosts := include "gantry.hosts" (dict "root" .root "parts" $groups "count" $replicas) }}
+{{- /* A setting that this chart does not know may be one of a newer image, so all servers get it. */}}
+{{- $readers := .root.Files.Get "files/settings.yaml" | fromYaml }}
+{{- $settings := dict }}
+{{- range $key, $value := $values.settings }}
+{{- if has $.kind (get $readers $key | default (list $.kind)) }}{{ $_ := set $settings $key $value }}{{ end }}
+{{- end }}
 {{- if and $values.dashboard (eq .kind "broker") }}{{ $settings = merge $settings (dict "gantryDashboardPort" "8082") }}{{ end }}
 {{- if and $values.external.host (eq .kind "proxy") }}{{ $_ := set $settings "remotingAccessAddr" $values.external.host }}{{ end -}}
 - cluster
 - init
 - --hosts={{ $hosts }}
 - --controllers={{ include "gantry.hosts" (dict "root" .root "parts" (list "namesrv") "count" $values.controllers) }}
-- --replicas={{ int $values.replicas }}
+- --replicas={{ $replicas }}
 {{- if eq .kind "proxy" }}
 # All proxies have the same file, so each takes that of the first machine.
 - --only={{ splitList "," $hosts | first }}

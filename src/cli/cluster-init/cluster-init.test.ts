@@ -93,3 +93,14 @@ test('a value that a server would refuse leaves no file', async () => {
   assert.match(run.stderr, /^gantry: .*fileReservedTime.*\n$/);
   assert.ok(!existsSync(join(base, 'none')));
 });
+
+test('the servers log in as the user of GANTRY_CLUSTER_USER, and no unit holds up the boot', async () => {
+  const words = ['cluster', 'init', '--hosts', 'a1,a2,a3', '--acl', '--out', 'rotated'];
+  assert.equal(await new Run(words, { GANTRY_CLUSTER_USER: 'admin' }).end(), 1);
+  assert.equal(await new Run(words, { GANTRY_CLUSTER_USER: 'cluster-2' }).end(), 0);
+  const read = (name: string): string => readFileSync(join(base, 'rotated/a1', name), 'utf8');
+  for (const name of ['broker.conf', 'namesrv.conf', 'rmq-proxy.json'])
+    assert.match(read(name), /accessKey\W+cluster-2/);
+  for (const kind of ['broker', 'namesrv', 'proxy'])
+    assert.match(read(`gantry-${kind}.service`), /^DefaultDependencies=no$.*^Conflicts=shutdown.target$/ms);
+});

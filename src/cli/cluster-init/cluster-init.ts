@@ -111,7 +111,9 @@ function secretsOf({ force, only }: InitOptions, environment: EnvironmentVariabl
     const option = only === undefined ? '--force' : '--only';
     throw new CommandFailure(`--acl with ${option} needs ${name}, so that all machines keep the same passwords`);
   };
-  return { admin: secret('GANTRY_ADMIN_PASSWORD'), cluster: secret('GANTRY_CLUSTER_SECRET') };
+  const clusterUser = environment['GANTRY_CLUSTER_USER'];
+  if (clusterUser === ADMIN_USER) throw new CommandFailure(`GANTRY_CLUSTER_USER must not be ${ADMIN_USER}`);
+  return { admin: secret('GANTRY_ADMIN_PASSWORD'), cluster: secret('GANTRY_CLUSTER_SECRET'), clusterUser };
 }
 
 /** @throws GantryError if the server would refuse the file. */
@@ -142,6 +144,12 @@ Environment=GANTRY_STOP_HANDOVER_SECONDS=${stopSeconds}
 Description=Gantry ${title}
 Wants=network-online.target
 After=network-online.target${after}
+# With the default dependencies, multi-user.target would wait until this server is ready. These lines keep the rest.
+DefaultDependencies=no
+Requires=sysinit.target
+After=sysinit.target basic.target
+Conflicts=shutdown.target
+Before=shutdown.target
 
 [Service]
 # A start ends when the server is ready, which a replica is once it has caught up.

@@ -29,7 +29,9 @@ export interface ClusterSpec {
   readonly listen?: string | undefined;
   /** `metrics` is the first of three ports: those of broker, name server and proxy. */
   readonly ports: Readonly<Record<ServerKind | 'controller', number>> & { readonly metrics?: number | undefined };
-  readonly secrets?: { readonly admin: string; readonly cluster: string } | undefined;
+  readonly secrets?:
+    | { readonly admin: string; readonly cluster: string; readonly clusterUser?: string | undefined }
+    | undefined;
   /** The folder on each machine that holds tls.crt, tls.key and ca.crt. */
   readonly tls?: string | undefined;
   /** The settings of `--set`. Each one is written for every kind of server that has such a setting. */
@@ -172,6 +174,16 @@ function keysOf(kind: ServerKind): string[] {
   return TABLES[kind].flatMap((table) => table.settings.map(({ key }) => key));
 }
 
+/** Returns the kinds of servers whose file depends on each setting of `--set`. */
+export function readersOfSettings(): Map<string, ServerKind[]> {
+  const readers = new Map<string, ServerKind[]>();
+  for (const kind of ['broker', 'namesrv', 'proxy'] as const) {
+    const keys = new Set([...keysOf(kind), ...(kind === 'proxy' ? ['brokerClusterName'] : [])]);
+    for (const key of keys) readers.set(key, [...(readers.get(key) ?? []), kind]);
+  }
+  return readers;
+}
+
 function checkKeys(settings: SettingTexts): void {
   const known = [...keysOf('broker'), ...keysOf('namesrv'), ...keysOf('proxy')];
   for (const key of Object.keys(settings)) {
@@ -194,7 +206,10 @@ function accessSettings(kind: ServerKind, { secrets, tls }: ClusterSpec): Settin
   return {
     ...(secrets !== undefined && {
       ...guards[kind],
-      innerClientAuthenticationCredentials: JSON.stringify({ accessKey: 'cluster', secretKey: secrets.cluster }),
+      innerClientAuthenticationCredentials: JSON.stringify({
+        accessKey: secrets.clusterUser || 'cluster',
+        secretKey: secrets.cluster,
+      }),
     }),
     ...(tls !== undefined && {
       'tls.server.mode': 'enforcing',

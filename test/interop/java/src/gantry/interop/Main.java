@@ -36,6 +36,9 @@ public final class Main {
             case "steady":
                 Steady.run(args);
                 break;
+            case "traffic":
+                Traffic.run(args);
+                break;
             case "flood":
                 Flood.run(args);
                 break;

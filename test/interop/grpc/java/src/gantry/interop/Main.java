@@ -55,6 +55,9 @@ public final class Main {
                 case "contract":
                     contract(config);
                     break;
+                case "traffic":
+                    traffic();
+                    break;
                 case "push":
                     push(config);
                     break;
@@ -225,6 +228,35 @@ public final class Main {
         reader.start();
         line("ready", true);
         awaitEndOfInput();
+    }
+
+    /** Sends numbers and consumes them until it is killed, with the client's default time-outs and retries. */
+    private static void traffic() throws Exception {
+        String topic = option("topic", "");
+        ClientConfiguration config = ClientConfiguration.newBuilder()
+            .setEndpoints(option("endpoints", ""))
+            .setCredentialProvider(new StaticSessionCredentialsProvider(option("user", ""), option("password", "")))
+            .enableSsl(false)
+            .build();
+        PROVIDER.newPushConsumerBuilder()
+            .setClientConfiguration(config)
+            .setConsumerGroup(topic)
+            .setSubscriptionExpressions(subscription())
+            .setMessageListener(m -> {
+                line("got", Integer.valueOf(body(m)));
+                return ConsumeResult.SUCCESS;
+            })
+            .build();
+        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(config).setTopics(topic).build();
+        for (int i = 0; ; i++) {
+            try {
+                producer.send(PROVIDER.newMessageBuilder().setTopic(topic).setBody(String.valueOf(i).getBytes(StandardCharsets.UTF_8)).build());
+                line("sent", i);
+            } catch (Exception e) {
+                line("failed", i, "reason", e, "atMs", System.currentTimeMillis());
+            }
+            Thread.sleep(number("pause-ms", 200));
+        }
     }
 
     /** Sends from 64 threads beside a push consumer, and prints the counts until it is killed. The benchmarks use it. */
