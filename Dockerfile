@@ -28,7 +28,7 @@ COPY --from=build /gantry/docs docs
 RUN chmod +x dist/lib/gantry.js && ln -s /gantry/dist/lib/gantry.js /usr/local/bin/gantry
 # Any uid may make its store here. A new store closes its own folders to other users.
 RUN mkdir -m 1777 /data && chown node:node /data
-ENV GANTRY_DATA_DIR=/data GANTRY_HEALTH_SOCKET=gantry
+ENV GANTRY_DATA_DIR=/data GANTRY_HEALTH_SOCKET=gantry GANTRY_CONFIG_TEMPORARY=auto
 USER node
 VOLUME /data
 EXPOSE 9876 10911 8081 8082

@@ -16,16 +16,8 @@ x-server: &server
     configure: { condition: service_completed_successfully }
   environment:
     NAMESRV_ADDR: namesrv-1:9876;namesrv-2:9876;namesrv-3:9876
-  healthcheck:
-    # A container runs one server, which answers on one of these ports.
-    test:
-      - CMD
-      - node
-      - -e
-      - Promise.any([5557, 5558, 5559].map((port) => fetch('http://127.0.0.1:' + port + '/readyz?caughtUp'))).then(({ ok }) => process.exit(Number(!ok)))
-    interval: 5s
-    timeout: 3s
-    start_period: 30s
+    # "configure" writes the files anew, so the brokers keep changed settings in their volumes.
+    GANTRY_CONFIG_TEMPORARY: "true"
 
 services:
   # This writes the files of all servers, and ends. The image's user may write to a volume at /data.

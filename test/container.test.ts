@@ -4,16 +4,18 @@ import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { parse } from 'yaml';
-import { base, startServer } from '../src/cli/run.test.support.ts';
+import { base, Run, startServer } from '../src/cli/run.test.support.ts';
 import { AdminClient } from '../src/client/index.ts';
 import { silentLogger } from '../src/common/index.ts';
 import { withRunbook } from '../src/common/runbooks.ts';
+import { until } from '../src/common/until.test.support.ts';
 import { defaultFolder } from '../src/server/data-folder.ts';
 import { Gantry } from './monitoring/gantry.ts';
 
@@ -112,4 +114,71 @@ test('without a file, the volume keeps a changed setting until a start gives ano
   writeFileSync(`${base}/other.conf`, 'fileReservedTime=96\n');
   assert.match(await restarted(get, '-c', `${base}/other.conf`), /\b96\b/);
   assert.match(await restarted(get), /\b72\b/);
+});
+
+/** Starts a server as in a container whose file is generated. `exec` runs a command there, and returns all its output. */
+async function startContainer(name: string, settings: string) {
+  const env = { GANTRY_CONFIG_TEMPORARY: 'true', GANTRY_HEALTH_SOCKET: `${name}-${process.pid}` };
+  writeFileSync(`${base}/${name}.conf`, settings);
+  const ports = ['--port', '--namesrv-port', '--proxy-port', '--dashboard-port'].flatMap((option) => [option, '0']);
+  const run = new Run(['start', '-c', `${name}.conf`, '--store', name, '--host', '127.0.0.1', ...ports], env);
+  const [, namesrv] = await run.until(/name server +(\S+:\d+).*Ctrl-C stops it/s);
+  const exec = async (words: string): Promise<string> => {
+    const command = new Run([...words.split(' '), '-n', namesrv!], env);
+    await command.end();
+    return command.stdout + command.stderr;
+  };
+  return { run, exec, namesrv: namesrv! };
+}
+
+test('a change outlasts a file that is generated anew, until the value in that file changes', async () => {
+  const first = await startContainer('generated', 'fileReservedTime=48\nmaxMessageSize=8388608\n');
+  await first.run.until(/maxMessageSize=8388608 has no effect for gRPC/);
+  assert.match(await first.exec('config set timerMaxDelaySec 604800'), /no effect for gRPC/);
+  assert.match(await first.exec('config set reviveQueueNum 2'), /only until a new container.*: reviveQueueNum/);
+  assert.match(await first.exec('config set --namesrv orderMessageEnable true'), /only until the server stops/);
+  for (const hours of [100, 168])
+    assert.doesNotMatch(await first.exec(`config set fileReservedTime ${hours}`), /only until|no effect/);
+  await first.run.stop('SIGKILL');
+  const inForce = [];
+  const sameFile = readFileSync(`${base}/generated.conf`, 'utf8');
+  for (const settings of [sameFile, ...[48, 96, 48].map((hours) => `fileReservedTime=${hours}`)]) {
+    const { run, exec } = await startContainer('generated', settings);
+    inForce.push((await exec('config get fileReservedTime')).trim().split(' ').at(-1));
+    await run.stop();
+  }
+  assert.deepEqual(inForce, ['168', '168', '96', '48']);
+});
+
+const LINUX = { skip: process.platform !== 'linux' };
+
+test('a running broker is told its mapped port, and commands in its container still reach it', LINUX, async (t) => {
+  const deadEnd = createServer((socket) => socket.destroy());
+  await once(deadEnd.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => deadEnd.close());
+  const { port } = deadEnd.address() as AddressInfo;
+  const { exec, namesrv, run } = await startContainer('mapped', '');
+  const admin = new AdminClient({ namesrvAddr: namesrv, logger: silentLogger });
+  t.after(() => admin.close());
+  await admin.start();
+  const isRouted = async () => inspect(await admin.clusterInfo(), { depth: null }).includes(`'127.0.0.1:${port}'`);
+  assert.match(await exec(`config set listenPort ${port} --next-start`), /saved for the next start/);
+  assert.match(await exec('config set brokerIP1 0.0.0.0'), /not in force/);
+  assert.doesNotMatch(await exec('doctor'), /inside this container/);
+  assert.equal(await isRouted(), false);
+
+  assert.match(await exec('config set brokerIP1 localhost'), /brokerIP1 is changed/);
+  assert.match(await exec(`config set listenPort ${port}`), /advertised at once/);
+  await until(isRouted, { everyMs: 20 });
+  await exec('produce orders hello --keys k1');
+  assert.match(await exec('find orders k1'), /hello/);
+  const diagnosis = await exec('doctor --json');
+  assert.match(diagnosis, /unknown whether clients reach the broker/);
+  assert.doesNotMatch(diagnosis, /no-report|member-missing|wrong-address|group-stopped|not-registered/);
+  await run.stop();
+});
+
+test("the replicas of compose use the image's health check, and know that their files are temporary", () => {
+  const { healthcheck, environment } = parse(read('compose.replicas.yaml'))['x-server'];
+  assert.deepEqual([healthcheck, environment.GANTRY_CONFIG_TEMPORARY], [undefined, 'true']);
 });

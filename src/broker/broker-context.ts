@@ -21,6 +21,7 @@ import type { BrokerConfig } from './base/broker-config.ts';
 import { BrokerStats } from './base/broker-stats.ts';
 import type { ConfigDependencies } from './base/config-manager.ts';
 import { EntryTable } from './base/entry-table.ts';
+import { ADDRESS_SETTINGS, canAdvertise, changedAddress } from './base/live-address.ts';
 import { Arrivals } from './base/longpolling/arrivals.ts';
 import type { NameServers } from './base/name-servers.ts';
 import { Rights } from './base/rights.ts';
@@ -393,12 +394,15 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       settings,
       tables: [config, store.config],
       blackList: config.configBlackList,
-      // A running master may switch between ASYNC_MASTER and SYNC_MASTER. Any other change of role needs a restart.
-      isLive: (key, role) =>
-        key === 'brokerRole' &&
-        options.hasHaPort === true &&
-        !isConfirmedByOthers(store.config) &&
-        ![role, store.config.brokerRole].some(isSlaveRole),
+      isSlave: () => isSlaveRole(store.config.brokerRole),
+      isLive(key, value): boolean {
+        if (isConfirmedByOthers(store.config) || isSlaveRole(store.config.brokerRole)) return false;
+        // A running master may switch between ASYNC_MASTER and SYNC_MASTER. Any other change of role needs a restart.
+        if (key === 'brokerRole') return options.hasHaPort === true && !isSlaveRole(value);
+        if (key === 'listenPort' && settings.number('gantryAdvertisedPort') !== 0) return false;
+        // Replicas know a broker by its address.
+        return canAdvertise(key, value) && !state.hasReplicas();
+      },
     }),
     brokerAddress,
   };
@@ -438,5 +442,13 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   role.beforeLeading(() => context.savedClients.prepare());
   context.lite.lifecycle.mayExpire = () => !role.isSlave || state.hasForeignMaster;
   const backup: BrokerBackup | undefined = options.createBackup?.({ ...context, role, state });
-  return { ...context, access, role, state, backup };
+  const whole = { ...context, access, role, state, backup };
+  settings.onChange(ADDRESS_SETTINGS, () => {
+    const address = changedAddress(config);
+    if (address === whole.brokerAddress) return;
+    whole.brokerAddress = address;
+    logger.info(`clients are now told to connect to ${address}`);
+    if (role.isOnline) void announce();
+  });
+  return whole;
 }

@@ -16,8 +16,6 @@ import { type BrokerOptions, withDefaults } from './broker-options.ts';
 const VIP_PORT_OFFSET = 2;
 
 export class Broker {
-  /** Clients are told to connect to this `ip:port`. */
-  readonly address: string;
   readonly port: number;
   /** @internal The tables and services, for Gantry's own code. They can change with any release. */
   readonly internals: BrokerContext;
@@ -32,7 +30,6 @@ export class Broker {
   private constructor(parts: BrokerParts) {
     const { context, port, registration } = parts;
     this.internals = context;
-    this.address = context.brokerAddress;
     this.port = port;
     this.registration = withOnMaster(registration);
     this.failed = context.store.failed;
@@ -75,6 +72,11 @@ export class Broker {
       }
       throw error;
     }
+  }
+
+  /** Clients are told to connect to this `ip:port`. */
+  get address(): string {
+    return this.internals.brokerAddress;
   }
 
   /** The broker's settings, clock, disk and store, and deprecated views of its tables and services. */

@@ -4,6 +4,7 @@
 import { Command, CommanderError, Help } from 'commander';
 import { BUILD, buildText } from '../common/index.ts';
 import { CommandFailure, ExitCode, expandHomeInPaths, reportFailure } from '../server/terminal/index.ts';
+import { findOwnBroker } from './client-side.ts';
 import { addAcl } from './commands/acl.ts';
 import { addBackup } from './commands/backup.ts';
 import { addBench } from './commands/bench.ts';
@@ -82,6 +83,7 @@ export async function main(args: readonly string[]): Promise<number> {
   // In mqadmin's updateBrokerConfig, -v names the new value, so it must not be read as --version.
   program.enablePositionalOptions(isMqadminName(args[0] ?? ''));
   try {
+    await findOwnBroker();
     await program.parseAsync([...args], { from: 'user' });
     return exitCode;
   } catch (error) {

@@ -1,6 +1,8 @@
 // These helpers serve the commands that act as clients of a broker.
 
 import { GantryError, type Logger, lookupOf, silentLogger, splitEntries } from '../common/index.ts';
+import type { Network } from '../remoting/index.ts';
+import { askPortMapping } from '../server/health/port-mapping.ts';
 import { CommandFailure, safeText } from '../server/terminal/index.ts';
 
 /** Returns the name servers from the option or the environment. The default is the one that `gantry start` runs. */
@@ -15,9 +17,29 @@ export interface ClientSideOptions {
   answerMs?: number;
 }
 
-/** Returns the options of a client that follow from `--timeout`. */
-export function timeLimits({ answerMs }: ClientSideOptions): { connectTimeoutMs?: number; requestTimeoutMs?: number } {
-  return answerMs === undefined ? {} : { connectTimeoutMs: answerMs, requestTimeoutMs: answerMs };
+let ownBroker: { readonly advertised: string; readonly network: Network } | undefined;
+
+/** Looks for a broker behind a mapped port in this container, which `connectionOptions` then leads to. */
+export async function findOwnBroker(): Promise<void> {
+  const mapping = await askPortMapping();
+  ownBroker = mapping && { ...mapping, network: (await import('./own-container.ts')).networkWith(mapping) };
+}
+
+export function warnOfMappedPort(): void {
+  if (ownBroker !== undefined)
+    warn(`inside this container, it is unknown whether clients reach the broker at ${ownBroker.advertised}`);
+}
+
+/** Returns the options of a client that follow from `--timeout`, and from the container that the command runs in. */
+export function connectionOptions({ answerMs }: ClientSideOptions): {
+  connectTimeoutMs?: number;
+  requestTimeoutMs?: number;
+  network?: Network;
+} {
+  return {
+    ...(answerMs !== undefined && { connectTimeoutMs: answerMs, requestTimeoutMs: answerMs }),
+    ...(ownBroker !== undefined && { network: ownBroker.network }),
+  };
 }
 
 /** A command prints its failures itself. This logger writes only warnings and errors, as plain lines on stderr. */

@@ -27,7 +27,14 @@ import { PROMPT_MS, promptReport, type Reported, type Survey, surveyCluster } fr
 import { TOOLS_GROUP } from '../protocol/index.ts';
 import { MAX_TABLE_FRAME_BYTES, NOT_REPLICATED } from '../remoting/index.ts';
 import { CommandFailure, failureLine } from '../server/terminal/index.ts';
-import { type ClientSideOptions, clientAddress, quietLogger, timeLimits, warn, withHints } from './client-side.ts';
+import {
+  type ClientSideOptions,
+  clientAddress,
+  connectionOptions,
+  quietLogger,
+  warn,
+  withHints,
+} from './client-side.ts';
 
 export type { QueueRange, Reported };
 
@@ -72,7 +79,7 @@ export class Cluster extends AdminRequests {
         zoneMode: false,
         logger: { ...silentLogger, warn: passOn },
         requestTimeoutMs: TIMEOUT_MS,
-        ...timeLimits(options),
+        ...connectionOptions(options),
       },
       { frameLimit: MAX_TABLE_FRAME_BYTES },
     );

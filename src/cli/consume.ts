@@ -7,11 +7,11 @@ import { ExitCode, untilSignal } from '../server/terminal/index.ts';
 import {
   type ClientSideOptions,
   clientAddress,
+  connectionOptions,
   isRefusal,
   quietLogger,
   refusalWithHint,
   stdoutClosed,
-  timeLimits,
   withHints,
 } from './client-side.ts';
 import { messageJson } from './messages.ts';
@@ -56,7 +56,7 @@ async function consumeByPulls(topic: string, options: ConsumeOptions, interrupte
   };
   const consumer = new PushConsumer({
     namesrvAddr: clientAddress(options.namesrvAddr),
-    ...timeLimits(options),
+    ...connectionOptions(options),
     group: options.group,
     consumeFromWhere: options.fromStart === true ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
     // Messages are handled one at a time, so that --count is exact and the output is in order within a queue.
@@ -91,7 +91,7 @@ async function consumeByPops(topic: string, options: ConsumeOptions, interrupted
   let ending = false;
   const consumer = new SimpleConsumer({
     namesrvAddr: clientAddress(options.namesrvAddr),
-    ...timeLimits(options),
+    ...connectionOptions(options),
     group: options.group,
     consumeFromWhere: options.fromStart === true ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
     logger: quietLogger,

@@ -4,7 +4,14 @@ import { isUtf8 } from 'node:buffer';
 import { type Message, Producer, type SendResult } from '../client/index.ts';
 import { countOf, GantryError } from '../common/index.ts';
 import { CommandFailure, ExitCode, failureLine, inputLines, print } from '../server/terminal/index.ts';
-import { type ClientSideOptions, clientAddress, quietLogger, timeLimits, withHint, withHints } from './client-side.ts';
+import {
+  type ClientSideOptions,
+  clientAddress,
+  connectionOptions,
+  quietLogger,
+  withHint,
+  withHints,
+} from './client-side.ts';
 
 export interface ProduceOptions extends ClientSideOptions {
   tags?: string;
@@ -25,7 +32,7 @@ const UNANSWERED: ReadonlySet<string> = new Set(['REMOTING_TIMEOUT', 'REMOTING_C
 /** @throws CommandFailure if a message was not stored as asked. All that were stored are printed. */
 export async function produce(topic: string, body: string | undefined, options: ProduceOptions): Promise<number> {
   const namesrvAddr = clientAddress(options.namesrvAddr);
-  const limits = { ...timeLimits(options), ...(options.answerMs && { sendTimeoutMs: options.answerMs }) };
+  const limits = { ...connectionOptions(options), ...(options.answerMs && { sendTimeoutMs: options.answerMs }) };
   const producer = new Producer({ namesrvAddr, group: options.group, logger: quietLogger, ...limits });
   await producer.start();
   try {

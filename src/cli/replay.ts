@@ -2,7 +2,7 @@
 
 import { replayDeadLetters } from '../client/index.ts';
 import { CommandFailure, ExitCode, failureLine, printJson, safeText } from '../server/terminal/index.ts';
-import { type ClientSideOptions, clientAddress, quietLogger, timeLimits, withHints } from './client-side.ts';
+import { type ClientSideOptions, clientAddress, connectionOptions, quietLogger, withHints } from './client-side.ts';
 
 export interface ReplayCommandOptions extends ClientSideOptions {
   to?: string;
@@ -17,7 +17,7 @@ export async function replay(group: string, options: ReplayCommandOptions): Prom
   const replayed = withHints(namesrvAddr, () =>
     replayDeadLetters({
       namesrvAddr,
-      ...timeLimits(options),
+      ...connectionOptions(options),
       zoneMode: false,
       group,
       logger: quietLogger,

@@ -2,7 +2,7 @@
 
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { type FailStop, type Logger, memoryLimit, systemClock, systemRandom } from '../common/index.ts';
+import { attempt, type FailStop, type Logger, memoryLimit, systemClock, systemRandom } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { Monitoring } from '../monitoring/metrics/index.ts';
 import { zoneIn } from '../protocol/index.ts';
@@ -19,6 +19,7 @@ import {
   type AdvertisedAddress,
   chooseAdvertisedAddress,
   formatAddress,
+  isWildcard,
   listenAddress,
   localAddresses,
   resolveHost,
@@ -26,6 +27,7 @@ import {
 import type { BrokerFacts } from './banner.ts';
 import { warningsOfPlace } from './data-folder.ts';
 import { AddressWatch } from './health/address-watch.ts';
+import { servePortMapping } from './health/port-mapping.ts';
 import { resolvedFolderSettings } from './log-folders.ts';
 import { checkPort, checkRocksDb, checkStoreDirectory } from './preflight.ts';
 import type { Running } from './running.ts';
@@ -127,6 +129,15 @@ export interface Sharing {
   readonly memoryBytes?: number | undefined;
 }
 
+function tellPortMapping(broker: Broker, { address, host }: BrokerPlan): void {
+  const isLocal = (): boolean => attempt(localAddresses)?.some((one) => one.address === address.ip) === true;
+  servePortMapping(() => {
+    const { address: advertised, port } = broker;
+    if (advertised === formatAddress(address.host, port) && isLocal()) return undefined;
+    return { advertised, host: isWildcard(host) ? '127.0.0.1' : host, port };
+  });
+}
+
 export async function openBroker(
   plan: BrokerPlan,
   ownNamesrvAddr: string | undefined,
@@ -199,6 +210,8 @@ export async function openBroker(
   const isChosen = configuredAddress(settings) === undefined;
   const watch = isChosen ? new AddressWatch(address.ip, { clock: systemClock, findings, localAddresses }) : undefined;
   running.push(() => watch?.stop());
+  settings.onChange(['brokerIP1'], () => settings.text('brokerIP1') === address.host || watch?.stop());
+  tellPortMapping(broker, plan);
   if (counts === undefined) await monitoring.watchBroker(broker, () => watch?.fault);
   running.checks.push(() => monitoring.whyUnfit());
   running.beforeStop = () => broker.prepareToStop();

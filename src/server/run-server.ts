@@ -2,7 +2,7 @@
 // step of the start fails, all that was opened is closed again, and one line says why.
 
 import { writeSync } from 'node:fs';
-import type { Settings } from '../common/config/index.ts';
+import { otherLimits, type Settings } from '../common/config/index.ts';
 import { attempt, BUILD, buildText, FailStop, reportBroken, systemClock } from '../common/index.ts';
 import { banner, readyLine, type ServerFacts } from './banner.ts';
 import { notifySystemd, serveReadiness, startWatchdog } from './health/index.ts';
@@ -61,6 +61,7 @@ export async function run(
   try {
     logger.info(`Gantry ${BUILD.version} is starting (${buildText(BUILD)})`);
     for (const warning of settings.flatMap((part) => part.warnings)) logger.warn(warning);
+    for (const warning of otherLimits(settings)) logger.warn(warning);
     const opened = await open(running, logger, failStop);
     const facts = { ...BUILD, seconds: performance.now() / 1000, ...opened };
     logger.release();

@@ -1,8 +1,8 @@
 // Combines the command line, environment variables and a file into the checked settings of a server.
 
-import { readFileSync } from 'node:fs';
+import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { homedir, hostname } from 'node:os';
-import { resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import {
   decodeProperties,
   type Override,
@@ -13,7 +13,7 @@ import {
   type Settings,
   type SettingsFile,
 } from '../common/config/index.ts';
-import { GantryError, splitEntries } from '../common/index.ts';
+import { attempt, GantryError, splitEntries } from '../common/index.ts';
 import { defaultFolder } from './data-folder.ts';
 import type { LogLevel } from './log/pino-logger.ts';
 import { expandHome } from './terminal/index.ts';
@@ -61,10 +61,25 @@ export interface ContainerOptions extends ServerOptions {
 
 export type EnvironmentVariables = Readonly<Record<string, string | undefined>>;
 
+/**
+ * A file that was generated again looks like one in which an operator has undone a change, so the environment must tell
+ * them apart. The image says `auto`: a folder that is on no volume ends with its container.
+ */
+function isTemporary(path: string): boolean {
+  const choice = process.env['GANTRY_CONFIG_TEMPORARY'];
+  if (choice !== 'auto') return choice === 'true';
+  return attempt(() => statSync(dirname(realpathSync(path))).dev === statSync('/').dev) === true;
+}
+
 /** Reads a configuration file. @throws GantryError CONFIG_FILE */
 export function readSettingsFile(path: string): SettingsFile {
   try {
-    return { path, ...decodeProperties(readFileSync(path)), expandHome };
+    return {
+      path,
+      ...decodeProperties(readFileSync(path)),
+      expandHome,
+      ...(isTemporary(path) && { isTemporary: true }),
+    };
   } catch (error) {
     const code = (error as NodeJS.ErrnoException).code;
     const why =

@@ -163,3 +163,14 @@ test('a request names a new address server only if the file allows that', () => 
   const open = configOf('gantryAddressServerChangeEnable=true\n');
   for (const change of others) assert.deepEqual(open(change), [change.split('=')[0]]);
 });
+
+test('a broker with replicas keeps its address, and a slave says that its own change will not last', async (t) => {
+  const group = new Group(t);
+  const master = await group.start();
+  const slave = await group.startSlave();
+  for (const broker of [master, slave]) {
+    const { remark } = await group.ask(broker, RequestCode.UPDATE_BROKER_CONFIG, {}, 'listenPort=1');
+    assert.match(remark!, /only a start reads listenPort/);
+  }
+  assert.match((await set(group, slave, 'traceOn=false'))!, /only until the broker stops.*: traceOn$/);
+});

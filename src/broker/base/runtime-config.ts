@@ -1,6 +1,7 @@
 // Shows and changes settings while the broker runs. A change is written into the file that the broker was started with.
 // Only the line of that setting is changed or added, so comments and order stay. A "live" setting takes effect
-// immediately, and any other at the next start.
+// immediately, and any other at the next start. If the file is missing or temporary, the store keeps the live settings
+// (setting-kind.ts).
 //
 // Unlike RocketMQ, Gantry doesn't overwrite the file with all settings, and it refuses unknown names and invalid
 // values. RocketMQ calls this Configuration.
@@ -13,7 +14,9 @@ import {
   decodeProperties,
   editProperties,
   MACHINE_SETTINGS,
+  otherLimits,
   parseProperties,
+  remarkOnPassing,
   type Settings,
   type SettingValue,
   shownValue,
@@ -21,6 +24,10 @@ import {
 import { errorText, GantryError, type Logger, lookupOf, splitEntries } from '../../common/index.ts';
 import { type FileSystem, readWhole, saveDurably } from '../../io/index.ts';
 import { DataVersion } from './data-version.ts';
+import { ADDRESS_SETTINGS } from './live-address.ts';
+
+/** The source of a change that is adopted from the master, or restored from the store. */
+export const FROM_MASTER = 'the master';
 
 export interface RuntimeConfigOptions {
   readonly fs: FileSystem;
@@ -37,6 +44,7 @@ export interface RuntimeConfigOptions {
    * immediately anyway.
    */
   readonly isLive?: (key: string, value: SettingValue) => boolean;
+  readonly isSlave?: () => boolean;
 }
 
 export class RuntimeConfig {
@@ -99,6 +107,11 @@ export class RuntimeConfig {
     return file !== undefined && file.isShared !== true;
   }
 
+  /** Whether the next container gets a new file. */
+  get hasTemporaryFile(): boolean {
+    return this.#options.settings.file?.isTemporary === true;
+  }
+
   /** Does the same as `change`, and returns the names of the settings. */
   update(body: Uint8Array, from: string, nowMs: number): string[] {
     return this.change(body, from, nowMs).changes.map(({ key }) => key);
@@ -106,7 +119,8 @@ export class RuntimeConfig {
 
   /**
    * Changes all given settings, or none if one is refused. `body` has the format of a properties file. `accept` gets
-   * the changed names and all values that would then be saved for the next start, and throws to refuse them.
+   * the changed names and all values that would then be saved for the next start, and throws to refuse them. With
+   * `keepsAddress`, a new address is only saved.
    * @throws GantryError CONFIG_VALUE or CONFIG_UNSUPPORTED: responseCode 16 for a setting that can't be changed, 1 for
    * an unknown name or an invalid value; IO or DISK_FULL if the file can't be saved, in which case the changes that
    * take effect immediately still apply, but only until the next start
@@ -116,12 +130,17 @@ export class RuntimeConfig {
     from: string,
     nowMs: number,
     accept?: (keys: readonly string[], values: object) => void,
+    keepsAddress = false,
   ): ChangePlan {
-    const { isLive, logger, settings } = this.#options;
+    const { isLive, isSlave, logger, settings } = this.#options;
     const entries = parseProperties(decodeProperties(body).text, 'the request');
     this.#requireAllowed(entries);
-    const plan = settings.plan(entries, from, isLive);
-    const { changes, remark } = plan;
+    const isHeldBack = (key: string): boolean => keepsAddress && ADDRESS_SETTINGS.includes(key);
+    const plan = settings.plan(entries, from, (key, value) => !isHeldBack(key) && isLive?.(key, value) === true);
+    const { changes } = plan;
+    const isNewPort = changes.some(
+      ({ effect, key, value }) => key === 'listenPort' && effect === 'now' && value !== this.value(key),
+    );
     for (const change of changes) this.#requireKnownAddressServer(change);
     const values = Object.fromEntries(changes.map(({ key, value }) => [key, value]));
     accept?.(Object.keys(values), { ...settings.saved(), ...values });
@@ -141,24 +160,30 @@ export class RuntimeConfig {
     const failure = later.length === 0 ? 'in effect until the next start, but not saved' : 'not saved';
     if (atOnce.length > 0)
       logger.info('settings are changed', Object.fromEntries(atOnce.map(({ key, value }) => [key, value])));
+    const isOfGroup = from === FROM_MASTER || isSlave?.() !== true;
+    const notInStore = changes.filter(
+      ({ effect, key }) => effect !== 'now' || !isOfGroup || MACHINE_SETTINGS.includes(key),
+    );
+    // A temporary file must keep its own value, by which a start tells whether its source has changed.
     this.#save(
-      changes,
+      this.hasTemporaryFile ? notInStore : changes,
       later.length > 0 && atOnce.length > 0
         ? `${failure}, though live settings are changed until the next start`
         : failure,
     );
     settings.apply(later);
-    if (remark !== undefined) logger.warn(`settings: ${remark}`, values);
-    const passing = this.hasOwnFile
-      ? []
-      : changes.map(({ key }) => key).filter((key) => MACHINE_SETTINGS.includes(key));
-    if (passing.length > 0) {
-      const text = `in force only until the broker stops, since it has no file of its own: ${passing.join(', ')}`;
-      logger.warn(`settings: ${text}`);
-      return { ...plan, remark: remark === undefined ? text : `${remark}; ${text}` };
-    }
-    if (settings.file?.isShared !== true) return plan;
-    return { ...plan, remark: remark ?? `several brokers share ${settings.file.path}, so make the change there too` };
+    const passing = notInStore.filter(({ effect }) => effect !== 'none').map(({ key }) => key);
+    const remark = [
+      plan.remark ?? [],
+      isNewPort ? 'listenPort is advertised at once, but the broker goes on listening on its present port' : [],
+      remarkOnPassing(passing, 'broker', settings.file),
+      otherLimits([settings], Object.keys(values)),
+    ]
+      .flat()
+      .join('; ');
+    if (remark !== '') logger.warn(`settings: ${remark}`, values);
+    if (settings.file?.isShared !== true) return { changes, remark: remark || undefined };
+    return { changes, remark: remark || `several brokers share ${settings.file.path}, so make the change there too` };
   }
 
   /**
@@ -195,8 +220,7 @@ export class RuntimeConfig {
   #save(changes: readonly Change[], ifFailed: string): void {
     const { settings, fs, logger } = this.#options;
     const path = settings.file?.path;
-    // Without a file of its own, the store keeps the change (setting-kind.ts).
-    if (path === undefined || !this.hasOwnFile) return;
+    if (path === undefined || !this.hasOwnFile || changes.length === 0) return;
     try {
       const { text, encoding } = decodeProperties(readWhole(fs, path) ?? new Uint8Array(0));
       const edited = changes.reduce((before, change) => editProperties(before, change.key, change.text), text);

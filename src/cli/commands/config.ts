@@ -18,7 +18,7 @@ export function addConfig(program: Command): void {
   }).action(onCluster(get));
   const setCommand = clusterCommand(config, 'set <key> <value>', 'Change a setting of running masters.', {
     notes: `With -b host:port it changes that broker alone, also a slave.
-The broker changes that one line of its file. Exit code 0 means that the value is in force.
+The broker changes that one line of its file, or says if the change won't last. Exit code 0 means that the value is in force.
 A setting that only a start reads is saved too, but the exit code is 1 unless you pass --next-start.
 A lower fileReservedTime acts at once, so a terminal first gets a preview and a question.
 A lower gantryLocalReservedBytes or gantryBucketReservedHours deletes only after gantryRetentionGraceHours.`,
@@ -109,8 +109,9 @@ async function set(
   const asks = process.stdin.isTTY && process.stderr.isTTY && choice.yes !== true && !cluster.options.json;
   if (others === undefined) await warnOfShorterSetting(cluster, addresses, { key, value, asks });
   if (others === undefined && key === 'brokerPermission') await cluster.warnOfMovedKeys(cluster.options);
+  const fields = { gantryExplain: true, gantryNextStart: choice.nextStart === true };
   const change = async (address: string): Promise<void> => {
-    const { remark } = await cluster.ask(address, `UPDATE_${others?.kind ?? 'BROKER'}_CONFIG`, null, { body });
+    const { remark } = await cluster.ask(address, `UPDATE_${others?.kind ?? 'BROKER'}_CONFIG`, fields, { body });
     if (!remark) return;
     warn(`${address}: ${remark}`);
     for (const [phrase, outcome] of Object.entries(NOT_IN_FORCE)) {

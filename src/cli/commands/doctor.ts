@@ -3,7 +3,7 @@ import { BUILD, type Build, buildText, countOf, withRunbook } from '../../common
 import type { Survey } from '../../monitoring/survey/index.ts';
 import { ExitCode, failureLine, paint, print, printJson, safeText } from '../../server/terminal/index.ts';
 import type { ReportOptions } from '../bug-report.ts';
-import { warn } from '../client-side.ts';
+import { warn, warnOfMappedPort } from '../client-side.ts';
 import { findingText, isHealthy, type Remark } from '../findings.ts';
 import { type ClusterOptions, clusterCommand } from './cluster-command.ts';
 import type { Ends } from './frame.ts';
@@ -84,5 +84,6 @@ async function examine(directory: string | undefined, options: DoctorOptions): P
   const { Cluster } = await import('../cluster.ts');
   const { diagnoseCluster } = await import('../../monitoring/survey/index.ts');
   const survey = await Cluster.use(options, (cluster) => cluster.survey());
+  warnOfMappedPort();
   return { found: diagnoseCluster(survey), survey };
 }

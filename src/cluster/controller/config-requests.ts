@@ -27,7 +27,7 @@ export async function updateConfig(
 ): Promise<Decision> {
   const [first, ...others] = parseProperties(properties, 'the request');
   const isForbidden = settings.config.configBlackList.split(';').includes(PEERS);
-  if (first?.key !== PEERS || others.length > 0 || isForbidden) return settings.change(properties);
+  if (first?.key !== PEERS || others.length > 0 || isForbidden) return settings.change(properties, true);
   const members = parsePeers(first.value, PEERS);
   if (!(await member.catchUp())) return NOT_LEADER;
   if (differingMembers(member.members, members).length > 1) {

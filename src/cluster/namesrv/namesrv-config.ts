@@ -11,6 +11,7 @@ import {
   NAMESRV_SETTINGS,
   NAMESRV_TABLES,
   parseProperties,
+  remarkOnPassing,
   type Settings,
 } from '../../common/config/index.ts';
 import { attempt, errorText, GantryError, type Logger } from '../../common/index.ts';
@@ -101,9 +102,9 @@ export class NamesrvSettings {
   /**
    * Changes settings, given as properties text, and their lines in the configuration file. If one is refused, none is
    * changed. Unlike RocketMQ, we don't ignore unknown keys and unreadable values, and don't overwrite the file with all
-   * settings.
+   * settings. With `explains`, the remark also says if a change won't last. RocketMQ's answer has no such remark.
    */
-  change(properties: string): UpdateAnswer {
+  change(properties: string, explains = false): UpdateAnswer {
     const entries = attempt(() => parseProperties(properties, 'the request'));
     if (entries === undefined) return { code: ResponseCode.SYSTEM_ERROR, remark: 'string2Properties error' };
     const fixed = [...ALWAYS_FIXED, ...this.config.configBlackList.split(';')];
@@ -111,7 +112,7 @@ export class NamesrvSettings {
       return { code: ResponseCode.NO_PERMISSION, remark: 'Can not update config in black list.' };
     }
     try {
-      const { changes, remark } = this.#settings.plan(entries, 'a command');
+      const { changes, remark: ofPlan = [] } = this.#settings.plan(entries, 'a command');
       const later = changes.filter(({ effect }) => effect === 'nextStart').map(({ key }) => key);
       if (later.length > 0 && this.#settings.file === undefined) {
         const why = `only a start reads ${later.join(', ')}, and there is no configuration file to save the change in`;
@@ -119,7 +120,9 @@ export class NamesrvSettings {
       }
       this.#save(changes);
       this.#settings.apply(changes);
-      if (remark === undefined) return { code: ResponseCode.SUCCESS };
+      const keys = changes.filter(({ effect }) => explains && effect !== 'none').map(({ key }) => key);
+      const remark = [ofPlan, remarkOnPassing(keys, 'server', this.#settings.file)].flat().join('; ');
+      if (remark === '') return { code: ResponseCode.SUCCESS };
       this.#logger.warn(`settings: ${remark}`);
       return { code: ResponseCode.SUCCESS, remark };
     } catch (error) {

@@ -378,7 +378,7 @@ export class NamesrvProcessor {
     }
     const text = Buffer.from(request.bodyCopy()).toString('utf8');
     if (text !== '') {
-      const { code, remark } = settings.change(text);
+      const { code, remark } = settings.change(text, request.header.get('gantryExplain') === 'true');
       if (code !== ResponseCode.SUCCESS) return request.respond(code, remark);
       logger.info(`settings changed by ${request.channel.remoteAddress}: ${text.trim().replaceAll('\n', ', ')}`);
       if (remark !== undefined) return request.respond(code, remark);

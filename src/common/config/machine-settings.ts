@@ -1,5 +1,7 @@
 /** These settings describe one machine: its addresses, its part in elections, its disk and memory. They stay there. */
 export const MACHINE_SETTINGS: readonly string[] = [
+  'brokerIP1',
+  'listenPort',
   'namesrvAddr',
   'fetchNameSrvAddrByDnsLookup',
   'controllerAddr',

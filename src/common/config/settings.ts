@@ -18,6 +18,8 @@ export interface SettingsFile {
   readonly encoding?: 'utf8' | 'latin1';
   /** Whether several brokers read this file. None of them may then save its changes in it. */
   readonly isShared?: boolean;
+  /** @internal Whether the next container gets a new file, without the changes that were saved in this one. */
+  readonly isTemporary?: boolean;
   /** Replaces a ~ at the start of a path with the home folder. */
   readonly expandHome?: (path: string) => string;
 }

@@ -1,5 +1,5 @@
-// A broker that has chosen its address by itself keeps it until its next start, since the address is in the routes and
-// in every record. If the machine loses that address, as a laptop in another network does, no client arrives.
+// A broker that has chosen its address by itself keeps it until a start or a request changes it, since the address is
+// in the routes. If the machine loses that address, as a laptop in another network does, no client arrives.
 
 import { attempt, type Clock, type Findings, type Timer } from '../../common/index.ts';
 
@@ -15,8 +15,10 @@ export class AddressWatch {
   /** Why clients cannot arrive, or undefined. */
   fault: string | undefined;
   readonly #timer: Timer | undefined;
+  readonly #clear: () => void;
 
   constructor(ip: string, { clock, findings, localAddresses }: AddressWatchDependencies) {
+    this.#clear = () => findings.clear('wrong-address', ip);
     const isOwn = (): boolean | undefined => attempt(localAddresses)?.some(({ address }) => address === ip);
     // Some addresses work without being listed, such as 127.0.0.2.
     if (isOwn() !== true) return;
@@ -25,12 +27,14 @@ export class AddressWatch {
       'Restart the broker, so that it chooses again. If the address often changes, set brokerIP1 to a host name.';
     this.#timer = clock.every(LOOK_MS, () => {
       this.fault = isOwn() === false ? text : undefined;
-      if (this.fault === undefined) findings.clear('wrong-address', ip);
+      if (this.fault === undefined) this.#clear();
       else findings.raise({ id: 'wrong-address', subject: ip, severity: 'error', text, advice });
     });
   }
 
   stop(): void {
     this.#timer?.cancel();
+    this.fault = undefined;
+    this.#clear();
   }
 }

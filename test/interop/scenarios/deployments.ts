@@ -252,7 +252,7 @@ async function lintAndRefusals(env: Env): Promise<void> {
 }
 
 const fromCompose = withMachines(async (env, next, closing) => {
-  type Service = { command: string[]; healthcheck: { test: string[] } };
+  type Service = { command: string[] };
   const file = join(ROOT, 'compose.replicas.yaml');
   const text = await output(prepareProgram('docker-compose'), '-f', file, 'config', '--format', 'json');
   const { configure, ...services } = JSON.parse(text).services as Record<string, Service>;
@@ -264,7 +264,6 @@ const fromCompose = withMachines(async (env, next, closing) => {
     word
       .replace(/\b(0\.0\.0\.0|127\.0\.0\.1|localhost)\b/, ip)
       .replace(/\b(broker|namesrv)-\d\b/g, (name) => machines.get(name)!.ip)
-      .replace(/\b555[789]\b/g, (port) => String(ports.metrics + Number(port) - 5557))
       .replace(/^808\d$/, String(dashboardPort))
       .replace(/^\/etc\/gantry/, out);
   // Without --listen, each server listens on its own address. Of an option that is repeated, the last counts.
@@ -272,12 +271,14 @@ const fromCompose = withMachines(async (env, next, closing) => {
     .filter((word) => !word.startsWith('--listen'))
     .map((word) => localize(word, proxy.ip));
   await proxy.start([...words, `--out=${out}`, '--store=data', ...portOptions(ports)]).finish();
-  for (const [name, machine] of machines)
-    machine.start(services[name]!.command.map((word) => localize(word, machine.ip)));
+  const socketOf = (name: string) => ({ GANTRY_HEALTH_SOCKET: `${name}-${process.pid}` });
   for (const [name, machine] of machines) {
-    const check = services[name]!.healthcheck.test.slice(2).map((word) => localize(word, machine.ip));
+    const command = services[name]!.command.map((word) => localize(word, machine.ip));
+    machine.start(command, socketOf(name));
+  }
+  for (const name of machines.keys()) {
     const isHealthy = () =>
-      output(process.execPath, ...check).then(
+      promisify(execFile)(process.execPath, [join(ROOT, 'dist/lib/health-check.js')], { env: socketOf(name) }).then(
         () => true,
         () => false,
       );

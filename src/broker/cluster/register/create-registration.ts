@@ -25,7 +25,9 @@ export function createRegistration(
       identity: {
         clusterName: config.brokerClusterName,
         brokerName: config.brokerName,
-        brokerAddr: context.brokerAddress,
+        get brokerAddr() {
+          return context.brokerAddress;
+        },
         get brokerId() {
           return config.brokerId;
         },

@@ -102,6 +102,8 @@ export class NameServerPeer {
   readonly #backOff: BackOff;
   /** Whether a registration was sent since the last withdrawal. */
   #isListed = false;
+  /** The address by which the name server knows this broker. */
+  #listedAddress: string | undefined;
   #error: string | undefined;
   #everRegistered = false;
   #retry: Timer | undefined;
@@ -201,7 +203,7 @@ export class NameServerPeer {
   /** Returns the header fields by which a request names this broker. */
   #names(): ExtFields {
     const { brokerAddr, brokerId, brokerName, clusterName } = this.#options.identity;
-    return { brokerAddr, brokerId, brokerName, clusterName };
+    return { brokerAddr: this.#listedAddress ?? brokerAddr, brokerId, brokerName, clusterName };
   }
 
   #workAndWait(): Promise<void> {
@@ -239,6 +241,13 @@ export class NameServerPeer {
       const served = this.#waiting.splice(0);
       try {
         const channel = this.#channel ?? (await this.#connect());
+        const { brokerAddr } = this.#options.identity;
+        if ((this.#listedAddress ?? brokerAddr) !== brokerAddr) {
+          await channel.invoke(RequestCode.UNREGISTER_BROKER, this.#names(), null, UNREGISTER_TIMEOUT_MS);
+          this.#whole = 'yes';
+          this.#version = undefined;
+        }
+        this.#listedAddress = brokerAddr;
         this.#isListed = true;
         await this.#step(channel);
         this.#succeeded();

@@ -31,8 +31,12 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
   });
   registry.register(RequestCode.UPDATE_BROKER_CONFIG, (request) => {
     const from = `request of ${request.channel.remoteAddress}`;
-    const { changes, remark } = context.settings.change(request.bodyCopy(), from, context.clock.now(), (keys, values) =>
-      checkQueueLayout(context, keys, values),
+    const { changes, remark } = context.settings.change(
+      request.bodyCopy(),
+      from,
+      context.clock.now(),
+      (keys, values) => checkQueueLayout(context, keys, values),
+      request.header.get('gantryNextStart') === 'true',
     );
     // A value may be a secret, so the history has only the names.
     const text = `Settings are changed: ${listText(

@@ -131,9 +131,8 @@ function standalone(cluster: ClusterReach, { logger, findings, failStop }: Repor
  * here.
  */
 export function withLoopback(broker: Broker, invoke: Invoke, from?: { ip: string; port: number }): Invoke {
-  const { brokerAddress } = broker.internals;
   return (address, code, ext, body, timeoutMs) => {
-    if (address !== brokerAddress) return invoke(address, code, ext, body, timeoutMs);
+    if (address !== broker.address) return invoke(address, code, ext, body, timeoutMs);
     const channel = loopbackFrom(broker, from?.ip ?? '127.0.0.1', from?.port ?? 0);
     return channel.ask(code, ext, body ?? undefined).finally(() => channel.close());
   };

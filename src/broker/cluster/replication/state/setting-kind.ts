@@ -5,7 +5,7 @@ import { editProperties, MACHINE_SETTINGS } from '../../../../common/config/inde
 import { type BaseDependencies, errorText, type Findings, GantryError } from '../../../../common/index.ts';
 import type { EntryTable } from '../../../base/entry-table.ts';
 import { readInteger, readObject, readText } from '../../../base/json-fields.ts';
-import type { RuntimeConfig } from '../../../base/runtime-config.ts';
+import { FROM_MASTER, type RuntimeConfig } from '../../../base/runtime-config.ts';
 import { SETTINGS_DIFFER } from './copy-status.ts';
 import type { Entries, Part, StateKind } from './kind.ts';
 
@@ -52,14 +52,15 @@ export class SettingKind implements StateKind {
       if (!isMaster() || MACHINE_SETTINGS.includes(key)) return;
       const isFirst = table.entry(key) === undefined;
       this.#note(key, String(value), clock.now());
-      // A restore needs the original value, which the configuration file is about to lose.
-      if (isFirst) table.persistIfChanged();
+      // A restore needs the original value, which the configuration file is about to lose. And without a lasting
+      // file, only the table has the change.
+      if (isFirst || settings.hasTemporaryFile || !settings.hasOwnFile) table.persistIfChanged();
     });
   }
 
   /**
    * Makes the changes again that this start has lost: in a store that was restored or copied, and on a broker
-   * without a file of its own. A setting that has another value than at the last start stays as it is.
+   * whose file does not keep them. A setting that has another value than at the last start stays as it is.
    */
   restore(): void {
     const { isMember, logger, settings, table } = this.#deps;
@@ -83,6 +84,7 @@ export class SettingKind implements StateKind {
       this.#change(key, saved);
       table.adoptEntry(key, {
         ...entry,
+        ...(settings.hasTemporaryFile && { isKept: true }),
         ...(isNewCopy && { restoredIn: copyId }),
         ...(isMember() && { inGroup: true }),
       });
@@ -143,7 +145,7 @@ export class SettingKind implements StateKind {
       original,
       inGroup: !isMaster() || hasReplicas(),
       // A single broker of 0.6.0 dropped its changes at the next start, and an upgrade must not bring those back.
-      ...(!settings.hasOwnFile && { isKept: true }),
+      ...((!settings.hasOwnFile || settings.hasTemporaryFile) && { isKept: true }),
       ...this.#markOfSingle,
     });
   }
@@ -154,7 +156,7 @@ export class SettingKind implements StateKind {
     try {
       // An earlier change may be in force without being in the file, if the disk was full.
       if (value !== this.#valueOf(key) || this.#atStart.has(key))
-        settings.change(Buffer.from(editProperties('', key, value)), 'the master', clock.now());
+        settings.change(Buffer.from(editProperties('', key, value)), FROM_MASTER, clock.now());
       findings.clear(FINDING, key);
       return true;
     } catch (error) {
