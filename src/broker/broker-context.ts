@@ -425,7 +425,8 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   });
   role.addMasterDuty(definitions.joining());
   role.addMasterDuty(keptJobs);
-  role.addMasterDuty(members);
+  role.isPlanned = context.store.recovery.clean;
+  role.addMasterDuty({ start: () => members.start(role.isPlanned), stop: () => members.stop() });
   role.addMasterDuty(context.savedClients);
   role.addMasterDuty(new StrandedRetries(context));
   role.addMasterDuty({

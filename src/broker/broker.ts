@@ -95,7 +95,7 @@ export class Broker {
    * resolves within `gantryStopHandoverSeconds`, and logs what could not be done. Call `stop` afterwards.
    */
   async prepareToStop(): Promise<void> {
-    await this.#parts.departure?.run(1000 * this.internals.config.gantryStopHandoverSeconds);
+    await this.#parts.departure?.beforeStop(1000 * this.internals.config.gantryStopHandoverSeconds);
   }
 
   /**

@@ -8,7 +8,13 @@ export { copyLater, messagesOf, selectLater } from './base/store-reads.ts';
 export { Broker } from './broker.ts';
 export { type BrokerContext, createBrokerContext } from './broker-context.ts';
 export { type BrokerDependencies, type BrokerOptions, withDefaults } from './broker-options.ts';
-export type { HandoverPlan, HandoverState } from './cluster/replication/handover/types.ts';
+export { DepartureSteps, recentSender } from './cluster/replication/handover/departure-steps.ts';
+export type {
+  DepartureProgress,
+  DepartureSpec,
+  HandoverPlan,
+  HandoverState,
+} from './cluster/replication/handover/types.ts';
 export { openStore as openBrokerStore } from './open-store.ts';
 export type { DoubleWriteReport } from './operate/admin/double-write-admin.ts';
 export type { LogGrowth } from './operate/admin/log-growth.ts';

@@ -73,7 +73,9 @@ export class Witness {
     const number = this.#sent++;
     const body = String(number).padEnd(number % 2000);
     const { ext } = await this.#requests.within(SEND_LIMIT_MS).ask(addr, 'SEND_MESSAGE_V2', SEND, { body });
-    this.beats.push({ atMs: Date.now(), addr });
+    // A former master forwards. The id of a message begins with the address of the broker that has stored it.
+    const id = Buffer.from(ext['msgId']!, 'hex');
+    if (`${id.subarray(0, 4).join('.')}:${id.readInt32BE(4)}` === addr) this.beats.push({ atMs: Date.now(), addr });
     this.#note(`${addr} acknowledged`, Number(ext['queueOffset']), number);
   }
 

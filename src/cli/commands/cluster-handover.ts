@@ -12,15 +12,15 @@ export interface HandoverOptions {
 }
 
 export function addHandover(cluster: Command): void {
-  clusterCommand(cluster, 'handover', 'Move a master to a slave without a failed send.', {
+  clusterCommand(cluster, 'handover', 'Hand the master role over to a slave without a failed send.', {
     notes: `The master holds requests for a moment, and then forwards them for clients that have an old route. When the
 command ends with 0, the broker may be stopped, unless it says that the group still needs it; --wait-for-replicas makes
 that an error. On a slave there is nothing to do, which counts as done.`,
     hasOwnTimeout: true,
-    failsIf: 'the master has not moved, clients still send to the former one, or --wait-for-replicas has run out',
+    failsIf: 'the master has not handed over, clients still send to the former one, or --wait-for-replicas has run out',
     examples: ['gantry cluster handover -b broker-a', 'gantry cluster handover -b 127.0.0.1:10911 --yes'],
   })
-    .option('--yes', 'move the master; without it this is a preview')
+    .option('--yes', 'hand over; without it this is a preview')
     .option('--to <replica>', 'the id or host:port of the successor (default: the first that is in sync)')
     .option('--allow-incomplete', 'accept a successor that lacks old messages, which consumers then skip')
     .addOption(durationOption('--hold', 'abort if the successor has not caught up in this time', '1500ms'))

@@ -42,6 +42,7 @@ export class Candidates {
         Number(isInSync(b)) - Number(isInSync(a)) ||
         Number(isUnfit(a)) - Number(isUnfit(b)) ||
         Number(this.#lacksOld(a)) - Number(this.#lacksOld(b)) ||
+        Number(isLeaving(a)) - Number(isLeaving(b)) ||
         a.electionPriority - b.electionPriority,
     );
     this.#inSync = this.#alive.filter(isInSync);
@@ -97,12 +98,13 @@ export class Candidates {
   }
 
   /**
-   * Returns the first of these replicas that has the old messages too. With allAckInSyncStateSet, a longer log has only
-   * messages that nobody has acknowledged or read, so it counts for less.
+   * Returns the first of these replicas that has the old messages too, and is not leaving. With allAckInSyncStateSet, a
+   * longer log has only messages that nobody has acknowledged or read, so it counts for less.
    */
   #firstOf(current: readonly BrokerHeartbeat[]): BrokerHeartbeat | undefined {
     const isAllAck = current.every(({ gantryMinInSync }) => gantryMinInSync !== undefined);
-    return current.find((one) => isAllAck && !this.#lacksOld(one)) ?? current[0];
+    const whole = current.filter((one) => isAllAck && !this.#lacksOld(one));
+    return whole.find((one) => !isLeaving(one)) ?? whole[0] ?? current[0];
   }
 
   /** Tells whether another living replica has unexpired messages from before the start of this one's log. */
@@ -153,7 +155,8 @@ export class Candidates {
     // While syncs hang, the log still grows by messages that are never acknowledged.
     const needed = gantryStalledMs === undefined ? maxOffset : confirmOffset;
     const hasAll = (one: BrokerHeartbeat): boolean => one.maxOffset >= needed && !this.#partial.has(one);
-    return this.#inSync.find((one) => isCurrent(one) && isBetterOff(one) && hasAll(one))?.brokerId;
+    const fit = this.#inSync.filter((one) => isCurrent(one) && isBetterOff(one) && hasAll(one));
+    return (fit.find((one) => !isLeaving(one)) ?? fit[0])?.brokerId;
   }
 
   /**
@@ -189,4 +192,8 @@ function isIncomplete({ gantryIncomplete }: BrokerHeartbeat): boolean {
 
 function isUnfit({ gantryUnfit }: BrokerHeartbeat): boolean {
   return gantryUnfit === true;
+}
+
+function isLeaving({ gantryLeaving }: BrokerHeartbeat): boolean {
+  return gantryLeaving === true;
 }

@@ -88,6 +88,8 @@ export type BrokerHeartbeat = {
   gantryLogBegin?: number | undefined;
   /** Its disk is full, has failed, or hangs. */
   gantryUnfit?: boolean | undefined;
+  /** It is about to stop. */
+  gantryLeaving?: boolean | undefined;
   /** If its disk hangs: for how long it has stored nothing. */
   gantryStalledMs?: number | undefined;
   /** The longest time that a write or sync has taken lately. */

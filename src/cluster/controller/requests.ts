@@ -89,6 +89,7 @@ export function readHeartbeat(header: HeaderView): BrokerHeartbeat {
     gantryLogBegin: numberOf(header, 'gantryLogBegin'),
     gantryLacksBefore: numberOf(header, 'gantryLacksBefore'),
     gantryUnfit: header.bool('gantryUnfit', false),
+    gantryLeaving: header.bool('gantryLeaving', false),
     gantryStalledMs: numberOf(header, 'gantryStalledMs'),
     gantryDiskMs: numberOf(header, 'gantryDiskMs'),
     gantrySequence: numberOf(header, 'gantrySequence'),

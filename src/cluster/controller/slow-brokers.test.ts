@@ -55,3 +55,14 @@ test('a controller that was long without a leader gives a silent master time to 
     assert.equal(scene.master, 2);
   }
 });
+
+test('a replica that is leaving is elected only if no other has all acknowledged messages', () => {
+  const winnerWith = (gantryMinInSync: number | undefined, isThirdLeaving: boolean): number | undefined => {
+    const scene = new Scene([1, 2, 3]);
+    scene.beat(2, { gantryMinInSync, gantryLeaving: true, maxOffset: 900 });
+    scene.beat(3, { gantryMinInSync, gantryLeaving: isThirdLeaving, maxOffset: 800 });
+    scene.core.liveness.disconnected(1)[0]!.exited();
+    return scene.master;
+  };
+  assert.deepEqual([winnerWith(2, false), winnerWith(2, true), winnerWith(undefined, false)], [3, 2, 2]);
+});

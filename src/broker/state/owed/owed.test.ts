@@ -8,7 +8,7 @@ import { numbered } from '../../clock-world.test.support.ts';
 import { type Fields, PopWorld } from '../../consume/pop/pop-world.test.support.ts';
 import { StrandedRetries } from '../../consume/retries/stranded-retries.ts';
 import { brokerSnapshot, diagnose, groupSnapshots } from '../../operate/diagnosis/index.ts';
-import { RETURN_MS } from './returning-members.ts';
+import { RETURN_MS, STRAGGLER_MS } from './returning-members.ts';
 
 const QUEUE = { consumerGroup: 'G', topic: 'T', queueId: 0 };
 const RETRY = '%RETRY%G';
@@ -133,6 +133,24 @@ test('after a restart, saved members keep their shares once one of them is back,
   await w.pass(RETURN_MS, 5000);
   assert.deepEqual(sharers(), ['a', 'new']);
 });
+
+for (const [when, isPlanned, tags, sharers] of [
+  ['a crash', false, 'x', ['a']],
+  ['a crash, if the filters differ', false, 'y', ['a', 'b']],
+  ['a graceful shutdown', true, 'x', ['a', 'b']],
+] as const) {
+  test(`some seconds after ${when}, the queues are shared among ${sharers}`, async () => {
+    const w = await open();
+    await join(w, 'a', { tags: 'x' });
+    await join(w, 'b', { tags });
+    await restart(w);
+    w.context.members.stop();
+    w.context.members.start(isPlanned);
+    await join(w, 'a', { tags: 'x' });
+    await w.pass(2 * STRAGGLER_MS, 1000);
+    assert.deepEqual(w.context.members.sharers('G').sort(), sharers);
+  });
+}
 
 test('after a restart, a new member with another filter skips nothing that a saved one wants', async () => {
   const w = await open();

@@ -11,6 +11,8 @@ import { ALL_TOPICS, type Subscriptions } from './subscriptions.ts';
 
 /** Clients send a heartbeat at least every 30 s. */
 export const RETURN_MS = 35_000;
+/** After a crash, an absent member may have died with the master. Its queues wait this long after the last return. */
+export const STRAGGLER_MS = 3000;
 /** The changes of a larger group are collected for LARGE_GROUP_MS. */
 const MAX_SMALL_GROUP = 16;
 const LARGE_GROUP_MS = 1000;
@@ -28,6 +30,9 @@ interface Awaited {
   readonly ids: Set<string>;
   /** Until one of them is back, they may all have ended with the broker, and no queue is kept for them. */
   isOneBack: boolean;
+  /** Whether their queues have gone to the others. Their filters still count. */
+  isReleased?: boolean;
+  release?: Timer;
   /** The group's filters in each topic, as they were before any other member came. */
   readonly filters: Map<string, SubscriptionData[]>;
 }
@@ -37,6 +42,7 @@ export class ReturningMembers {
   readonly #awaited = new Map<string, Awaited>();
   readonly #saves = new Map<string, Timer>();
   #isLeading = false;
+  #isPlanned = false;
   #endMs = 0;
   #ending: Timer | undefined;
 
@@ -46,14 +52,16 @@ export class ReturningMembers {
     deps.consumers.differences.alsoCompare((group, topic) => this.#variantsOf(group, topic));
   }
 
-  /** Is called when the broker becomes master. */
-  start(): void {
+  /** Is called when the broker becomes master. `isPlanned` says that a graceful shutdown or a handover came before. */
+  start(isPlanned = false): void {
     const { consumers, peerClock, subscriptions } = this.#deps;
     this.#isLeading = true;
+    this.#isPlanned = isPlanned;
     for (const group of subscriptions.groups()) {
       const saved = subscriptions.find(group, ALL_TOPICS)?.members ?? [];
       const ids = new Set(saved.filter((id) => consumers.find(group)?.findClient(id) === undefined));
-      if (ids.size > 0) this.#awaited.set(group, { ids, isOneBack: ids.size < saved.length, filters: new Map() });
+      if (ids.size > 0) this.#awaited.set(group, { ids, isOneBack: false, filters: new Map() });
+      if (ids.size > 0 && ids.size < saved.length) this.#noteReturn(group, this.#awaited.get(group)!);
     }
     for (const { groupName } of consumers.groups()) this.#save(groupName);
     this.#endMs = peerClock.monotonic() + RETURN_MS;
@@ -66,6 +74,7 @@ export class ReturningMembers {
     this.#ending?.cancel();
     for (const timer of this.#saves.values()) timer.cancel();
     this.#saves.clear();
+    for (const { release } of this.#awaited.values()) release?.cancel();
     this.#awaited.clear();
   }
 
@@ -77,7 +86,9 @@ export class ReturningMembers {
   sharers(group: string): string[] {
     const connected = this.#deps.consumers.find(group)?.clientIds() ?? [];
     const awaited = this.#awaited.get(group);
-    return awaited?.isOneBack && connected.length > 0 ? [...connected, ...awaited.ids] : connected;
+    return awaited?.isOneBack && !awaited.isReleased && connected.length > 0
+      ? [...connected, ...awaited.ids]
+      : connected;
   }
 
   /** A member may unregister without having sent a heartbeat since the start. */
@@ -89,7 +100,7 @@ export class ReturningMembers {
     const { consumers, peerClock } = this.#deps;
     if (!this.#isLeading) return;
     const awaited = this.#awaited.get(group);
-    if (awaited?.ids.delete(clientId)) awaited.isOneBack = true;
+    if (awaited?.ids.delete(clientId)) this.#noteReturn(group, awaited);
     if (awaited?.ids.size === 0) this.#awaited.delete(group);
     const isSmall = (consumers.find(group)?.channels.size ?? 0) <= MAX_SMALL_GROUP;
     if (isSmall && !mayReconnect) return this.#save(group);
@@ -99,6 +110,19 @@ export class ReturningMembers {
         this.#save(group);
       }),
     );
+  }
+
+  #noteReturn(group: string, awaited: Awaited): void {
+    const { consumers, peerClock } = this.#deps;
+    awaited.isOneBack = true;
+    awaited.release?.cancel();
+    if (this.#isPlanned || awaited.isReleased || awaited.ids.size === 0) return;
+    awaited.release = peerClock.after(STRAGGLER_MS, () => {
+      // With other filters, those who are back could not take over the messages of the absent anyway.
+      if (consumers.differences.ofGroup(group)?.size) return this.#noteReturn(group, awaited);
+      awaited.isReleased = true;
+      consumers.askToRebalance(group);
+    });
   }
 
   #save(group: string): void {
@@ -117,10 +141,11 @@ export class ReturningMembers {
   }
 
   #giveUp(): void {
-    for (const [group, { isOneBack }] of this.#awaited) {
+    for (const [group, { isOneBack, isReleased, release }] of this.#awaited) {
+      release?.cancel();
       this.#awaited.delete(group);
       this.#save(group);
-      if (isOneBack) this.#deps.consumers.askToRebalance(group);
+      if (isOneBack && !isReleased) this.#deps.consumers.askToRebalance(group);
     }
   }
 

@@ -24,7 +24,7 @@ test('a slave that its group needs may stop only when another has caught up', as
   await group.until(async () => (await stateOf(group, needed, { needed: true })).neededBecause !== undefined);
   needed.internals.config.gantryStopHandoverSeconds = 600;
   const prepared = needed.prepareToStop().then(() => stateOf(group, needed, { needed: true }));
-  await group.until(() => group.logger.texts('info').some((line) => line.includes('waits for another replica')));
+  await group.until(() => group.logger.texts('info').some((line) => line.includes('waiting for another replica')));
   await start(away);
   assert.equal((await prepared).neededBecause, undefined);
 });

@@ -7,18 +7,16 @@ import type { Member } from '../role/member.ts';
 import { Departure } from './departure.ts';
 import { Forwarded } from './forwarded.ts';
 import { DEFAULT_HOLD_MS, HandOver, type HandOverDependencies, type HandOverParts } from './hand-over.ts';
-import { type PlanDependencies, planHandover, whyNeeded } from './plan.ts';
+import { needOf, type PlanDependencies, planHandover } from './plan.ts';
 import { SlowMasterWatch } from './slow-master.ts';
 import { MAX_STEP_MS, TakeOver } from './take-over.ts';
-import type { HandoverPlan, HandoverState } from './types.ts';
+import type { HandoverSpec, HandoverState } from './types.ts';
 
-type Dependencies = HandOverDependencies & PlanDependencies & Pick<Member, 'brokerAddress'>;
+type Dependencies = HandOverDependencies & PlanDependencies & Pick<Member, 'brokerAddress' | 'random'>;
 
 /** Registers the handler for a broker whose role is fixed by its settings. Its answer only reports that state. */
 export function registerFixedRole(registry: HandlerRegistry, deps: Dependencies): void {
-  registry.register(RequestCode.GANTRY_GET_HANDOVER, (request) =>
-    request.respond(ResponseCode.SUCCESS, null, null, bytesOf(stateOf(deps))),
-  );
+  registry.register(RequestCode.GANTRY_GET_HANDOVER, (request) => answer(request, stateOf(deps)));
 }
 
 export function registerHandover(
@@ -30,44 +28,64 @@ export function registerHandover(
   const forwarded = new Forwarded(server);
   const handOver = new HandOver(deps, { ...parts, forwarded });
   const takeOver = new TakeOver(deps, relay, elector, registration);
-  const departure = new Departure(deps, { elector, handOver, relay });
   deps.role.addMasterDuty(new SlowMasterWatch(deps, elector, handOver));
 
-  /**
-   * Answers with the state. If `act` is given, a master also makes a plan, passes it to `act`, and includes it in the
-   * answer.
-   */
-  const answer = (request: Request, act?: (plan: HandoverPlan) => void): void => {
-    const spec = { wanted: request.header.get('to'), allowsIncomplete: request.header.bool('allowIncomplete', false) };
-    const asksIfNeeded = request.header.bool('needed', false);
-    answerLater(request, async (responder) => {
-      const plan = act === undefined || deps.role.isSlave ? undefined : await planHandover(deps, elector, spec);
-      if (plan !== undefined) act?.(plan);
-      const neededBecause = asksIfNeeded ? await whyNeeded(deps, elector) : undefined;
-      const own = {
-        disk: diskOf(deps),
-        neededBecause,
-        ...(departure.hasBegun && { isStopping: true }),
-        electedBy: elector.kind,
-        attempt: handOver.attempt,
-        forwarding: relay.forwarding,
-      };
-      responder.respond(ResponseCode.SUCCESS, null, null, bytesOf({ ...stateOf(deps), ...own, ...(plan && { plan }) }));
-    });
+  const stateWith = (more?: Partial<HandoverState>): HandoverState => {
+    const { leaving } = departure;
+    return {
+      ...stateOf(deps),
+      ...(leaving && { leaving, isStopping: true }),
+      runsDepartures: true,
+      hasSlaves: elector.hasSlaves,
+      disk: diskOf(deps),
+      electedBy: elector.kind,
+      attempt: handOver.attempt,
+      forwarding: relay.forwarding,
+      ...more,
+    };
   };
-
-  registry.register(RequestCode.GANTRY_GET_HANDOVER, (request) =>
-    answer(request, request.header.bool('plan', false) ? () => {} : undefined),
-  );
-  registry.register(RequestCode.GANTRY_HAND_OVER, (request) => {
-    const holdMs = request.header.intOr('holdMs', DEFAULT_HOLD_MS);
-    if (holdMs < 1 || holdMs > MAX_STEP_MS) throw new GantryError('HEADER', `holdMs must be 1 to ${MAX_STEP_MS}`);
-    answer(request, ({ successor }) => {
-      // A second request joins the handover that is under way.
-      if (successor === undefined || handOver.isUnderWay) return;
+  const planned = async (spec: HandoverSpec): Promise<Pick<HandoverState, 'plan'>> =>
+    deps.role.isSlave ? {} : { plan: await planHandover(deps, elector, spec) };
+  const begin = async (spec: HandoverSpec): Promise<HandoverState> => {
+    const answer = await planned(spec);
+    const successor = answer.plan?.successor;
+    // A second request joins the handover that is under way.
+    if (successor !== undefined && !handOver.isUnderWay) {
       if (takeOver.isExpecting) throw new GantryError('RESPONSE', 'this broker is just taking over; try again');
-      handOver.begin(successor.id, successor.address!, holdMs);
-    });
+      if (deps.role.isSlave) return stateWith();
+      handOver.begin(successor.id, successor.address!, spec.holdMs);
+    }
+    return stateWith(answer);
+  };
+  const departure: Departure = new Departure(deps, (spec) => ({
+    state: async () => stateWith(),
+    stateInGroup: async () => stateWith(await needOf(deps, elector)),
+    handOver: () => begin(spec),
+  }));
+  deps.role.isLeaving = () => departure.leaving !== undefined;
+  const progressOf = (id: number): HandoverState => stateWith({ departure: { id, ...departure.renew(id) } });
+
+  registry.register(RequestCode.GANTRY_GET_HANDOVER, (request) => {
+    const { header } = request;
+    if (header.get('departure') !== undefined) return answer(request, progressOf(header.int('departure')));
+    const [spec, asksForPlan, asksIfNeeded] = [
+      specOf(header),
+      header.bool('plan', false),
+      header.bool('needed', false),
+    ];
+    const parts = Promise.all([asksForPlan && planned(spec), asksIfNeeded && needOf(deps, elector)]);
+    answer(
+      request,
+      parts.then(([plan, need]) => stateWith({ ...plan, ...need })),
+    );
+  });
+  registry.register(RequestCode.GANTRY_HAND_OVER, (request) => {
+    const { header } = request;
+    const spec = specOf(header);
+    if (header.get('lingerMs') === undefined) return answer(request, begin(spec));
+    const waitMs = header.get('waitMs') === undefined ? undefined : header.long('waitMs');
+    const times = { waitMs, timeoutMs: header.long('timeoutMs'), lingerMs: header.long('lingerMs') };
+    answer(request, progressOf(departure.begin({ ...spec, ...times })));
   });
   registry.register(RequestCode.GANTRY_TAKE_OVER, (request) => takeOver.handle(request));
   registry.register(RequestCode.GANTRY_IS_RELAYING, (request) =>
@@ -95,6 +113,14 @@ function diskOf({ store }: Dependencies): HandoverState['disk'] {
   return standing.hasDiskFault ? undefined : { peakMs: disk.peakMs, flushed: store.watermarks.flushed };
 }
 
-function bytesOf(state: HandoverState): Uint8Array {
-  return Buffer.from(JSON.stringify(state));
+function specOf(header: Request['header']): HandoverSpec {
+  const holdMs = header.intOr('holdMs', DEFAULT_HOLD_MS);
+  if (holdMs < 1 || holdMs > MAX_STEP_MS) throw new GantryError('HEADER', `holdMs must be 1 to ${MAX_STEP_MS}`);
+  return { holdMs, to: header.get('to'), allowIncomplete: header.bool('allowIncomplete', false) };
+}
+
+function answer(request: Request, state: HandoverState | Promise<HandoverState>): void {
+  answerLater(request, async (responder) =>
+    responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(await state))),
+  );
 }

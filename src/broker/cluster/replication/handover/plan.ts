@@ -8,7 +8,7 @@ import type { PopState } from '../../../consume/pop/pop-state.ts';
 import type { Elector, Replica } from '../role/elector.ts';
 import type { Member } from '../role/member.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
-import type { Candidate, HandoverPlan, HandoverState } from './types.ts';
+import type { Candidate, HandoverPlan, HandoverSpec, HandoverState, Leaving } from './types.ts';
 
 export type PlanDependencies = Pick<Member, 'config' | 'reach' | 'store'> & Readonly<{ clock: Clock; pop: PopState }>;
 
@@ -19,11 +19,11 @@ const INCOMPLETE =
   'it lacks old messages of this master, which consumers would skip; see "gantry doctor", or accept that with --allow-incomplete';
 const FOREIGN = "it is RocketMQ's broker or an older Gantry, which takes no forwarded requests";
 
-/** `wanted` is the address or the id of a replica. By default, the eligible replica with the lowest id is chosen. */
-type Spec = { readonly wanted: string | undefined; readonly allowsIncomplete: boolean };
-
-export async function planHandover(deps: PlanDependencies, elector: Elector, spec: Spec): Promise<HandoverPlan> {
-  const { allowsIncomplete, wanted } = spec;
+export async function planHandover(
+  deps: PlanDependencies,
+  elector: Elector,
+  { allowIncomplete: allowsIncomplete = false, to: wanted }: Partial<HandoverSpec> = {},
+): Promise<HandoverPlan> {
   const replicas = (await elector.replicas()).sort((a, b) => a.id - b.id);
   const candidates = await Promise.all(
     replicas.map(async (replica) => ({ ...replica, obstacle: await obstacleOf(deps, replica, allowsIncomplete) })),
@@ -39,15 +39,41 @@ export async function planHandover(deps: PlanDependencies, elector: Elector, spe
 }
 
 /**
- * Returns undefined if the group takes sends without this broker, or never could, or has no use for it now. Of a DLedger
- * group, only the leader knows who is in sync.
+ * A broker is not needed if the group takes sends without it, or never could, or has no use for it now. Of a DLedger
+ * group, only the leader knows who is in sync. The replicas are asked themselves whether they are leaving, because a
+ * heartbeat would say so too late for two that decide at once, and RocketMQ's controller would not pass it on.
  */
-export async function whyNeeded({ role }: Pick<Member, 'role'>, elector: Elector): Promise<string | undefined> {
-  if (elector.kind === 'controller' ? !role.isInSyncSet && !role.isFollowing() : role.isSlave) return undefined;
-  const [others, needed] = [await elector.replicas(), elector.neededReplicas()];
-  const left = others.filter(({ inSync }) => inSync).length;
-  if (left >= needed || others.length < needed) return undefined;
-  return `a send needs ${needed} brokers in sync, and only ${left} would be left`;
+export async function needOf(
+  { reach, role }: Pick<Member, 'reach' | 'role'>,
+  elector: Elector,
+): Promise<Pick<HandoverState, 'neededBecause' | 'others'>> {
+  if (role.isSlave && (elector.kind === 'dledger' || (!role.isInSyncSet && !role.isFollowing()))) return {};
+  const [replicas, needed] = [await elector.replicas(), elector.neededReplicas()];
+  const stages = await Promise.all(replicas.map((replica) => stageOf(reach, replica)));
+  const count = (...wanted: Stage[]): number => stages.filter((stage) => wanted.includes(stage)).length;
+  const others = { leaving: count('waiting', 'going'), staying: count('staying', 'ready', 'silent') };
+  const left = replicas.filter(({ inSync }, at) => inSync && ['staying', 'waiting'].includes(stages[at]!)).length;
+  if (left >= needed || replicas.length < needed) return { others };
+  return { others, neededBecause: `a send needs ${needed} brokers in sync, and only ${left} would be left` };
+}
+
+type Stage = Leaving | 'staying' | 'silent' | 'gone';
+
+async function stageOf(reach: Member['reach'], { address, inSync }: Replica): Promise<Stage> {
+  const unheard = inSync ? 'silent' : 'gone';
+  if (address === undefined) return unheard;
+  try {
+    const state = await stateAt(new PeerBroker(reach.invoke, address));
+    return state?.leaving ?? (state?.isStopping ? 'going' : 'staying');
+  } catch {
+    return unheard;
+  }
+}
+
+/** Returns undefined for a broker that knows no handover. */
+async function stateAt(peer: PeerBroker): Promise<HandoverState | undefined> {
+  const body = await peer.ifKnown('GANTRY_GET_HANDOVER', {}, PROBE_MS);
+  return body && (parseJson(body) as unknown as HandoverState);
 }
 
 function lastingObstacle(chosen: readonly Candidate[], wanted: string | undefined): string | undefined {
@@ -70,9 +96,9 @@ async function obstacleOf(
   if (address === undefined) return 'no name server knows it';
   try {
     const peer = new PeerBroker(reach.invoke, address);
-    const body = await peer.ifKnown('GANTRY_GET_HANDOVER', {}, PROBE_MS);
-    if (body === undefined) return FOREIGN;
-    const { copiesPopRows, isFollowing, isStopping } = parseJson(body) as unknown as HandoverState;
+    const state = await stateAt(peer);
+    if (state === undefined) return FOREIGN;
+    const { copiesPopRows, isFollowing, isStopping } = state;
     if (!copiesPopRows && (config.popConsumerKVServiceEnable || (await pop.openInRows(1)) > 0)) return NO_POP_ROWS;
     if (isStopping) return 'it is about to stop';
     if (!isFollowing) return 'it does not follow yet';

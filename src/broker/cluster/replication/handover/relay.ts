@@ -1,6 +1,6 @@
 // Intercepts all requests that need the master, before they reach their handlers. During a handover the requests are
-// held. Afterwards the former master forwards them to the new one. RocketMQ has nothing like it: its clients keep a
-// route for 30 s, and with a single broker group their sends fail for that long.
+// held. A former master forwards them to the new one, whatever has deposed it. RocketMQ has nothing like it: its clients
+// keep a route for 30 s, and with a single broker group their sends fail for that long.
 //
 // A request is forwarded inside GANTRY_FORWARD, which this broker signs with its own key. The client's permissions have
 // been checked here by then, and the request names its user for later checks. forwarded.ts is the other end.
@@ -21,10 +21,13 @@ import {
 import type { Rights } from '../../../base/rights.ts';
 import { SUBSCRIPTION } from '../../../consume/pull/pull-message.ts';
 import type { ConsumerManager } from '../../../state/client/consumer-manager.ts';
+import type { EventHistory } from '../../../state/history/event-history.ts';
 import type { Member } from '../role/member.ts';
+import { wasMaster } from '../role/role.ts';
 import type { Forwarding } from './types.ts';
 
-type Dependencies = Pick<Member, 'peerClock' | 'reach' | 'role'> & {
+type Dependencies = Pick<Member, 'brokerAddress' | 'config' | 'peerClock' | 'reach' | 'role'> & {
+  readonly history: EventHistory;
   readonly consumers: ConsumerManager;
   readonly rights: Rights;
 };
@@ -48,7 +51,8 @@ const REQUEST_BYTES = 1024;
 const MAX_HOPS = 3;
 
 interface Target {
-  readonly address: string;
+  /** The broker that this one has handed over to. It is undefined after a failover. */
+  readonly successor: string | undefined;
   readonly sinceMs: number;
   requests: number;
   lastSendMs: number;
@@ -69,13 +73,15 @@ export class Relay {
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
+    deps.role.onDeposed = () => this.#beginForwarding();
+    if (wasMaster(deps.history.all(), deps.brokerAddress)) this.#beginForwarding();
   }
 
   /** Returns a handler that gets its requests through this relay. */
   around(handler: RequestHandler): RequestHandler {
     return this.holding((request) => {
       const target = this.#target && this.#liveTarget();
-      if (target === undefined) handler(request);
+      if (target === undefined || this.#readsItself(target, request)) handler(request);
       else this.#forward(target, request);
     });
   }
@@ -86,10 +92,10 @@ export class Relay {
   }
 
   /**
-   * Whether requests are being held or forwarded. If so, a client need not abandon the requests that it has sent here.
+   * Whether a client need not abandon the requests that it has sent here. Only a handover answers all that were open.
    */
   get isRelaying(): boolean {
-    return this.#held !== undefined || this.#liveTarget() !== undefined;
+    return this.#held !== undefined || this.#liveTarget()?.successor !== undefined;
   }
 
   /** The number of held requests whose senders wait for an answer. */
@@ -119,26 +125,34 @@ export class Relay {
     this.#held = undefined;
     this.#heldBytes = 0;
     this.#awaited = 0;
-    if (successor !== undefined) {
-      const sinceMs = this.#deps.peerClock.monotonic();
-      this.#target = { address: successor, sinceMs, requests: 0, lastSendMs: 0, lastSender: undefined };
-    }
+    if (successor !== undefined) this.#beginForwarding(successor);
     this.#ease();
     for (const request of held) request.again();
     return held.length;
   }
 
+  #beginForwarding(successor?: string): void {
+    const sinceMs = this.#deps.peerClock.monotonic();
+    this.#target = { successor, sinceMs, requests: 0, lastSendMs: 0, lastSender: undefined };
+  }
+
+  /** Returns undefined unless this broker was the master lately, and knows the present one. */
   #liveTarget(): Target | undefined {
     const { peerClock, role } = this.#deps;
     const target = this.#target;
     if (target !== undefined && (!role.isSlave || peerClock.monotonic() - target.sinceMs > FORWARD_MS))
       this.#target = undefined;
-    return this.#target;
+    return (role.electedAddr ?? target?.successor) === undefined ? undefined : this.#target;
   }
 
   /** Returns the present master, since the successor may have handed over to another broker meanwhile. */
   #addressOf(target: Target): string {
-    return this.#deps.role.masterAddr ?? target.address;
+    return this.#deps.role.electedAddr ?? target.successor!;
+  }
+
+  /** After a failover, the former master serves pulls if every slave does. */
+  #readsItself({ successor }: Target, { code }: Request): boolean {
+    return successor === undefined && this.#deps.config.slaveReadEnable && requestRow(code).role === 'pull';
   }
 
   #hold(held: HeldRequest[], request: Request): void {
@@ -243,6 +257,6 @@ function refuse(responder: Responder, master: string, error: unknown): void {
   const isUnsent = error instanceof GantryError && error.code === 'REMOTING_CONNECT';
   responder.respond(
     isUnsent ? ResponseCode.SERVICE_NOT_AVAILABLE : ResponseCode.SYSTEM_ERROR,
-    `this broker has handed over to ${master}, and cannot forward the request: ${errorText(error)}`,
+    `the master is ${master} now, and this broker cannot forward the request: ${errorText(error)}`,
   );
 }

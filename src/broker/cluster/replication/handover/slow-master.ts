@@ -60,10 +60,7 @@ export class SlowMasterWatch implements MasterDuty {
     this.#wasSlow = ms !== undefined;
     if (ms === undefined) return this.#backOff.succeeded();
     if (!isLasting || peerClock.monotonic() < this.#nextAttemptAt) return;
-    const { candidates } = await planHandover(this.#deps, this.#elector, {
-      wanted: undefined,
-      allowsIncomplete: false,
-    });
+    const { candidates } = await planHandover(this.#deps, this.#elector);
     const verdicts = await Promise.all(candidates.map((candidate) => this.#isFarFaster(candidate, ms)));
     const faster = candidates.filter((_, at) => verdicts[at]);
     const [successor] = faster;

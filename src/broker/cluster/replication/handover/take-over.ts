@@ -86,6 +86,7 @@ export class TakeOver {
     this.#deps.locks.replace(locks);
     this.#relay.hold();
     this.#holdsFor = turn;
+    this.#deps.role.isPlanned = true;
     void this.#holdUntilWritable(turn);
   }
 
@@ -100,6 +101,7 @@ export class TakeOver {
     await reached(this.#deps, REPLICAS_MS, () => role.isSlave || store.replication.shortage === undefined);
     if (this.#holdsFor !== turn) return;
     this.#holdsFor = undefined;
+    role.isPlanned = false;
     this.#relay.release();
   }
 

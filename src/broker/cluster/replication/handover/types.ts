@@ -36,6 +36,36 @@ export interface Forwarding {
   readonly lastSend: { readonly agoMs: number; readonly from: string } | undefined;
 }
 
+export interface HandoverSpec {
+  /** The address or the id of a replica. By default, the eligible replica with the lowest id is chosen. */
+  readonly to?: string | undefined;
+  readonly allowIncomplete?: boolean | undefined;
+  readonly holdMs: number;
+}
+
+export interface DepartureSpec {
+  /** How long to wait while the group needs this broker. Without it, the group is not asked. */
+  readonly waitMs: number | undefined;
+  /** How long to try for a successor, and to wait for late senders. */
+  readonly timeoutMs: number;
+  readonly lingerMs: number;
+}
+
+export interface DepartureProgress {
+  readonly isOver: boolean;
+  readonly step?: string;
+  readonly text?: string;
+  readonly failure?: string;
+  /** A master then has no successor, and stays the master. */
+  readonly areAllLeaving?: boolean;
+}
+
+/**
+ * A broker is `waiting` while its group needs it, and `going` otherwise. It is `ready` when a command has said that it
+ * may be stopped, and no SIGTERM has come yet.
+ */
+export type Leaving = 'waiting' | 'going' | 'ready';
+
 export interface HandoverState {
   readonly brokerName: string;
   readonly address: string;
@@ -45,6 +75,11 @@ export interface HandoverState {
   readonly isFollowing: boolean;
   /** A broker that is about to stop is no successor. */
   readonly isStopping?: boolean;
+  readonly leaving?: Leaving;
+  /** Whether the broker runs a command's departure itself, as it does from 0.7.0 on. */
+  readonly runsDepartures?: boolean;
+  readonly departure?: DepartureProgress & { readonly id: number };
+  readonly hasSlaves?: boolean;
   /** An older Gantry doesn't, nor does a broker without kvStore. */
   readonly copiesPopRows?: boolean;
   /** The longest time that a write or sync has taken lately, and the end of the synced log. A faulty disk has none. */
@@ -56,4 +91,6 @@ export interface HandoverState {
   readonly plan?: HandoverPlan;
   /** Why the group would take no sends without this broker. It is worked out only if it was asked for. */
   readonly neededBecause?: string | undefined;
+  /** How many of the other running replicas are leaving, and how many are not. It comes with `neededBecause`. */
+  readonly others?: { readonly leaving: number; readonly staying: number };
 }

@@ -59,3 +59,13 @@ test('the controllers count as lost from the first failed request to the next an
   world.vanished.clear();
   assert.deepEqual([await ask(), client.lostMs], ['x:1', 0]);
 });
+
+test('the news of an election is contact with a controller, also for a request that began before it', async () => {
+  const { ask, client, clock, world } = controllers();
+  world.vanished.add('x:1');
+  await ask();
+  const electedAtMs = clock.monotonic() + 1000;
+  clock.after(1000, () => client.noteContact());
+  await ask();
+  assert.equal(client.lostMs, clock.monotonic() - electedAtMs);
+});

@@ -76,14 +76,19 @@ export class ControllerClient {
         throw new GantryError('REMOTING_TIMEOUT', `${leader} is silent, and ${successor} leads`);
       const response = await sent;
       if (response.code === ResponseCode.CONTROLLER_NOT_LEADER) throw refused(response, `${leader}: `);
-      this.#lostSince = undefined;
-      this.#answeredAt = peerClock.monotonic();
+      this.noteContact();
       return response;
     } catch (error) {
       this.#lostSince ??= Math.max(beganAt, this.#answeredAt);
       this.#leader = undefined;
       throw error;
     }
+  }
+
+  /** Notes that a leading controller has answered, or has announced an election. */
+  noteContact(): void {
+    this.#lostSince = undefined;
+    this.#answeredAt = this.#deps.peerClock.monotonic();
   }
 
   /** Works like `invoke`, but throws if the answer is a refusal. */

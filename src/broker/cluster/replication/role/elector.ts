@@ -5,6 +5,8 @@ export interface Elector {
   /** The addresses of the controllers, if the group has any. */
   readonly controllers?: readonly string[];
   readonly kind: 'controller' | 'dledger';
+  /** Whether this broker is a master from which a slave copies. It is known without a controller. */
+  readonly hasSlaves: boolean;
   /** Returns the other brokers of the group. @throws GantryError if they can't be determined */
   replicas(): Promise<Replica[]>;
   /** This many brokers, the master included, must be in sync for a send to succeed. */

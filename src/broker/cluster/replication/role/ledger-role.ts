@@ -84,6 +84,10 @@ export class LedgerRole implements Elector {
     return this.#server.member.replication;
   }
 
+  get hasSlaves(): boolean {
+    return this.#server.member.others.some(({ inSync }) => inSync);
+  }
+
   get isFollowing(): boolean {
     return this.#server.member.isFollowing;
   }

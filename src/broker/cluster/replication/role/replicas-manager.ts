@@ -138,6 +138,10 @@ export class ReplicasManager implements Elector {
     return this.#controller.addresses;
   }
 
+  get hasSlaves(): boolean {
+    return this.ha.runtimeInfo().haConnectionInfo.length > 0;
+  }
+
   get isDisplaced(): boolean {
     return this.#id < 0 && this.#deps.role.isOnline;
   }
@@ -175,6 +179,7 @@ export class ReplicasManager implements Elector {
       RequestCode.NOTIFY_BROKER_ROLE_CHANGED,
       withBodyLimit((request) => {
         const election = electionOf({ ext: request.header.toObject(), body: request.bodyCopy() });
+        if (election !== undefined && election.epoch > this.#deps.role.epoch) this.#controller.noteContact();
         answerLater(request, async (responder) => {
           if (election !== undefined && this.#id >= 0) await this.#obey(election);
           responder.respond(ResponseCode.SUCCESS);
@@ -415,6 +420,7 @@ export class ReplicasManager implements Elector {
       gantryDiskMs: store.replication.disk.peakMs,
       gantryStalledMs: standing.stalledMs,
       ...(standing.isIncomplete && { gantryIncomplete: true }),
+      ...(role.isLeaving() && { gantryLeaving: true }),
       gantryMasterEpoch: role.epoch,
       ...(set && { gantrySyncStateSet: set.members.join(), gantrySyncStateSetEpoch: set.epoch }),
     });

@@ -11,6 +11,7 @@ import {
   type RoleEvent,
   type RoleState,
 } from '../../../../cluster/replication/index.ts';
+import type { RecordedEvent } from '../../../../common/index.ts';
 import {
   errorText,
   type FailStop,
@@ -77,6 +78,14 @@ export interface RoleDependencies {
   isFollowing(): boolean;
 }
 
+const AS_MASTER = 'the master';
+
+/** Tells whether the last role that these events give the broker at `address` is that of the master. */
+export function wasMaster(events: readonly RecordedEvent[], address: string): boolean {
+  const last = events.findLast((event) => event.kind === 'role' && event.address === address);
+  return last?.text.includes(AS_MASTER) === true;
+}
+
 /** One call of `become`. */
 interface Attempt {
   readonly prepareLog: (() => Promise<void>) | undefined;
@@ -91,6 +100,12 @@ export class Role {
   electors: readonly string[] = [];
   /** Holds the group's other brokers by id. They are known only with enableSlaveActingMaster or lockInStrictMode. */
   members: ReadonlyMap<number, string> = new Map();
+  /** Whether the broker is about to stop. */
+  isLeaving: () => boolean = () => false;
+  /** Is called when this broker ceases to be the master. */
+  onDeposed: (() => void) | undefined;
+  /** Whether a promotion now would follow a graceful shutdown of this broker, or a handover. */
+  isPlanned = false;
 
   readonly #deps: RoleDependencies;
   readonly #beforeLeading: Array<() => Promise<void>> = [];
@@ -138,6 +153,11 @@ export class Role {
 
   get masterAddr(): string | undefined {
     return this.#state.masterAddr;
+  }
+
+  /** The master by the latest election. On a disk that hangs, it is known long before this broker can follow it. */
+  get electedAddr(): string | undefined {
+    return this.#state.change === undefined ? this.masterAddr : this.#state.change.assignment.masterAddr;
   }
 
   /** Tells whether this slave has a master that consumers can be sent to. */
@@ -260,6 +280,7 @@ export class Role {
     switch (action.type) {
       case 'fence':
         store.config.brokerRole = 'SLAVE';
+        if (this.isOnline) this.onDeposed?.();
         return;
       case 'commit':
         store.config.brokerRole = action.assignment.brokerRole;
@@ -268,7 +289,7 @@ export class Role {
         return;
       case 'announce': {
         const { epoch } = action.assignment;
-        const role = `${this.isSlave ? `slave ${config.brokerId}` : 'the master'} of ${config.brokerName}`;
+        const role = `${this.isSlave ? `slave ${config.brokerId}` : AS_MASTER} of ${config.brokerName}`;
         logger.info(`this broker is now ${role}`);
         recordEvent({
           kind: 'role',
@@ -320,6 +341,7 @@ export class Role {
   }
 
   #copyFrom(masterAddr: string | undefined): void {
+    if (masterAddr !== undefined) this.isPlanned = false;
     this.#copy?.stop();
     this.#copy = masterAddr === undefined ? undefined : this.#deps.state.follow(masterAddr, () => this.isFollowing());
     void this.#copy?.run();

@@ -1,0 +1,122 @@
+// Brokers that leave or are deposed, as a client with an old route sees them.
+
+import assert from 'node:assert/strict';
+import { LEASE_MS } from '../../../src/broker/cluster/replication/handover/departure.ts';
+import type { Broker, HandoverState } from '../../../src/broker/index.ts';
+import type { ExtFields } from '../../../src/remoting/index.ts';
+import { addressOf } from './cluster.ts';
+import type { Machine } from './machine.ts';
+import { attempt } from './operator.ts';
+import { type Scenario, scenario, TOPIC } from './scenario.ts';
+
+const UNITS = { mode: 'controller', settings: { gantryStopHandoverSeconds: '105' } } as const;
+const HOOK = { waitMs: 600_000, timeoutMs: 30_000, lingerMs: 35_000 };
+const SEND = { a: 'shop', b: TOPIC, c: 'TBW102', d: 1, e: 0, f: 0, g: 0, h: 0, i: '' };
+
+async function sendsAt(s: Scenario, broker: Machine): Promise<boolean> {
+  const sent = s.operator.requests.ask(addressOf(broker), 'SEND_MESSAGE_V2', SEND, { body: 'old-route' });
+  return (await attempt(sent)) !== undefined;
+}
+
+async function stateOf(s: Scenario, broker: Machine, departure?: ExtFields): Promise<HandoverState> {
+  const request = departure ? 'GANTRY_HAND_OVER' : 'GANTRY_GET_HANDOVER';
+  const { body } = await s.operator.requests.ask(addressOf(broker), request, departure ?? {});
+  return JSON.parse(Buffer.from(body).toString());
+}
+
+/** Does what SIGTERM does, and then adds the broker to `stopped`. */
+async function terminate(broker: Machine, stopped: Machine[]): Promise<void> {
+  await (broker.server as Broker).prepareToStop();
+  await broker.stop();
+  stopped.push(broker);
+}
+
+for (const mode of ['controller', 'dledger'] as const) {
+  for (const fault of ['partition', 'crash']) {
+    scenario(`${mode}: after a ${fault}, the former master forwards for a while`, { mode }, async (s) => {
+      const old = await s.master();
+      await s.time.sleep(15_000);
+      const heal = s.network.separate([old], s.cluster.servers);
+      if (fault === 'crash') old.end('kill');
+      await s.send();
+      heal();
+      if (fault === 'crash') old.start();
+      await s.healthy();
+      for (const slave of await s.slaves()) assert.equal(await sendsAt(s, slave), slave === old, slave.name);
+      assert.equal((await s.read()).at(-1), 'old-route');
+      await s.time.sleep(120_000);
+      assert.equal(await sendsAt(s, old), false);
+    });
+  }
+}
+
+for (const [who, apartMs] of [
+  ['master', 5000],
+  ['master', 0],
+  ['slave', 0],
+] as const) {
+  scenario(`when a ${who} is told to stop, and a slave ${apartMs} ms later, one of them waits`, UNITS, async (s) => {
+    const [master, slaves] = [await s.master(), await s.slaves()];
+    const stopped: Machine[] = [];
+    const first = who === 'master' ? master : slaves[0];
+    void terminate(first, stopped);
+    if (apartMs > 0) await s.time.sleep(apartMs);
+    void terminate((apartMs > 0 ? await s.slaves() : slaves).find((one) => one !== first)!, stopped);
+    await s.time.sleep(42_000);
+    assert.equal(stopped.length, 1);
+    assert.ok(await s.trySend());
+    stopped[0]!.start();
+    await s.until(() => stopped.length === 2);
+    assert.deepEqual(
+      s.lines.filter((line) => line.includes('stops although')),
+      [],
+    );
+  });
+}
+
+for (const apartMs of [0, 2000]) {
+  scenario(`when all are told to stop, ${apartMs} ms apart, none waits for its deadline`, UNITS, async (s) => {
+    const stopped: Machine[] = [];
+    for (const broker of [...(await s.slaves()), await s.master()]) {
+      void terminate(broker, stopped);
+      await s.time.sleep(apartMs);
+    }
+    await s.time.sleep(15_000);
+    assert.equal(stopped.length, 3);
+  });
+}
+
+scenario('SIGTERM continues the departure of a hook that has died', UNITS, async (s) => {
+  const old = await s.master();
+  const stopped: Machine[] = [];
+  await stateOf(s, old, HOOK);
+  await s.until(async () => (await stateOf(s, old)).attempt?.phase === 'done');
+  void terminate(old, stopped);
+  await s.time.sleep(30_000);
+  assert.ok(await sendsAt(s, old));
+  await s.time.sleep(10_000);
+  assert.equal(stopped.length, 1);
+});
+
+scenario('a departure outlasts a restart of the controllers', UNITS, async (s) => {
+  const old = await s.master();
+  const others = s.cluster.servers.filter((server) => !s.cluster.brokers.includes(server));
+  for (const server of others) server.end('kill');
+  void terminate(old, []);
+  await s.time.sleep(20_000);
+  for (const server of others) server.start();
+  await s.until(async () => (await stateOf(s, old)).attempt?.phase === 'done');
+});
+
+scenario('a command that is interrupted while it waits leaves the master as it was', UNITS, async (s) => {
+  const [master, [away]] = [await s.master(), await s.slaves()];
+  await away.stop();
+  await stateOf(s, master, HOOK);
+  await s.until(async () => (await stateOf(s, master)).leaving === 'waiting');
+  await s.time.sleep(LEASE_MS + 2000);
+  away.start();
+  await s.healthy();
+  await s.time.sleep(5000);
+  const { attempt: handover, isMaster, leaving } = await stateOf(s, master);
+  assert.deepEqual([handover, isMaster, leaving], [undefined, true, undefined]);
+});
