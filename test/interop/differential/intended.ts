@@ -68,7 +68,7 @@ export const INTENDED: readonly Intended[] = [
       ),
   },
   {
-    row: 'A group that has read a deleted topic is moved',
+    row: 'A group that has read a deleted topic is rewound',
     diverges: true,
     applies(steps, gantry) {
       const { name, fields } = steps.at(-1)!;
@@ -79,7 +79,7 @@ export const INTENDED: readonly Intended[] = [
   },
   // Its commits are refused until it has pulled from there, which also shows when its offset is next used.
   {
-    row: 'A group that has read a deleted topic is moved',
+    row: 'A group that has read a deleted topic is rewound',
     diverges: true,
     applies(steps) {
       const { name, fields } = steps.at(-1)!;
