@@ -61,6 +61,69 @@ scenario(
   },
 );
 
+scenario('the finding also covers successors that arrive behind a copy', { mode: 'single' }, async (s) => {
+  const shop = await Shop.open(s, 2, '+gantry.keep=2h');
+  await shop.add(['a 1']);
+  for (const order of ['key', 'queue'] as const)
+    await shop.work(order, { order, retryDelayMs: 24 * HOUR_MS }, () => assert.fail());
+  const warned = async () =>
+    (await s.findings()).flatMap(({ figures, id }) => (id === 'successors-expire' ? figures['group'] : [])).sort();
+  await s.time.sleep(3000);
+  for (const hours of [3, 1]) await shop.passHours(hours);
+  assert.deepEqual(await warned(), []);
+  await shop.add(['a 2']);
+  await s.time.sleep(3000);
+  assert.deepEqual(await warned(), ['key', 'queue']);
+});
+
+scenario(
+  'in a priority topic, a job that outlasts its retention still holds back its key',
+  { mode: 'single' },
+  async (s) => {
+    const shop = await Shop.open(s, 2, '+message.type=PRIORITY,+gantry.keep=2h');
+    await shop.add(['a 1'], 1);
+    const runs = await shop.work('G', { order: 'key', retryDelayMs: 24 * HOUR_MS }, () => assert.fail());
+    await s.time.sleep(3000);
+    for (const hours of [3, 1]) await shop.passHours(hours);
+    await shop.add(['a 2'], 1);
+    await s.time.sleep(3000);
+    assert.deepEqual(runs, ['a 1']);
+  },
+);
+
+scenario('a long retry comes once, although a slave was silent at the failure', { mode: 'pair' }, async (s) => {
+  const shop = await Shop.open(s);
+  const [slave] = await s.slaves();
+  await shop.add(['a']);
+  const runs = await shop.work('G', { retryDelayMs: 2 * HOUR_MS }, ({ reconsumeTimes }) => {
+    if (reconsumeTimes > 0) return;
+    slave.process.pause(15_000);
+    assert.fail();
+  });
+  await s.time.sleep(20_000);
+  await shop.passHours(3);
+  await s.time.sleep(10_000);
+  assert.deepEqual(runs, ['a', 'a#1']);
+});
+
+scenario('a long retry ends with its group', { mode: 'single' }, async (s) => {
+  const shop = await Shop.open(s);
+  await shop.add(['a']);
+  let first: Machine | undefined;
+  await shop.work('G', { retryDelayMs: 2 * HOUR_MS }, (_, machine) => {
+    first = machine;
+    assert.fail();
+  });
+  await s.time.sleep(3000);
+  first!.end('kill');
+  await s.operator.admin.deleteSubscriptionGroup('G');
+  await s.time.sleep(1000);
+  const runs = await shop.work('G', {}, () => {});
+  await shop.passHours(3);
+  assert.ok(s.lines.some((line) => line.includes('because that topic was deleted since')));
+  assert.ok(!runs.includes('a#1'));
+});
+
 scenario('a retry keeps its priority', { mode: 'controller' }, async (s) => {
   const shop = await Shop.open(s, 3, '+message.type=PRIORITY');
   await shop.add(numbered('low', 80), 0);

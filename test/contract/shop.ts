@@ -56,14 +56,6 @@ export class Shop {
     await this.#s.send(10, 3500);
     this.#s.time.skip(hours * 3_600_000);
     await this.#s.time.sleep(7000);
-    console.log(
-      hours,
-      this.#s.cluster.storeOf(await this.#s.master())!.watermarks.minimum,
-      this.#s.lines
-        .splice(0)
-        .filter((l) => /need|remov|copied|delet/i.test(l))
-        .slice(-3),
-    );
   }
 
   async failOver(): Promise<void> {

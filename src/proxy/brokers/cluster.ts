@@ -169,6 +169,8 @@ export class Cluster {
   }
 
   noteFailure(address: string): void {
+    // A pod has a new address after each restart.
+    for (const old of this.#failedAt.keys()) if (!this.hasFailed(old)) this.#failedAt.delete(old);
     this.#failedAt.set(address, this.#clock.monotonic());
     this.isolation.noteFailure();
   }

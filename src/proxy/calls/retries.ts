@@ -1,14 +1,14 @@
 // Serves ChangeInvisibleDuration and ForwardMessageToDeadLetterQueue. RocketMQ calls these
 // ChangeInvisibleDurationActivity and ForwardMessageToDLQActivity.
 
+import { durationText, errorText } from '../../common/index.ts';
 import { retryDelayMs } from '../../protocol/index.ts';
-import type { Taken } from '../clients/auto-renewal.ts';
 import { UNKNOWN_GROUP } from '../clients/client-settings.ts';
 import * as heldMessages from '../clients/held-messages.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { readHandle } from '../messages/receipt-handles.ts';
 import { msOf } from '../messages/times.ts';
-import { OK } from '../protocol/proxy-error.ts';
+import { OK, ProxyError } from '../protocol/proxy-error.ts';
 import type {
   AckMessageEntry,
   ChangeInvisibleDurationRequest,
@@ -21,11 +21,8 @@ import { checkInvisibleTime } from './receive-message.ts';
 
 /** A push consumer's failed message comes back after this time at the earliest. */
 const MIN_RETRY_MS = 1_000;
-/**
- * A pause lasts at most one day. A retry policy may name any time, but by default a broker's timer refuses a delay of
- * more than three days.
- */
-const MAX_RETRY_MS = 86_400_000;
+/** A broker that runs Java, or Gantry before 0.7.0, refuses a pause beyond timerMaxDelaySec. It gets this one instead. */
+const FALLBACK_MS = 86_400_000;
 
 export async function changeInvisibleDuration(
   deps: ProxyDependencies,
@@ -35,19 +32,20 @@ export async function changeInvisibleDuration(
   const topic = topicName(request.topic);
   const group = groupName(request.group);
   const asked = msOf(request.invisibleDuration);
-  checkInvisibleTime(deps, asked, 0);
-  const { failures, held } = await newest(deps, caller, group, topic, request);
+  const reported = heldOf(group, topic, request);
+  // A push consumer asks for the pause of its group's policy, which the limit of invisible times does not concern.
+  if (asked < 0 || !deps.renewal.holds(caller.session, reported)) checkInvisibleTime(deps, asked, 0);
+  const { failures, held } = await deps.renewal.take(caller.session, reported);
   const suspend = request.suspend === true;
   // Only the messages of push consumers have a count of failures here.
   const ms = failures === undefined ? asked : Math.max(asked, await minPauseMs(deps, group, failures, suspend));
-  const receiptHandle = await heldMessages.changeInvisibleTime(
-    deps,
-    caller.session,
-    held,
-    ms,
-    suspend,
-    failures !== undefined,
-  );
+  const change = (invisibleMs: number): Promise<string> =>
+    heldMessages.changeInvisibleTime(deps, caller.session, held, invisibleMs, suspend, failures !== undefined);
+  const receiptHandle = await change(ms).catch((error: unknown) => {
+    if (failures === undefined || ms <= FALLBACK_MS || !(error instanceof ProxyError)) throw error;
+    deps.logger.warn(`a retry of ${group} comes after a day, not after ${durationText(ms)}: ${errorText(error)}`);
+    return change(FALLBACK_MS);
+  });
   return { status: OK, receiptHandle };
 }
 
@@ -59,7 +57,7 @@ async function minPauseMs(deps: ProxyDependencies, group: string, failures: numb
   // A suspended message has not failed.
   if (suspend) return MIN_RETRY_MS;
   const info = (await deps.brokers.group(group).catch(() => undefined)) ?? UNKNOWN_GROUP;
-  return Math.max(MIN_RETRY_MS, Math.min(retryDelayMs(info, failures), MAX_RETRY_MS));
+  return Math.max(MIN_RETRY_MS, retryDelayMs(info, failures));
 }
 
 export async function forwardMessageToDeadLetterQueue(
@@ -69,19 +67,15 @@ export async function forwardMessageToDeadLetterQueue(
 ): Promise<StatusResponse> {
   const topic = topicName(request.topic);
   const group = groupName(request.group);
-  const { held } = await newest(deps, caller, group, topic, request);
+  const { held } = await deps.renewal.take(caller.session, heldOf(group, topic, request));
   await heldMessages.forwardToDeadLetters(deps, caller.session, held);
   return { status: OK };
 }
 
-/** Stops renewing a held message, and returns it with its newest handle. */
-function newest(
-  { renewal }: ProxyDependencies,
-  { session }: Caller,
+function heldOf(
   group: string,
   topic: string,
   { liteTopic, messageId, receiptHandle }: AckMessageEntry,
-): Taken | Promise<Taken> {
-  const held = { group, topic, messageId, handle: readHandle(receiptHandle), liteTopic };
-  return renewal.take(session, held);
+): heldMessages.Held {
+  return { group, topic, messageId, handle: readHandle(receiptHandle), liteTopic };
 }

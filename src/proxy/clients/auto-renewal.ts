@@ -75,6 +75,10 @@ export class AutoRenewal {
     return entry?.renewing?.then(() => entry) ?? entry ?? { held };
   }
 
+  holds(session: ClientSession, held: Held): boolean {
+    return this.#clients.get(session)?.has(keyOf(held)) === true;
+  }
+
   countOf(session: ClientSession, group: string): number {
     let count = 0;
     for (const { held } of this.#clients.get(session)?.values() ?? []) if (held.group === group) count++;

@@ -215,3 +215,28 @@ test('a queue that is emptied during a sync of cuts is made durable by the next 
   assert.equal(rows.isDurable, true);
   await store.close();
 });
+
+test('a second side that is complete is kept by a start after old messages have expired', async () => {
+  const disk = new Disk();
+  await (await disk.send(READS_ROCKSDB, 'T', 150)).close();
+  disk.fs.remove(`${ROOT}/commitlog/${'0'.repeat(20)}`);
+  for (const settings of [READS_ROCKSDB, BOTH]) {
+    const store = await disk.open(settings);
+    assert.ok(store.minOffsetInQueue('T', 0) > 0);
+    assert.equal(store.doubleWrite?.progress.isComplete, true);
+    await disk.closeAndVerify(store);
+  }
+});
+
+test('a side that Java has left behind the other is not taken for complete', async () => {
+  const disk = new Disk();
+  await (await disk.send(BOTH, 'T', 3)).close();
+  await (await disk.send({}, 'Old', 5)).close();
+  await (await disk.send({}, 'T', 150)).close();
+  for (const name of disk.fs.list(`${ROOT}/gantry`))
+    if (!disk.fs.stat(`${ROOT}/gantry/${name}`)!.isDirectory) disk.fs.remove(`${ROOT}/gantry/${name}`);
+  disk.fs.remove(`${ROOT}/commitlog/${'0'.repeat(20)}`);
+  const store = await disk.send(ROCKSDB, 'T', 1);
+  assert.deepEqual([store.maxOffsetInQueue('Old', 0), store.maxOffsetInQueue('T', 0)], [5, 154]);
+  await disk.closeAndVerify(store);
+});

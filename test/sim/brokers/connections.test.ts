@@ -6,6 +6,7 @@ import { errorText, SeededRandom } from '../../../src/common/index.ts';
 import { RemotingClient, RemotingServer, RequestCode } from '../../../src/remoting/index.ts';
 import { Machine } from './machine.ts';
 import { SimulatedNetwork } from './network.ts';
+import { scenario } from './scenario.ts';
 import { Timeline } from './timeline.ts';
 
 const { GET_MAX_OFFSET: ECHO, LOCK_BATCH_MQ: LOCK, PULL_MESSAGE: PULL } = RequestCode;
@@ -124,4 +125,22 @@ simulate('a server is absent only if its process has ended', async ({ client, fa
   assert.equal(await client.isAbsent(ADDRESS), false);
   far.end('kill');
   assert.equal(await client.isAbsent(ADDRESS), true);
+});
+
+const PAUSED_PAIR = {
+  mode: 'pair',
+  settings: { haSendHeartbeatInterval: '1000' },
+} as const;
+scenario('a pause of the master does not end the replication', PAUSED_PAIR, async (s) => {
+  const master = await s.master();
+  await s.restart(master, { haHousekeepingInterval: '3000' });
+  await s.healthy();
+  for (let round = 0; round < 5; round++) {
+    master.process.pause(5000);
+    await s.time.sleep(7130);
+  }
+  assert.deepEqual(
+    s.lines.filter((line) => line.includes('it was silent')),
+    [],
+  );
 });

@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
+import { Leases } from '../../../src/client/fetch/leases.ts';
+import { PopKernel } from '../../../src/client/fetch/pop-kernel.ts';
 import { pause, systemClock } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
 import {
@@ -344,4 +346,34 @@ test("the test broker's clock waits for a short handler", async (t) => {
   await w.count(1);
   await w.broker.advance('5m');
   assert.deepEqual(w.texts(), ['a']);
+});
+
+test('without an order, jobs of one key run side by side', async (t) => {
+  const w = await jobs(t);
+  await w.add('long 1a', 'long 2a');
+  await w.worker();
+  await w.count(2);
+  assert.deepEqual(w.texts(), ['long 1a', 'long 2a']);
+});
+
+test('a job that succeeds just after its retry has arrived does not run again', async (t) => {
+  const w = await jobs(t);
+  t.mock.method(PopKernel.prototype, 'renew', async () => true);
+  const { mock } = t.mock.method(Leases.prototype, 'hold');
+  await w.add('long');
+  await w.worker({ popInvisibleTime: 5000 });
+  await until(() => mock.calls.some((call) => call.arguments[0][0]?.reconsumeTimes === 1), POLL);
+  w.finish();
+  await w.broker.waitUntilConsumed('G', PATIENT);
+  assert.deepEqual(w.texts(), ['long']);
+});
+
+test('handlers that compute before they wait all start, and none of their jobs is given back', async (t) => {
+  const w = await jobs(t);
+  const { mock } = t.mock.method(Leases.prototype, 'giveBackUnstarted');
+  const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + 50 * w.begun.length };
+  await w.add('long 1a', 'long 2a', 'long 3a');
+  await w.worker({ clock });
+  await w.count(3);
+  assert.equal(mock.callCount(), 0);
 });

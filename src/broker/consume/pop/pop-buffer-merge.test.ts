@@ -169,3 +169,12 @@ test('enablePopLog: each step of a pop has its line, and none without it', async
     }
   }
 });
+
+test('an acknowledgement is stored if its pop is about to expire', async () => {
+  const w = await open();
+  const { popped } = await w.pop({ maxMsgNums: 2, invisibleTime: 6000 });
+  await w.pass(2000);
+  assert.deepEqual(await w.waiting(), []);
+  await w.ack(popped[0]!);
+  assert.notDeepEqual(await w.waiting(), []);
+});

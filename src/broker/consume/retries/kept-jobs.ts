@@ -84,7 +84,11 @@ export class KeptJobs implements RetentionFloor {
   copyFailed(change: Change): Promise<Changed | undefined> {
     const id = deliveryKey(change, change.offset, change.handle.popTime);
     const copied =
-      this.#failures.get(id) ?? this.#copyFailed(change).catch((error: unknown) => this.#warn(change, error));
+      this.#failures.get(id) ??
+      this.#copyFailed(change).catch((error: unknown) => {
+        this.#failures.delete(id);
+        return this.#warn(change, error);
+      });
     setNewest(this.#failures, id, copied, MAX_REMEMBERED);
     return copied;
   }
@@ -123,12 +127,22 @@ export class KeptJobs implements RetentionFloor {
     if (this.#replacing.has(id)) return;
     this.#replacing.add(id);
     try {
-      for (const message of kept)
-        if (message.popTime > 0 && !message.isHeld(this.#deps.clock.now())) await this.#replace(queue, message);
+      for (const message of kept) if (this.#mayReplace(queue, message)) await this.#replace(queue, message);
     } catch (error) {
       this.#warn(queue, error);
     }
     this.#replacing.delete(id);
+  }
+
+  /**
+   * Where a copy could not keep its place, the message holds its file: the queues of a priority topic are not merged, and
+   * a renewed copy would come after the other copies of its key.
+   */
+  #mayReplace({ topic }: GroupQueue, waiting: Unfinished): boolean {
+    const { clock, topics } = this.#deps;
+    if (waiting.popTime <= 0 || waiting.isHeld(clock.now())) return false;
+    if (isRetryTopic(topic)) return waiting.count === 1;
+    return waiting.name === undefined || topics.select(topic)?.attributes.get('message.type') !== 'PRIORITY';
   }
 
   /** A failure in between repeats the message. */

@@ -2,7 +2,7 @@
 
 import { DELIVERY_PROPERTIES, PropertyName, popRetryTopic, type StoredMessage } from '../../../message/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
-import { type MessageStore, PutMessageStatus } from '../../../store/index.ts';
+import { isStored, type MessageStore } from '../../../store/index.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
 import { copyOf, putInternal } from '../../base/internal-put.ts';
 import type { RetryTopicDependencies } from '../pop/retry-topics.ts';
@@ -33,10 +33,11 @@ export async function retryCopyOf(
   return copy;
 }
 
+/** A copy that only lacks a replica's answer is in the log, and must not be made again. */
 export function storeCopy({ store, storeHost }: CopyDependencies, copy: InternalMessage): Promise<void> {
   return new Promise((resolve, reject) => {
     putInternal(store, copy, storeHost, (status, _, reason) =>
-      status === PutMessageStatus.PUT_OK ? resolve() : reject(new Error(`${copy.topic}: ${reason}`)),
+      isStored(status) ? resolve() : reject(new Error(`${copy.topic}: ${reason}`)),
     );
   });
 }

@@ -29,30 +29,17 @@ import type { BrokerContext } from '../../broker-context.ts';
 import type { ClientChannelInfo } from '../../state/client/consumer-group-info.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
 import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
-import { noteReset, recordReset } from '../../state/offset/group-positions.ts';
-import { type PreviewContext, previewReset } from './reset-preview.ts';
+import { noteReset } from '../../state/offset/group-positions.ts';
+import { type PreviewContext, previewReset, recordReset } from './reset-preview.ts';
 
-type Context = Pick<
-  BrokerContext,
-  | 'config'
-  | 'consumers'
-  | 'groups'
-  | 'limits'
-  | 'logger'
-  | 'moves'
-  | 'offsets'
-  | 'pop'
-  | 'store'
-  | 'topics'
-  | 'recordEvent'
->;
+type Context = PreviewContext & Pick<BrokerContext, 'consumers' | 'limits' | 'logger' | 'moves' | 'pop'>;
 
 /** A client has this long to report its offsets. */
 const STATUS_ANSWER_MS = 5_000;
 /** A remark names at most this many queues one by one. */
 const NAMED_QUEUES = 64;
 
-export function registerResetOffset(registry: HandlerRegistry, context: Context & PreviewContext): void {
+export function registerResetOffset(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.GANTRY_PREVIEW_RESET, (request) => previewReset(context, request));
   registry.register(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, (request) => {
     if (context.config.useServerSideResetOffset || isDryRun(request)) resetHere(context, request);
@@ -119,7 +106,7 @@ function resetHere(context: Context, request: Request): void {
     if (warning !== undefined && !dryRun) context.logger.warn(warning);
     const offsetTable = new Map<MessageQueue, number>();
     const moves: string[] = [];
-    if (!dryRun) recordReset(context, { by, group, topic }, targets, isBroadcast || warning !== undefined);
+    if (!dryRun) await recordReset(context, { by, group, topic }, targets, isBroadcast || warning !== undefined);
     if (!dryRun && !isBroadcast) noteReset(context, group, topic, targets);
     for (const [queueId, offset] of targets) {
       const before = context.offsets.query(group, topic, queueId);
@@ -195,7 +182,7 @@ function resetAtClients(context: Context, request: Request): void {
     // If any client is too old, no client is notified. RocketMQ still notifies the clients that precede it in the list.
     refuseOldClients(clients);
     const targets = new Map(Array.from(offsetTable, ([{ queueId }, offset]) => [queueId, offset]));
-    recordReset(context, { by, group, topic }, targets, context.consumers.find(group)!.isBroadcasting);
+    await recordReset(context, { by, group, topic }, targets, context.consumers.find(group)!.isBroadcasting);
     noteReset(context, group, topic, targets);
     for (const { queueId } of offsetTable.keys()) {
       context.limits.membersWereReset(group, topic, queueId);

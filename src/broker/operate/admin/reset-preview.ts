@@ -1,6 +1,7 @@
-// Answers GANTRY_PREVIEW_RESET, which has the fields of a reset. The counts are those of `gantry lag`: they leave out what
-// the group's filter rejects, and know what it has finished beyond its offset.
+// Counts what a reset skips and repeats, for its preview and for the history. The counts are those of `gantry lag`: they
+// leave out what the group's filter rejects, and know what it has finished beyond its offset.
 
+import { countOf, sumBy } from '../../../common/index.ts';
 import { isOrderedByKey, type QueueReset } from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
 import { answerJson, answerLater, refuse } from '../../base/requests/handler-registry.ts';
@@ -10,9 +11,10 @@ import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 
 export type PreviewContext = Pick<
   BrokerContext,
-  'clock' | 'config' | 'groups' | 'offsets' | 'owed' | 'store' | 'subscriptions' | 'topics'
+  'clock' | 'config' | 'groups' | 'offsets' | 'owed' | 'recordEvent' | 'store' | 'subscriptions' | 'topics'
 >;
 
+/** Answers GANTRY_PREVIEW_RESET, which has the fields of a reset. */
 export function previewReset(context: PreviewContext, request: Request): void {
   const [{ header }, { store, topics }] = [request, context];
   const [group, topic] = [header.required('group'), header.required('topic')];
@@ -34,6 +36,25 @@ export function previewReset(context: PreviewContext, request: Request): void {
   });
 }
 
+/** Adds a reset to the history. It must be called before the offsets change. */
+export async function recordReset(
+  context: PreviewContext,
+  { by, group, topic }: Record<'by' | 'group' | 'topic', string>,
+  targets: ReadonlyMap<number, number>,
+  isBroadcast: boolean,
+): Promise<void> {
+  if (isBroadcast) {
+    const text = `Group ${group} is reset in ${topic}. It broadcasts, so what is skipped or repeated differs by member.`;
+    return context.recordEvent({ kind: 'reset', text, topic, group, by });
+  }
+  const steps: QueueReset[] = [];
+  for (const [queueId, to] of targets) steps.push(await stepOf(context, { group, topic, queueId }, to));
+  const ranges = steps.filter(({ from, to }) => from < to).map(({ queueId, from, to }) => ({ queueId, from, to }));
+  const [count, repeated] = [sumBy(steps, (step) => step.skipped), sumBy(steps, (step) => step.repeated)];
+  const text = `Group ${group} is reset in ${topic}. It skips ${countOf(count, 'message')}, and gets ${repeated} again.`;
+  context.recordEvent({ kind: 'reset', text, topic, group, by, count, ranges });
+}
+
 async function stepOf(context: PreviewContext, queue: GroupQueue, to: number): Promise<QueueReset> {
   const { clock, config, groups, offsets, owed, store, subscriptions } = context;
   const { group, queueId, topic } = queue;
@@ -41,7 +62,9 @@ async function stepOf(context: PreviewContext, queue: GroupQueue, to: number): P
   const from = Math.max(committed, store.minOffsetInQueue(topic, queueId));
   const isOwed = subscriptions.isOwed(group, topic);
   const scan = isOwed && owed.isFiltered(queue) ? new FilterScan(owed.filterOf(queue)) : undefined;
-  if (scan !== undefined) await Promise.all([owed.examine(queue), scan.extend(clock, store, topic, queueId, to)]);
+  // A reset is the way past an unreadable message, so that must not fail it. Such a message counts as wanted.
+  if (scan !== undefined)
+    await Promise.allSettled([owed.examine(queue), scan.extend(clock, store, topic, queueId, to)]);
   const wanted = (start: number, stop: number): number =>
     start < stop ? (scan?.count(start, stop) ?? stop - start) : 0;
   // A group that has not come to this broker yet would get every message.

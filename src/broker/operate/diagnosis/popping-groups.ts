@@ -1,9 +1,12 @@
 // A pop takes from any queue, so a group that pops is judged by its topic. One of its queues may well rest for long.
 
 import { NOT_READ_MS, sumBy } from '../../../common/index.ts';
+import { normalTopicOf } from '../../../message/index.ts';
+import { isRetryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { MessageState } from '../../consume/account/open-message.ts';
 import type { QueueAccount } from '../../consume/pop/account.ts';
+import { keylessName } from '../../consume/pop/keys/key-queue.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { retentionMs } from '../../state/topic/topic-keeping.ts';
 import type { Job, PopLimit, QueueLag, TopicLag } from './types.ts';
@@ -74,6 +77,7 @@ export async function expiryOfSuccessors(
 ): Promise<number | undefined> {
   const now = context.clock.now();
   const { order = 'none', unfinished = [] } = context.pop.account.of(queue) ?? {};
+  if (order !== 'none' && isRetryTopic(queue.topic)) return await expiryBehindCopies(context, queue, unfinished);
   const waiting =
     order === 'none' ? [] : unfinished.filter((one) => one.state === MessageState.FAILED && (one.total ?? lag) > 1);
   if (waiting.length === 0) return undefined;
@@ -83,6 +87,26 @@ export async function expiryOfSuccessors(
   for (const { dueMs, offset } of new Set([oldest, latest])) {
     const storedMs = (await context.watch.storeTime(queue.topic, queue.queueId, offset)) ?? now;
     if (dueMs - storedMs >= keptMs * EXPIRING_SHARE) return storedMs + keptMs;
+  }
+  return undefined;
+}
+
+/** The successors of a copy lie in the topic itself, and expire by its retention. */
+async function expiryBehindCopies(
+  context: Context,
+  { group, topic: retryTopic }: GroupQueue,
+  copies: QueueAccount['unfinished'],
+): Promise<number | undefined> {
+  const { offsets, store, topics, watch } = context;
+  const topic = normalTopicOf(retryTopic, group);
+  const keptMs = retentionMs(context, topic);
+  for (let queueId = 0; queueId < (topics.select(topic)?.readQueueNums ?? 0); queueId++) {
+    const first = Math.max(offsets.query(group, topic, queueId), store.minOffsetInQueue(topic, queueId));
+    if (first >= store.maxOffsetInQueue(topic, queueId)) continue;
+    const holding = copies.filter(({ count, name, total = count }) => total > count || name === keylessName(queueId));
+    const storedMs = holding.length === 0 ? undefined : await watch.storeTime(topic, queueId, first);
+    if (storedMs !== undefined && holding.some(({ dueMs }) => dueMs - storedMs >= keptMs * EXPIRING_SHARE))
+      return storedMs + keptMs;
   }
   return undefined;
 }

@@ -201,7 +201,7 @@ function makeCopy(context: Context, message: StoredMessage, spec: Spec, queueId:
   copy.queueId = 0;
   context.topics.createInSendBack(copy.topic, DLQ_QUEUES, Perm.READ | Perm.WRITE, false, 0);
   context.logger.info(
-    `message ${message.messageId} goes to ${copy.topic} after ${message.reconsumeTimes} failures of group ${spec.group}`,
+    `message ${message.messageId} goes to ${copy.topic}, because group ${spec.group} has given up on it`,
     { topic: properties.get(PropertyName.RETRY_TOPIC) },
   );
   return copy;

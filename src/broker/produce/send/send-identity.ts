@@ -11,6 +11,11 @@ const OF_CONTENT: readonly string[] = [
   PropertyName.KEYS,
   PropertyName.SHARDING_KEY,
   PropertyName.LITE_TOPIC,
+  PropertyName.PRIORITY,
+  PropertyName.DELAY,
+  PropertyName.TIMER_DELAY_SEC,
+  PropertyName.TIMER_DELAY_MS,
+  PropertyName.TIMER_DELIVER_MS,
 ];
 /** A broker adds or removes the other system properties, and a tracer gives each attempt a span of its own. */
 const IGNORED = new Set(
@@ -20,7 +25,7 @@ const IGNORED = new Set(
 );
 const numbers = new Int32Array(3);
 
-/** A stored record has the same identity as its send. */
+/** A stored record has the same identity as its send, unless the broker has had to correct its delay or priority. */
 export function identityOf(id: Uint8Array, body: Uint8Array, properties: Uint8Array): Uint8Array {
   numbers.fill(0)[0] = id.length;
   for (let start = 0, end = 0; start < properties.length; start = end + 1) {

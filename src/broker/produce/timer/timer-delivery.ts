@@ -3,7 +3,7 @@
 
 import { copyBytes } from '../../../common/index.ts';
 import { type NameBytes, nameBytes, PropertyName } from '../../../message/index.ts';
-import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import { isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName, trustedRequest } from '../../../store/index.ts';
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
@@ -73,6 +73,10 @@ export class TimerDelivery {
       if (!realTopic.isGood || !hasQueue(message)) {
         const queue = message.properties.get(REAL_QID) ?? '';
         state.setAside(message, `its real topic is ${realTopic.name}, queue ${queue}`);
+        return DROPPED;
+      }
+      if (isRetryTopic(realTopic.name) && record.physicalOffset < state.store.deletedBelow(realTopic.name)) {
+        state.seldom.warn('deleted', `a retry for ${realTopic.name} is dropped, because that topic was deleted since`);
         return DROPPED;
       }
       request.topic = realTopic.name;

@@ -45,6 +45,10 @@ export class ChannelGroups {
     this.#groups.get(channel)?.delete(group);
   }
 
+  of(channel: Channel): Iterable<string> {
+    return this.#groups.get(channel) ?? [];
+  }
+
   /** Tells whether the connection still belongs to any group. */
   hasAny(channel: Channel): boolean {
     return (this.#groups.get(channel)?.size ?? 0) > 0;

@@ -135,6 +135,10 @@ export class ConsumerManager {
     return !subscriptions.has(normalTopicOf(topic, group));
   }
 
+  groupsOn(channel: Channel): ConsumerGroupInfo[] {
+    return [...this.#channelGroups.of(channel)].flatMap((group) => this.#groups.get(group) ?? []);
+  }
+
   /** Returns the connected groups that subscribe to a topic. */
   groupsOfTopic(topic: string): string[] {
     return [...this.#groups.values()].filter((info) => info.subscriptions.has(topic)).map((info) => info.groupName);

@@ -85,6 +85,10 @@ export class BroadcastOffsetManager {
     return client.offsets.get(queueId) ?? this.#committed(topic, group, queueId);
   }
 
+  hasPulled(topic: string, group: string, queueId: number, clientId: string): boolean {
+    return this.#groups.get(`${topic}@${group}`)?.clients.get(clientId)?.offsets.has(queueId) === true;
+  }
+
   removeGroup(group: string): void {
     for (const [key, known] of this.#groups) if (known.group === group) this.#groups.delete(key);
     this.#offsets.removeGroup(broadcastGroup(group));

@@ -15,6 +15,7 @@ import { QueueHolds } from './queue-holds.ts';
 type Context = Pick<
   BrokerContext,
   | 'beginnings'
+  | 'broadcasts'
   | 'clock'
   | 'config'
   | 'consumers'
@@ -28,6 +29,9 @@ type Context = Pick<
   | 'topics'
 >;
 
+/** A Java client notices a new queue within 30 s, and takes it within 20 s more. */
+const NEW_QUEUE_MS = 120_000;
+
 export function registerConsumerManage(registry: HeaderHandlerRegistry, context: Context): void {
   const seldom = new SeldomWarning(context.clock, context.logger);
   registry.register(RequestCode.GET_CONSUMER_LIST_BY_GROUP, (request) => getConsumerList(context, request));
@@ -37,13 +41,7 @@ export function registerConsumerManage(registry: HeaderHandlerRegistry, context:
     if (!holds.answers(request)) queryConsumerOffset(context, request);
   });
   registry.register(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, (request) => searchOffset(context, request));
-  registry.register(RequestCode.GET_MAX_OFFSET, (request) => {
-    const topic = request.header.required('topic');
-    const queueId = request.header.int('queueId');
-    const offset = context.store.maxOffsetInQueue(topic, queueId);
-    context.limits.asked(request.channel, '', topic, queueId);
-    request.respond(ResponseCode.SUCCESS, null, { offset });
-  });
+  registry.register(RequestCode.GET_MAX_OFFSET, (request) => maxOffset(context, request));
   registry.register(RequestCode.GET_MIN_OFFSET, (request) => {
     const offset = minOffset(context, request.header.required('topic'), request.header.int('queueId'));
     // As in RocketMQ, this answer has an empty remark, where the others have none.
@@ -159,8 +157,8 @@ function queryConsumerOffset(context: Context, request: HeaderRequest): void {
   }
   const end = store.maxOffsetInQueue(topic, queueId);
   const isMember = consumers.find(group)?.channels.has(channel) === true;
-  const wantsNewOnly =
-    !isRetryTopic(topic) && (header.bool('gantryNewOnly', false) || (isMember && beginsAtEnd(consumers.find(group)!)));
+  const beginsAtEnd = isMember && !consumers.find(group)!.isBroadcasting && pushesFromEnd(consumers.find(group)!);
+  const wantsNewOnly = !isRetryTopic(topic) && (header.bool('gantryNewOnly', false) || beginsAtEnd);
   answerLater(request, async (responder) => {
     const first = await beginnings.firstOffset(group, topic, queueId, consumers.find(group) !== undefined);
     const min = store.minOffsetInQueue(topic, queueId);
@@ -188,9 +186,34 @@ function queryConsumerOffset(context: Context, request: HeaderRequest): void {
 }
 
 /** The heartbeat of a pull consumer says nothing: most name the last offset, and then seek to where they like. */
-function beginsAtEnd({ behaviour, isBroadcasting }: ConsumerGroupInfo): boolean {
+function pushesFromEnd({ behaviour }: ConsumerGroupInfo): boolean {
   const { consumeFromWhere, consumeType } = behaviour;
-  return !isBroadcasting && consumeType === 'CONSUME_PASSIVELY' && consumeFromWhere === 'CONSUME_FROM_LAST_OFFSET';
+  return consumeType === 'CONSUME_PASSIVELY' && consumeFromWhere === 'CONSUME_FROM_LAST_OFFSET';
+}
+
+/**
+ * Java's broadcasting push consumer begins a queue at the offset that this request returns. If it had subscribed before
+ * the queue's first message, it is told 0, or it would skip what was sent until it noticed the queue.
+ */
+function maxOffset({ broadcasts, clock, consumers, limits, store }: Context, request: HeaderRequest): void {
+  const { channel, header } = request;
+  const [topic, queueId] = [header.required('topic'), header.int('queueId')];
+  const offset = store.maxOffsetInQueue(topic, queueId);
+  limits.asked(channel, '', topic, queueId);
+  // The version of a Java client's subscription is the time of its last change.
+  const subscribedMs = consumers.groupsOn(channel).flatMap((info) => {
+    const member = info.channels.get(channel);
+    if (member?.language !== 'JAVA' || !info.isBroadcasting || !pushesFromEnd(info)) return [];
+    if (broadcasts.hasPulled(topic, info.groupName, queueId, member.clientId)) return [];
+    return info.subscriptionsOf(channel)?.get(topic)?.data.subVersion ?? [];
+  });
+  if (subscribedMs.length === 0 || offset === 0 || store.minOffsetInQueue(topic, queueId) > 0)
+    return request.respond(ResponseCode.SUCCESS, null, { offset });
+  answerLater(request, async (responder) => {
+    const firstMs = await store.earliestMessageTime(topic, queueId);
+    const hasWaited = firstMs >= Math.max(Math.min(...subscribedMs), clock.now() - NEW_QUEUE_MS);
+    responder.respond(ResponseCode.SUCCESS, null, { offset: hasWaited ? 0 : offset });
+  });
 }
 
 function searchOffset(context: Context, request: HeaderRequest): void {

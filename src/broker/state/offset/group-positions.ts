@@ -1,9 +1,7 @@
 // Works out how far the members of a group have been served, and notes that in the group's history (group-history.ts)
 // when their filters change or the group is reset.
 
-import { countOf, type RecordEvent, sumBy } from '../../../common/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../../protocol/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { FilterChange } from '../client/saved-clients.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
@@ -52,36 +50,6 @@ export function noteReset(
   }
   const hasUnfinished = Object.keys(unfinished).length > 0;
   deps.offsets.history.reset(placeOf(group, topic, 0)[0], from, to, hasUnfinished ? unfinished : undefined);
-}
-
-/** Adds a reset to the history of events. It must be called before the offsets change. */
-export function recordReset(
-  {
-    recordEvent,
-    offsets,
-    store,
-  }: { recordEvent: RecordEvent; offsets: ConsumerOffsetManager; store: Pick<MessageStore, 'minOffsetInQueue'> },
-  { by, group, topic }: Record<'by' | 'group' | 'topic', string>,
-  targets: ReadonlyMap<number, number>,
-  isBroadcast: boolean,
-): void {
-  if (isBroadcast) {
-    const text = `Group ${group} is reset in ${topic}. It broadcasts, so what is skipped or repeated differs by member.`;
-    recordEvent({ kind: 'reset', text, topic, group, by });
-    return;
-  }
-  const moves = Array.from(targets, ([queueId, to]) => {
-    return {
-      queueId,
-      from: Math.max(offsets.query(group, topic, queueId), store.minOffsetInQueue(topic, queueId)),
-      to,
-    };
-  });
-  const ranges = moves.filter(({ from, to }) => from < to);
-  const count = sumBy(ranges, ({ from, to }) => to - from);
-  const repeated = sumBy(moves, ({ from, to }) => Math.max(0, from - to));
-  const text = `Group ${group} is reset in ${topic}. It skips ${countOf(count, 'message')}, and gets ${repeated} again.`;
-  recordEvent({ kind: 'reset', text, topic, group, by, count, ranges });
 }
 
 export function noteFilters(

@@ -11,6 +11,7 @@ import { brokerSnapshot, diagnose, groupSnapshots } from '../../operate/diagnosi
 import { RETURN_MS, STRAGGLER_MS } from './returning-members.ts';
 
 const QUEUE = { consumerGroup: 'G', topic: 'T', queueId: 0 };
+const PUSHES = { consumeType: 'CONSUME_PASSIVELY', consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET' };
 const RETRY = '%RETRY%G';
 
 async function open(): Promise<PopWorld> {
@@ -36,13 +37,14 @@ async function join(w: PopWorld, clientID: string, { tags = '*', topics = ['T'],
   const channel = new FakeChannel();
   const ask = (code: number, fields: Fields = {}, body = ''): Promise<Answer> =>
     w.broker.ask(code, { ...QUEUE, ...fields }, body, channel);
-  const subscriptionDataSet = topics.map((topic) => buildSubscription(topic, tags));
-  const consumerDataSet = [{ groupName: 'G', consumeType: 'CONSUME_PASSIVELY', messageModel, subscriptionDataSet }];
+  const subscriptionDataSet = topics.map((topic) => ({ ...buildSubscription(topic, tags), subVersion: w.clock.now() }));
+  const consumerDataSet = [{ groupName: 'G', ...PUSHES, messageModel, subscriptionDataSet }];
   await ask(RequestCode.HEART_BEAT, {}, JSON.stringify({ clientID, consumerDataSet }));
   const pull = (queueOffset: number, topic = 'T') =>
     ask(RequestCode.PULL_MESSAGE, { topic, queueOffset, maxMsgNums: 32, sysFlag: 0 });
   return {
     pull,
+    end: async () => Number((await ask(RequestCode.GET_MAX_OFFSET)).ext['offset']),
     nextAfter: async (offset: number) => Number((await pull(offset)).ext['nextBeginOffset']),
     commit: async (commitOffset: number) =>
       (await ask(RequestCode.UPDATE_CONSUMER_OFFSET, { commitOffset })).code === ResponseCode.SUCCESS,
@@ -296,4 +298,26 @@ test('dead letters that keep coming are a warning, one burst is none, and their 
   assert.deepEqual(await alarms(w), ['dead-letters-growing']);
   w.context.offsets.commit('replay', 'gantry-replay-G', topic, 0, 12);
   assert.deepEqual([await alarms(w), await lossOf(w, topic)], [[], 3]);
+});
+
+test('the history counts what a reset skips as the lag does', async (t) => {
+  const w = await open();
+  await (await join(w, 'a', { tags: 'a' })).commit(0);
+  for (const tag of ['a', 'b', 'b']) await w.send(['x'], { tag });
+  const { mock } = t.mock.method(w.context, 'recordEvent');
+  await w.settle(w.ask(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, { topic: 'T', group: 'G', timestamp: -1 }));
+  assert.match(mock.calls[0]!.arguments[0].text, /skips 1 message,/);
+});
+
+test('a broadcasting member begins at 0 only in a new queue that it was waiting for', async () => {
+  const w = await open();
+  const broadcaster = (id: string) => join(w, id, { messageModel: 'BROADCASTING' });
+  const [waiting, slow] = [await broadcaster('waiting'), await broadcaster('slow')];
+  await w.send(['first']);
+  await w.pass(1000);
+  assert.deepEqual([await waiting.end(), await (await broadcaster('later')).end()], [0, 1]);
+  await waiting.pull(0);
+  assert.equal(await waiting.end(), 1);
+  await w.pass(120_000, 10_000);
+  assert.equal(await slow.end(), 1);
 });

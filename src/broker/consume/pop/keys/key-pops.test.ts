@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { JsonObject } from '../../../../common/index.ts';
 import { PropertyName, parseNumberInfo } from '../../../../message/index.ts';
-import { ROOM_BYTES } from '../../../../remoting/index.ts';
+import { parseJson, ROOM_BYTES } from '../../../../remoting/index.ts';
 import { messageWith } from '../../../broker-fixture.test.support.ts';
 import { type Fields, type PopAnswer, PopWorld } from '../pop-world.test.support.ts';
 
@@ -241,3 +242,15 @@ for (const gantryOrder of ['key', 'queue']) {
     }
   });
 }
+
+test('a slave saves the open keys that it has copied from its master', async () => {
+  const [master, slave] = [await worldWith(['a1', 'a2']), await worldWith(['a1', 'a2'])];
+  await master.pop(BY_KEY);
+  const { byKey } = master.context.orders;
+  const { table } = parseJson(Buffer.from(byKey.text())) as { table: Record<string, JsonObject> };
+  for (const [id, entry] of Object.entries(table)) slave.context.orders.byKey.adoptEntry(id, entry);
+  slave.context.orders.byKey.persistIfChanged();
+  await crash(slave);
+  assert.equal(Object.keys(table).length, 1);
+  assert.deepEqual(JSON.parse(slave.context.orders.byKey.text()).table, JSON.parse(byKey.text()).table);
+});

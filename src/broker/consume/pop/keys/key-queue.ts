@@ -78,6 +78,8 @@ export class KeyQueue {
   readonly #delivered = new Map<number, OpenKey>();
   readonly #withGaps = new Set<OpenKey>();
   #cached = 0;
+  /** The saved chain of messages without a key. Release 0.6 has put Go's keys there, and later ones must not pass them. */
+  #savedKeyless: OpenKey | undefined;
 
   constructor(table: KeyTable, { group, queueId, topic }: GroupQueue, scanned: number, limits: KeyLimits) {
     this.table = table;
@@ -114,8 +116,8 @@ export class KeyQueue {
     if (key !== undefined) return keyName(key);
     const newer = held === undefined ? properties.get(GO_KEY_PROPERTY) : keylessName(held);
     if (newer === undefined) return '';
-    if (offset >= this.scanned) this.newNamesFrom ??= this.scanned;
-    if (offset >= (this.newNamesFrom ?? this.scanned)) return keyName(newer);
+    if (offset >= this.scanned && (this.isRetry || !this.#savedKeyless?.isOpen)) this.newNamesFrom ??= this.scanned;
+    if (offset >= (this.newNamesFrom ?? Number.POSITIVE_INFINITY)) return keyName(newer);
     return keyName(properties.get(PropertyName.SHARDING_KEY) ?? '');
   }
 
@@ -210,6 +212,7 @@ export class KeyQueue {
     this.#setGap(key, key.offset + (key.state === MessageState.SEARCHING ? 0 : 1));
     if (key.popTime > 0) this.#delivered.set(key.offset, key);
     key.isHidden = key.dueMs > 0;
+    if (key.name === '') this.#savedKeyless = key;
     this.open.add(key);
     this.table.link(key);
     this.table.line(key);
