@@ -6,7 +6,8 @@ import { page, plain, read, table } from './markdown.ts';
 export const ENTRY_POINTS: Readonly<Record<string, string>> = {
   index: 'All of `gantry/client`, and a test broker that is loaded when you start it.',
   client: "Producers, consumers and an admin client, for Gantry's and Java's brokers.",
-  testing: 'A broker or a replicated cluster inside a test, with a clock that you move and faults that you switch on.',
+  testing:
+    'A broker or a replicated cluster inside a test, with a clock that you advance and faults that you switch on.',
   store: 'The storage engine without a network, and checks of a stopped store.',
   broker: 'A broker in your process, and its state as one value.',
   namesrv: 'A name server.',

@@ -37,7 +37,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'users-differ': 'a user differs between a slave and its master, and neither version is overwritten',
   'setting-not-copied': 'a slave has refused a live setting of its master',
   'consumers-may-skip':
-    'a queue has lost its end, and a client that may have read the lost messages could not be moved back',
+    'a queue has lost its end, and a client that may have read the lost messages could not be rewound',
   'queues-differ':
     'a queue ends at another offset on a slave than on its master, because one was a new replica of an earlier version',
   'journal-record-set-aside': 'a new master could not replay an administrative change of its predecessor',

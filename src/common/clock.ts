@@ -105,7 +105,7 @@ interface Pending {
 }
 
 /**
- * This clock stands still until it is told to move. Callbacks of `soon` run at the next real loop turn. With the option
+ * This clock stands still until it is advanced. Callbacks of `soon` run at the next real loop turn. With the option
  * `manual`, they wait for a call of `runSoon` instead, so that a simulation can decide the order of everything.
  */
 export class FakeClock implements Clock {

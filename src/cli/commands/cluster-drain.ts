@@ -18,7 +18,7 @@ export function ignoreOption(): Option {
 }
 
 export function addDrain(cluster: Command): void {
-  const drain = clientCommand(cluster, 'drain', 'Move producers off a broker, and wait until it may go.', {
+  const drain = clientCommand(cluster, 'drain', 'Take producers off a broker, and wait until it may go.', {
     notes: 'The broker keeps the drain, also over a restart or a failover. Ctrl-C only ends the waiting.',
     hasOwnTimeout: true,
     failsIf: 'the drain was refused, or has not ended within --timeout',

@@ -19,14 +19,14 @@ const OUTCOMES: Readonly<Record<MovedMessage['outcome'], string>> = {
 };
 
 export function addMove(deadLetters: Command): void {
-  const description = 'Move the message that blocks a group to its dead letters. Without --yes it is a preview.';
+  const description = 'Dead-letter the message that blocks a group. Without --yes it is a preview.';
   clusterCommand(deadLetters, 'move <group> <msgId>', description, {
     notes: `It must be the first unfinished message of its queue or key, which "gantry doctor" names.
 A listener that never returns keeps its thread, and an ordered one its queue, until the consumer is restarted.`,
     failsIf: 'the message blocks no queue of the group, or the dead letter could not be stored',
     examples: ['gantry dead-letters move billing 7F00000100002A9F0000000000000000 --yes'],
   })
-    .option('--with-earlier', 'also move the unfinished messages before it, as for one in the middle of a batch')
+    .option('--with-earlier', 'also dead-letter the unfinished messages before it, as for one in the middle of a batch')
     .addOption(yesOption())
     .action(onCluster(move));
 }

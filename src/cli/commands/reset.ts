@@ -23,7 +23,7 @@ const PLACES = new Map([
 ]);
 
 export function addReset(program: Command): void {
-  clusterCommand(program, 'reset <group> <topic>', 'Move a group to another time. Without --yes it is a preview.', {
+  clusterCommand(program, 'reset <group> <topic>', 'Reset a group to another time. Without --yes it is a preview.', {
     examples: [
       'gantry reset billing orders --to 2h',
       'gantry reset billing orders --to end --yes',
@@ -36,7 +36,7 @@ export function addReset(program: Command): void {
       (text) => PLACES.get(text) ?? pointInTime(text),
     )
     .option('--queue <id>', 'only this queue', zeroOrMore)
-    .option('--offset <offset>', 'move one queue to this offset, in place of a time', zeroOrMore)
+    .option('--offset <offset>', 'reset one queue to this offset, in place of a time', zeroOrMore)
     .addOption(yesOption())
     .action(onCluster(reset));
 }

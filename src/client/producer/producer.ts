@@ -37,7 +37,7 @@ import { type QueueSelector, SendKernel } from './send-kernel.ts';
 export interface ProducerOptions extends ClosableOptions, TraceOptions {
   /**
    * How a sharding key chooses its queue: as Java's remoting producer does (`java`, the default), or as a proxy does for
-   * gRPC clients (`proxy`). A change moves keys to other queues and brokers.
+   * gRPC clients (`proxy`). A change maps keys to other queues and brokers.
    */
   shardingHash?: 'java' | 'proxy';
   /** The producer group. */

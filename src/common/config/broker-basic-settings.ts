@@ -345,7 +345,7 @@ export const BASICS = {
     type: 'text',
     public: true,
     default: 'v1',
-    text: 'Where topics, groups and offsets are stored. v1: in JSON files, or in RocksDB with storeType=defaultRocksDB. v2: always in RocksDB, with one row for each offset. After a change, the next start moves them.',
+    text: 'Where topics, groups and offsets are stored. v1: in JSON files, or in RocksDB with storeType=defaultRocksDB. v2: always in RocksDB, with one row for each offset. After a change, the next start migrates them.',
     guard: must((value) => value === 'v1' || value === 'v2', 'there is no such version', 'write v1 or v2') as Guard,
   },
   useSingleRocksDBForAllConfigs: {

@@ -159,7 +159,7 @@ export const REPLICATION = {
     default: false,
     config: 'broker',
     live: true,
-    text: 'Whether a slave moves a consumer whose offset lies outside its queue. With false it sends the consumer to the master.',
+    text: 'Whether a slave resets a consumer whose offset lies outside its queue. With false it sends the consumer to the master.',
   },
   syncMasterFlushOffsetWhenStartup: {
     type: 'bool',

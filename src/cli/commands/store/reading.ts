@@ -29,7 +29,7 @@ export function addReading(parent: Command): void {
     .action(async (directory: string, options) => (await import('../../store/messages.ts')).cat(directory, options));
 
   storeCommand(parent, 'tail', 'Print the newest messages.', {
-    notes: 'No consumer group is involved, and no offset moves.',
+    notes: 'No consumer group is involved, and no offset changes.',
     failsIf: 'something that had to be read is corrupt',
     examples: ['gantry store tail ~/store', 'gantry store tail ~/store -t orders --follow'],
     shared: withMessageOutput,
