@@ -1,13 +1,18 @@
-// After months in which groups and topics come and go, an old broker and client must behave like fresh ones.
+// After months in which groups and topics come and go, an old broker, proxy and client must behave like fresh ones.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { authConfigOf } from '../src/auth/index.ts';
 import { brokerSnapshot, diagnose, groupSnapshots } from '../src/broker/index.ts';
 import { AdminClient, Producer, Worker } from '../src/client/index.ts';
-import { silentLogger } from '../src/common/index.ts';
+import { readBrokerSettings } from '../src/common/config/index.ts';
+import { silentLogger, systemRandom } from '../src/common/index.ts';
 import { until } from '../src/common/until.test.support.ts';
 import { EventCounts } from '../src/monitoring/metrics/event-counts.ts';
 import { startCounters } from '../src/monitoring/metrics/start-counters.ts';
+import { TestCaller } from '../src/proxy/caller.test.support.ts';
+import { clusterBrokers, GrpcProxy } from '../src/proxy/index.ts';
+import { Code } from '../src/proxy/protocol/codes.ts';
 import { startBroker } from '../src/testing/index.ts';
 import { TestClock } from '../src/testing/test-clock.ts';
 
@@ -42,11 +47,24 @@ test('after three months with churn, findings, counters and routes are those of 
     };
   };
 
-  const counts = newCounts();
+  const startProxy = async (): Promise<TestCaller> => {
+    const shared = { clock: clientClock, logger: silentLogger, random: systemRandom };
+    const periods = { refreshMs: 20_000, heartbeatMs: 20_000 };
+    const auth = authConfigOf(readBrokerSettings({}));
+    const brokers = () => clusterBrokers({ ...shared, ...options, ...periods, auth, clusterName: 'DefaultCluster' });
+    const proxy = await GrpcProxy.start({ ...shared, brokers, host: '127.0.0.1', port: 0 });
+    t.after(() => proxy.close());
+    return new TestCaller(t, proxy.port);
+  };
+  const routesAt = (proxy: TestCaller): Promise<number[]> =>
+    Promise.all(['jobs', 'gone-1', 'gone-3'].map(async (topic) => (await proxy.route(topic)).status.code));
+
+  const [counts, oldProxy] = [newCounts(), await startProxy()];
   for (const month of [1, 2, 3]) {
     const name = `gone-${month}`;
     await admin.createTopic(name);
     for (const topic of ['jobs', name]) await producer.send({ topic, body: 'x' });
+    assert.equal((await oldProxy.route(name)).status.code, Code.OK);
     await Promise.all([name, ...[1, 2, 3, 4].map((i) => `left-${month}-${i}`)].map(use));
     assert.ok((await look(counts)).counted.has(name));
     await admin.deleteSubscriptionGroup(name);
@@ -62,6 +80,7 @@ test('after three months with churn, findings, counters and routes are those of 
   for (const topic of routes.topics()) await routes.refresh(topic);
   clientClock.advance(2 * HOUR_MS);
   await until(() => [...routes.topics()].join() === 'jobs');
+  assert.deepEqual(await routesAt(oldProxy), await routesAt(await startProxy()));
   await mq.restart();
   assert.deepEqual(await look(newCounts()), old);
 });

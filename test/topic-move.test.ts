@@ -202,6 +202,47 @@ for (const way of ['--back', '--to a']) {
   });
 }
 
+test("another topic's move neither lifts a hold nor takes it back to the source", async (t) => {
+  const { a, at, b, connect, gantry, move, send } = await shop(t);
+  await ok(at(a)('UPDATE_CONSUMER_OFFSET', { consumerGroup: 'shop', topic: 'secret', queueId: 0, commitOffset: 0 }));
+  await send(a);
+  await connect(a, 'shop');
+  await move('--to b --timeout 0', 1);
+  for (const way of ['--to b', '--back']) {
+    await gantry.run(`topics move secret --yes --grace 0 ${way}`);
+    assert.deepEqual(
+      [a, b].map(({ internals }) => internals.groups.find('shop')!.consumeEnable),
+      [true, false],
+    );
+  }
+});
+
+test('the way back stops waiting when the trial broker dies, and doctor notices its return', async (t) => {
+  const { a, b, background, connect, doctor, gantry, move, send, start } = await shop(t);
+  await move('--to b');
+  await send(b);
+  await connect(b, 'shop');
+  const run = background('--back --grace 1h');
+  await run.until(/waiting for/);
+  await b.stop();
+  assert.equal(await run.end(), 0, run.stderr);
+  assert.deepEqual([...perms(a), a.internals.groups.find('shop')!.consumeEnable], [6, true]);
+  await move('--finish --ignore b');
+  await start('b');
+  await gantry.run('topics set orders --perm 6 -b b');
+  assert.match(await doctor(), /b takes sends for it again/);
+});
+
+test('sources that have moved one by one all come back, and a user that only the target has deleted is named', async (t) => {
+  const { a, at, b, move, start } = await shop(t);
+  const c = await start('c');
+  await createTopic(at(c), topic, 3);
+  for (const from of ['a', 'c']) await move(`--to b --from ${from}`);
+  await ok(at(b)('AUTH_DELETE_USER', { username: 'shop' }));
+  assert.match(await move('--back'), /a keeps the user shop, which was deleted on b/);
+  assert.deepEqual(perms(a, b, c), [6, 0, 6]);
+});
+
 test('a move that 0.6.0 has begun, without a record, is finished and taken back', async (t) => {
   const { a, b, gantry, move } = await shop(t);
   for (const words of ['--perm 2 -b b', '--perm 4 -b a']) await gantry.run(`topics set orders ${words}`);

@@ -68,6 +68,21 @@ test("a push consumer that returns a message at once gets the pause of its group
   assert.deepEqual(await pauses('simple', false), [2000, 2000, 2000]);
 });
 
+test("a push consumer's retry may wait for days, but a simple consumer's invisible time may not", async (t) => {
+  const { client, world } = await open(t);
+  const groupRetryPolicy = { type: 'CUSTOMIZED', customizedRetryPolicy: { next: [4 * 86_400_000] } };
+  for (const group of [GROUP, 'simple']) await world.createGroup(group, { groupRetryPolicy });
+  await store(world, 'x', { j: 0 });
+  const fail = async (group: string, autoRenew: boolean) => {
+    const [message] = (await client.receive(topic, { group, autoRenew })).messages;
+    const names = { topic: { name: topic }, group: { name: group } };
+    const request = { ...message!.systemProperties, ...names, invisibleDuration: { seconds: 86_400 } };
+    return client.ask<ChangeInvisibleDurationResponse>('ChangeInvisibleDuration', request);
+  };
+  assert.equal(Number((await fail(GROUP, true)).receiptHandle?.split(' ')[2]), 4 * 86_400_000);
+  assert.equal((await fail('simple', false)).status.code, Code.ILLEGAL_INVISIBLE_TIME);
+});
+
 test('a message of a topic with % in its name is acknowledged in that topic', async (t) => {
   const { client } = await open(t, 'shop%orders');
   await client.put('shop%orders', 'x');

@@ -149,7 +149,9 @@ export abstract class TestHelpers {
     for (;;) {
       const masters = await this.#dispatchedMasters(end - systemClock.monotonic());
       const rests = restsOf(masters, group, options.topic);
-      const open = rests.filter(({ lag }) => lag > 0);
+      // A connected consumer is awaited until it has committed. Without one, nobody passes what the filter rejects.
+      const isConnected = masters.some(({ internals }) => internals.consumers.find(group) !== undefined);
+      const open = rests.filter((rest) => (isConnected ? rest.lag : owedOf(rest, group)) > 0);
       const retries = open.length > 0 || rests.length === 0 ? 0 : await waitingRetries(masters, group);
       if (rests.length > 0 && open.length === 0 && retries === 0) return;
       const left = end - systemClock.monotonic();

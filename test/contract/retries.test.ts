@@ -110,7 +110,7 @@ scenario('a long retry ends with its group', { mode: 'single' }, async (s) => {
   const shop = await Shop.open(s);
   await shop.add(['a']);
   let first: Machine | undefined;
-  await shop.work('G', { retryDelayMs: 2 * HOUR_MS }, (_, machine) => {
+  await shop.work('G', { retryDelayMs: 2.5 * HOUR_MS }, (_, machine) => {
     first = machine;
     assert.fail();
   });

@@ -9,8 +9,7 @@ import {
   SYSTEM_TOPIC_PREFIX,
 } from '../../protocol/index.ts';
 import { TOPIC_PAGES } from '../../remoting/index.ts';
-import { CommandFailure, failureLine, Progress } from '../../server/terminal/index.ts';
-import { warn } from '../client-side.ts';
+import { CommandFailure, Progress } from '../../server/terminal/index.ts';
 import type { StaticTopicSpec } from '../static-topic.ts';
 import {
   applyPlan,
@@ -225,9 +224,4 @@ async function remove(cluster: Cluster, topic: string): Promise<void> {
   await changeEach(cluster, addresses, `topic ${topic} is deleted`, (brokerAddr) =>
     cluster.admin.deleteTopic(topic, { brokerAddr, ...(name !== undefined && { cluster: name }) }),
   );
-  // A new topic of this name must not find the record of a move. Only a user who may move topics can remove it.
-  const { readMoves, saveMove } = await import('../../client/index.ts');
-  const nameServers = await cluster.nameServers();
-  if (name === undefined && (await readMoves(cluster, nameServers).catch(() => undefined))?.has(topic))
-    await saveMove(cluster, nameServers, topic, undefined).catch((error) => warn(failureLine(error)));
 }

@@ -1,6 +1,7 @@
 // Takes a move through its stages. The record is saved before each change that a later run or the way back must know of,
 // and every step may be repeated.
 
+import { isDeepStrictEqual } from 'node:util';
 import type { Remainder } from '../../broker/index.ts';
 import { applyGroup, groupChange, type MoveRecord, readMoves, saveMove } from '../../client/index.ts';
 import { systemClock } from '../../common/index.ts';
@@ -56,7 +57,13 @@ export class RunningMove {
   }
 
   async closeSources(): Promise<void> {
-    await this.#set(this.#plan.sources.map(({ brokerName }) => [brokerName, Perm.READ]));
+    try {
+      await this.#set(this.#plan.sources.map(({ brokerName }) => [brokerName, Perm.READ]));
+    } catch (error) {
+      // The former brokers must not stay write-only for the sake of a broken one.
+      if (this.record.isBack) await this.#set(this.#goal(false));
+      throw error;
+    }
   }
 
   /** Whatever it returns, the targets are readable by then. If it still waits for something, groups may be held. */
@@ -68,7 +75,8 @@ export class RunningMove {
     // The targets of an ordered move are opened only after --grace, so a later run need not wait for it again.
     const isGraceOver = sources.length === 0 || (record.isOrdered && !isWriteOnly);
     const routesEndMs = systemClock.monotonic() + (isGraceOver ? 0 : this.#options.grace);
-    const look = watchSources(this.#cluster, this.#plan, this.#options.grace, routesEndMs);
+    const watch = watchSources(this.#cluster, this.#plan, this.#options.grace, routesEndMs);
+    const look = (): Promise<Sighting> => watch().catch((error: unknown) => this.#withoutSources(error));
     const waitsFor = (one: Sighting): string | undefined => (one.isHopeless ? undefined : one.waitsFor);
     const unseen = { readers, remains: remainsOf(readers), waitsFor: 'an answer of the source', isHopeless: false };
     let seen: Sighting = await look().catch(() => unseen);
@@ -118,6 +126,14 @@ export class RunningMove {
     return left;
   }
 
+  /** The way back does not wait for sources that have failed meanwhile. @throws `error` in any other case */
+  async #withoutSources(error: unknown): Promise<Sighting> {
+    const plan = this.record.isBack ? await refreshed(this.#cluster, this.#plan) : undefined;
+    if (plan?.sources.length !== 0) throw error;
+    this.#plan = plan;
+    return { readers: [], remains: [], waitsFor: undefined, isHopeless: false };
+  }
+
   /** A group that is behind and may need order is suspended on the targets first, so that the others can go on. */
   async #openForReading({ readers, remains }: Sighting): Promise<void> {
     const isAllOrdered = isOrderedTopic(this.#plan);
@@ -146,7 +162,12 @@ export class RunningMove {
 
   async #release(isDue: (hold: MoveRecord['held'][number]) => boolean): Promise<void> {
     for (const hold of this.record.held.filter((one) => isDue(one) && !this.#plan.away.includes(one.brokerName))) {
-      await this.#setConsume(hold.brokerName, hold.group, true);
+      const moves = await readMoves(this.#cluster, this.#nameServers ?? (await this.#cluster.nameServers()));
+      moves.delete(this.#plan.topic);
+      const isHeldByAnother = [...moves.values()].some((move) =>
+        move?.held.some((one) => isDeepStrictEqual(one, hold)),
+      );
+      if (!isHeldByAnother) await this.#setConsume(hold.brokerName, hold.group, true);
       await this.#save({ held: this.record.held.filter((other) => other !== hold) });
     }
   }

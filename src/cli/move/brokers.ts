@@ -48,7 +48,7 @@ export async function readBroker(
   });
   if (broker === undefined) return undefined;
   refuseSpecial(broker, topic);
-  // A suspension by the move itself is no part of a group's definition.
+  // A suspension by a move is no part of a group's definition.
   const groups = new Map(broker.groups);
   for (const { brokerName, group } of held)
     if (brokerName === broker.brokerName && groups.has(group))

@@ -68,7 +68,9 @@ export function courseOf(found: Found, options: MoveOptions): MoveRecord {
     return wayBack(saved, goal, [...new Set([saved.to, ...from])]);
   if (isUnderWay(saved) && !options.force)
     fail(`${topic} is on its way; finish that move first with "${moveCommand(topic, saved)}", or use --back`);
-  const before = takesSends(target) ? { ...sources, [to]: target.shape } : sources;
+  // A further source joins the placement from before the first, which the target was no part of.
+  const earlier = !saved.isBack && to === saved.to ? saved.before : takesSends(target) && { [to]: target.shape };
+  const before = { ...earlier, ...sources };
   return { ...NEW, revision: saved.revision, prints: saved.prints, held: saved.held, to, goal, from, before };
 }
 

@@ -20,7 +20,7 @@ import {
 } from '../../client/definitions/index.ts';
 import type { MoveRecord } from '../../client/index.ts';
 import { type MoveBroker, takesSends } from './brokers.ts';
-import { changedSince, fingerprintOf, hasChanged } from './fingerprints.ts';
+import { changedSince, fingerprintOf, hasChanged, hasLostFields } from './fingerprints.ts';
 import type { Reader } from './readers.ts';
 
 export interface Parties {
@@ -61,6 +61,7 @@ export function copiesFor(parties: Parties, target: MoveBroker, records: readonl
     const kept = Object.keys(unmet(changed, taken));
     if (kept.length > 0)
       caveats.push(`${to} keeps its own ${kept.join(', ')} of the ${subject}, unlike that on ${from}.`);
+    if (hasLostFields(all, theirs)) caveats.push(`${to} keeps what was removed from the ${subject} on ${from}.`);
     return taken;
   };
 
@@ -101,6 +102,11 @@ export function copiesFor(parties: Parties, target: MoveBroker, records: readonl
     if (wanted === undefined) continue;
     caveats.push(...lossesAt(target, kind, name, wanted));
     changes.push(...changesFor(target, kind, name, wanted, model));
+  }
+  for (const { brokerName, users } of record.isBack && record.stage === 'copy' ? sources : []) {
+    for (const name of target.users.keys())
+      if (!users.has(name) && printAt(brokerName, subjectText('users', name)) !== undefined)
+        caveats.push(`${to} keeps the user ${name}, which was deleted on ${brokerName}.`);
   }
   const rules = {};
   for (const { brokerName, rules: all } of record.stage === 'copy' ? sources.toReversed() : [])

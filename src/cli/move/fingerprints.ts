@@ -15,6 +15,11 @@ export function hasChanged(definition: Definition, field: string, print: string)
   return field !== 'password' && then !== (field in definition ? name + hash(definition[field]) : undefined);
 }
 
+export function hasLostFields(definition: Definition, print = ''): boolean {
+  const names = Object.keys(definition).map(hash);
+  return print.split(' ').some((one) => one !== '' && !names.some((name) => one.startsWith(name)));
+}
+
 export function changedSince(definition: Definition, print = ''): Definition {
   return only(definition, (field) => hasChanged(definition, field, print));
 }

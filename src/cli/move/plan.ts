@@ -11,8 +11,10 @@ import {
   scopeOf,
   withoutMaster,
 } from '../../client/index.ts';
+import { errorText } from '../../common/index.ts';
 import { Perm } from '../../protocol/index.ts';
 import { CommandFailure } from '../../server/terminal/index.ts';
+import { warn } from '../client-side.ts';
 import type { Cluster } from '../cluster.ts';
 import { awaited, named } from '../waiting.ts';
 import { OPEN, readBroker, takesSends } from './brokers.ts';
@@ -36,7 +38,7 @@ type Survey = Found & { readonly records: readonly MoveRecord[]; readonly lost: 
 
 /** @throws CommandFailure if the topic can't be moved. */
 export async function planMove(cluster: Cluster, topic: string, options: MoveOptions): Promise<MovePlan> {
-  const found = await survey(cluster, topic, options.to);
+  const found = await survey(cluster, topic, options);
   const course = courseOf(found, options);
   // What --finish gives up is no group that a later wait may leave out.
   const ignore = options.finish ? course.ignore : [...new Set([...course.ignore, ...(options.ignore ?? [])])];
@@ -72,7 +74,7 @@ export async function planMove(cluster: Cluster, topic: string, options: MoveOpt
 
 /** Reads the brokers of a move again, since groups may have begun, and masters may have changed. */
 export async function refreshed(cluster: Cluster, plan: MovePlan): Promise<MovePlan> {
-  const found = await survey(cluster, plan.topic, undefined, plan.away);
+  const found = await survey(cluster, plan.topic, { back: plan.record.isBack }, plan.away);
   const now = await partiesOf(cluster, found, plan.record);
   if (now.record.stage !== plan.record.stage)
     throw new CommandFailure(`somebody else has changed the permissions of ${plan.topic}; run this command again`);
@@ -82,7 +84,7 @@ export async function refreshed(cluster: Cluster, plan: MovePlan): Promise<MoveP
 async function survey(
   cluster: Cluster,
   topic: string,
-  to: string | undefined,
+  { back, to }: Pick<MoveOptions, 'back' | 'to'>,
   away: readonly string[] = [],
 ): Promise<Survey> {
   const [route, routes, all] = await Promise.all([
@@ -107,11 +109,20 @@ async function survey(
   const masters = scopeOf(cluster, routes, {}).masters.filter(
     ({ address, brokerName }) => (names.includes(brokerName) || address === to) && !away.includes(brokerName),
   );
-  const read = await Promise.all(masters.map((master) => readBroker(cluster, master, topic, saved?.held ?? [])));
+  const records = [...all.values()].filter((record) => record !== null);
+  const held = records.flatMap((record) => record.held);
+  const read = await Promise.all(
+    masters.map((master) =>
+      readBroker(cluster, master, topic, held).catch((error: unknown) => {
+        // A trial broker that only answers with errors must not block the way back.
+        if (!back || master.brokerName !== saved?.to) throw error;
+        return void warn(`${master.brokerName} counts as away: ${errorText(error)}`);
+      }),
+    ),
+  );
   const brokers = read.filter((broker) => broker !== undefined);
   for (const { brokerName, shape } of brokers) shapes.set(brokerName, shape);
   const placement = Object.fromEntries([...shapes].filter(([, { perm }]) => perm !== 0));
-  const records = [...all.values()].filter((record) => record !== null);
   return { topic, saved, brokers, placement, records, lost: withoutMaster({ ...routes, stopped: [] }) };
 }
 

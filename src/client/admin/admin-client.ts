@@ -45,6 +45,7 @@ import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/in
 import { AdminRequests, type Request, topicFields } from '../operations/admin-requests.ts';
 import { applyGroup, groupChange } from '../operations/group.ts';
 import { brokersIn, downGroups, NO_ROUTES, type Routes, routesIn, type Scope, scopeOf } from '../operations/masters.ts';
+import { forgetMove } from '../operations/move-record.ts';
 import { previewReset, resetAt } from '../operations/reset.ts';
 import { applyTopic, planTopic } from '../operations/topic.ts';
 import {
@@ -253,6 +254,9 @@ export class AdminClient extends Closable {
       const response = await nameServers.invokeAt(address, RequestCode.DELETE_TOPIC_IN_NAMESRV, header, null);
       expectSuccess(`deleting ${topic}`, address, response);
     }
+    await forgetMove(this.#requests, await nameServers.known(), topic).catch((error) =>
+      this.client.warn(errorText(error)),
+    );
     if (unconfirmed !== undefined) throw unconfirmed;
   }
 

@@ -49,6 +49,8 @@ export async function planFile(scope: FileScope, entries: readonly FileEntry[]):
         own.push(change);
       }
     }
+    if (kind === 'topics' && entry.brokers === undefined && own.length + holders.length === 0)
+      risks.push(`${name} is not created: only a trial broker could take it, and it must be named for that.`);
     if (kind === 'topics' && own.length > 0) {
       const all = [
         ...brokers.map((broker) => holderOf(broker, kind, name)),

@@ -2,6 +2,7 @@
 // RocketMQ's name servers show that table to everybody, so a record holds nothing that is derived from a secret.
 
 import { attempt, errorText, GantryError, isRecord } from '../../common/index.ts';
+import { ResponseCode } from '../../remoting/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
 
 export const MOVES_NAMESPACE = 'GANTRY_TOPIC_MOVES';
@@ -71,6 +72,19 @@ export async function saveMove(
   return onAny(nameServers, (address) =>
     requests.ask(address, record ? 'PUT_KV_CONFIG' : 'DELETE_KV_CONFIG', fields, more),
   );
+}
+
+/** A new topic of the same name must not find the record of a deleted one. Removing it needs the right to move topics. */
+export async function forgetMove(
+  requests: AdminRequests,
+  nameServers: readonly string[],
+  topic: string,
+): Promise<void> {
+  if (!(await readMoves(requests, nameServers).catch(() => undefined))?.has(topic)) return;
+  // Another cluster may still have the topic.
+  const allowed = [ResponseCode.TOPIC_NOT_EXIST];
+  const { code } = await requests.ask(nameServers[0]!, 'GET_ROUTEINFO_BY_TOPIC', { topic }, { allowed });
+  if (code !== ResponseCode.SUCCESS) await saveMove(requests, nameServers, topic, undefined);
 }
 
 /** Returns the command that continues a move. */

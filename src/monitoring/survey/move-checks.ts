@@ -53,13 +53,14 @@ async function judge(
   // The topic was deleted, or belongs to brokers that this survey leaves out.
   if (perms.size === 0) return undefined;
   const to = listText(Object.keys(goal));
-  if (stage === 'done') return undefined;
-  if (stage !== 'moved') {
+  if (stage === 'copy' || stage === 'wait') {
     const holds = held.map(({ brokerName, group }) => ` It has suspended ${group} on ${brokerName}.`);
     return ['warning', `The move of ${topic} to ${to} is not finished.${holds.join('')}`];
   }
-  const writer = from.find((name) => (perms.get(name) ?? 0) & Perm.WRITE);
+  // A source that the move has retired can only have been opened again on purpose.
+  const writer = from.find((name) => !(stage === 'done' && name in ends) && (perms.get(name) ?? 0) & Perm.WRITE);
   if (writer !== undefined) return ['warning', `${topic} has moved to ${to}, but ${writer} takes sends for it again.`];
+  if (stage === 'done') return undefined;
   const routed = from.filter((name) => perms.get(name));
   const rest =
     routed.length > 0

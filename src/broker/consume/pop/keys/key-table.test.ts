@@ -145,9 +145,20 @@ test("Go's keys count only behind what release 0.6 has scanned, and that release
   const queue = loaded({ ...old, newNamesFrom: 0 });
   const namesIn = (one: KeyQueue) =>
     [old.scanned - 1, old.scanned].map((offset) => one.nameOf(offset, new Map([['SHARDING_KEY', 'go']])));
+  queue.finishBefore(queue.scanned);
   assert.deepEqual(namesIn(queue), ['', 'go']);
   scanNext(queue, 'go');
   assert.deepEqual([namesIn(loaded(savedOf(queue))), savedOf(queue).markStoreMs], [['', 'go'], -7]);
+});
+
+test("Go's keys wait behind the messages that release 0.6 has taken for keyless", () => {
+  const before = variedQueue();
+  scanNext(before, '');
+  const queue = loaded(savedOf(before));
+  const nextName = (): string => queue.nameOf(queue.scanned, new Map([['SHARDING_KEY', 'go']]));
+  assert.equal(nextName(), '');
+  queue.finishBefore(queue.scanned);
+  assert.equal(nextName(), 'go');
 });
 
 test('a corrupt entry is named, wherever its keys are truncated', () => {
