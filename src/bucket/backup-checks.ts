@@ -5,6 +5,7 @@ import {
   type BaseDependencies,
   errorText,
   type FailStop,
+  HOUR_MS,
   type Random,
   Rounds,
   reportBroken,
@@ -19,7 +20,6 @@ import { BucketDamage, type BucketLog, manifestKey } from './format/index.ts';
 import { RetryPause } from './retry-pause.ts';
 import { verifyBucket } from './verify/index.ts';
 
-const HOUR_MS = 3_600_000;
 /** Retention waits for a check only while a piece arrives this often, so a bucket that hangs can't keep a disk full. */
 const PROGRESS_MS = 1000;
 /** A file that something else has kept on the disk for this long after its check is checked again. */

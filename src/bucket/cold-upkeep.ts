@@ -10,6 +10,7 @@ import {
   errorText,
   type FailStop,
   type Findings,
+  HOUR_MS,
   nextTurn,
   type Random,
   reportBroken,
@@ -48,7 +49,6 @@ import {
 import { RetryPause } from './retry-pause.ts';
 import type { Bucket } from './target/index.ts';
 
-const HOUR_MS = 3_600_000;
 /** A broker that does not write the catalog asks this often for a newer one. */
 const REFRESH_MS = 60_000;
 /** `gantry restore --recent` must fetch all of the log that has no index, so no more than this may wait for one. */

@@ -1,12 +1,10 @@
 // Says what a shorter retention takes away, when a command has shortened it.
 
 import { graceText } from '../client/index.ts';
-import { timeText } from '../common/index.ts';
+import { HOUR_MS, timeText } from '../common/index.ts';
 import { CommandFailure, isConfirmed } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
 import type { Cluster } from './cluster.ts';
-
-const HOUR_MS = 3_600_000;
 
 type Settings = ReadonlyMap<string, string>;
 

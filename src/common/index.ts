@@ -107,6 +107,6 @@ export { firstReached, firstReachedAsync } from './search.ts';
 export { SeldomWarning } from './seldom.ts';
 export { ENCODING_BYTES, textEncoding } from './text-encoding.ts';
 export { InTurns, TimeSlice } from './time-slice.ts';
-export { bytesText, countOf, countText, durationText, listText, percentText, rateText, timeText } from './units.ts';
+export * from './units.ts';
 export { BUILD, type Build, buildText } from './version.ts';
 export { endsWithin, nextTurn, pause, promised, Waiter, waitFor, within } from './wait.ts';

@@ -1,5 +1,8 @@
 // Formats numbers as people read them. An unknown value is a dash.
 
+export const MINUTE_MS = 60_000;
+export const HOUR_MS = 3_600_000;
+export const DAY_MS = 86_400_000;
 const UNKNOWN = '-';
 
 /** Formats 1536 as "1.5 KiB". */

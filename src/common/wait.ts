@@ -82,18 +82,6 @@ export class Waiter {
   wakeAll(): void {
     for (const wake of [...this.#wakers]) wake();
   }
-
-  /** Returns the result of `work`, or undefined if `wakeAll` is called first. */
-  orWoken<T>(work: Promise<T>): Promise<T | undefined> {
-    return new Promise((resolve, reject) => {
-      const wake = (): void => {
-        this.#wakers.delete(wake);
-        resolve(undefined);
-      };
-      this.#wakers.add(wake);
-      work.then(resolve, reject).finally(() => this.#wakers.delete(wake));
-    });
-  }
 }
 
 /** Returns whether `work` ends within `ms`, whether it succeeds or fails. */

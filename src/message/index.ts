@@ -56,6 +56,7 @@ export {
   propertiesText,
   propertiesTextInJavaOrder,
 } from './properties.ts';
+export { PropertyBytes } from './property-bytes.ts';
 export { PropertyName, RESERVED_PROPERTIES } from './property-names.ts';
 export { decodeRecallHandle, encodeRecallHandle, type RecallHandle, recallHandleOf } from './recall-handle.ts';
 export { describeRecord } from './record-fields.ts';

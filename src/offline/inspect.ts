@@ -1,6 +1,7 @@
 // Describes what a store holds. It reads only the ends of files, so a long log takes no longer than a short one.
 
 import { dirname } from 'node:path';
+import { HOUR_MS } from '../common/index.ts';
 import type { FileStat } from '../io/index.ts';
 import { isSystemGroup } from '../protocol/index.ts';
 import { type FolderUsage, usageOfFolders } from '../store/index.ts';
@@ -13,7 +14,6 @@ import type { StoreDirectory } from './store-directory.ts';
 import { type Fault, FileBytes, LogCursor, listIndexFiles, type QueueFiles, type QueueKind } from './verify/index.ts';
 
 const SAMPLED_UNITS = 32;
-const HOUR_MS = 3_600_000;
 
 export interface QueueSummary {
   readonly topic: string;

@@ -3,15 +3,8 @@
 import { type Broker, messagesOf, selectLater } from '../broker/index.ts';
 import { ReceivedMessage } from '../client/index.ts';
 import { checkArgument, is, nextTurn, sumBy, systemClock, type Warn } from '../common/index.ts';
-import { PropertyName } from '../message/index.ts';
-import {
-  isRetryTopic,
-  popRetryTopicV1,
-  popRetryTopicV2,
-  retryTopic,
-  SCHEDULE_TOPIC,
-  TIMER_TOPIC,
-} from '../protocol/index.ts';
+import { PropertyName, popRetryTopics } from '../message/index.ts';
+import { isRetryTopic, retryTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../protocol/index.ts';
 
 /** Dispatch is awaited for at most this many loop turns, so that a stuck store doesn't hang the test. */
 const MAX_TURNS = 10_000;
@@ -123,7 +116,7 @@ function topicsOf(broker: Broker, group: string, topic?: string): string[] {
   const known = [...(consumers.find(group)?.subscriptions.keys() ?? []), ...offsets.topicsOf(group)];
   const wanted = topic === undefined ? known.filter((name) => !isRetryTopic(name)) : [topic];
   if (wanted.length === 0) return [];
-  const retries = wanted.flatMap((name) => [popRetryTopicV1(name, group), popRetryTopicV2(name, group)]);
+  const retries = wanted.flatMap((name) => popRetryTopics(name, group));
   return [...new Set([...wanted, ...[retryTopic(group), ...retries].filter((name) => topics.has(name))])];
 }
 

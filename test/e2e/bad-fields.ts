@@ -74,7 +74,7 @@ const PULL = {
   subVersion: ['l', '0'],
 } as const;
 /** Of a pop long ago, of no broker that there is. */
-const HANDLE = '0 1 60000 0 0 b 0 0';
+const HANDLE = '0 1 60000 0 0 interop-broker 0 0';
 const BROKER = {
   brokerName: ['t', 'bad-broker'],
   brokerAddr: ['t', '127.0.0.9:1'],
@@ -122,7 +122,7 @@ export const SOUND: Readonly<Partial<Record<keyof typeof RequestCode, Sound>>> =
   }),
   BATCH_ACK_MESSAGE: broker(
     {},
-    '{"acks":[{"b":"AQ==","c":"BadG","it":60000,"pt":1,"q":0,"r":"0","rq":0,"so":0,"t":"BadT"}],"brokerName":"b"}',
+    '{"acks":[{"b":"AQ==","c":"BadG","it":60000,"pt":1,"q":0,"r":"0","rq":0,"so":0,"t":"BadT"}],"brokerName":"interop-broker"}',
   ),
   CHANGE_MESSAGE_INVISIBLETIME: broker({
     consumerGroup: GROUP,

@@ -6,7 +6,7 @@
 // Others stay empty, as they do in RocketMQ: GROUP_GET_FROM_DISK_..., BROKER_GET_FROM_DISK_..., DLQ_PUT_NUMS and
 // COMMERCIAL_...
 
-import { type Clock, InTurns, type Timer } from '../../common/index.ts';
+import { type Clock, InTurns, MINUTE_MS, type Timer } from '../../common/index.ts';
 import { isLightQueue, LIGHT_QUEUE_PREFIX, SCHEDULE_TOPIC } from '../../protocol/index.ts';
 
 /** Totals since startup. */
@@ -56,7 +56,6 @@ const SPANS = [
 const MINUTE = 0;
 const HOUR = 1;
 const DAY = 2;
-const MINUTE_MS = 60_000;
 
 interface Sample {
   readonly atMs: number;

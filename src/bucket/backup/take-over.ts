@@ -5,7 +5,7 @@
 // The first comparison keeps an unrelated store from deposing the rightful writer with its claim. The second one
 // decides, because the previous writer may have added a manifest before the claim was stored.
 
-import { bytesText, durationText, GantryError, timeText, viewOf, waitFor } from '../../common/index.ts';
+import { bytesText, durationText, GantryError, HOUR_MS, timeText, viewOf, waitFor } from '../../common/index.ts';
 import { BLANK_BYTES, frameSizeAt, isFillerAt } from '../../message/index.ts';
 import {
   type BucketDamage,
@@ -60,7 +60,6 @@ interface Verdict {
 
 const NO_PROGRESS: TableCopy = { tables: [], logEnd: 0, timeMs: 0 };
 const OWN_PREFIX = 'Give each broker group a prefix of its own in gantryBucket.';
-const HOUR_MS = 3_600_000;
 
 /**
  * Claims the prefix for this master. `deposed` is the id under which it wrote earlier, if another writer has replaced

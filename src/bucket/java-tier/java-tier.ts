@@ -12,6 +12,7 @@ import {
   type FailStop,
   type Findings,
   GantryError,
+  HOUR_MS,
   innerMap,
   isRecord,
   type JsonObject,
@@ -44,7 +45,6 @@ import {
 } from './tier-list.ts';
 
 const TIER_PLACES_FROM = 2 ** 52;
-const HOUR_MS = 3_600_000;
 const EXPIRY_MS = 60_000;
 /** The index records times only to the second. */
 const INDEX_ROUNDING_MS = 1000;

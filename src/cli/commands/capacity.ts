@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { BrokerSnapshot, LogGrowth } from '../../broker/index.ts';
-import { bytesText, countText, durationText, errorText, percentText, timeText } from '../../common/index.ts';
+import { bytesText, countText, DAY_MS, durationText, errorText, percentText, timeText } from '../../common/index.ts';
 import { ExitCode, facts, print, printJson } from '../../server/terminal/index.ts';
 import type { Cluster } from '../cluster.ts';
 import { clusterCommand, onCluster, timeSpan } from './cluster-command.ts';
@@ -56,7 +56,6 @@ interface BucketForecast {
   readonly readsPerDay: number;
 }
 
-const DAY_MS = 86_400_000;
 /** For a broker of an earlier release, each message is assumed to take one unit of its queue and one of the index. */
 const DERIVED_BYTES_PER_MESSAGE = 40;
 /** The defaults of mappedFileSizeCommitLog and diskMaxUsedSpaceRatio. */

@@ -4,8 +4,9 @@
 import type { Remainder } from '../../broker/index.ts';
 import { type Members, orderOfReader, previewReset, type ReaderOrder } from '../../client/index.ts';
 import { sumBy } from '../../common/index.ts';
+import { popRetryTopics } from '../../message/index.ts';
 import { reportOf } from '../../monitoring/survey/index.ts';
-import { popRetryTopicV1, popRetryTopicV2, TOOLS_GROUP } from '../../protocol/index.ts';
+import { TOOLS_GROUP } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import type { Cluster } from '../cluster.ts';
 import { FORBIDDEN, MODE, type MoveBroker } from './brokers.ts';
@@ -74,7 +75,7 @@ async function unreadOnJava(
   let [unread, retries] = [0, 0];
   for (const step of await previewReset(cluster, address, { group, topic }))
     unread += Math.max(0, step.to - (await firstWanted(cluster, { ...step, address, topic }, subscription)));
-  for (const name of product === 'RocketMQ 4' ? [] : [popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)])
+  for (const name of product === 'RocketMQ 4' ? [] : popRetryTopics(topic, group))
     retries += sumBy(await previewReset(cluster, address, { group, topic: name }), ({ skipped }) => skipped);
   const isKnownToPop =
     members?.consumeType === 'CONSUME_POP' || (rules[MODE + group] as { mode?: string })?.mode === 'POP';

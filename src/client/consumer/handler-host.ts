@@ -1,6 +1,6 @@
 // Holds what a Worker and a PushConsumer have around their handler: its options, traces, retries and the end of its calls.
 
-import { endsWithin, errorText, type FailStop } from '../../common/index.ts';
+import { endsWithin, errorText, type FailStop, MINUTE_MS } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { Events } from '../connection/events.ts';
@@ -17,7 +17,6 @@ import { RetryPlanner } from './retry-plan.ts';
 import { deadLetterTopic, SendBack } from './send-back.ts';
 import { StallWatch } from './stall-watch.ts';
 
-export const MINUTE_MS = 60_000;
 /** As in RocketMQ, a `maxReconsumeTimes` of -1 means this many retries for a concurrent consumer. */
 const DEFAULT_MAX_RECONSUME_TIMES = 16;
 /** For an ordered consumer, a `maxReconsumeTimes` of -1 means this many retries. */

@@ -4,7 +4,7 @@
 //
 // With `clientRebalance=false` a broker shares the queues out, and PopService pops from some of them.
 
-import { type Clock, endsWithin } from '../../common/index.ts';
+import { type Clock, endsWithin, MINUTE_MS } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import { isRetryTopic, popRetryTopicV1, retryTopic } from '../../protocol/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
@@ -18,7 +18,7 @@ import { handOverIdleQueues } from '../rebalance/hand-over.ts';
 import { QueueLocks } from '../rebalance/queue-locks.ts';
 import { ConsumeService } from './consume-service.ts';
 import type { RunningState } from './consumer-running-info.ts';
-import { HandlerHost, MINUTE_MS } from './handler-host.ts';
+import { HandlerHost } from './handler-host.ts';
 import { OrderlyService } from './orderly-service.ts';
 import { PopService } from './pop-service.ts';
 import type { PushConsumerOptions } from './push-consumer.ts';

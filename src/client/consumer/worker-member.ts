@@ -1,5 +1,6 @@
 // Makes a Worker a member of its group, and tells its PopService which brokers have its topics.
 
+import { MINUTE_MS } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { Events } from '../connection/events.ts';
@@ -10,7 +11,7 @@ import type { PopSources } from '../fetch/pop-sources.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { ConcurrentContext, type MessageListener } from './consume-service.ts';
 import type { RunningState } from './consumer-running-info.ts';
-import { HandlerHost, MINUTE_MS } from './handler-host.ts';
+import { HandlerHost } from './handler-host.ts';
 import { PopMember } from './pop-member.ts';
 import { PopService } from './pop-service.ts';
 import type { WorkerOptions } from './worker.ts';

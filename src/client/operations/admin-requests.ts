@@ -135,13 +135,6 @@ export class AdminRequests extends ServerRequests {
     return (queueEntries(table) as Array<[MessageQueue, T]>).sort(([a], [b]) => compareQueues(a, b));
   }
 
-  /** Returns a group's offsets in a topic, by queue id. */
-  async consumerOffsets(address: string, consumerGroup: string, topic: string): Promise<Map<number, number>> {
-    const fields = { consumerGroup, topic, topicList: topic };
-    const rows = await this.offsetTable<QueueProgress>(address, 'GET_CONSUME_STATS', fields);
-    return new Map(rows.map(([{ queueId }, { consumerOffset }]) => [queueId, consumerOffset]));
-  }
-
   /** RocketMQ 4 may answer 0 for a group without an offset. */
   async storedOffset(
     consumerGroup: string,

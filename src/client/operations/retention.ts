@@ -1,12 +1,10 @@
 // Says what a shorter retention of a topic takes away.
 
-import { countOf, durationText, timeText } from '../../common/index.ts';
+import { countOf, durationText, HOUR_MS, timeText } from '../../common/index.ts';
 import { KEEP_ATTRIBUTE, keepOf, parseKeep } from '../../protocol/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
 import { attributesOf } from './stored.ts';
 import type { TopicChange } from './topic.ts';
-
-const HOUR_MS = 3_600_000;
 
 type Settings = ReadonlyMap<string, string>;
 

@@ -23,6 +23,7 @@ export {
   POP_ORDER_REVIVE_QUEUE,
   popQueueKey,
   popRetryTopic,
+  popRetryTopics,
   realTopicOf,
   retryFlagOf,
   reviveTopic,

@@ -75,3 +75,8 @@ export function normalTopicOf(topic: string, group: string): string {
 export function popQueueKey(topic: string, group: string, queueId: number): string {
   return `${topic}@${group}@${queueId}`;
 }
+
+/** A group's retries of pops may lie under either name, whatever enableRetryTopicV2 says now. */
+export function popRetryTopics(topic: string, group: string): string[] {
+  return [popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)];
+}

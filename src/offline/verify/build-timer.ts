@@ -1,7 +1,7 @@
 // Builds timer log, wheel and timer checkpoint from the CommitLog into a new folder (docs/formats/timer.md).
 // Removing the old files would be enough for Gantry, but a Java broker would then never deliver the messages that wait.
 
-import { javaStringHash } from '../../common/index.ts';
+import { DAY_MS, javaStringHash } from '../../common/index.ts';
 import { makeDirectoryDurably } from '../../io/index.ts';
 import { PropertyName, type StoredMessage, toMessage } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
@@ -22,7 +22,6 @@ import { LogCursor } from './log-cursor.ts';
 const FLUSH_UNITS = 100_000;
 /** Without a checkpoint, the timer resumes this long before its last delivery. A repeat is better than a loss. */
 const MARGIN_MS = 60_000;
-const DAY_MS = 86_400_000;
 
 export interface TimerSettings {
   timerPrecisionMs: number;

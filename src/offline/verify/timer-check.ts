@@ -5,15 +5,7 @@
 
 import { bufferOf, javaHashUtf8, peekI64, viewOf } from '../../common/index.ts';
 import { type FileSystem, readWhole } from '../../io/index.ts';
-import {
-  nameBytes,
-  PropertyName,
-  PropertyTable,
-  RecordOutcome,
-  RecordView,
-  readRecord,
-  Verify,
-} from '../../message/index.ts';
+import { PropertyBytes, PropertyTable, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import {
   basesIn,
@@ -44,9 +36,7 @@ const SCAN_BYTES = 4096;
  */
 const LATE_MS = 60_000;
 const INITIAL_BITS = 1 << 16;
-const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
-const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
-const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
+const { REAL_TOPIC, TIMER_OUT_MS, TIMER_DEL_UNIQKEY } = PropertyBytes;
 
 /** The results of the CommitLog scan. */
 export interface WalkedRecords {

@@ -9,6 +9,7 @@ import {
   errorText,
   type FailStop,
   GantryError,
+  MINUTE_MS,
   RETRY_MS,
   SeldomWarning,
   sumBy,
@@ -28,7 +29,6 @@ import { RowReader } from './row-reader.ts';
 import { RowWriter } from './row-writer.ts';
 import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
 
-const MINUTE_MS = 60_000;
 /** A compaction rewrites all rows, so it runs only when the deleted rows exceed this fraction of the remaining ones. */
 const COMPACTED_SHARE = 1 / 4;
 /** Flushing a queue in RocksDB costs about this fraction of flushing a queue file. */

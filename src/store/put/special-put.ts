@@ -10,7 +10,7 @@
 // RocketMQ does this in HookUtils, BatchConsumeQueue#assignQueueOffset and LmqDispatch.
 
 import { writeDigits } from '../../common/index.ts';
-import { nameBytes, PropertyName, PropertyTable, SysFlag } from '../../message/index.ts';
+import { PropertyBytes, PropertyTable, SysFlag } from '../../message/index.ts';
 import {
   type ConsumeQueue,
   canBeFolder,
@@ -23,10 +23,12 @@ import { RecordProperties } from '../dispatch/record-properties.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { PutMessageStatus, PutRequest, type PutResult } from './put.ts';
 
-const INNER_NUM = nameBytes(PropertyName.INNER_NUM);
-const INNER_BASE = nameBytes(PropertyName.INNER_BASE);
-const MULTI_DISPATCH = nameBytes(PropertyName.INNER_MULTI_DISPATCH);
-const MULTI_QUEUE_OFFSET = nameBytes(PropertyName.INNER_MULTI_QUEUE_OFFSET);
+const {
+  INNER_NUM,
+  INNER_BASE,
+  INNER_MULTI_DISPATCH: MULTI_DISPATCH,
+  INNER_MULTI_QUEUE_OFFSET: MULTI_QUEUE_OFFSET,
+} = PropertyBytes;
 
 /** The largest queue offset has this many digits. */
 const MAX_DIGITS = 16;

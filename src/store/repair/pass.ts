@@ -2,7 +2,7 @@
 // its period it checks only what is appended, and then begins again. Two limits keep it out of the way of sends: a rate
 // in bytes, and a share of the time.
 
-import { GantryError, unlessFailing } from '../../common/index.ts';
+import { GantryError, HOUR_MS, unlessFailing } from '../../common/index.ts';
 import { type DiskDependencies, readWhole, writeWhole } from '../../io/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
 import { segmentAt } from '../segment/index.ts';
@@ -24,7 +24,6 @@ const SAVE_MS = 60_000;
 const MAX_REVISITS = 1000;
 /** A short log is read at this rate, rather than spread over the period. */
 const MIN_BYTES_PER_SECOND = 512 * 1024;
-const HOUR_MS = 3_600_000;
 const DEFAULTS = defaultStoreConfig('');
 
 type Range = Pick<Place, 'start' | 'end'>;

@@ -2,11 +2,10 @@
 // disk that applies to gantryLocalReservedBytes, which is saved in `gantry/retention.json`, so that an edit of the
 // settings before a restart gets the period too. fileReservedTime is RocketMQ's setting, and acts at once as it does there.
 
-import { bytesText, type Findings, timeText } from '../../common/index.ts';
+import { bytesText, type Findings, HOUR_MS, timeText } from '../../common/index.ts';
 import { type DiskDependencies, StateFile } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
-const HOUR_MS = 3_600_000;
 const FINDING = { id: 'retention-shortened', subject: 'disk' };
 /** Stands for gantryLocalReservedBytes=0, so that a lower number always keeps less. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;

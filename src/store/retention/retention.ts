@@ -18,6 +18,7 @@ import {
   type FailStop,
   type Findings,
   GantryError,
+  HOUR_MS,
   nextTurn,
   reportBroken,
   SeldomWarning,
@@ -46,7 +47,6 @@ import type { QueueMove, Removal, RemovalListener, RetentionCounts, RetentionFlo
  */
 const FIRST_LOOK_MS = 60_000;
 const LOOKS_OF_A_REQUEST = 20;
-const HOUR_MS = 3_600_000;
 /** A removal is announced when 1 / FORECAST_PART of fileReservedTime is left. */
 const FORECAST_PART = 12;
 /** Other work gets a turn after at most this many queues. */

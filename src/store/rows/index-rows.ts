@@ -2,13 +2,13 @@
 // row for each of its keys, one for its tag and one for its unique key. A row's key begins with the hour of the store
 // time, so old rows can be removed as one range. RocketMQ calls this IndexRocksDBStore.
 
-import { GantryError, viewOf, writeI64 } from '../../common/index.ts';
+import { GantryError, HOUR_MS, viewOf, writeI64 } from '../../common/index.ts';
 import { type Family, WriteBatch } from '../../io/rocksdb/index.ts';
 import { copy, decodeMessages, type RecordView, SysFlag } from '../../message/index.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
 import type { IndexType } from '../index-file/index.ts';
 import { LogFollower, type RowDependencies, type RowMaker, timeOfFile } from './log-follower.ts';
-import { badRow, END_OF_ROWS, HOUR_MS, keyOf, LAST_OFFSET, numberAt, readPosition } from './row-database.ts';
+import { badRow, END_OF_ROWS, keyOf, LAST_OFFSET, numberAt, readPosition } from './row-database.ts';
 
 const LAST_TIME = Buffer.from('lastStoreTimeStamp');
 const [AT, BLANK, KEY, TAG, UNIQUE] = [0x40, 0x20, 0x4b, 0x54, 0x55];

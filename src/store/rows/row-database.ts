@@ -7,7 +7,6 @@ import type { FileSystem } from '../../io/index.ts';
 import { type Database, type Family, openDatabase } from '../../io/rocksdb/index.ts';
 
 export const ROWS_FOLDER = 'rocksdbstore';
-export const HOUR_MS = 3_600_000;
 /** This is greater than the key of any row, and less than that of any position. */
 export const END_OF_ROWS: Uint8Array = Uint8Array.of(1);
 export const LAST_OFFSET: Uint8Array = Buffer.from('lastOffsetPy');

@@ -3,7 +3,7 @@
 
 import { sameBytes } from '../../common/index.ts';
 import { type Family, WriteBatch } from '../../io/rocksdb/index.ts';
-import { decodeMessages, nameBytes, PropertyName, PropertyTable, type RecordView } from '../../message/index.ts';
+import { decodeMessages, PropertyBytes, PropertyTable, type RecordView } from '../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import type { Removal, RetentionFloor } from '../retention/index.ts';
 import { LogFollower, type RowDependencies, type RowMaker } from './log-follower.ts';
@@ -11,9 +11,7 @@ import { badRow, END_OF_ROWS, keyOf, LAST_OFFSET, numberAt, readPosition } from 
 
 const HALF_BYTES = Buffer.from(ROCKSDB_TRANS_HALF_TOPIC);
 const OP_BYTES = Buffer.from(ROCKSDB_TRANS_OP_HALF_TOPIC);
-const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
-const TRANSACTION_ID = nameBytes(PropertyName.TRANSACTION_ID);
-const TRANS_OFFSET = nameBytes(PropertyName.TRANS_OFFSET);
+const { REAL_TOPIC, TRANSACTION_ID, TRANS_OFFSET } = PropertyBytes;
 /**
  * These keys hold the offset and the store time of the last record that was applied to the rows. They are kept in the
  * family `default`, because a Java broker would mistake unknown keys in `trans` for transactions.

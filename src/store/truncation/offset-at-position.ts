@@ -1,6 +1,6 @@
 // Finds where a queue ended when the log ended at a given physical offset.
 
-import { unlessFailing } from '../../common/index.ts';
+import { firstReached, unlessFailing } from '../../common/index.ts';
 import { type BatchQueue, BatchUnit, type ConsumeQueue, type QueueKinds } from '../consume-queue/index.ts';
 import { readUnit } from './truncate-queues.ts';
 
@@ -35,11 +35,5 @@ function inBatchQueue({ batch }: QueueKinds, queue: BatchQueue, position: number
 }
 
 function firstNotBefore(from: number, to: number, isBefore: (index: number) => boolean): number {
-  let [low, high] = [from, to];
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (unlessFailing(() => isBefore(middle))) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return firstReached(from, to, (at) => !unlessFailing(() => isBefore(at)));
 }

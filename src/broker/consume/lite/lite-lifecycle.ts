@@ -4,7 +4,7 @@
 // Unlike RocketMQ's AbstractLiteLifecycleManager, this class loses no message that arrives between the check and the
 // deletion. The queue is checked again when its deletion begins, and sends to it are refused until it is gone.
 
-import { type BaseDependencies, errorText, innerSet, SharedRun, TimeSlice } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, innerSet, MINUTE_MS, SharedRun, TimeSlice } from '../../../common/index.ts';
 import { isLightQueue, type MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
@@ -18,7 +18,6 @@ import type { LiteSubscriptions } from './lite-subscriptions.ts';
 
 /** An empty queue is deleted once more than this many consecutive checks have found it empty. */
 const EMPTY_LOOKS = 5;
-const MINUTE_MS = 60_000;
 
 export interface LiteLifecycleOptions extends BaseDependencies, ConsumptionTables {
   readonly config: LiteSettings & Pick<BrokerConfig, 'disappearTimeAfterStart'>;

@@ -9,7 +9,7 @@
 // most of those pops find nothing. It also checks the filter of only one waiting pop.
 
 import { type Clock, getOrCreate } from '../../../common/index.ts';
-import { popRetryTopicV1, popRetryTopicV2 } from '../../../protocol/index.ts';
+import { popRetryTopics } from '../../../message/index.ts';
 
 import type { TagFilter } from '../../../store/index.ts';
 import type { Arrival, Arrivals, ArrivalWaiter } from '../../base/longpolling/arrivals.ts';
@@ -226,7 +226,7 @@ export class PopLongPolling implements ArrivalWaiter {
 
   #newGroup(topic: string, group: string): WaitingGroup {
     if (this.#topics.size === 0) this.#arrivals.add(this);
-    const names = [popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)];
+    const names = popRetryTopics(topic, group);
     const retryTopics = names.map((name) => ({ name, watched: 0 }));
     const waiting: WaitingGroup = { topic, group, queues: new Map(), watched: new Set(), retryTopics };
     this.#topicOf(topic).groups.set(group, waiting);

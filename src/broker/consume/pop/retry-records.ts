@@ -10,8 +10,7 @@ import { copyBytes, viewOf } from '../../../common/index.ts';
 import {
   MAGIC_V1,
   MAX_PROPERTIES_BYTES,
-  nameBytes,
-  PropertyName,
+  PropertyBytes,
   PropertyTable,
   RecordOutcome,
   RecordView,
@@ -22,8 +21,6 @@ import {
 export class RetryRecords {
   readonly #record = new RecordView();
   readonly #table = new PropertyTable();
-  readonly #handle = nameBytes(PropertyName.POP_CK);
-  readonly #crc = nameBytes(PropertyName.CRC32);
 
   /**
    * Rewrites the records in `bytes[start, end)`. `handlePrefix` is the part of the handle that they share. Each
@@ -38,10 +35,10 @@ export class RetryRecords {
     for (let at = start; at < end; at += record.totalSize) {
       if (readRecord(bytes, view, at, end, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) break;
       table.read(bytes, record.propertiesStart, record.propertiesEnd);
-      table.removeNamed(this.#crc);
-      if (table.find(this.#handle) < 0) {
+      table.removeNamed(PropertyBytes.CRC32);
+      if (table.find(PropertyBytes.POP_CK) < 0) {
         const handle = `${handlePrefix} ${record.queueId} ${record.queueOffset}`;
-        table.put(this.#handle, Buffer.from(handle, 'utf8'));
+        table.put(PropertyBytes.POP_CK, Buffer.from(handle, 'utf8'));
       }
       const propertyBytes = table.bytes();
       if (propertyBytes > MAX_PROPERTIES_BYTES) {

@@ -1,6 +1,6 @@
 // Finds messages by key, by unique id, by tag, and by physical offset. RocketMQ calls this QueryMessageProcessor.
 
-import { SeldomWarning } from '../../../common/index.ts';
+import { DAY_MS, SeldomWarning } from '../../../common/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import { messageAt } from '../../base/store-reads.ts';
@@ -8,7 +8,6 @@ import type { BrokerContext } from '../../broker-context.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'logger' | 'rights' | 'store'>;
 
-const DAY_MS = 86_400_000;
 /** Our tools assume this limit if an answer names none. */
 const DEFAULT_LIMIT = 64;
 /** Clients take frames of 16 MiB. */

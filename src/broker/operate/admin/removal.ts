@@ -8,6 +8,7 @@
 // What it can no longer name, the next master removes by itself (`removeRemains`).
 
 import { errorText } from '../../../common/index.ts';
+import { popRetryTopics } from '../../../message/index.ts';
 import {
   dlqTopic,
   popRetryTopicV1,
@@ -83,7 +84,7 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
   const unwanted = [topic];
   const readers = new Set([...offsets.groupsOf(topic), ...(topics.has(topic) ? [] : offsets.starts.groupsOf(topic))]);
   await forEachInTurns(clock, config.clearRetryTopicWhenDeleteTopic ? readers : [], (group) => {
-    for (const retry of [popRetryTopicV2(topic, group), popRetryTopicV1(topic, group)]) {
+    for (const retry of popRetryTopics(topic, group)) {
       const queues = topics.select(retry)?.readQueueNums ?? store.replication.queues.endsOf(retry).length;
       if (queues === 0 && !topics.has(retry) && store.deletedBelow(retry) === 0) continue;
       // The removal of offsets names only the entries that exist.

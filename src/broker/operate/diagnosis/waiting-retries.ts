@@ -2,7 +2,7 @@
 // the delay levels only when a snapshot asks, and each record only once, so sends and pulls pay nothing for it.
 
 import { type Clock, innerList, nextTurn, SharedRun, within } from '../../../common/index.ts';
-import { nameBytes, PropertyName, PropertyTable } from '../../../message/index.ts';
+import { PropertyBytes, PropertyName, PropertyTable } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { isRetryTopic, SCHEDULE_TOPIC, SCHEDULE_TOPIC_QUEUES } from '../../../protocol/index.ts';
 import type { MessageStore, TagFilter } from '../../../store/index.ts';
@@ -13,7 +13,6 @@ const MAX_READ_MS = 250;
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
 
-const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
 const properties = new PropertyTable();
 const RETRIES: TagFilter = {
   ...MATCH_ALL,
@@ -21,7 +20,7 @@ const RETRIES: TagFilter = {
     mayMatch: () => true,
     matches(bytes, start, end) {
       properties.read(bytes, start, end);
-      return isRetryTopic(properties.get(REAL_TOPIC) ?? '');
+      return isRetryTopic(properties.get(PropertyBytes.REAL_TOPIC) ?? '');
     },
   },
 };

@@ -1,14 +1,8 @@
 // Answers GANTRY_GET_REPLAY_TARGET: how a dead letter reaches its group, and no other. Groups differ in the retry topics
 // that they read, and some read none.
 
-import { normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
-import {
-  BUILT_IN_GROUP,
-  popRetryTopicV1,
-  popRetryTopicV2,
-  type ReplayTarget,
-  retryTopic,
-} from '../../../protocol/index.ts';
+import { normalTopicOf, PropertyName, popRetryTopics, type StoredMessage } from '../../../message/index.ts';
+import { BUILT_IN_GROUP, type ReplayTarget, retryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 
 export type TargetContext = Pick<BrokerContext, 'consumers' | 'groups' | 'locks' | 'offsets' | 'pop' | 'topics'>;
@@ -37,7 +31,7 @@ function retryWay(context: TargetContext, group: string, topic: string): ReplayT
   if (readsRetry) return { topic: retry };
   if (groups.find(group)?.consumeMessageOrderly || orders.includes('queue')) return { refusal: 'it consumes in order' };
   const isPopped = (name: string): boolean => topics.has(name) && (offsets.find(group, name)?.committed.size ?? 0) > 0;
-  const hasRetried = [popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)].some(isPopped);
+  const hasRetried = popRetryTopics(topic, group).some(isPopped);
   if (hasRetried || orders.includes('none')) return { isPopped: true };
   return members?.subscriptions.has(topic) || members?.behaviour.consumeType === 'CONSUME_ACTIVELY'
     ? { refusal: 'its consumers read no retry topic' }

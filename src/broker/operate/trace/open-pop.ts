@@ -8,8 +8,8 @@ import {
   decodeBatchAckMsg,
   decodeCheckPoint,
   indexOfAck,
-  nameBytes,
   type PopCheckPoint,
+  PropertyBytes,
   PropertyName,
   PropertyTable,
   type StoredMessage,
@@ -30,7 +30,6 @@ const MAX_RECORDS = 20_000;
 const MAX_DISPATCH_MS = 1000;
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
-const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 const properties = new PropertyTable();
 
 export interface PopFinding {
@@ -104,7 +103,7 @@ function offsetsOf({ ackOffset, ackOffsets }: BatchAckMsg): readonly number[] {
 function withIdPrefix(prefix: string): TagFilter {
   return byProperties((bytes, start, end) => {
     properties.read(bytes, start, end);
-    return properties.get(UNIQ_KEY)?.startsWith(prefix) ?? false;
+    return properties.get(PropertyBytes.UNIQ_KEY)?.startsWith(prefix) ?? false;
   });
 }
 

@@ -1,7 +1,15 @@
 // Handles sends that start a transaction. The half message waits in RMQ_SYS_TRANS_HALF_TOPIC until its producer commits
 // it. Its real topic and queue are kept in properties. RocketMQ has this in TransactionalMessageBridge.
 
-import { copy, type NameBytes, nameBytes, PropertyName, type PropertyTable, SysFlag } from '../../../message/index.ts';
+import {
+  copy,
+  type NameBytes,
+  nameBytes,
+  PropertyBytes,
+  PropertyName,
+  type PropertyTable,
+  SysFlag,
+} from '../../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import type { PutRequest } from '../../../store/index.ts';
@@ -11,12 +19,7 @@ import type { Refusal } from './send-outcome.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'store'>;
 
-const TRAN_MSG = nameBytes(PropertyName.TRAN_MSG);
-const DELAY = nameBytes(PropertyName.DELAY);
-const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
-const TRANSACTION_ID = nameBytes(PropertyName.TRANSACTION_ID);
-const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
-const REAL_QID = nameBytes(PropertyName.REAL_QID);
+const { TRAN_MSG, DELAY, UNIQ_KEY, TRANSACTION_ID, REAL_TOPIC, REAL_QID } = PropertyBytes;
 const TIMED = [
   PropertyName.TIMER_DELAY_SEC,
   PropertyName.TIMER_DELAY_MS,

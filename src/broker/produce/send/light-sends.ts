@@ -8,7 +8,7 @@
 // consumer waits for ever.
 
 import { holdsAnyName } from '../../../io/index.ts';
-import { nameBytes, PropertyName, type PropertyTable } from '../../../message/index.ts';
+import { PropertyBytes, type PropertyTable } from '../../../message/index.ts';
 import { isLightQueue, lightQueueOf } from '../../../protocol/index.ts';
 import { ResponseCode } from '../../../remoting/index.ts';
 import { mayNameLightQueues } from '../../../store/index.ts';
@@ -18,8 +18,7 @@ import type { Refusal } from './send-outcome.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'store'>;
 
-const LITE_TOPIC = nameBytes(PropertyName.LITE_TOPIC);
-const QUEUE_NAMES = nameBytes(PropertyName.INNER_MULTI_DISPATCH);
+const { LITE_TOPIC, INNER_MULTI_DISPATCH: QUEUE_NAMES } = PropertyBytes;
 
 /** Returns why a message would not be listed in the light queues or lite topic that it names, or undefined. */
 export function lightRefusal({ config, store }: Context, topic: string, table: PropertyTable): Refusal | undefined {

@@ -14,6 +14,7 @@ import {
   decodeMessages,
   type NameBytes,
   nameBytes,
+  PropertyBytes,
   PropertyName,
   PropertyTable,
   type RecordView,
@@ -82,10 +83,6 @@ export class SendDeduplication {
   readonly #clock: Clock;
   readonly #window: SendWindow;
   readonly #key: NameBytes;
-  readonly #uniqKey: NameBytes = nameBytes(PropertyName.UNIQ_KEY);
-  readonly #wait: NameBytes = nameBytes(PropertyName.WAIT);
-  readonly #realTopic: NameBytes = nameBytes(PropertyName.REAL_TOPIC);
-  readonly #realQueue: NameBytes = nameBytes(PropertyName.REAL_QID);
   readonly #timers: readonly NameBytes[] = TIMER_PROPERTIES.map((name) => nameBytes(name));
   readonly #table = new PropertyTable();
   readonly #member = new BatchMember();
@@ -152,7 +149,7 @@ export class SendDeduplication {
     this.#isPending = false;
     this.#batch = undefined;
     if (isLeftOut(topic.name)) return false;
-    if (header.batch && !(topic.config!.isBatchQueue && table.find(this.#uniqKey) >= 0)) {
+    if (header.batch && !(topic.config!.isBatchQueue && table.find(PropertyBytes.UNIQ_KEY) >= 0)) {
       return this.#beginBatch(request, topic, table);
     }
     const key = this.#keyOf(table, request.buffer, request, header.properties, header);
@@ -160,7 +157,7 @@ export class SendDeduplication {
     const first = this.#find(topic.name, key, 0, key.length);
     this.#isPending = first === undefined;
     if (first === undefined) return false;
-    const uniqKey = table.get(this.#uniqKey);
+    const uniqKey = table.get(PropertyBytes.UNIQ_KEY);
     if (!header.batch && this.#timers.some((name) => table.find(name) >= 0)) {
       this.#answerTimer(request.defer(), topic.mapping, first, this.#waits(table), uniqKey);
     } else this.#answer(request, topic, table, [first], header.batch ? { batchUniqId: uniqKey } : {});
@@ -297,11 +294,11 @@ export class SendDeduplication {
     firsts: readonly FirstSend[],
     more: Record<string, string | undefined> = {},
   ): void {
-    this.answerFirsts(request.defer(), mapping, firsts, this.#waits(table), table.get(this.#uniqKey), more);
+    this.answerFirsts(request.defer(), mapping, firsts, this.#waits(table), table.get(PropertyBytes.UNIQ_KEY), more);
   }
 
   #waits(table: PropertyTable): boolean {
-    return table.get(this.#wait)?.toLowerCase() !== 'false';
+    return table.get(PropertyBytes.WAIT)?.toLowerCase() !== 'false';
   }
 
   #find(topic: string, key: Uint8Array, start: number, end: number): FirstSend | undefined {
@@ -373,12 +370,12 @@ export class SendDeduplication {
     const table = this.#table;
     table.read(bytes, record.propertiesStart, record.propertiesEnd);
     const stored = Buffer.from(bytes.subarray(record.topicStart, record.topicEnd)).toString('utf8');
-    const realTopic = table.get(this.#realTopic);
+    const realTopic = table.get(PropertyBytes.REAL_TOPIC);
     const waits = WAITING_TOPICS.includes(stored);
     const topic = waits ? realTopic : stored;
     // A record in its real topic is the broker's own copy of a message that waited in a system topic.
     if (topic === undefined || realTopic === stored || isLeftOut(topic) || table.find(this.#key) < 0) return undefined;
-    return { topic, queueId: waits ? Number(table.get(this.#realQueue)) | 0 : record.queueId };
+    return { topic, queueId: waits ? Number(table.get(PropertyBytes.REAL_QID)) | 0 : record.queueId };
   }
 
   /** Adds a record from the end of the log. */

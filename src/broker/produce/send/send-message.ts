@@ -20,8 +20,7 @@ import {
   delayProperty,
   MAX_PROPERTIES_BYTES,
   messageTypeIn,
-  nameBytes,
-  PropertyName,
+  PropertyBytes,
   PropertyTable,
   parsePropertyBytes,
   readBatchMember,
@@ -68,12 +67,7 @@ type Context = SendRulesContext &
     'drain' | 'logger' | 'mappings' | 'producers' | 'quotas' | 'rights' | 'storeHost' | 'traffic' | 'transactions'
   >;
 
-const KEYS = nameBytes(PropertyName.KEYS);
-const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
-const WAIT = nameBytes(PropertyName.WAIT);
-const DELAY = nameBytes(PropertyName.DELAY);
-const REPLY_TO_CLIENT = nameBytes(PropertyName.REPLY_TO_CLIENT);
-const CORRELATION_ID = nameBytes(PropertyName.CORRELATION_ID);
+const { KEYS, UNIQ_KEY, WAIT, DELAY, REPLY_TO_CLIENT, CORRELATION_ID } = PropertyBytes;
 
 export class SendMessageProcessor {
   readonly #context: Context;

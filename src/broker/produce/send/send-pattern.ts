@@ -30,14 +30,14 @@
 import {
   copy,
   type NameBytes,
-  nameBytes,
+  PropertyBytes,
   PropertyName,
   PropertyTable,
   type UniqueIds,
 } from '../../../message/index.ts';
 import type { SendHeader } from './send-header.ts';
 
-export const SHARDING_KEY: NameBytes = nameBytes(PropertyName.SHARDING_KEY);
+export const SHARDING_KEY: NameBytes = PropertyBytes.SHARDING_KEY;
 const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
 

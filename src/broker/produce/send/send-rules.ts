@@ -18,6 +18,7 @@ import {
   messageTypeIn,
   type NameBytes,
   nameBytes,
+  PropertyBytes,
   PropertyName,
   type PropertyTable,
   parsePropertyBytes,
@@ -60,29 +61,31 @@ export type SendRulesContext = Pick<
   | 'topics'
 >;
 
-const DELAY = nameBytes(PropertyName.DELAY);
-const RETRY_TOPIC = nameBytes(PropertyName.RETRY_TOPIC);
+const {
+  DELAY,
+  RETRY_TOPIC,
+  ORIGIN_GROUP,
+  POP_CK,
+  CRC32,
+  INNER_NUM,
+  INNER_MULTI_DISPATCH,
+  LITE_TOPIC,
+  PRIORITY,
+  MSG_REGION,
+  TRACE_ON,
+  CLUSTER,
+  UNIQ_KEY,
+} = PropertyBytes;
 const TIMER_PROPERTIES = [PropertyName.TIMER_DELAY_SEC, PropertyName.TIMER_DELAY_MS, PropertyName.TIMER_DELIVER_MS].map(
   nameBytes,
 );
-const ORIGIN_GROUP = nameBytes(PropertyName.ORIGIN_GROUP);
-const POP_CK = nameBytes(PropertyName.POP_CK);
-const CRC32 = nameBytes(PropertyName.CRC32);
-const INNER_NUM = nameBytes(PropertyName.INNER_NUM);
-const INNER_MULTI_DISPATCH = nameBytes(PropertyName.INNER_MULTI_DISPATCH);
-const LITE_TOPIC = nameBytes(PropertyName.LITE_TOPIC);
-const PRIORITY = nameBytes(PropertyName.PRIORITY);
-const MSG_REGION = nameBytes(PropertyName.MSG_REGION);
-const TRACE_ON = nameBytes(PropertyName.TRACE_ON);
-const CLUSTER = nameBytes(PropertyName.CLUSTER);
-const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 
 /** A message with one of these properties needs more than the common steps, or is refused. */
 const SPECIAL: readonly NameBytes[] = [
   DELAY,
   ...TIMER_PROPERTIES,
-  nameBytes(PropertyName.TIMER_DEL_UNIQKEY),
-  nameBytes(PropertyName.TRAN_MSG),
+  PropertyBytes.TIMER_DEL_UNIQKEY,
+  PropertyBytes.TRAN_MSG,
   POP_CK,
   INNER_NUM,
   INNER_MULTI_DISPATCH,

@@ -3,15 +3,14 @@
 // then noted here in memory, so that it takes effect before the timer has read that order.
 
 import { innerMap } from '../../../common/index.ts';
-import { nameBytes, PropertyName } from '../../../message/index.ts';
+import { PropertyBytes } from '../../../message/index.ts';
 import { TimerMagic } from '../../../store/index.ts';
 import type { DueUnits } from './due-units.ts';
 import type { RecordFetch } from './record-fetch.ts';
 import { NO_TOPIC, TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
-const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
+const { TIMER_DEL_UNIQKEY, TIMER_OUT_MS } = PropertyBytes;
 
 export interface SlotOrders {
   /** The indexes of the orders among the slot's units. An order that is on its way to a later slot is not one of them. */

@@ -6,7 +6,7 @@
 // round of each message there. Until then, a failover repeats the deliveries since that slot.
 
 import { errorText, TimeSlice, within } from '../../../common/index.ts';
-import { nameBytes, PropertyName } from '../../../message/index.ts';
+import { PropertyBytes } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { rollSlot, TimerMagic, TimerSlot } from '../../../store/index.ts';
 import { dueUnits } from './due-units.ts';
@@ -21,7 +21,6 @@ const WAIT_MS = 50;
 /** The master's slot is usually within this many ticks of the one that follows from the store time. */
 const NEAR_TICKS = 3;
 const MAX_COPIES = 100_000;
-const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
 
 type Progress = Pick<PeerProgress, 'readMs' | 'queueOffset'>;
 
@@ -103,7 +102,7 @@ export class RollCheck {
   /** Ends when the master has stored the message again, or has delivered it. */
   async *#untilRolled(message: TimerRecord, slotMs: number): AsyncGenerator<void> {
     const state = this.#state;
-    const dueMs = state.tick(message.number(TIMER_OUT_MS));
+    const dueMs = state.tick(message.number(PropertyBytes.TIMER_OUT_MS));
     const isDone = () => dueMs < this.#master.readMs || this.#copies.has(message);
     if (isDone()) return;
     const nearMs = NEAR_TICKS * state.precisionMs;

@@ -2,7 +2,7 @@
 // the timer's queue.
 
 import { TimeSlice } from '../../../common/index.ts';
-import { nameBytes, PropertyName } from '../../../message/index.ts';
+import { nameBytes, PropertyBytes, PropertyName } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { copyLater, selectLater } from '../../base/store-reads.ts';
 import { TimerRecord } from './timer-record.ts';
@@ -11,7 +11,6 @@ import type { TimerState } from './timer-state.ts';
 /** These two limit one read of the queue. */
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
-const TIMER_ROLL_TIMES = nameBytes(PropertyName.TIMER_ROLL_TIMES);
 const { REAL_QID, TIMER_DEL_UNIQKEY, TIMER_OUT_MS, UNIQ_KEY } = PropertyName;
 const IDENTITY = [UNIQ_KEY, TIMER_DEL_UNIQKEY, TIMER_OUT_MS, REAL_QID].map(nameBytes);
 
@@ -59,7 +58,7 @@ export class RolledCopies {
       this.#from = this.to;
     }
     for (let i = 0, at = 0; i < result.count; at += result.sizes[i++]!) {
-      if (copy.open(bytes, at, at + result.sizes[i]!) && copy.properties.find(TIMER_ROLL_TIMES) >= 0)
+      if (copy.open(bytes, at, at + result.sizes[i]!) && copy.properties.find(PropertyBytes.TIMER_ROLL_TIMES) >= 0)
         this.#copies.set(identityOf(copy), copy.queueOffset);
     }
     this.to = result.nextBeginOffset;

@@ -2,6 +2,7 @@
 // messages are stored again in the timer's topic from time to time. When TimerQueue reads the copy, it points the
 // message's row at it. RocketMQ calls this TimelineRollService.
 
+import { HOUR_MS } from '../../../common/index.ts';
 import { DueUnits } from './due-units.ts';
 import { Pace } from './pace.ts';
 import { RecordFetch } from './record-fetch.ts';
@@ -10,7 +11,6 @@ import { RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-const HOUR_MS = 3_600_000;
 const PAGE_ROWS = 1024;
 
 export class RowRolling {

@@ -2,7 +2,7 @@
 // slot names it.
 
 import { errorText, RETRY_MS, TimeSlice } from '../../../common/index.ts';
-import { nameBytes, PropertyName } from '../../../message/index.ts';
+import { PropertyBytes } from '../../../message/index.ts';
 import { TimerSlot } from '../../../store/index.ts';
 import { type DueUnits, dueUnits } from './due-units.ts';
 import { Pace } from './pace.ts';
@@ -16,9 +16,7 @@ import type { TimerState } from './timer-state.ts';
 
 /** A stop waits this long for the slot in progress. */
 const STOP_MS = 1500;
-const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
-const REAL_QID = nameBytes(PropertyName.REAL_QID);
-const TIMER_ROLL_TIMES = nameBytes(PropertyName.TIMER_ROLL_TIMES);
+const { UNIQ_KEY, REAL_QID, TIMER_ROLL_TIMES } = PropertyBytes;
 const MAY_BE_RECALLED: Missing = { isLater: true, reason: 'an order to recall it may be unreadable' };
 
 export interface SlotDependencies {

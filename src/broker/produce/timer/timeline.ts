@@ -5,7 +5,7 @@
 // By contrast, RocketMQ's TimerMessageRocksDBStore and Timeline are a second timer, which delivers early and also runs
 // on slaves.
 
-import { nameBytes, PropertyName } from '../../../message/index.ts';
+import { PropertyBytes } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type MessageRows, type RecoveredTimer, TimerMagic, TimerUnit } from '../../../store/index.ts';
 import { DueUnits } from './due-units.ts';
@@ -13,9 +13,7 @@ import { firstFrom, RowSlots } from './row-slots.ts';
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
-const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
-const TIMER_ROLL_LABEL = nameBytes(PropertyName.TIMER_ROLL_LABEL);
+const { UNIQ_KEY, TIMER_DEL_UNIQKEY, TIMER_ROLL_LABEL } = PropertyBytes;
 /** With this many unwritten rows, the reader of the queue waits for the database. */
 const MAX_UNWRITTEN = 8192;
 

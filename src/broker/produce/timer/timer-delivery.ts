@@ -2,7 +2,7 @@
 // again, for another round ("roll"). RocketMQ calls this TimerMessageStore#convert and doPut.
 
 import { copyBytes } from '../../../common/index.ts';
-import { type NameBytes, nameBytes, PropertyName } from '../../../message/index.ts';
+import { type NameBytes, nameBytes, PropertyBytes, PropertyName } from '../../../message/index.ts';
 import { isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName, trustedRequest } from '../../../store/index.ts';
 import type { TimerRecord } from './timer-record.ts';
@@ -15,12 +15,8 @@ export const RETRY = -1;
 /** A queue id and a time have at most this many digits. */
 const QUEUE_DIGITS = 9;
 const TIME_DIGITS = 20;
-const CRC32 = nameBytes(PropertyName.CRC32);
-const REAL_QID = nameBytes(PropertyName.REAL_QID);
-const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
-const TIMER_ROLL_LABEL = nameBytes(PropertyName.TIMER_ROLL_LABEL);
+const { CRC32, REAL_QID, REAL_TOPIC, TIMER_ROLL_LABEL, TIMER_ROLL_TIMES } = PropertyBytes;
 const ROLLED = Buffer.from('R');
-const TIMER_ROLL_TIMES = nameBytes(PropertyName.TIMER_ROLL_TIMES);
 
 /** A property that every delivery sets. */
 class Stamp {

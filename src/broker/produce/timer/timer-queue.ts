@@ -1,7 +1,7 @@
 // Reads the messages of the timer's topic in order, and puts them into the timer wheel.
 
 import { assert, errorText, RETRY_MS, type Timer } from '../../../common/index.ts';
-import { nameBytes, PropertyName } from '../../../message/index.ts';
+import { PropertyBytes } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { GetMessageStatus, GetResult, type RecoveredTimer } from '../../../store/index.ts';
@@ -19,8 +19,7 @@ const LOOK_BYTES = 1024 * 1024;
 const NEVER_ENQUEUED = '9223372036854775807';
 /** Larger read buffers are not kept for the next read. */
 const KEPT_BYTES = 256 * 1024;
-const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
-const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
+const { TIMER_OUT_MS, UNIQ_KEY } = PropertyBytes;
 const NO_BYTES = Buffer.alloc(0);
 
 export class TimerQueue {

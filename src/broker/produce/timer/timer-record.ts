@@ -4,8 +4,7 @@
 import { copyBytes, javaStringHash, sameBytes, viewOf } from '../../../common/index.ts';
 import {
   type NameBytes,
-  nameBytes,
-  PropertyName,
+  PropertyBytes,
   PropertyTable,
   RecordOutcome,
   RecordView,
@@ -21,8 +20,7 @@ const MINUS = 0x2d;
 const ZERO = 0x30;
 const NO_BYTES = new Uint8Array(0);
 const TIMER_TOPIC_BYTES: Uint8Array = Buffer.from(TIMER_TOPIC, 'utf8');
-const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
-const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
+const { REAL_TOPIC, TIMER_DEL_UNIQKEY } = PropertyBytes;
 
 /** The topic to which a message will be delivered. */
 export interface RealTopic {

@@ -11,6 +11,7 @@ import {
   copy,
   type NameBytes,
   nameBytes,
+  PropertyBytes,
   PropertyName,
   PropertyTable,
   RecordView,
@@ -73,9 +74,6 @@ export class EndTransactionProcessor {
   readonly #topics: SendTopics;
   readonly #halfTopic: Uint8Array = Buffer.from(TRANS_HALF_TOPIC);
   readonly #slowNames: readonly NameBytes[] = SLOW.map(nameBytes);
-  readonly #group = nameBytes(PropertyName.PGROUP);
-  readonly #topic = nameBytes(PropertyName.REAL_TOPIC);
-  readonly #queue = nameBytes(PropertyName.REAL_QID);
   readonly #hosts = [new Uint8Array(8), new Uint8Array(20)] as const;
 
   readonly #acks: TurnAnswers;
@@ -143,8 +141,8 @@ export class EndTransactionProcessor {
     if (!isListed(store, record)) return false;
     const table = this.#table;
     table.read(bytes, record.propertiesStart, record.propertiesEnd);
-    const group = table.find(this.#group);
-    const topic = table.find(this.#topic);
+    const group = table.find(PropertyBytes.PGROUP);
+    const topic = table.find(PropertyBytes.REAL_TOPIC);
     if (group < 0 || topic < 0 || !this.#isGroup(request, table, group)) return false;
     for (const name of this.#slowNames) if (table.find(name) >= 0) return false;
     const queueId = this.#queueId(table);
@@ -185,7 +183,7 @@ export class EndTransactionProcessor {
 
   /** Returns the queue that the message is meant for, or -1 if it is missing or invalid. */
   #queueId(table: PropertyTable): number {
-    const index = table.find(this.#queue);
+    const index = table.find(PropertyBytes.REAL_QID);
     if (index < 0) return -1;
     const source = table.sourceOf(index);
     const start = table.valueStart(index);
@@ -205,8 +203,8 @@ export class EndTransactionProcessor {
     const { store, transactions, stats } = this.#context;
     const record = this.#record;
     const table = this.#table;
-    table.remove(table.find(this.#topic));
-    table.remove(table.find(this.#queue));
+    table.remove(table.find(PropertyBytes.REAL_TOPIC));
+    table.remove(table.find(PropertyBytes.REAL_QID));
     const put = this.#put;
     put.topic = origin.name;
     put.topicBytes = origin.bytes;

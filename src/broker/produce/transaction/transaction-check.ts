@@ -24,6 +24,7 @@ import {
   assert,
   errorText,
   type FailStop,
+  HOUR_MS,
   type RecordEvent,
   recordDiscarded,
   TimeSlice,
@@ -50,7 +51,6 @@ export const SLICE_HALVES = 32;
 const KEPT_SPAN = 10_000;
 /** A producer is not asked if its connection has more unsent bytes than this. */
 const MAX_UNSENT_BYTES = 4 * 1024 * 1024;
-const HOUR_MS = 3_600_000;
 
 export interface CheckDependencies extends OpDependencies {
   readonly failStop: FailStop;

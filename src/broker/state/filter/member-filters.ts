@@ -1,7 +1,7 @@
 // Combines the filters of a group's members.
 
 import { attempt, javaStringHash } from '../../../common/index.ts';
-import { nameBytes, PropertyName, PropertyTable } from '../../../message/index.ts';
+import { PropertyBytes, PropertyTable } from '../../../message/index.ts';
 import {
   isTagType,
   MATCH_ALL,
@@ -13,8 +13,7 @@ import { compileExpression, ExpressionFilter } from './expression-filter.ts';
 
 export const MATCH_NONE: TagFilter = { all: false, codes: new Set() };
 
-const TAGS = nameBytes(PropertyName.TAGS);
-const RETRY_TOPIC = nameBytes(PropertyName.RETRY_TOPIC);
+const { TAGS, RETRY_TOPIC } = PropertyBytes;
 const properties = new PropertyTable();
 
 /** A test of the properties `bytes[start, end)` of a record. */

@@ -1,7 +1,7 @@
 // Works out how far the members of a group have been served, and notes that in the group's history (group-history.ts)
 // when their filters change or the group is reset.
 
-import { popRetryTopicV1, popRetryTopicV2 } from '../../../protocol/index.ts';
+import { popRetryTopics } from '../../../message/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { FilterChange } from '../client/saved-clients.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
@@ -69,7 +69,7 @@ export function noteFilters(
   offsets.history.subscribed(`${topic}@${group}`, filters, isUnprotected, () => {
     if (isLate && isUnprotected) return undefined;
     const positions: QueueOffsets = {};
-    for (const name of [topic, popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)]) {
+    for (const name of [topic, ...popRetryTopics(topic, group)]) {
       const { committed, pulled } = offsets.find(group, name) ?? {};
       for (const id of [...(committed?.keys() ?? []), ...(pulled?.keys() ?? [])])
         positions[placeOf(group, name, id)[1]] = positionOf(deps, group, name, id);

@@ -1,7 +1,8 @@
 // Answers the requests with which an operator ends a subscription, or says how long a group's handlers may take.
 
 import { countOf, durationText } from '../../../common/index.ts';
-import { isRetryTopic, popRetryTopicV1, popRetryTopicV2 } from '../../../protocol/index.ts';
+import { popRetryTopics } from '../../../message/index.ts';
+import { isRetryTopic } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
@@ -36,7 +37,7 @@ function unsubscribe(context: Context, request: Request): void {
   if (isRetryTopic(topic) || (mode === undefined && !offsets.find(group, topic)?.committed.size))
     return request.respond(ResponseCode.SUCCESS, null, { found: false });
   let count = 0;
-  for (const name of [topic, popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)]) {
+  for (const name of [topic, ...popRetryTopics(topic, group)]) {
     for (const queueId of offsets.find(group, name)?.committed.keys() ?? []) {
       const [from, to] = [store.minOffsetInQueue(name, queueId), store.maxOffsetInQueue(name, queueId)];
       count += owed.between({ group, topic: name, queueId }, from, to).count;

@@ -6,13 +6,12 @@
 // each group reads only its own records, and skips the others. This is unlike RocketMQ, where each group gets them all.
 
 import type { Findings, Logger } from '../../../common/index.ts';
-import { nameBytes, PropertyName, PropertyTable } from '../../../message/index.ts';
+import { nameBytes, PropertyBytes, PropertyTable } from '../../../message/index.ts';
 import { isRetryTopic, RETRY_GROUP_TOPIC_PREFIX, retryTopic } from '../../../protocol/index.ts';
 import type { RecordFilter, TagFilter } from '../../../store/index.ts';
 import type { SubscriptionGroupManager } from './subscription-group-manager.ts';
 
-const ORIGIN_GROUP = nameBytes(PropertyName.ORIGIN_GROUP);
-const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
+const { ORIGIN_GROUP, REAL_TOPIC } = PropertyBytes;
 const FIRST_POP_TIME = nameBytes('1ST_POP_TIME');
 const FINDING_MS = 3_600_000;
 const properties = new PropertyTable();

@@ -8,6 +8,7 @@ import {
   errorText,
   type FailStop,
   type Findings,
+  HOUR_MS,
   reportBroken,
   SeldomWarning,
   type Timer,
@@ -17,7 +18,6 @@ import type { MessageStore, QueueMove, TopicLimit } from '../../../store/index.t
 import type { TopicConfig } from './topic-config.ts';
 import type { TopicConfigManager } from './topic-config-manager.ts';
 
-const HOUR_MS = 3_600_000;
 const LOOK_MS = 10_000;
 /**
  * A topic's limit is worked out again only after this fraction of its retention time has passed, because working it out

@@ -4,7 +4,7 @@
 import { selectLater } from '../../../broker/index.ts';
 import type { Clock } from '../../../common/index.ts';
 import { nextTurn, SharedRun } from '../../../common/index.ts';
-import { nameBytes, PropertyName, PropertyTable } from '../../../message/index.ts';
+import { PropertyBytes, PropertyTable } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { REVIVE_TOPIC_PREFIX, TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { MessageStore, TagFilter } from '../../../store/index.ts';
@@ -12,7 +12,6 @@ import type { MessageStore, TagFilter } from '../../../store/index.ts';
 const MAX_USER_TIMERS = 200;
 const WINDOW = 4096;
 const MAX_WAIT_MS = 500;
-const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
 const properties = new PropertyTable();
 const OF_USERS: TagFilter = {
   ...MATCH_ALL,
@@ -20,7 +19,7 @@ const OF_USERS: TagFilter = {
     mayMatch: () => true,
     matches(bytes, start, end) {
       properties.read(bytes, start, end);
-      return !properties.get(REAL_TOPIC)?.startsWith(REVIVE_TOPIC_PREFIX);
+      return !properties.get(PropertyBytes.REAL_TOPIC)?.startsWith(REVIVE_TOPIC_PREFIX);
     },
   },
 };

@@ -12,9 +12,8 @@ import {
   decodeBatchAckMsg,
   decodeCheckPoint,
   mergeKey,
-  nameBytes,
   type PopCheckPoint,
-  PropertyName,
+  PropertyBytes,
   PropertyTable,
   RecordOutcome,
   RecordView,
@@ -46,8 +45,7 @@ const SLICE_MESSAGES = 256;
 /** Larger read buffers are not kept for the next read. */
 const MAX_KEPT_BYTES = 256 * 1024;
 const NO_BYTES = Buffer.alloc(0);
-const TAGS = nameBytes(PropertyName.TAGS);
-const DELIVER_MS = nameBytes(PropertyName.TIMER_DELIVER_MS);
+const { TAGS, TIMER_DELIVER_MS: DELIVER_MS } = PropertyBytes;
 
 export class ReviveQueue {
   readonly queueId: number;
