@@ -11,6 +11,7 @@ import { MessageState } from '../account/open-message.ts';
 import type { OrderContext } from './adoption.ts';
 import { adoptIfUnknown } from './adoption.ts';
 import type { KeyQueue } from './keys/key-queue.ts';
+import { keylessName } from './keys/key-queue.ts';
 import type { SampledKey } from './keys/key-sample.ts';
 import { headOf } from './keys/key-table.ts';
 import type { ReadLock } from './read-lock.ts';
@@ -187,4 +188,9 @@ export function hasRenewedLease({ unfinished }: QueueAccount, nowMs: number): bo
   return unfinished.some(
     (one) => one.state === MessageState.LEASED && one.dueMs > nowMs && one.popTime !== one.sinceMs,
   );
+}
+
+/** Whether the copy of an ordered message may have successors in this queue of its topic. */
+export function holdsBack({ count, name, total = count }: Unfinished, queueId: number): boolean {
+  return total > count || name === keylessName(queueId);
 }

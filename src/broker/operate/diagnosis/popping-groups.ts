@@ -6,7 +6,7 @@ import { isRetryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { MessageState } from '../../consume/account/open-message.ts';
 import type { QueueAccount } from '../../consume/pop/account.ts';
-import { keylessName } from '../../consume/pop/keys/key-queue.ts';
+import { holdsBack } from '../../consume/pop/account.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { retentionMs } from '../../state/topic/topic-keeping.ts';
 import type { Job, PopLimit, QueueLag, TopicLag } from './types.ts';
@@ -103,7 +103,7 @@ async function expiryBehindCopies(
   for (let queueId = 0; queueId < (topics.select(topic)?.readQueueNums ?? 0); queueId++) {
     const first = Math.max(offsets.query(group, topic, queueId), store.minOffsetInQueue(topic, queueId));
     if (first >= store.maxOffsetInQueue(topic, queueId)) continue;
-    const holding = copies.filter(({ count, name, total = count }) => total > count || name === keylessName(queueId));
+    const holding = copies.filter((copy) => holdsBack(copy, queueId));
     const storedMs = holding.length === 0 ? undefined : await watch.storeTime(topic, queueId, first);
     if (storedMs !== undefined && holding.some(({ dueMs }) => dueMs - storedMs >= keptMs * EXPIRING_SHARE))
       return storedMs + keptMs;
