@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Topics, topicNames } from '../src/cli/bench/index.ts';
-import { openFileLimit } from '../src/common/index.ts';
+import { errorText, openFileLimit } from '../src/common/index.ts';
 import type { System } from '../test/interop/system.ts';
 import { drive } from './drive.ts';
 import type { WorkloadResult } from './report.ts';
@@ -26,7 +26,10 @@ export async function measureActiveQueues(deps: RowDependencies): Promise<Worklo
     for (const system of deps.systems) {
       const most = system.kind === 'java' ? (openFileLimit() ?? Infinity) - OTHER_DESCRIPTORS : Infinity;
       const queues = Math.min(shape.queues, Math.floor(most / shape.topics));
-      const figures = await measure(system, { ...shape, queues }, deps);
+      const figures: Figures = { queues: shape.topics * queues };
+      await measure(system, { ...shape, queues }, figures, deps).catch((error: unknown) => {
+        result.error = `${name}, ${system.kind}: ${errorText(error)}`;
+      });
       result[system.kind].push(figures);
       deps.say(`${name} ${system.kind}: ${JSON.stringify(figures)}`);
     }
@@ -35,11 +38,13 @@ export async function measureActiveQueues(deps: RowDependencies): Promise<Worklo
   return [results[0]!, { ...results[1]!, others: { '8 queues': results[0]!.gantry } }];
 }
 
+/** Fills `figures` step by step, so that those of the sends outlast a failed start. */
 async function measure(
   system: System,
   shape: Topics & { seconds: number },
+  figures: Figures,
   { base, effort }: RowDependencies,
-): Promise<Figures> {
+): Promise<void> {
   const storeDir = join(base, `store-${shape.topic}-${system.kind}`);
   let { broker } = await startTimed(system, storeDir);
   try {
@@ -48,11 +53,12 @@ async function measure(
     for (const topics of [SEND, shape]) await createAll(addr, topics);
     await drive('send', { ...sends, seconds: effort.jvmWarmSeconds / (system.kind === 'java' ? 1 : 6) }, undefined);
     const driven = await drive('send', { ...sends, ...shape }, undefined);
+    Object.assign(figures, sendFigures(driven));
     await broker.kill();
     const restart = await startTimed(system, storeDir);
     broker = restart.broker;
     await untilDispatched(broker.brokerAddr, topicNames(shape), shape.queues, driven.accepted);
-    return { queues: shape.topics * shape.queues, ...sendFigures(driven), 'first send ms': restart.firstSendMs };
+    figures['first send ms'] = restart.firstSendMs;
   } finally {
     await broker.kill();
     // The queues stay until the run ends, because ext4 creates files slowly after a mass deletion.

@@ -127,6 +127,7 @@ async function measureAll(): Promise<RowRecord[]> {
       const brokers = setup === undefined ? [] : await shared.get(setup);
       const deps = { systems, gantry, brokers, ports, base, effort, isQuick: values.quick, say };
       record.results = [await row.run(deps)].flat();
+      for (const { error } of record.results) if (error !== undefined) record.error = error;
     } catch (error) {
       record.error = errorText(error);
     }

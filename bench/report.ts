@@ -11,6 +11,8 @@ export interface WorkloadResult {
   gantry: Figures[];
   /** Holds the rounds of a limit or of a peer, under its name. */
   others?: Record<string, Figures[]>;
+  /** Why a part of the figures is missing. The row then counts as failed, and the rest is kept. */
+  error?: string;
   /** Holds the figures at each rate that was tried. */
   steps?: { java: Figures[]; gantry: Figures[] };
 }
