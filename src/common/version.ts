@@ -12,9 +12,9 @@ export interface Build {
 declare const GANTRY_COMMIT: string | undefined;
 
 export const BUILD: Build = {
-  version: '0.6.0',
+  version: '0.7.0',
   commit: typeof GANTRY_COMMIT === 'string' ? GANTRY_COMMIT : 'unknown',
-  storeFormat: 6,
+  storeFormat: 7,
 };
 
 /** Returns what is shown after the version. */
