@@ -30,7 +30,7 @@ type Context = Pick<
 >;
 
 /** A Java client notices a new queue within 30 s, and takes it within 20 s more. */
-const NEW_QUEUE_MS = 120_000;
+const NEW_QUEUE_MS = 60_000;
 
 export function registerConsumerManage(registry: HeaderHandlerRegistry, context: Context): void {
   const seldom = new SeldomWarning(context.clock, context.logger);
@@ -192,27 +192,25 @@ function pushesFromEnd({ behaviour }: ConsumerGroupInfo): boolean {
 }
 
 /**
- * Java's broadcasting push consumer begins a queue at the offset that this request returns. If it had subscribed before
- * the queue's first message, it is told 0, or it would skip what was sent until it noticed the queue.
+ * Java's broadcasting push consumer begins a queue at the offset that this request returns, and would skip what was sent
+ * until it noticed a new queue. Nothing tells how long it has waited for that, so it gets all of a young queue, as a
+ * clustering group does.
  */
-function maxOffset({ broadcasts, clock, consumers, limits, store }: Context, request: HeaderRequest): void {
+function maxOffset({ broadcasts, clock, config, consumers, limits, store }: Context, request: HeaderRequest): void {
   const { channel, header } = request;
   const [topic, queueId] = [header.required('topic'), header.int('queueId')];
   const offset = store.maxOffsetInQueue(topic, queueId);
   limits.asked(channel, '', topic, queueId);
-  // The version of a Java client's subscription is the time of its last change.
-  const subscribedMs = consumers.groupsOn(channel).flatMap((info) => {
+  const isBeginning = consumers.groupsOn(channel).some((info) => {
     const member = info.channels.get(channel);
-    if (member?.language !== 'JAVA' || !info.isBroadcasting || !pushesFromEnd(info)) return [];
-    if (broadcasts.hasPulled(topic, info.groupName, queueId, member.clientId)) return [];
-    return info.subscriptionsOf(channel)?.get(topic)?.data.subVersion ?? [];
+    if (member?.language !== 'JAVA' || !info.isBroadcasting || !pushesFromEnd(info)) return false;
+    return info.subscriptions.has(topic) && !broadcasts.hasPulled(topic, info.groupName, queueId, member.clientId);
   });
-  if (subscribedMs.length === 0 || offset === 0 || store.minOffsetInQueue(topic, queueId) > 0)
+  if (!isBeginning || !config.gantryYoungQueueFromZero || offset === 0 || store.minOffsetInQueue(topic, queueId) > 0)
     return request.respond(ResponseCode.SUCCESS, null, { offset });
   answerLater(request, async (responder) => {
     const firstMs = await store.earliestMessageTime(topic, queueId);
-    const hasWaited = firstMs >= Math.max(Math.min(...subscribedMs), clock.now() - NEW_QUEUE_MS);
-    responder.respond(ResponseCode.SUCCESS, null, { offset: hasWaited ? 0 : offset });
+    responder.respond(ResponseCode.SUCCESS, null, { offset: clock.now() - firstMs < NEW_QUEUE_MS ? 0 : offset });
   });
 }
 

@@ -37,7 +37,7 @@ async function join(w: PopWorld, clientID: string, { tags = '*', topics = ['T'],
   const channel = new FakeChannel();
   const ask = (code: number, fields: Fields = {}, body = ''): Promise<Answer> =>
     w.broker.ask(code, { ...QUEUE, ...fields }, body, channel);
-  const subscriptionDataSet = topics.map((topic) => ({ ...buildSubscription(topic, tags), subVersion: w.clock.now() }));
+  const subscriptionDataSet = topics.map((topic) => buildSubscription(topic, tags));
   const consumerDataSet = [{ groupName: 'G', ...PUSHES, messageModel, subscriptionDataSet }];
   await ask(RequestCode.HEART_BEAT, {}, JSON.stringify({ clientID, consumerDataSet }));
   const pull = (queueOffset: number, topic = 'T') =>
@@ -309,13 +309,16 @@ test('the history counts what a reset skips as the lag does', async (t) => {
   assert.match(mock.calls[0]!.arguments[0].text, /skips 1 message,/);
 });
 
-test('a broadcasting member begins at 0 only in a new queue that it was waiting for', async () => {
+test('a broadcasting member begins at 0 only in a young queue, and only before its first pull', async () => {
   const w = await open();
   const broadcaster = (id: string) => join(w, id, { messageModel: 'BROADCASTING' });
   const [waiting, slow] = [await broadcaster('waiting'), await broadcaster('slow')];
   await w.send(['first']);
   await w.pass(1000);
-  assert.deepEqual([await waiting.end(), await (await broadcaster('later')).end()], [0, 1]);
+  assert.deepEqual([await waiting.end(), await slow.end()], [0, 0]);
+  w.context.config.gantryYoungQueueFromZero = false;
+  assert.equal(await slow.end(), 1);
+  w.context.config.gantryYoungQueueFromZero = true;
   await waiting.pull(0);
   assert.equal(await waiting.end(), 1);
   await w.pass(120_000, 10_000);
