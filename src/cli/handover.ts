@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DepartureProgress, DepartureSpec, HandoverPlan, HandoverState } from '../broker/index.ts';
 import { DepartureSteps, recentSender } from '../broker/index.ts';
-import { countOf, durationText, systemClock, systemRandom } from '../common/index.ts';
+import { countOf, durationText, GantryError, systemClock, systemRandom } from '../common/index.ts';
 import { type ExtFields, ResponseCode } from '../remoting/index.ts';
 import { CommandFailure, print, printJson, StatusLines, safeText, table, usage } from '../server/terminal/index.ts';
 import type { Cluster } from './cluster.ts';
@@ -20,7 +20,12 @@ export async function handOver(cluster: Cluster, options: HandoverOptions): Prom
   const [address, other] = await cluster.addresses();
   if (other !== undefined) usage('there are several masters; choose one with -b');
   const { allowIncomplete, to } = options;
-  const ask: Ask = (request, fields) => stateOf(cluster, address!, request, { to, allowIncomplete, ...fields });
+  // A hook is not run again, so it outlasts a broker that is too busy to answer. So does any departure that has begun.
+  const isHook = options.yes && options.waitForReplicas !== undefined;
+  const ask: Ask = (request, fields) =>
+    retrying(isHook || fields?.['departure'] !== undefined ? options.timeout : 0, () =>
+      stateOf(cluster, address!, request, { to, allowIncomplete, ...fields }),
+    );
   const say = (text: string): void => (cluster.options.json ? undefined : print(safeText(text)));
 
   // A plan needs the controller. The departure waits for one that is just being replaced, so it can begin without.
@@ -76,18 +81,29 @@ async function whyNeeded(ask: Ask, state: HandoverState, limitMs: number): Promi
 
 async function departInBroker(ask: Ask, options: HandoverOptions): Promise<DepartureProgress> {
   const status = new StatusLines();
-  let departure = (await ask('GANTRY_HAND_OVER', { holdMs: options.hold, ...specOf(options) })).departure!;
-  for (let answeredAtMs = systemClock.monotonic(); !departure.isOver; ) {
-    if (departure.step !== undefined) status.show(departure.step, departure.text!);
-    await sleep(LOOK_MS);
-    try {
+  const beganMs = systemClock.monotonic();
+  for (;;) {
+    const spec = specOf(options);
+    const waitMs = spec.waitMs && Math.max(0, Math.round(beganMs + spec.waitMs - systemClock.monotonic()));
+    let departure = (await ask('GANTRY_HAND_OVER', { ...spec, holdMs: options.hold, waitMs })).departure!;
+    while (!departure.isOver) {
+      if (departure.step !== undefined) status.show(departure.step, departure.text!);
+      await sleep(LOOK_MS);
       departure = (await ask('GANTRY_GET_HANDOVER', { departure: departure.id })).departure!;
-      answeredAtMs = systemClock.monotonic();
+    }
+    if (!departure.hasLapsed) return departure;
+  }
+}
+
+async function retrying<T>(limitMs: number, request: () => Promise<T>): Promise<T> {
+  for (const endMs = systemClock.monotonic() + limitMs; ; await sleep(LOOK_MS)) {
+    try {
+      return await request();
     } catch (error) {
-      if (systemClock.monotonic() - answeredAtMs > options.timeout) throw error;
+      const isUnanswered = error instanceof GantryError && error.code.startsWith('REMOTING_');
+      if (!isUnanswered || systemClock.monotonic() >= endMs) throw error;
     }
   }
-  return departure;
 }
 
 async function departOlderBroker(ask: Ask, options: HandoverOptions): Promise<DepartureProgress> {

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { LEASE_MS } from '../../../src/broker/cluster/replication/handover/departure.ts';
 import type { Broker, HandoverState } from '../../../src/broker/index.ts';
 import type { ExtFields } from '../../../src/remoting/index.ts';
+import { RequestCode, ResponseCode } from '../../../src/remoting/index.ts';
 import { addressOf } from './cluster.ts';
 import type { Machine } from './machine.ts';
 import { attempt } from './operator.ts';
@@ -85,6 +86,21 @@ for (const apartMs of [0, 2000]) {
     assert.equal(stopped.length, 3);
   });
 }
+
+scenario('a former master whose successor takes no forwarded requests refuses as a slave does', UNITS, async (s) => {
+  const old = await s.master();
+  const heal = s.network.separate([old], s.cluster.servers);
+  await s.send();
+  heal();
+  await s.healthy();
+  const { server } = (await s.master()).server as Broker;
+  for (const code of [RequestCode.GANTRY_FORWARD, RequestCode.GANTRY_IS_RELAYING])
+    server.register(code, (request) => request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED));
+  for (const code of [ResponseCode.SERVICE_NOT_AVAILABLE, ResponseCode.SYSTEM_BUSY, ResponseCode.SYSTEM_BUSY]) {
+    const more = { body: 'x', allowed: [code] };
+    assert.equal((await s.operator.requests.ask(addressOf(old), 'SEND_MESSAGE_V2', SEND, more)).code, code);
+  }
+});
 
 scenario('SIGTERM continues the departure of a hook that has died', UNITS, async (s) => {
   const old = await s.master();

@@ -58,8 +58,7 @@ export class Departure {
   /** Renews the lease of a command's departure, and returns its progress. */
   renew(id: number): DepartureProgress {
     const run = this.#liveCommands().get(id);
-    if (run === undefined)
-      return { isOver: true, failure: 'the broker has restarted, or has not heard from this command; run it again' };
+    if (run === undefined) return { isOver: true, hasLapsed: true };
     run.expiresMs = this.#deps.peerClock.monotonic() + LEASE_MS;
     return run.steps.progress;
   }

@@ -11,6 +11,7 @@ import { needOf, type PlanDependencies, planHandover } from './plan.ts';
 import { SlowMasterWatch } from './slow-master.ts';
 import { MAX_STEP_MS, TakeOver } from './take-over.ts';
 import type { HandoverSpec, HandoverState } from './types.ts';
+import { reached } from './wait.ts';
 
 type Dependencies = HandOverDependencies & PlanDependencies & Pick<Member, 'brokerAddress' | 'random'>;
 
@@ -36,6 +37,7 @@ export function registerHandover(
       ...stateOf(deps),
       ...(leaving && { leaving, isStopping: true }),
       runsDepartures: true,
+      isLearner: deps.store.config.asyncLearner,
       hasSlaves: elector.hasSlaves,
       disk: diskOf(deps),
       electedBy: elector.kind,
@@ -58,7 +60,8 @@ export function registerHandover(
     return stateWith(answer);
   };
   const departure: Departure = new Departure(deps, (spec) => ({
-    state: async () => stateWith(),
+    // A slave that is just being elected must depart as the master that it is about to be.
+    state: () => reached(deps, MAX_STEP_MS, () => !takeOver.isExpecting).then(() => stateWith()),
     stateInGroup: async () => stateWith(await needOf(deps, elector)),
     handOver: () => begin(spec),
   }));

@@ -50,9 +50,12 @@ export async function needOf(
   if (role.isSlave && (elector.kind === 'dledger' || (!role.isInSyncSet && !role.isFollowing()))) return {};
   const [replicas, needed] = [await elector.replicas(), elector.neededReplicas()];
   const stages = await Promise.all(replicas.map((replica) => stageOf(reach, replica)));
-  const count = (...wanted: Stage[]): number => stages.filter((stage) => wanted.includes(stage)).length;
-  const others = { leaving: count('waiting', 'going'), staying: count('staying', 'ready', 'silent') };
-  const left = replicas.filter(({ inSync }, at) => inSync && ['staying', 'waiting'].includes(stages[at]!)).length;
+  const inSync = (...wanted: Stage[]): number =>
+    stages.filter((stage, at) => replicas[at]!.inSync && wanted.includes(stage)).length;
+  // A broken replica that is being replaced is no sign that the group is being shut down.
+  const staying = stages.filter((stage) => ['staying', 'ready', 'silent'].includes(stage)).length;
+  const others = { leaving: inSync('waiting', 'going', 'ready'), staying };
+  const left = inSync('staying', 'waiting');
   if (left >= needed || replicas.length < needed) return { others };
   return { others, neededBecause: `a send needs ${needed} brokers in sync, and only ${left} would be left` };
 }
@@ -64,6 +67,7 @@ async function stageOf(reach: Member['reach'], { address, inSync }: Replica): Pr
   if (address === undefined) return unheard;
   try {
     const state = await stateAt(new PeerBroker(reach.invoke, address));
+    if (state?.isLearner) return 'gone';
     return state?.leaving ?? (state?.isStopping ? 'going' : 'staying');
   } catch {
     return unheard;

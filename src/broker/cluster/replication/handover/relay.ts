@@ -39,6 +39,7 @@ type Dependencies = Pick<Member, 'brokerAddress' | 'config' | 'peerClock' | 'rea
 const FORWARD_MS = 120_000;
 /** The timeout of a forwarded request is this long, plus the time that the request asks to wait for messages. */
 const ANSWER_MS = 30_000;
+const PROBE_MS = 3000;
 const MAX_POLL_MS = 600_000;
 /** Once held and forwarded requests exceed this many bytes, any connection that sends another is paused. */
 const MAX_BYTES = 64 * 1024 * 1024;
@@ -67,6 +68,9 @@ export class Relay {
   #awaited = 0;
   #target: Target | undefined;
   #forwardedBytes = 0;
+  /** A master that has not answered a forwarded request, or takes none. */
+  #unreached: string | undefined;
+  #probe: Promise<unknown> | undefined;
   readonly #paused = new Set<Channel>();
   /** For each client, the brokers to which its requests were forwarded. They must be told when it disconnects. */
   readonly #told = new WeakMap<Channel, Set<string>>();
@@ -81,7 +85,7 @@ export class Relay {
   around(handler: RequestHandler): RequestHandler {
     return this.holding((request) => {
       const target = this.#target && this.#liveTarget();
-      if (target === undefined || this.#readsItself(target, request)) handler(request);
+      if (target === undefined || this.#answersItself(target, request)) handler(request);
       else this.#forward(target, request);
     });
   }
@@ -150,9 +154,22 @@ export class Relay {
     return this.#deps.role.electedAddr ?? target.successor!;
   }
 
-  /** After a failover, the former master serves pulls if every slave does. */
-  #readsItself({ successor }: Target, { code }: Request): boolean {
-    return successor === undefined && this.#deps.config.slaveReadEnable && requestRow(code).role === 'pull';
+  /**
+   * After a failover, the former master serves pulls if every slave does. And nobody has checked its successor, which may
+   * be a Java broker or out of reach. A slave's refusal then lets the client try another group at once.
+   */
+  #answersItself(target: Target, { code }: Request): boolean {
+    if (target.successor !== undefined) return false;
+    const address = this.#addressOf(target);
+    if (address !== this.#unreached) return this.#deps.config.slaveReadEnable && requestRow(code).role === 'pull';
+    this.#probe ??= this.#probeMaster(address);
+    return true;
+  }
+
+  async #probeMaster(address: string): Promise<void> {
+    const asked = this.#deps.reach.invoke(address, RequestCode.GANTRY_IS_RELAYING, {}, null, PROBE_MS);
+    if ((await asked.catch(() => undefined))?.code === ResponseCode.SUCCESS) this.#unreached = undefined;
+    this.#probe = undefined;
   }
 
   #hold(held: HeldRequest[], request: Request): void {
@@ -196,10 +213,15 @@ export class Relay {
     this.#press(channel);
     void reach
       .invoke(address, RequestCode.GANTRY_FORWARD, fields, body, ANSWER_MS + Math.min(pollMs, MAX_POLL_MS))
-      .then(
-        (answer) => responder.respond(answer.code, answer.remark, answer.ext, answer.body),
-        (error: unknown) => refuse(responder, address, error),
-      )
+      .then((answer) => {
+        if (answer.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+          throw new GantryError('REMOTING_CONNECT', 'it takes no forwarded requests');
+        responder.respond(answer.code, answer.remark, answer.ext, answer.body);
+      })
+      .catch((error: unknown) => {
+        this.#unreached = address;
+        refuse(responder, address, error);
+      })
       .finally(() => {
         if (pollMs === 0) this.#forwardedBytes -= bytes;
         this.#ease();

@@ -83,6 +83,7 @@ export class TakeOver {
     const turn = ++this.#turn;
     await this.#catchUp(logEnd, limitMs);
     if (turn !== this.#turn) throw new GantryError('RESPONSE', 'the handover was cancelled');
+    if (this.#deps.role.isLeaving()) throw new GantryError('RESPONSE', 'it is about to stop');
     this.#deps.locks.replace(locks);
     this.#relay.hold();
     this.#holdsFor = turn;

@@ -56,6 +56,8 @@ export interface DepartureProgress {
   readonly step?: string;
   readonly text?: string;
   readonly failure?: string;
+  /** The broker does not know this departure any more. */
+  readonly hasLapsed?: boolean;
   /** A master then has no successor, and stays the master. */
   readonly areAllLeaving?: boolean;
 }
@@ -80,6 +82,7 @@ export interface HandoverState {
   readonly runsDepartures?: boolean;
   readonly departure?: DepartureProgress & { readonly id: number };
   readonly hasSlaves?: boolean;
+  readonly isLearner?: boolean;
   /** An older Gantry doesn't, nor does a broker without kvStore. */
   readonly copiesPopRows?: boolean;
   /** The longest time that a write or sync has taken lately, and the end of the synced log. A faulty disk has none. */
@@ -91,6 +94,6 @@ export interface HandoverState {
   readonly plan?: HandoverPlan;
   /** Why the group would take no sends without this broker. It is worked out only if it was asked for. */
   readonly neededBecause?: string | undefined;
-  /** How many of the other running replicas are leaving, and how many are not. It comes with `neededBecause`. */
+  /** How many other replicas in sync are leaving, and how many running ones may stay. It comes with `neededBecause`. */
   readonly others?: { readonly leaving: number; readonly staying: number };
 }
