@@ -129,7 +129,7 @@ simulate('a server is absent only if its process has ended', async ({ client, fa
 
 const PAUSED_PAIR = {
   mode: 'pair',
-  settings: { haSendHeartbeatInterval: '1000' },
+  settings: { haHousekeepingInterval: '20000', haSendHeartbeatInterval: '1000' },
 } as const;
 scenario('a pause of the master does not end the replication', PAUSED_PAIR, async (s) => {
   const master = await s.master();
