@@ -75,7 +75,11 @@ test('a silent master does not keep a group from being created, and its late ans
   const world = new World(t);
   const [a, b] = [await world.broker({}), await world.broker({ brokerName: 'b' }, '/b')];
   const asked: Responder[] = [];
-  a.server.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => void asked.push(request.defer()));
+  a.server.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => {
+    const responder = request.defer();
+    // A master that has just joined also asks for all groups.
+    if (request.header.get('gantryGroup') === 'shop') asked.push(responder);
+  });
   await ok(world.asker(b.address)('HEART_BEAT', {}, heartbeat('shop')));
   assert.equal(b.internals.groups.find('shop')?.consumeMessageOrderly, false);
   const body = JSON.stringify({ subscriptionGroupTable: { shop: { consumeMessageOrderly: true } } });
