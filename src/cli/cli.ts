@@ -82,8 +82,8 @@ export async function main(args: readonly string[]): Promise<number> {
   });
   // In mqadmin's updateBrokerConfig, -v names the new value, so it must not be read as --version.
   program.enablePositionalOptions(isMqadminName(args[0] ?? ''));
+  program.hook('preAction', findOwnBroker);
   try {
-    await findOwnBroker();
     await program.parseAsync([...args], { from: 'user' });
     return exitCode;
   } catch (error) {

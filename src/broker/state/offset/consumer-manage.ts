@@ -201,9 +201,11 @@ function maxOffset({ broadcasts, clock, config, consumers, limits, store }: Cont
   const [topic, queueId] = [header.required('topic'), header.int('queueId')];
   const offset = store.maxOffsetInQueue(topic, queueId);
   limits.asked(channel, '', topic, queueId);
+  // Gantry's client calls itself JAVA too, but finds its start by itself. Only Java 5 sends this field.
+  const isJava = header.get('committed') !== undefined;
   const isBeginning = consumers.groupsOn(channel).some((info) => {
     const member = info.channels.get(channel);
-    if (member?.language !== 'JAVA' || !info.isBroadcasting || !pushesFromEnd(info)) return false;
+    if (!isJava || member === undefined || !info.isBroadcasting || !pushesFromEnd(info)) return false;
     return info.subscriptions.has(topic) && !broadcasts.hasPulled(topic, info.groupName, queueId, member.clientId);
   });
   if (!isBeginning || !config.gantryYoungQueueFromZero || offset === 0 || store.minOffsetInQueue(topic, queueId) > 0)

@@ -44,7 +44,7 @@ async function join(w: PopWorld, clientID: string, { tags = '*', topics = ['T'],
     ask(RequestCode.PULL_MESSAGE, { topic, queueOffset, maxMsgNums: 32, sysFlag: 0 });
   return {
     pull,
-    end: async () => Number((await ask(RequestCode.GET_MAX_OFFSET)).ext['offset']),
+    end: async () => Number((await ask(RequestCode.GET_MAX_OFFSET, { committed: true })).ext['offset']),
     nextAfter: async (offset: number) => Number((await pull(offset)).ext['nextBeginOffset']),
     commit: async (commitOffset: number) =>
       (await ask(RequestCode.UPDATE_CONSUMER_OFFSET, { commitOffset })).code === ResponseCode.SUCCESS,
