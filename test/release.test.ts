@@ -6,6 +6,7 @@ import { parse } from 'yaml';
 import { beginsWithUpgradeNotes, releasedChangelog, VERSION_PLACES } from '../scripts/release-files.ts';
 import { Run, startServer, succeed } from '../src/cli/run.test.support.ts';
 import { BUILD } from '../src/common/index.ts';
+import { until } from '../src/common/until.test.support.ts';
 import { RELEASES } from './promises/releases.ts';
 
 const read = (name: string): string => readFileSync(name, 'utf8');
@@ -22,6 +23,8 @@ test('--version, the start and doctor show version, commit and store format', as
   assert.equal(version, BUILD.version);
   assert.match(build, new RegExp(`^commit ([0-9a-f]{8}(-dirty)?|unknown), store format ${BUILD.storeFormat}$`));
   const { run, namesrv } = await startServer('store', '--no-dashboard');
+  // The log has a pipe of its own, and may arrive after the banner.
+  await until(() => run.stderr.includes('\n'));
   for (const output of [run.stdout, run.stderr]) {
     assert.match(output.split('\n')[0]!, new RegExp(`Gantry ${version} .*\\(${build}\\)$`));
   }
