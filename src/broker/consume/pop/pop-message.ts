@@ -244,7 +244,9 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       const visits = stage.only >= 0 ? 1 : stage.queues;
       // As in RocketMQ, retry topics that come last are skipped once the pop has enough messages.
       const isEnough = stage.isLast === true ? pop.count > 0 : pop.isFull;
-      if (pop.visit >= visits || (stage.isRetry && pop.stage > 0 && pop.visit === 0 && isEnough)) {
+      const isSkipped =
+        pop.visit === 0 && ((stage.isRetry && pop.stage > 0 && isEnough) || this.#isPrepared(pop, stage));
+      if (pop.visit >= visits || isSkipped) {
         pop.stage++;
         pop.visit = 0;
         continue;
@@ -257,6 +259,11 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     // After a broken invariant, in this pop or elsewhere, the broker hands out nothing and lets no pop wait.
     if (failStop.failure === undefined) this.#end(pop);
     else this.#refuse(pop, ResponseCode.SYSTEM_ERROR, failStop.failure.message);
+  }
+
+  #isPrepared({ group }: Pop, { keys, queues, topic }: PopStage): boolean {
+    const { pop: pops } = this.context;
+    return keys === 'prepare' && !pops.leases.awaitsUnknown && pops.keys.matchesOffsets(topic, group, queues);
   }
 
   #queueOf(pop: Pop, { only, queues }: PopStage): number {

@@ -1,8 +1,10 @@
 // A binary min-heap from which any item can be removed. An item stores its index in the field `slot`, or -1 while it is
-// outside, and must not change its rank while it is inside.
+// outside, and must not change its rank while it is inside. The ranks are copied, because reading them from thousands of
+// items would miss the CPU cache.
 
 export class Heap<Slot extends string, Item extends Record<Slot, number>> {
   readonly items: Item[] = [];
+  readonly #ranks: number[] = [];
   readonly #slot: Slot;
   readonly #rankOf: (item: Item) => number;
 
@@ -12,15 +14,23 @@ export class Heap<Slot extends string, Item extends Record<Slot, number>> {
   }
 
   get size(): number {
-    return this.items.length;
+    return this.#ranks.length;
   }
 
   get first(): Item | undefined {
     return this.items[0];
   }
 
+  /** It is Infinity while the heap is empty. */
+  get firstRank(): number {
+    return this.size === 0 ? Number.POSITIVE_INFINITY : this.#ranks[0]!;
+  }
+
   add(item: Item): void {
-    this.#settle(item, this.items.push(item) - 1);
+    const rank = this.#rankOf(item);
+    this.items.push(item);
+    this.#ranks.push(rank);
+    this.#settle(item, rank, this.size - 1);
   }
 
   /** Does nothing for an item that is outside. */
@@ -28,35 +38,39 @@ export class Heap<Slot extends string, Item extends Record<Slot, number>> {
     const at = item[this.#slot];
     if (at < 0) return;
     const last = this.items.pop()!;
-    if (last !== item) this.#settle(last, at);
+    const rank = this.#ranks.pop()!;
+    if (last !== item) this.#settle(last, rank, at);
     (item as Record<Slot, number>)[this.#slot] = -1;
   }
 
   /** Counts the items whose rank is below a limit, up to `max`. */
   countBelow(limit: number, max: number, at = 0): number {
-    if (max <= 0 || at >= this.size || this.#rankOf(this.items[at]!) >= limit) return 0;
+    if (max <= 0 || at >= this.size || this.#ranks[at]! >= limit) return 0;
     const count = 1 + this.countBelow(limit, max - 1, 2 * at + 1);
     return count + this.countBelow(limit, max - count, 2 * at + 2);
   }
 
   /** Moves a hole from `start` up or down to where the item belongs. */
-  #settle(item: Item, start: number): void {
+  #settle(item: Item, rank: number, start: number): void {
     const { items } = this;
-    const rankOf = this.#rankOf;
-    const rank = rankOf(item);
+    const ranks = this.#ranks;
     let at = start;
-    for (; at > 0 && rankOf(items[(at - 1) >> 1]!) > rank; at = (at - 1) >> 1) this.#put(items[(at - 1) >> 1]!, at);
-    for (let child = 2 * at + 1; child < items.length; child = 2 * at + 1) {
-      if (child + 1 < items.length && rankOf(items[child + 1]!) < rankOf(items[child]!)) child++;
-      if (rankOf(items[child]!) >= rank) break;
-      this.#put(items[child]!, at);
+    for (let parent = (at - 1) >> 1; at > 0 && ranks[parent]! > rank; parent = (at - 1) >> 1) {
+      this.#put(items[parent]!, ranks[parent]!, at);
+      at = parent;
+    }
+    for (let child = 2 * at + 1; child < ranks.length; child = 2 * at + 1) {
+      if (child + 1 < ranks.length && ranks[child + 1]! < ranks[child]!) child++;
+      if (ranks[child]! >= rank) break;
+      this.#put(items[child]!, ranks[child]!, at);
       at = child;
     }
-    this.#put(item, at);
+    this.#put(item, rank, at);
   }
 
-  #put(item: Item, at: number): void {
+  #put(item: Item, rank: number, at: number): void {
     this.items[at] = item;
+    this.#ranks[at] = rank;
     (item as Record<Slot, number>)[this.#slot] = at;
   }
 }

@@ -17,12 +17,34 @@ interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
   readonly tables: KeyOrders;
 }
 
-/** Apart from `take` and `list`, its methods may be called only while no pop is reading the table. */
+/** Apart from `matchesOffsets`, `take` and `list`, its methods may be called only while no pop is reading the table. */
 export class KeyKeeper implements Keeper<OpenKey> {
   readonly #deps: Dependencies;
+  #isCommitting = false;
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
+    deps.offsets.whenChanged(({ group, topic }) => {
+      if (!this.#isCommitting) deps.tables.queuesOf(topic, group)?.[0]?.table.matching.delete(topic);
+    });
+  }
+
+  /**
+   * Whether each of a topic's first `count` queues has a verified state that begins at the group's offset. A yes is cached
+   * until something other than `commit` changes an offset, so that a pop need not look at every queue.
+   */
+  matchesOffsets(topic: string, group: string, count: number): boolean {
+    const queues = this.#deps.tables.queuesOf(topic, group);
+    const offsets = this.#deps.offsets.find(group, topic);
+    if (queues?.[0] === undefined || offsets === undefined || offsets.resets !== undefined) return false;
+    const { matching } = queues[0].table;
+    if (matching.get(topic) === count) return true;
+    for (let queueId = 0; queueId < count; queueId++) {
+      const queue = queues[queueId];
+      if (!queue?.isVerified || queue.lowest !== offsets.committed.get(queueId)) return false;
+    }
+    matching.set(topic, count);
+    return true;
   }
 
   take(key: OpenKey, handout: Handout): undefined {
@@ -69,7 +91,12 @@ export class KeyKeeper implements Keeper<OpenKey> {
   /** Commits the offset after a change of a queue's keys. */
   commit(queue: KeyQueue): void {
     const popped = this.#deps.queues.of(queue.topic, queue.group, queue.queueId);
-    if (!popped.hasReset) popped.commit(queue.lowest);
+    this.#isCommitting = true;
+    try {
+      if (!popped.hasReset) popped.commit(queue.lowest);
+    } finally {
+      this.#isCommitting = false;
+    }
     this.#deps.tables.changedQueue(queue);
   }
 

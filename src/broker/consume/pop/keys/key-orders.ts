@@ -66,7 +66,7 @@ export class KeyOrders extends KeyedManager {
     const queue = this.peek(place);
     if (queue === undefined || committed === queue.lowest) return queue;
     if (committed < queue.lowest) return void this.remove(queue);
-    queue.table.generation++;
+    queue.table.outdate();
     queue.finishBefore(committed);
     this.changedQueue(queue);
     return queue;

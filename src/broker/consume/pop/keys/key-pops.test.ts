@@ -170,6 +170,28 @@ test('a reset delivers finished keys again, also if it goes to the present offse
   assert.deepEqual(bodiesOf(await world.pop(BY_KEY)), ['a1', 'b1']);
 });
 
+test('an offset that another member commits between two pops counts, forwards and backwards', async () => {
+  const world = await worldWith(['a1', 'a2', 'a3', 'a4', 'a5']);
+  const next = async (): Promise<string[]> => {
+    const answer = await world.pop(BY_KEY);
+    await world.ackTogether(answer.popped);
+    return bodiesOf(answer);
+  };
+  assert.deepEqual([await next(), await next()], [['a1'], ['a2']]);
+  world.context.offsets.commit('puller', 'G', 'T', 0, 3);
+  assert.deepEqual([await next(), await next()], [['a4'], ['a5']]);
+  world.context.offsets.commit('puller', 'G', 'T', 0, 1);
+  assert.deepEqual(await next(), ['a2']);
+});
+
+test('a pop checks the offsets of its queues only after a change from outside', async (t) => {
+  const world = await worldWith(['a1', 'a2', 'a3']);
+  for (let i = 0; i < 2; i++) await world.ackTogether((await world.pop(BY_KEY)).popped);
+  const { mock } = t.mock.method(world.context.offsets.of('G', 'T').committed, 'get');
+  assert.deepEqual(bodiesOf(await world.pop(BY_KEY)), ['a3']);
+  assert.deepEqual(new Set(mock.calls.map((call) => call.arguments[0])), new Set([0]));
+});
+
 test('saved keys that describe other messages skip nothing', async () => {
   const world = await worldWith(['a1', 'b1']);
   await world.ack((await world.pop(BY_KEY)).popped[1]!);

@@ -223,7 +223,7 @@ export class KeyQueue {
     for (const key of this.open.items) this.table.unlink(key);
     this.table.queues.delete(this);
     this.table.stirred.delete(this);
-    this.table.generation++;
+    this.table.outdate();
   }
 
   // --- Delivering

@@ -22,8 +22,10 @@ export class KeyTable extends ReadLock {
   readonly stirred: Set<KeyQueue> = new Set();
   readonly sample: KeySample = new KeySample();
   readonly failStop: FailStop;
-  /** It rises when a queue is removed, which outdates what a waiting visit knows. */
+  /** It rises with each call of `outdate`. */
   generation = 0;
+  /** For each topic, how many of its queues are known to match the group's offsets (`KeyKeeper.matchesOffsets`). */
+  readonly matching: Map<string, number> = new Map();
   /** The highest rank that was scanned. */
   newest = -1;
   /** It fires at the wall-clock time `timerMs`, when a hidden key may be due. */
@@ -43,7 +45,7 @@ export class KeyTable extends ReadLock {
   }
 
   get nextDueMs(): number {
-    return this.#hidden.first?.dueMs ?? Number.POSITIVE_INFINITY;
+    return this.#hidden.firstRank;
   }
 
   /** The queues of a priority topic are not merged. Each keeps the order of its own keys. */
@@ -51,6 +53,12 @@ export class KeyTable extends ReadLock {
     if (isMerged === this.#isMerged) return;
     this.#isMerged = isMerged;
     for (const key of this.#keys.values()) this.line(key);
+  }
+
+  /** Must be called when a queue is removed or skips messages, which outdates what a waiting visit knows. */
+  outdate(): void {
+    this.generation++;
+    this.matching.clear();
   }
 
   siblingsOf(name: string): OpenKey | undefined {
@@ -177,12 +185,11 @@ export function headOf(first: OpenKey): OpenKey {
 }
 
 function oldestLine(queues: readonly KeyQueue[], kind: 'due' | 'fresh', horizon: number): Line | undefined {
-  let oldest: OpenKey | undefined;
+  let oldest: Line | undefined;
   for (const queue of queues) {
-    const { first } = kind === 'due' ? queue.due : queue.fresh;
-    if (first === undefined || first.rank >= horizon) continue;
-    if (oldest === undefined || (kind === 'due' ? first.dueMs < oldest.dueMs : first.rank < oldest.rank))
-      oldest = first;
+    const line = kind === 'due' ? queue.due : queue.fresh;
+    if (line.size === 0 || (oldest !== undefined && line.firstRank >= oldest.firstRank)) continue;
+    if (line.first!.rank < horizon) oldest = line;
   }
-  return oldest?.line;
+  return oldest;
 }

@@ -4,7 +4,7 @@
 //
 // Keys are read only when too few are ready, so that few are open.
 
-import { innerList } from '../../../../common/index.ts';
+import { innerList, sumBy } from '../../../../common/index.ts';
 import {
   addItem,
   decodeMessages,
@@ -110,6 +110,7 @@ export class KeyVisit {
     if (this.#table.generation !== this.#generation) return true;
     if (context.topics.version !== this.#topicsVersion && queuesOf(context, this.#pop)?.length !== this.#queues.length)
       return true;
+    if (sumBy(this.#table.matching.values(), (count) => count) === this.#table.queues.size) return false;
     return this.#queues.some(
       ({ group, lowest, queueId, topic }) => context.pop.queues.of(topic, group, queueId).committed !== lowest,
     );
@@ -304,7 +305,7 @@ export class KeyVisit {
     for (const key of left) table.putBack(key);
     for (const queue of this.#served) {
       // The pop passes on what it leaves here. A wake-up for keys that it can't take would repeat without end.
-      table.stirred.delete(queue);
+      if (table.stirred.size > 0) table.stirred.delete(queue);
       pop.rest += queue.available(queue.end);
     }
     for (const [{ group, queueId, topic }, taken] of this.#taken) {
