@@ -100,6 +100,8 @@ export class IndexWriter {
   #tail: UnitBuffer;
   /** The number of units at the tail's start that are linked into their slots. The rest have no `previous` yet. */
   #tailLinked = 0;
+  /** Scratch space of `#link`: the slots of up to LINK_UNITS units, followed by what those slots held. */
+  readonly #linking = new Int32Array(2 * LINK_UNITS);
   /** The number of units at the tail's start for which a write is queued already. */
   #tailQueued = 0;
   /** The full buffers before the tail, oldest first. */
@@ -190,19 +192,26 @@ export class IndexWriter {
   }
 
   /**
-   * Links the newest units into their chains. Most slots miss the CPU cache; a tight loop lets the misses overlap.
+   * Links the newest units into their chains. Most slots miss the CPU cache. The misses overlap only in a short loop that
+   * neither divides nor branches on what it reads, so that work is done before and after it.
    */
   #link(): void {
     const { view, firstUnit, count } = this.#tail;
     const slots = this.#slots;
     const pages = this.#dirtyPages;
-    for (let i = this.#tailLinked; i < count; i++) {
-      const at = i * UNIT_BYTES;
-      const slot = view.getInt32(at) % this.#slotCount;
-      const previous = slots[slot]!;
-      view.setInt32(at + 16, previous);
-      slots[slot] = firstUnit + i;
-      pages[(HEADER_BYTES + slot * SLOT_BYTES) >>> PAGE_SHIFT] = 1;
+    const first = this.#tailLinked;
+    const linking = this.#linking;
+    const units = count - first;
+    for (let i = 0; i < units; i++) linking[i] = view.getInt32((first + i) * UNIT_BYTES) % this.#slotCount;
+    for (let i = 0; i < units; i++) {
+      const slot = linking[i]!;
+      linking[LINK_UNITS + i] = slots[slot]!;
+      slots[slot] = firstUnit + first + i;
+    }
+    for (let i = 0; i < units; i++) {
+      const previous = linking[LINK_UNITS + i]!;
+      view.setInt32((first + i) * UNIT_BYTES + 16, previous);
+      pages[(HEADER_BYTES + linking[i]! * SLOT_BYTES) >>> PAGE_SHIFT] = 1;
       if (previous === 0) this.header.hashSlotCount++;
     }
     this.#tailLinked = count;
