@@ -225,7 +225,10 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     const blockEnd = (Math.floor(position / this.#options.cache.blockBytes) + 1) * this.#options.cache.blockBytes;
     const stop = Math.min(end, queue.tailStart, (file.base + Math.min(blockEnd, file.size)) / CQ_UNIT_BYTES);
     const length = (stop - queueOffset) * CQ_UNIT_BYTES;
-    this.#folders.handle(file);
+    const handle = this.#folders.handle(file);
+    // If more queues are read than the cache has blocks, each block would be evicted before its second use.
+    if (this.#options.cache.wouldEvict(file, position) && handle.readCached?.(target, 0, length, position) === length)
+      return stop - queueOffset;
     const limit = Math.min(queue.written * CQ_UNIT_BYTES, file.end) - file.base;
     const copied = this.#options.cache.copy(file, position, length, limit, target, 0, ready);
     return copied === length ? stop - queueOffset : -1;

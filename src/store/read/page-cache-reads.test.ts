@@ -58,7 +58,8 @@ async function open(t: TestContext, limit: (length: number) => number, recycles 
   };
 
   const config = { storePathRootDir: folder, mappedFileSizeCommitLog: 32 << 20, maxHashSlotNum: 16, maxIndexNum: 64 };
-  const store = await MessageStore.open({ ...config, gantryPageCacheKeptBytes: 1 << 20 }, { fs, clock });
+  const caches = { gantryPageCacheKeptBytes: 1 << 20, gantryReadCacheBytes: 1 << 20 };
+  const store = await MessageStore.open({ ...config, ...caches }, { fs, clock });
   t.after(async () => {
     await store.close();
     rmSync(folder, { recursive: true, force: true });
@@ -102,6 +103,19 @@ test('neighbours in the log are read with one call', async (t) => {
   const { store, reads } = await open(t, (length) => length);
   assert.deepEqual(await pull(store), BODIES);
   assert.equal(reads.length, 4);
+});
+
+test('with more queues than the cache has blocks, units come from the page cache, or else from the disk', async (t) => {
+  for (const isCached of [true, false]) {
+    const { store } = await open(t, (length) => (isCached ? length : length - 1));
+    const topics = Array.from({ length: 12 }, (_, i) => `Many${i}`);
+    const put = new PutResult();
+    for (const topic of topics) for (let i = 0; i < 500; i++) store.put(putRequest(topic, `${topic} ${i}`), put);
+    await store.whenDispatched(put.wroteOffset + put.wroteBytes);
+    for (const topic of topics.slice(1)) assert.equal((await pull(store, topic))[31], `${topic} 31`);
+    const isAtOnce = store.select({ ...REQUEST, topic: 'Many0' }, new GetResult(), () => {});
+    assert.deepEqual([isAtOnce, (await pull(store, 'Many0'))[31]], [isCached, 'Many0 31']);
+  }
 });
 
 test('what the system has only in part, or not at all, comes from the disk', async (t) => {

@@ -19,14 +19,14 @@ export interface Piece {
 }
 
 export class PieceCache {
-  readonly #lane: ReadLane;
+  readonly #read: ReadLane['read'];
   readonly #maxBytesOfBlock: number;
   readonly #maxBlocks: number;
   readonly #pieces = new Map<number, Piece[]>();
 
   /** Pieces of `maxBlocks` blocks are kept, and more only while the oldest are still being read. */
-  constructor(lane: ReadLane, blockBytes: number, maxBlocks: number) {
-    this.#lane = lane;
+  constructor(read: ReadLane['read'], blockBytes: number, maxBlocks: number) {
+    this.#read = read;
     this.#maxBytesOfBlock = blockBytes / MAX_PIECES;
     this.#maxBlocks = maxBlocks;
   }
@@ -55,7 +55,7 @@ export class PieceCache {
       piece.waiters = undefined;
       for (const ready of waiters) ready(failure);
     };
-    this.#lane.read(file, piece.bytes, length, position, ended, length + PAGE_BYTES);
+    this.#read(file, piece.bytes, length, position, ended, length + PAGE_BYTES);
     return piece;
   }
 

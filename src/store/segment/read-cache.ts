@@ -9,6 +9,7 @@
 // truncated.
 
 import { assert, type GantryError, setBytes, viewOf } from '../../common/index.ts';
+import type { DoneBytes } from '../../io/index.ts';
 import { type Piece, PieceCache } from './piece-cache.ts';
 import type { ReadLane } from './read-lane.ts';
 import { type SegmentFile, shortRead } from './segment-directory.ts';
@@ -80,7 +81,7 @@ export class ReadCache {
     this.#lane = lane;
     this.blockBytes = blockBytes;
     this.#maxBlocks = Math.max(4, Math.floor(budgetBytes / blockBytes));
-    this.#pieces = new PieceCache(lane, blockBytes, 2 * this.#maxBlocks);
+    this.#pieces = new PieceCache((...read) => this.#read(...read), blockBytes, 2 * this.#maxBlocks);
   }
 
   get size(): { bytes: number; limitBytes: number } {
@@ -123,6 +124,12 @@ export class ReadCache {
       copied += take;
     }
     return copied;
+  }
+
+  /** @internal Whether the block with this position is missing, and would replace another one. */
+  wouldEvict(file: SegmentFile, position: number): boolean {
+    if (this.#blocks.size < this.#maxBlocks) return false;
+    return !this.#blocks.has(this.#keyOf(file, Math.floor(position / this.blockBytes)));
   }
 
   /**
@@ -253,9 +260,13 @@ export class ReadCache {
       if (repair === undefined) loaded(error, got);
       else this.#lane.after(repair, () => loaded(error, got));
     };
-    if (file.base + start >= this.recentFrom()) this.#lane.readRecent(file, bytes, valid, start, check);
-    else this.#lane.read(file, bytes, valid, start, check);
+    this.#read(file, bytes, valid, start, check);
     return block;
+  }
+
+  #read(file: SegmentFile, target: Uint8Array, length: number, position: number, done: DoneBytes, cost?: number): void {
+    if (file.base + position >= this.recentFrom()) this.#lane.readRecent(file, target, length, position, done, cost);
+    else this.#lane.read(file, target, length, position, done, cost);
   }
 
   #evict(): void {

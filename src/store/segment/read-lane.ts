@@ -104,9 +104,16 @@ export class ReadLane {
    * the budget, since the disk is not involved. Waking a thread would cost more than the copy.
    * @internal
    */
-  readRecent(file: SegmentFile, target: Uint8Array, length: number, position: number, done: DoneBytes): void {
+  readRecent(
+    file: SegmentFile,
+    target: Uint8Array,
+    length: number,
+    position: number,
+    done: DoneBytes,
+    cost?: number,
+  ): void {
     if (file.openHandle?.readCached?.(target, 0, length, position) !== length) {
-      return this.read(file, target, length, position, done);
+      return this.read(file, target, length, position, done, cost);
     }
     const ended = this.#guarded(done);
     this.#clock.soon(() => ended(undefined, length));
