@@ -21,7 +21,6 @@ import {
   GetMessageStatus,
   GetResult,
   getStatusName,
-  LOST_PROPERTY,
   MAX_QUERY_BYTES,
   MessageStore,
   type MessageStoreConfig,
@@ -30,6 +29,8 @@ import {
   type StoreDependencies,
   UNCONFIGURED_FREE_BYTES,
 } from '../index.ts';
+import { queryHash } from '../index-file/index-key.ts';
+import { PLACEHOLDER_HOST } from '../scan/placeholder-bytes.ts';
 import { type Appended, Appender, MAX_QUEUE_ID, type NewMessage } from './appender.ts';
 
 /** A message that was read from a `Store`. */
@@ -186,9 +187,9 @@ export class Store {
       if (signal?.aborted) return;
       const record = await this.#reading((store) => store.recordAt(position).catch(unlessRemoved));
       const message = record && messageOf(decodeMessages(record)[0]!);
-      if (message !== undefined) {
-        if (message.topic === topic && message.keys.includes(key)) yield message;
-      } else if (position < this.#store.watermarks.minimum) expired++;
+      if (message?.topic === topic && message.keys.includes(key)) yield message;
+      else if (message !== undefined && hasHash(message, queryHash(topic, key, 'K'))) continue;
+      else if (position < this.#store.watermarks.minimum) expired++;
       else {
         const text = `a message of ${topic} with the key ${key} is corrupt, at offset ${position} of the log`;
         if (onCorrupt === 'throw') throw new GantryError('STORE_DAMAGED', text);
@@ -314,7 +315,7 @@ export class Store {
       for (const message of page) {
         if (isOver()) return;
         if (message.queueOffset >= end) break;
-        if (onCorrupt === 'throw' && message.properties.has(LOST_PROPERTY)) continue;
+        if (onCorrupt === 'throw' && message.storeHost === PLACEHOLDER_HOST) continue;
         skipTo(message.queueOffset);
         offset = message.queueOffset + Number(message.properties.get(PropertyName.INNER_NUM) ?? 1);
         yield messageOf(message);
@@ -357,6 +358,12 @@ export class Store {
 function unlessRemoved(error: unknown): undefined {
   if (!(error instanceof GantryError) || error.code !== 'REMOVED') throw error;
   mark("retention removes a file under a Store's read");
+}
+
+/** No CRC covers topic and properties. If the index names a message that has no key with its hash, one of the two is corrupt. */
+function hasHash({ keys, properties, tags, topic }: StoreMessage, hash: number): boolean {
+  if (tags !== undefined && queryHash(topic, tags, 'T') === hash) return true;
+  return [...keys, properties[PropertyName.UNIQ_KEY]].some((key) => key && queryHash(topic, key, 'K') === hash);
 }
 
 function messageOf(message: StoredMessage): StoreMessage {

@@ -97,6 +97,27 @@ for (const bad of [0, 50, 99]) {
   });
 }
 
+test('readByKey tells a corrupt topic from a key with the same hash', async (t) => {
+  const { store, fs, places } = await events(t);
+  await store.append(['Aa', 'BB'].map((keys) => ({ topic: 't', keys, body: 'event' })));
+  flip(fs, FIRST_FILE, decodeOffsetMessageId(places[50]!.id).offset + 94);
+  await assert.rejects(offsets(store.readByKey('t', 'k', { onCorrupt: 'throw' })), { code: 'STORE_DAMAGED' });
+  assert.deepEqual(await offsets(store.readByKey('t', 'Aa', { onCorrupt: 'throw' })), [100]);
+});
+
+test('a read throws at the placeholder of a message that was too short for its mark', async (t) => {
+  const deps = { fs: new MemoryFileSystem(), logger: new CollectingLogger() };
+  const first = await Store.open('/s', SMALL, deps);
+  const places = await first.append(['+1', '+100', '+2'].map((body) => ({ topic: 't', body })));
+  await first.close();
+  flip(deps.fs, FIRST_FILE, decodeOffsetMessageId(places[1]!.id).offset + 90);
+  deps.fs.removeTree('/s/consumequeue');
+  const store = await Store.open('/s', { ...SMALL, gantryDamagedRecord: 'skip' }, deps);
+  t.after(() => store.close());
+  assert.deepEqual(await offsets(store.read('t')), [0, 1, 2]);
+  await assert.rejects(offsets(store.read('t', { onCorrupt: 'throw' })), /the message at offset 1 /);
+});
+
 test('a read goes on after messages that expire while it waits for the disk', async (t) => {
   const { store, clock, disk, fs, warnings } = await events(t, { gantryLocalReservedBytes: 1 << 16 });
   await store.append({ topic: 't', body: 'new' });

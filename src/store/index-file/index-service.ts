@@ -175,8 +175,8 @@ export class IndexService {
     for await (const unit of this.#candidates(queryHash(topic, key, 'K'), 0, Number.MAX_SAFE_INTEGER, true))
       yield unit.physicalOffset;
     const damaged = this.#files.find((file) => file.damaged);
-    if (damaged !== undefined)
-      throw new GantryError('STORE_DAMAGED', `${damaged.path} is corrupt; run gantry store rebuild`);
+    if (damaged !== undefined || this.#lost.isFull)
+      throw new GantryError('STORE_DAMAGED', `${damaged?.path ?? 'the index'} is corrupt; run gantry store rebuild`);
   }
 
   async *#candidates(hash: number, begin: number, end: number, throws: boolean): AsyncGenerator<IndexUnit, void, void> {

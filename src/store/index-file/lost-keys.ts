@@ -29,6 +29,10 @@ export class LostKeys {
   readonly #byHash = new Map<number, IndexUnit[]>();
   #count = 0;
 
+  get isFull(): boolean {
+    return this.#count >= MAX_LOST_KEYS;
+  }
+
   of(hash: number): readonly IndexUnit[] {
     return this.#byHash.get(hash) ?? [];
   }
@@ -39,7 +43,7 @@ export class LostKeys {
 
   /** Returns false if there is no room. */
   add(key: ExpectedKey): boolean {
-    if (this.#count >= MAX_LOST_KEYS) return false;
+    if (this.isFull) return false;
     this.#count++;
     innerList(this.#byHash, key.hash).push(key);
     return true;

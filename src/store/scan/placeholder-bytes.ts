@@ -19,6 +19,8 @@ export const LOST_PROPERTY = 'gantryLost';
  */
 const MARK: Buffer = Buffer.from(`${LOST_PROPERTY}\u00011`, 'latin1');
 const NO_HOST = new Uint8Array(8);
+/** The store host of a decoded placeholder. */
+export const PLACEHOLDER_HOST = '0.0.0.0:0';
 
 /** One record to write. */
 export interface Placeholder {
