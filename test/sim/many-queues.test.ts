@@ -104,3 +104,36 @@ test('a file whose sync fails among many is written again, and the flush fails',
   small.powerCut();
   for (let id = 0; id < 5; id++) assert.notDeepEqual(unitOf(small, id, 2), Buffer.alloc(20));
 });
+
+test('the deletion of a topic during a flush does not make the other files sync one by one', async () => {
+  const { small } = await storeWith(5);
+  const lists: Array<readonly string[]> = [];
+  const syncMany = simulatedSyncMany(small.fs, () => true);
+  (small.fs as FileSystem).syncMany = (paths, onSynced, done) => {
+    if (lists.push(paths) > 1) return syncMany(paths, onSynced, done);
+    void Promise.resolve()
+      .then(() => small.store.deleteTopics(['Gone']))
+      .then(() => done(undefined));
+    return true;
+  };
+  small.put({ topic: 'Gone' });
+  await sendRound(small, 5);
+  await reaching('many syncs go on after the removal of a file', () => flush(small));
+  assert.deepEqual(
+    lists[1],
+    lists[0]!.filter((path) => !path.includes('Gone')),
+  );
+});
+
+test('units that a power failure has left behind a long gap are truncated with their records', async () => {
+  const small = await SmallStore.create({ mappedFileSizeCommitLog: 2 ** 20, mappedFileSizeConsumeQueue: 200_000 });
+  const end = await sendRound(small, 1);
+  await flush(small);
+  small.powerCut();
+  const lost = Buffer.from(unitOf(small, 0, 0));
+  lost.writeBigInt64BE(BigInt(end));
+  for (const offset of [1, 9000]) small.overwrite(`${QUEUES}T/0/${FIRST_FILE}`, 20 * offset, lost);
+  await small.start();
+  small.powerCut();
+  assert.deepEqual(unitOf(small, 0, 9000), Buffer.alloc(20));
+});

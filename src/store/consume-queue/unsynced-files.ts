@@ -73,7 +73,10 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
     return folders;
   }
 
-  /** Returns false unless the disk takes the whole list. What it leaves undone is then synced one by one. */
+  /**
+   * Returns false unless the disk takes the whole list. If it stops at a removed file, it gets the rest again. Whatever
+   * else it leaves undone is synced one by one.
+   */
   #syncMany(files: ReadonlyArray<[SegmentFile, Q]>, folders: string[], lanes: number, done: Done): boolean {
     const { fs, onSynced } = this.#options;
     if (fs.syncMany === undefined || this.#suspect.size > 0) return false;
@@ -94,7 +97,12 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
         mark('one of many syncs has failed');
         this.#failed(rest.shift()![0]);
       }
-      this.#syncEach(rest, folders.slice(Math.max(0, at - files.length)), lanes, (later) => done(error ?? later));
+      const restFolders = folders.slice(Math.max(0, at - files.length));
+      if (error === undefined && rest.length < files.length - at) {
+        mark('many syncs go on after the removal of a file');
+        const isThere = (folder: string): boolean => attempt(() => fs.stat(folder) === undefined) !== true;
+        this.sync(rest, lanes, done, restFolders.filter(isThere));
+      } else this.#syncEach(rest, restFolders, lanes, (later) => done(error ?? later));
     };
     if (!fs.syncMany([...files.map(([file]) => file.path), ...folders], advance, ended)) return false;
     for (const [file] of files) if (this.#files.delete(file)) this.#handedOver.add(file);

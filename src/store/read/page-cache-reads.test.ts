@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { assert as assertInvariant, systemClock } from '../../common/index.ts';
+import { assert as assertInvariant, promised, systemClock } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { simulatedCopyLane } from '../../io/copy-lane.test.support.ts';
 import { type FileHandle, type FileSystem, nodeFileSystem } from '../../io/index.ts';
@@ -112,6 +112,7 @@ test('with more queues than the cache has blocks, units come from the page cache
     const put = new PutResult();
     for (const topic of topics) for (let i = 0; i < 500; i++) store.put(putRequest(topic, `${topic} ${i}`), put);
     await store.whenDispatched(put.wroteOffset + put.wroteBytes);
+    await promised((done) => store.flushDerived(done));
     for (const topic of topics.slice(1)) assert.equal((await pull(store, topic))[31], `${topic} 31`);
     const isAtOnce = store.select({ ...REQUEST, topic: 'Many0' }, new GetResult(), () => {});
     assert.deepEqual([isAtOnce, (await pull(store, 'Many0'))[31]], [isCached, 'Many0 31']);

@@ -151,7 +151,9 @@ function fitPlainQueue(
   if (isAsSaved && scan.damage !== undefined) kinds.queues.cut(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
   // While enableMultiDispatch is off, light queues get no new units and keep their old ones.
   const isScanned = !clean && !rebuilt.has(queue) && (config.enableMultiDispatch || !isLightQueue(queue.topic));
+  const isTooLong = queue.maxPhysicalEnd > scan.end || kinds.queues.hasOldUnits(queue);
   cutToLog(kinds, queue, scan.end, logger, isScanned ? dispatchFrom : undefined);
+  if (isTooLong) plain.ends.cutAfterGaps(queue);
   recoverQueueStart(kinds.queues, queue, logMinimum, isAsSaved);
   kinds.ext?.dropBelowMinimum(kinds.queues, queue);
 }

@@ -51,6 +51,7 @@ export class QueueEnds {
   readonly #clean: boolean;
   readonly #bounds: QueueBounds;
   readonly #lazily: boolean;
+  readonly #searchesFar: boolean;
   /** Stray bytes are looked for in this many units past the end. Only a power failure leaves pages out. */
   readonly #strayUnits: number;
   /** The number of units that are read below a known end. */
@@ -69,6 +70,7 @@ export class QueueEnds {
     this.#clean = clean;
     this.#bounds = bounds;
     this.#lazily = nothingLost && count > maxQueuesRead;
+    this.#searchesFar = !nothingLost && count <= maxQueuesRead;
     this.#strayUnits = this.#lazily ? FEW_UNITS : STEP_UNITS;
     this.#look = unitsLookedAt(count);
   }
@@ -128,6 +130,14 @@ export class QueueEnds {
       this.#store.cutStrayBytes(queue);
       onQueue();
     }
+  }
+
+  /**
+   * Is called for a queue that had units past the end of the log. After a power failure, more of them may follow a gap that
+   * `find` did not look across. That search reads megabytes, so it is left out with very many queues.
+   */
+  cutAfterGaps(queue: ConsumeQueue): void {
+    if (this.#searchesFar && queue.files.length > 0) this.#store.cutStrayBytes(queue);
   }
 
   /** Whether a queue was taken as saved. Its files were not read then. */

@@ -95,6 +95,20 @@ export function queueProgress({ clock, logger }: Pick<BaseDependencies, 'clock' 
   };
 }
 
+/** @internal Logs that a phase without countable steps is still running. */
+export async function withProgress<T>(
+  { clock, logger }: Pick<BaseDependencies, 'clock' | 'logger'>,
+  what: string,
+  work: Promise<T> | T,
+): Promise<T> {
+  const timer = clock.every(PROGRESS_EVERY_MS, () => logger.info(`recovering: still ${what}`));
+  try {
+    return await work;
+  } finally {
+    timer.cancel();
+  }
+}
+
 /** Describes a start in one line for the log. */
 export function describeRecovery(report: RecoveryReport): string {
   const { phases } = report;

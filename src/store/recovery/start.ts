@@ -70,7 +70,7 @@ import {
 } from './plan.ts';
 import { repairQueues } from './repair-queues.ts';
 import { type Recovery, replay } from './replay.ts';
-import { describeRecovery, emptyReport, type RecoveryReport, type Stopwatch } from './report.ts';
+import { describeRecovery, emptyReport, type RecoveryReport, type Stopwatch, withProgress } from './report.ts';
 import { type FoundStore, type Survey, surveyOf } from './survey.ts';
 
 export interface StartOptions {
@@ -99,7 +99,7 @@ export async function startStore(
   const damage = new DamageCheck(found, plan);
   if (plan.scan !== undefined) await damage.check(withRecordAtStart(found, survey, plan.scan).scanFrom);
   watch.end('look');
-  const index = await options.openIndex();
+  const index = await withProgress(found, 'opening the index', options.openIndex());
   watch.end('index');
 
   markRunning(found, options.processId);
@@ -162,7 +162,7 @@ async function recover(
 
   const aside = await cutLog(recovery, scan);
   watch.end('cut');
-  await recovery.syncs?.finish(store);
+  await withProgress(store, 'syncing the log', recovery.syncs?.finish(store));
   watch.end('sync');
   const queuesRebuilt = await fitDerivedFiles(recovery, scan, plan.dispatchFrom);
   const { end } = scan;
