@@ -8,5 +8,6 @@ const identityWith = (name: string, value: number): Uint8Array =>
 test('a message that is sent again with another delay is another message, but not with another span', () => {
   for (const name of ['DELAY', 'TIMER_DELAY_SEC', 'TIMER_DELAY_MS', 'TIMER_DELIVER_MS'])
     assert.notDeepEqual(identityWith(name, 1), identityWith(name, 2), name);
-  assert.deepEqual(identityWith('traceparent', 1), identityWith('traceparent', 2));
+  for (const name of ['traceparent', 'TRACE_CONTEXT', '__BORNHOST'])
+    assert.deepEqual(identityWith(name, 1), identityWith(name, 2), name);
 });

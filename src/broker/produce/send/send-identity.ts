@@ -17,10 +17,12 @@ const OF_CONTENT: readonly string[] = [
   PropertyName.TIMER_DELAY_MS,
   PropertyName.TIMER_DELIVER_MS,
 ];
-/** A broker adds or removes the other system properties, and a tracer gives each attempt a span of its own. */
+/** A tracer gives each attempt a span of its own, and a proxy may note the address of its connection. */
+const OF_ATTEMPT = ['traceparent', 'tracestate', 'sw8', 'TRACE_CONTEXT', '__BORNHOST'];
+/** A broker adds or removes the other system properties. */
 const IGNORED = new Set(
-  [...Object.values(PropertyName).filter((name) => !OF_CONTENT.includes(name)), 'traceparent', 'tracestate', 'sw8'].map(
-    (name) => hashOf(Buffer.from(name), 0, name.length, 0),
+  [...Object.values(PropertyName).filter((name) => !OF_CONTENT.includes(name)), ...OF_ATTEMPT].map((name) =>
+    hashOf(Buffer.from(name), 0, name.length, 0),
   ),
 );
 const numbers = new Int32Array(3);
