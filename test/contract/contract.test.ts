@@ -109,7 +109,7 @@ scenario('an update that ends order by key without naming it is reported', { mod
     await createGroup(s, group, { consumeMessageOrderly: true, attributes: { '+gantry.order': 'key' } });
   await createGroup(s, 'meant', { attributes: { '-gantry.order': '' } });
   assert.deepEqual(await s.operator.doctor(), []);
-  await createGroup(s, 'unmeant');
+  for (let i = 0; i < 2; i++) await createGroup(s, 'unmeant');
   assert.match(await s.sees('order-not-in-force'), /unmeant is no longer ordered by key/);
 });
 

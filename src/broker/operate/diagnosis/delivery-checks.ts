@@ -134,15 +134,28 @@ function isExplained(group: GroupSnapshot, topic: TopicLag): boolean {
   return late.length > 0 && late.every(({ stuck }) => stuck !== undefined);
 }
 
-/** Returns the pairs of a group and one of its topics that `isBad` chooses: live groups first, and then by lag. */
+/**
+ * Returns the pairs of a group and one of its topics that `isBad` chooses: live groups first, and then by lag. Each group's
+ * worst topic comes before any group's second, so that one group can't crowd out the others.
+ */
 function worst(
   groups: readonly GroupSnapshot[],
   isBad: (group: GroupSnapshot, topic: TopicLag) => boolean,
 ): Array<{ group: GroupSnapshot; topic: TopicLag }> {
   return groups
     .filter((group) => isReported(group) && !group.isAbandoned)
-    .flatMap((group) => group.topics.filter((topic) => isBad(group, topic)).map((topic) => ({ group, topic })))
-    .sort((a, b) => Math.sign(b.group.clients.length) - Math.sign(a.group.clients.length) || b.topic.lag - a.topic.lag);
+    .flatMap((group) =>
+      group.topics
+        .filter((topic) => isBad(group, topic))
+        .sort((a, b) => b.lag - a.lag)
+        .map((topic, place) => ({ group, topic, place })),
+    )
+    .sort(
+      (a, b) =>
+        a.place - b.place ||
+        Math.sign(b.group.clients.length) - Math.sign(a.group.clients.length) ||
+        b.topic.lag - a.topic.lag,
+    );
 }
 
 /** They share one note, so that they can't crowd out a service that has just gone down. */

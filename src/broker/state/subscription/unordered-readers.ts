@@ -114,8 +114,8 @@ export class UnorderedReaders {
   updating({ attributes, consumeMessageOrderly, groupName: group }: SubscriptionGroupConfig): void {
     const { findings, groups } = this.#deps;
     const isMeant = [...attributes.keys()].some((name) => name.slice(1) === ORDER_ATTRIBUTE);
-    if (consumeMessageOrderly || isMeant || !isOrderedByKey(groups.find(group)))
-      return findings.clear(NOT_IN_FORCE, group);
+    if (consumeMessageOrderly || isMeant) return findings.clear(NOT_IN_FORCE, group);
+    if (!isOrderedByKey(groups.find(group))) return;
     findings.raise({
       id: NOT_IN_FORCE,
       subject: group,
