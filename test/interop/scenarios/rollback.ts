@@ -2,7 +2,7 @@
 // are those of "Roll back" in docs/operate/upgrade.md and of "Roll back to Java" in docs/start/from-java.md.
 
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AdminClient, Producer, PullConsumer, Worker, type WorkerOptions } from '../../../src/client/index.ts';
@@ -297,7 +297,8 @@ async function thereAndBack(env: Env, shop: Shop, namesrvAddr: string, to: 'rele
 /** The older broker does not order a key across queues, so only completeness is checked. */
 async function withLongRetries(env: Env, shop: Shop, namesrvAddr: string, to: 'release' | 'java'): Promise<void> {
   const options: BrokerOptions = { namesrvAddr, storeDir: join(env.dir, 'store'), smallFiles: true, conf: CONF };
-  const first = await env.startBroker('gantry', options);
+  // Within an hour of a message's expiry, an unordered wait of over a minute is stored as a copy.
+  const first = await env.startBroker('gantry', { ...options, conf: { ...CONF, fileReservedTime: 1 } });
   options.port = portOf(first.brokerAddr);
   for (const command of ['topics set spread --queues 3', 'groups set shipping --orderly key', 'groups set billing'])
     await shop.gantry.run(command);
@@ -309,7 +310,6 @@ async function withLongRetries(env: Env, shop: Shop, namesrvAddr: string, to: 'r
   }
   const groups = ['shipping', 'billing'];
   for (const group of groups) {
-    // A wait of over a minute is stored as a copy.
     await shop.workSpread(group, 65_000);
     await shop.untilFinished(group, ['fine 4', 'poison 4', 'slow 4']);
     await until(`${group} has failed`, () => shop.attempts(`${group}/failing 1`) > 0);
@@ -317,6 +317,9 @@ async function withLongRetries(env: Env, shop: Shop, namesrvAddr: string, to: 'r
   await shop.closeClients();
   assert.equal(shop.attempts('shipping/failing 2'), 0);
   await stopWithoutErrors(first);
+  const log = join(first.storeDir, 'commitlog');
+  const hasCopy = (name: string): boolean => readFileSync(join(log, name)).includes('REAL_TOPIC\u0001%RETRY%billing');
+  assert.ok(readdirSync(log).some(hasCopy), 'the timer holds a copy of the retry');
 
   const older = await (to === 'java' ? env.startBroker('java', options) : startRelease(env, options));
   for (const group of groups) await shop.workSpread(group);
