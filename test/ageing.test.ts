@@ -84,3 +84,29 @@ test('after three months with churn, findings, counters and routes are those of 
   await mq.restart();
   assert.deepEqual(await look(newCounts()), old);
 });
+
+test('a group that is behind in many topics does not hide another one', async (t) => {
+  const clock = new TestClock();
+  const topics = Array.from({ length: 12 }, (_, i) => `topic-${i}`);
+  const mq = await startBroker({ clock, topics: [...topics, 'jobs'] });
+  const producer = new Producer({
+    group: 'P',
+    namesrvAddr: mq.namesrvAddress,
+    logger: silentLogger,
+    sendTimeoutMs: 60_000,
+  });
+  t.after(() => producer.close().then(() => mq.stop()));
+  await producer.start();
+  const { internals } = mq.broker;
+  for (const topic of [...topics, ...topics, 'jobs']) {
+    const group = topic === 'jobs' ? 'billing' : 'audit';
+    await producer.send({ topic, body: 'waits' });
+    internals.groups.findOrCreate(group);
+    for (let id = 0; id < internals.topics.select(topic)!.readQueueNums; id++)
+      internals.offsets.commit('test', group, topic, id, 0);
+  }
+  clock.advance(HOUR_MS);
+  const findings = diagnose(await brokerSnapshot(internals), await groupSnapshots(internals));
+  const behind = findings.filter(({ id }) => id === 'consumers-behind').map(({ figures }) => figures['group']);
+  assert.deepEqual(behind.slice(0, 3), ['audit', 'billing', 'audit']);
+});

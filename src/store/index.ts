@@ -72,7 +72,7 @@ export * from './rows/index.ts';
 export { openRowDatabase } from './rows/row-database.ts';
 export { openTimedInRows } from './rows/timed-in-rows.ts';
 export { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from './scan/log-reader.ts';
-export { isPlaceholder, LOST_PROPERTY } from './scan/placeholder-bytes.ts';
+export { isPlaceholder, PLACEHOLDER_HOST } from './scan/placeholder-bytes.ts';
 export type { DamagedRun } from './scan/resync.ts';
 export { basesIn, ReadCache, ReadLane, type Ready, SegmentFile, segmentName } from './segment/index.ts';
 export {

@@ -24,13 +24,13 @@ import {
   MAX_QUERY_BYTES,
   MessageStore,
   type MessageStoreConfig,
+  PLACEHOLDER_HOST,
+  queryHash,
   refuseHalfChangedStore,
   repeated,
   type StoreDependencies,
   UNCONFIGURED_FREE_BYTES,
 } from '../index.ts';
-import { queryHash } from '../index-file/index-key.ts';
-import { PLACEHOLDER_HOST } from '../scan/placeholder-bytes.ts';
 import { type Appended, Appender, MAX_QUEUE_ID, type NewMessage } from './appender.ts';
 
 /** A message that was read from a `Store`. */

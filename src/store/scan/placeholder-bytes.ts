@@ -12,7 +12,7 @@ import {
 } from '../../message/index.ts';
 
 /** The property that marks a record as the replacement of a lost one. */
-export const LOST_PROPERTY = 'gantryLost';
+const LOST_PROPERTY = 'gantryLost';
 /**
  * The text of that property, called the mark. It has no closing separator, because the record must fit into the place
  * of a short message.
