@@ -534,3 +534,16 @@ test('a delivery that a DLedger majority confirms late is stored once, and count
   assert.equal(offsets.of(1), 1);
   await w.stop();
 });
+
+test('a read that spans more blocks than the read cache holds is delivered', async () => {
+  const w = await new World({ gantryReadCacheBytes: 1 << 20, mappedFileSizeCommitLog: 4 << 20 }).start();
+  const body = 'x'.repeat(2 << 20);
+  await w.send(3, body, { UNIQ_KEY: 'long' });
+  await w.send(3, 'short');
+  await w.stop();
+  await w.start();
+  await w.pass(12_000);
+  assert.equal(w.broker.context.store.maxOffsetInQueue('T', 0), 2);
+  assert.ok((await w.bodies())[0] === body);
+  await w.stop();
+});

@@ -59,6 +59,15 @@ const MAX_WAIT_MS = 86_400_000;
 /** One run reads at most this many bytes. */
 const RUN_BYTES = 1024 * 1024;
 
+/**
+ * A read whose records are selected, and partly copied. It continues after each wait for the disk: if it started over,
+ * it would never end once its records span more blocks than the read cache holds.
+ */
+interface BegunRead {
+  readonly offset: number;
+  readonly bytes: Uint8Array;
+}
+
 export class ScheduleMessageService implements RetentionFloor {
   readonly name = 'the delay levels';
   readonly offsets: DelayOffsets;
@@ -260,26 +269,28 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   /** Reads the next messages of a level and delivers those that are due. */
-  #run(level: DelayLevel): void {
+  #run(level: DelayLevel, begun?: BegunRead): void {
     if (!this.#running || level.busy || this.#levels[level.level - 1] !== level) return;
     level.busy = true;
     try {
-      this.#step(level);
+      this.#step(level, begun);
     } catch (error) {
       this.#fail(level, error);
     }
   }
 
-  #step(level: DelayLevel): void {
+  #step(level: DelayLevel, begun: BegunRead | undefined): void {
     const { store } = this.#deps;
     const { result } = level;
+    // A lost delivery may have rewound the level meanwhile.
+    let read = begun?.offset === level.offset ? begun : undefined;
     const again = (error?: GantryError): void => {
       if (error !== undefined) {
         this.#fail(level, error);
         return;
       }
       level.busy = false;
-      this.#run(level);
+      this.#run(level, read);
     };
     const queueId = level.level - 1;
     const request = {
@@ -290,16 +301,17 @@ export class ScheduleMessageService implements RetentionFloor {
       maxBytes: RUN_BYTES,
       filter: MATCH_ALL,
     };
-    if (!store.select(request, result, again)) return;
-    if (result.status !== GetMessageStatus.FOUND) {
-      this.#nothingFound(level);
-      return;
+    if (read === undefined) {
+      if (!store.select(request, result, again)) return;
+      if (result.status !== GetMessageStatus.FOUND) {
+        this.#nothingFound(level);
+        return;
+      }
+      read = { offset: level.offset, bytes: new Uint8Array(result.totalBytes) };
     }
-    const bytes = new Uint8Array(result.totalBytes);
-    if (!store.copyRecords(result, bytes, 0, again)) return;
     const next = result.nextBeginOffset;
     if (!store.unitsOf(SCHEDULE_TOPIC, queueId, level.offset, next - level.offset, this.#units, again)) return;
-    this.#deliver(level, bytes, next);
+    if (store.copyRecords(result, read.bytes, 0, again)) this.#deliver(level, read.bytes, next);
   }
 
   #nothingFound(level: DelayLevel): void {

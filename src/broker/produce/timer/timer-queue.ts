@@ -45,6 +45,8 @@ export class TimerQueue {
   #isRecovering: boolean;
   #isSearching = false;
   #looking = false;
+  /** The queue offset at which the current read ends, or -1 if a truncation or a stop has invalidated it. */
+  #copyingTo = -1;
   #blocked = false;
   #timer: Timer | undefined;
   readonly #record = new TimerRecord();
@@ -95,11 +97,13 @@ export class TimerQueue {
   adopt(offset: number, readMs: number): void {
     // What was found beyond that offset may have been truncated.
     if (offset < Math.max(this.#knownOffset, this.#copies.to)) this.#copies = new RolledCopies(this.#state);
+    if (offset < this.#copyingTo) this.#copyingTo = -1;
     this.#knownOffset = offset;
     this.#handledMs = readMs;
   }
 
   stop(): void {
+    this.#copyingTo = -1;
     this.#timer?.cancel();
     this.#timer = undefined;
   }
@@ -161,15 +165,8 @@ export class TimerQueue {
     if (result.status === GetMessageStatus.FOUND) {
       assert(next > request.offset, "the timer's queue is read in the order of its offsets", state.failStop);
       if (this.#bytes.length < result.totalBytes) this.#bytes = Buffer.allocUnsafe(result.totalBytes);
-      if (!store.copyRecords(result, this.#bytes, 0, again)) return;
-      const reached = this.#take(this.#bytes, next);
-      if (this.#bytes.length > KEPT_BYTES) this.#bytes = NO_BYTES;
-      const goesOn = reached === next || this.#isSearching;
-      if (this.#late.length === 0) return this.#taken(reached, goesOn);
-      void this.#settleLate().then((settled) => {
-        if (settled) this.#taken(reached, goesOn);
-        else this.#looking = false;
-      });
+      this.#copyingTo = next;
+      this.#copyAndTake(again);
     } else if (next > state.queueOffset) {
       state.logger.warn(`timer: messages ${state.queueOffset} to ${next - 1} of its queue are gone or corrupt`);
       this.#taken(next, true);
@@ -182,6 +179,31 @@ export class TimerQueue {
       if (hasMore) this.#lookSoon(LOOK_MS);
       this.#wake();
     }
+  }
+
+  /**
+   * Continues the same copy after each wait for the disk. A read that started over would never end if its records span
+   * more blocks than the read cache holds.
+   */
+  #copyAndTake(again: (error?: unknown) => void): void {
+    const resume = (error?: unknown): void => {
+      if (error !== undefined || this.#copyingTo < 0) return again(error);
+      try {
+        this.#copyAndTake(again);
+      } catch (thrown) {
+        again(thrown);
+      }
+    };
+    if (!this.#state.store.copyRecords(this.#result, this.#bytes, 0, resume)) return;
+    const next = this.#copyingTo;
+    const reached = this.#take(this.#bytes, next);
+    if (this.#bytes.length > KEPT_BYTES) this.#bytes = NO_BYTES;
+    const goesOn = reached === next || this.#isSearching;
+    if (this.#late.length === 0) return this.#taken(reached, goesOn);
+    void this.#settleLate().then((settled) => {
+      if (settled) this.#taken(reached, goesOn);
+      else this.#looking = false;
+    });
   }
 
   /**

@@ -280,3 +280,18 @@ test('a saved position behind the timer log links no message twice', async () =>
   assert.deepEqual(await w.bodies(), [...numbered(4), 'new']);
   await w.stop();
 });
+
+test('a read of the queue that spans more blocks than the read cache holds reaches the wheel', async () => {
+  const store = { gantryReadCacheBytes: 1 << 20, mappedFileSizeCommitLog: 4 << 20 };
+  const w = await new TimerWorld({}, store).start();
+  await w.settle(w.broker.context.timer.stop());
+  const [dueMs, body] = [w.clock.now() + 5000, 'x'.repeat(2 << 20)];
+  await w.send({ TIMER_DELIVER_MS: String(dueMs), UNIQ_KEY: 'long' }, body);
+  await w.at(dueMs, 'short');
+  await w.stop();
+  await w.start();
+  await w.pass(8000);
+  assert.equal(w.broker.context.store.maxOffsetInQueue('T', 0), 2);
+  assert.ok((await w.bodies())[0] === body);
+  await w.stop();
+});
