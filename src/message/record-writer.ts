@@ -140,7 +140,6 @@ export function writeRecord(
   const bodyStart = source.bodyStart;
   const bodyLength = source.bodyEnd - bodyStart;
   view.setInt32(at, totalSize);
-  view.setInt32(at + 4, version === 1 ? MAGIC_V1 : MAGIC_V2);
   view.setInt32(at + 12, source.queueId);
   view.setInt32(at + 16, source.flag);
   writeI64(view, at + 20, queueOffset);
@@ -177,6 +176,9 @@ export function writeRecord(
   const table = source.propertyTable;
   if (table !== undefined) p = table.write(target, p + 2);
   else p = copy(source.properties, source.propertiesStart, source.propertiesEnd, target, p + 2);
+  // The target may be a mapped file. If the process is killed before this line, the record lacks its magic number, so
+  // RocketMQ's recovery truncates it too. It would otherwise deliver the message without its tag, keys and id.
+  view.setInt32(at + 4, version === 1 ? MAGIC_V1 : MAGIC_V2);
   if (propertyCrc) {
     const block = at + totalSize - CRC_PROPERTY_BYTES;
     if (p < block) target[p] = 0x02;

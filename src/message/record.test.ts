@@ -67,6 +67,16 @@ const RECORD_B =
   '0000018bcfe5687bc0a8000100002a9f0000000000000000000000000000000568656c6c6f09546f7069635465737400265441475301546167' +
   '41024b455953016b31025f5f435243333223013530333934353132313102';
 
+test('a record whose writing is interrupted before its properties is not valid', () => {
+  const source = example();
+  const block = propertiesBytes(source, false, true);
+  const size = recordBytes(source, 1, block);
+  const bytes = new Uint8Array(size);
+  Object.defineProperty(source, 'properties', { get: () => assert.fail('killed') });
+  assert.throws(() => writeRecord(bytes, viewOf(bytes), 0, source, 0, 1, size, block, false, 0, 0, 1), /killed/);
+  assert.equal(readRecord(bytes, viewOf(bytes), 0, size, Verify.BODY_CRC, new RecordView()), RecordOutcome.BAD);
+});
+
 test('a record is written as Java writes it', () => {
   assert.equal(Buffer.from(encode(example(), false)).toString('hex'), RECORD_A);
 });
