@@ -155,6 +155,14 @@ export async function storeSettled(
 
   await admin.deleteTopic('again');
   await clients.createTopic('again');
+  // A replica of 323cf92 that notices the deletion can delete a message that arrives just then. Once it lists a topic
+  // that was created later, it has finished with the deletion.
+  await clients.createTopic('later');
+  for (const { address, name } of deployment.brokers) {
+    await deployment.until(`${name} to copy the topics`, async () => {
+      return 'later' in (await deployment.json(address, 'GET_ALL_TOPIC_CONFIG')).topicConfigTable;
+    });
+  }
   await producer.send({ topic: 'again', body: 'after the deletion' });
 
   await admin.updateConsumerOffset('billing', queueOf('orders'), 2);

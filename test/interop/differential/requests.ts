@@ -234,7 +234,7 @@ export class Requests {
     const offset = this.#random.int(10) === 0 ? this.#pick(1000, -1) : popped.offset;
     const handleOf = ({ body, fields: { invisibleTime, popTime, reviveQid } }: Answer): Fields => {
       const start = decodeMessages(body)[0]!.queueOffset;
-      return { extraInfo: [start, popTime, invisibleTime, reviveQid, 0, 'broker', queueId, offset].join(' ') };
+      return { extraInfo: [start, popTime, invisibleTime, reviveQid, 0, 'interop-broker', queueId, offset].join(' ') };
     };
     const fields = { consumerGroup: consumerGroup!, topic: topic!, queueId: queueId!, offset };
     const follows = { step, fields: handleOf };
