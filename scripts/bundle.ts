@@ -82,6 +82,8 @@ const roots = { index: './entry/index.js', client: './entry/client.js', testing:
 const common = await build({
   ...shared,
   format: 'cjs',
+  // The map of this second copy would be a tenth of an installation. Comments in the bundle name the source files.
+  sourcemap: false,
   stdin: {
     contents: Object.entries(roots)
       .map(([name, path]) => `export * as ${name} from '${path}';`)
