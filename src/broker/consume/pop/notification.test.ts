@@ -197,3 +197,21 @@ test('a group that was moved back has messages, also while pops wait for their c
   context.offsets.assignReset('G', 'T', 2, 0);
   assert.equal(await has(), 'true false');
 });
+
+test('a filter finds its message behind others whose records must be read from disk', async () => {
+  const options = { broker: { enablePropertyFilter: true }, store: { mappedFileSizeCommitLog: 4 << 20 } };
+  const before = await BrokerFixture.open(options);
+  for (const amount of ['1', '2', '3', '4']) {
+    await before.put(messageWith({ body: Buffer.alloc(400_000), properties: new Map([['amount', amount]]) }));
+  }
+  await before.context.store.close();
+  const broker = await BrokerFixture.open({ ...options, fs: before.fs });
+  new NotificationProcessor(broker.context).register(broker);
+  broker.context.topics.createInSend('T', 'TBW102', 'test', 1, 0);
+  const wants = { consumerGroup: 'G', topic: 'T', queueId: 0, pollTime: 0, bornTime: 0, expType: 'SQL92' };
+  const has = async (exp: string) =>
+    (await broker.ask(RequestCode.NOTIFICATION, { ...wants, exp }, '', new FakeChannel())).ext['hasMsg'];
+  assert.equal(await has('amount = 4'), 'true');
+  assert.equal(await has('amount = 5'), 'false');
+  await broker.context.store.close();
+});

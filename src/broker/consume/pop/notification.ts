@@ -203,8 +203,16 @@ export class NotificationProcessor {
       if (error === undefined) this.#lookOn(notification);
       else notification.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
     };
-    const wants = { topic, queueId, offset, maxMessages: 1, maxBytes: 1, filter };
-    return store.select(wants, this.#result, again) ? this.#result.count > 0 : undefined;
+    const result = this.#result;
+    // A selection ends early, and without a message, at the first unit or record that is not cached.
+    for (let from = Math.max(offset, place.scannedTo ?? 0); from < place.seenEnd; from = place.scannedTo) {
+      const wants = { topic, queueId, offset: from, maxMessages: 1, maxBytes: 1, filter };
+      if (!store.select(wants, result, again)) return undefined;
+      if (result.count > 0) return true;
+      if (result.nextBeginOffset <= from) break;
+      place.scannedTo = result.nextBeginOffset;
+    }
+    return false;
   }
 }
 
@@ -214,6 +222,8 @@ interface Place {
   readonly filter: TagFilter;
   /** Where the queue ended when it was looked at. */
   seenEnd: number;
+  /** No message before this offset matches. */
+  scannedTo?: number;
 }
 
 type Wants = Omit<PopWants, 'maxMessages' | 'invisibleTimeMs' | 'initMode' | 'isLease' | 'order'>;
