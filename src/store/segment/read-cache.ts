@@ -7,6 +7,10 @@
 // Eviction uses the second-chance rule: the oldest block is dropped, unless it was used since it was last considered;
 // then it becomes the newest. Bytes below a block's `valid` never change in the file. Call `forget` when a file is
 // truncated.
+//
+// A binary search starts over after each wait, and needs a few bytes from each of many blocks. If competing searches
+// evicted each other's blocks, none would ever end. So a full cache also keeps the bytes of each short read that had to
+// wait (a probe), apart from their block. A search then waits at most once for each of its probes.
 
 import { assert, type GantryError, setBytes, viewOf } from '../../common/index.ts';
 import type { DoneBytes } from '../../io/index.ts';
@@ -33,8 +37,9 @@ export interface Block {
   waiters: Waiter[];
 }
 
-/** This read needs the bytes of a block below `needed`. */
+/** This read needs the bytes of a block from `from` to below `needed`. */
 interface Waiter {
+  from: number;
   needed: number;
   ready: Ready;
 }
@@ -46,6 +51,14 @@ const KEY_BLOCKS = 2 ** 24;
 /** A reader that is NEAR_BLOCKS to FAR_BLOCKS behind another one can still catch up and share its blocks. */
 const NEAR_BLOCKS = 4;
 const FAR_BLOCKS = 64;
+/** A queue unit and the header of a record are shorter than this. */
+const MAX_PROBE_BYTES = 128;
+/** This is enough for about a thousand concurrent searches. The oldest probes are dropped first. */
+const MAX_PROBES = 16_384;
+
+function probeKey(blockKey: number, from: number, to: number): string {
+  return `${blockKey} ${from} ${to}`;
+}
 
 export class ReadCache {
   /** A block has this many bytes. */
@@ -54,6 +67,8 @@ export class ReadCache {
   readonly #lane: ReadLane;
   readonly #blocks = new Map<number, Block>();
   readonly #pieces: PieceCache;
+  /** A forgotten file gets a new number, so its probes are never found again. */
+  readonly #probes = new Map<string, Uint8Array>();
   readonly #numbers = new Map<SegmentFile, number>();
   #nextNumber = 1;
   /** The block that was used last is remembered, so that neighbouring reads cost no look-up. */
@@ -65,6 +80,7 @@ export class ReadCache {
   readonly #free: Uint8Array[] = [];
   readonly #readsAhead: () => boolean;
   #visits = 0;
+  #loading = 0;
   /** @deprecated Nothing uses this. */
   warmed = 0;
   /** @internal Returns the offset from which the page cache probably has the bytes. */
@@ -118,9 +134,9 @@ export class ReadCache {
       const index = Math.floor(from / this.blockBytes);
       const inBlock = from - index * this.blockBytes;
       const take = Math.min(length - copied, this.blockBytes - inBlock);
-      const block = this.#block(file, index, inBlock + take, limit, ready, isDense);
-      if (block === undefined) break;
-      setBytes(target, new Uint8Array(block.buffer, inBlock, take), at + copied);
+      const bytes = this.#bytesOf(file, index, inBlock, inBlock + take, limit, ready, isDense);
+      if (bytes === undefined) break;
+      setBytes(target, bytes, at + copied);
       copied += take;
     }
     return copied;
@@ -162,6 +178,10 @@ export class ReadCache {
     }
     this.#pieces.drop(number * KEY_BLOCKS, (number + 1) * KEY_BLOCKS);
     this.#numbers.delete(file);
+    this.#forgetLast();
+  }
+
+  #forgetLast(): void {
     this.#lastKey = -1;
     this.#lastBlock = undefined;
   }
@@ -175,14 +195,15 @@ export class ReadCache {
     return number * KEY_BLOCKS + index;
   }
 
-  #block(
+  #bytesOf(
     file: SegmentFile,
     index: number,
+    from: number,
     needed: number,
     limit: number,
     ready: Ready,
     isDense: boolean,
-  ): Block | undefined {
+  ): Uint8Array | undefined {
     const key = this.#keyOf(file, index);
     const block = key === this.#lastKey ? this.#lastBlock : this.#blocks.get(key);
     if (block !== undefined && !block.loading) {
@@ -198,13 +219,18 @@ export class ReadCache {
           if (isDense && (this.#lane.isSlow || (block.visits === 1 && this.#leads(key))))
             this.#fetch(file, key + 1, index + 1, limit);
         }
-        return block;
+        return new Uint8Array(block.buffer, from, needed - from);
       }
       // The block was cached when fewer bytes were committed, so read it again.
       this.#drop(key, block);
     }
+    const probe = this.#probes.get(probeKey(key, from, needed));
+    if (probe !== undefined) {
+      this.#forgetLast();
+      return probe;
+    }
     const loading = block?.loading ? block : this.#load(file, key, index, limit);
-    loading.waiters.push({ needed, ready });
+    loading.waiters.push({ from, needed, ready });
     return undefined;
   }
 
@@ -227,7 +253,10 @@ export class ReadCache {
   }
 
   #load(file: SegmentFile, key: number, index: number, limit: number): Block {
-    this.#evict();
+    // Blocks that are being read can exceed the limit. The cache shrinks again once such a burst is over.
+    if (this.#blocks.size > this.#maxBlocks && this.#loading === 0) this.#evict();
+    if (this.#blocks.size >= this.#maxBlocks) this.#evict();
+    this.#loading++;
     this.#pieces.drop(key, key + 1);
     const start = index * this.blockBytes;
     const valid = Math.min(this.blockBytes, limit - start);
@@ -247,10 +276,12 @@ export class ReadCache {
     this.#blocks.set(key, block);
     const loaded = (error: GantryError | undefined, got: number): void => {
       block.loading = false;
+      this.#loading--;
       // Bytes read before an error stay valid. Only waiters that need more get the error.
       block.valid = got;
       const failure = error ?? (got < valid ? shortRead(file, start, valid, got) : undefined);
       if (got === 0 && this.#blocks.get(key) === block) this.#blocks.delete(key);
+      if (this.#blocks.size >= this.#maxBlocks) this.#keepProbes(key, block);
       const waiters = block.waiters;
       block.waiters = [];
       for (const { needed, ready } of waiters) ready(needed <= got ? undefined : failure);
@@ -264,13 +295,20 @@ export class ReadCache {
     return block;
   }
 
+  #keepProbes(key: number, { bytes, valid, waiters }: Block): void {
+    for (const { from, needed } of waiters) {
+      if (needed > valid || needed - from > MAX_PROBE_BYTES) continue;
+      if (this.#probes.size >= MAX_PROBES) this.#probes.delete(this.#probes.keys().next().value!);
+      this.#probes.set(probeKey(key, from, needed), bytes.slice(from, needed));
+    }
+  }
+
   #read(file: SegmentFile, target: Uint8Array, length: number, position: number, done: DoneBytes, cost?: number): void {
     if (file.base + position >= this.recentFrom()) this.#lane.readRecent(file, target, length, position, done, cost);
     else this.#lane.read(file, target, length, position, done, cost);
   }
 
   #evict(): void {
-    if (this.#blocks.size < this.#maxBlocks) return;
     for (const [key, block] of this.#blocks) {
       if (block.loading) continue;
       if (!block.isUsed) return this.#drop(key, block);
@@ -283,10 +321,7 @@ export class ReadCache {
   #drop(key: number, block: Block): void {
     this.#blocks.delete(key);
     block.valid = 0;
-    if (key === this.#lastKey) {
-      this.#lastKey = -1;
-      this.#lastBlock = undefined;
-    }
+    if (key === this.#lastKey) this.#forgetLast();
     if (this.#free.length < 4) this.#free.push(block.bytes);
   }
 }

@@ -66,6 +66,7 @@ const RUN_BYTES = 1024 * 1024;
 interface BegunRead {
   readonly offset: number;
   readonly bytes: Uint8Array;
+  isCopied: boolean;
 }
 
 export class ScheduleMessageService implements RetentionFloor {
@@ -307,11 +308,13 @@ export class ScheduleMessageService implements RetentionFloor {
         this.#nothingFound(level);
         return;
       }
-      read = { offset: level.offset, bytes: new Uint8Array(result.totalBytes) };
+      read = { offset: level.offset, bytes: new Uint8Array(result.totalBytes), isCopied: false };
     }
+    read.isCopied ||= store.copyRecords(result, read.bytes, 0, again);
+    if (!read.isCopied) return;
     const next = result.nextBeginOffset;
     if (!store.unitsOf(SCHEDULE_TOPIC, queueId, level.offset, next - level.offset, this.#units, again)) return;
-    if (store.copyRecords(result, read.bytes, 0, again)) this.#deliver(level, read.bytes, next);
+    this.#deliver(level, read.bytes, next);
   }
 
   #nothingFound(level: DelayLevel): void {
