@@ -11,11 +11,21 @@ import {
   type Rules,
   sumBy,
   systemClock,
+  viewOf,
   type Warn,
   warningLogger,
 } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
-import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
+import {
+  decodeMessages,
+  decodeOffsetMessageId,
+  PropertyName,
+  RecordOutcome,
+  RecordView,
+  readRecord,
+  type StoredMessage,
+  Verify,
+} from '../../message/index.ts';
 import { MATCH_ALL } from '../../protocol/filter/index.ts';
 import {
   GetMessageStatus,
@@ -179,16 +189,16 @@ export class Store {
     options: Pick<ReadOptions, 'onCorrupt' | 'signal'> = {},
   ): AsyncGenerator<StoreMessage, void> {
     checkArgument('topic', topic, is.text);
-    checkArgument('key', key, is.text);
+    const stored = storedKey(key);
     const { onCorrupt, signal } = checkFields(options, KEY_RULES, { what: 'the options of a read', warn: this.#warn });
-    const positions = await this.#reading(() => this.#candidates(topic, key, Infinity));
+    const positions = await this.#reading(() => this.#candidates(topic, stored, Infinity));
     let expired = 0;
     for (const position of positions.sort((a, b) => a - b)) {
       if (signal?.aborted) return;
       const record = await this.#reading((store) => store.recordAt(position).catch(unlessRemoved));
-      const message = record && messageOf(decodeMessages(record)[0]!);
-      if (message?.topic === topic && message.keys.includes(key)) yield message;
-      else if (message !== undefined && hasHash(message, queryHash(topic, key, 'K'))) continue;
+      const [message] = record === undefined ? [] : this.#decode(record).map(messageOf);
+      if (message?.topic === topic && message.keys.includes(stored)) yield message;
+      else if (message !== undefined && hasHash(message, queryHash(topic, stored, 'K'))) continue;
       else if (position < this.#store.watermarks.minimum) expired++;
       else {
         const text = `a message of ${topic} with the key ${key} is corrupt, at offset ${position} of the log`;
@@ -206,15 +216,15 @@ export class Store {
   findByKey(topic: string, key: string): Promise<StoreMessage[]> {
     return this.#reading(async (store) => {
       checkArgument('topic', topic, is.text);
-      checkArgument('key', key, is.text);
+      const stored = storedKey(key);
       const { maxMsgsNumBatch, messageIndexEnable } = store.config;
       if (!messageIndexEnable) throw new GantryError('CONFIG_VALUE', 'findByKey needs messageIndexEnable');
       const records = store.rows?.answersQueries
-        ? await store.rows.newest(topic, key, maxMsgsNumBatch)
-        : (await store.queryMessage(topic, key, maxMsgsNumBatch, 0, Number.MAX_SAFE_INTEGER, 'K')).records;
+        ? await store.rows.newest(topic, stored, maxMsgsNumBatch)
+        : (await store.queryMessage(topic, stored, maxMsgsNumBatch, 0, Number.MAX_SAFE_INTEGER, 'K')).records;
       const isFull = records.length >= maxMsgsNumBatch || sumBy(records, ({ length }) => length) > MAX_QUERY_BYTES;
-      if (isFull && !this.#cutTopics.has(topic)) await this.#warnIfCut(topic, key, records.length);
-      return records.flatMap((record) => decodeMessages(record)).map(messageOf);
+      if (isFull && !this.#cutTopics.has(topic)) await this.#warnIfCut(topic, stored, records.length);
+      return records.flatMap((record) => this.#decode(record)).map(messageOf);
     });
   }
 
@@ -223,7 +233,7 @@ export class Store {
     return this.#reading(async (store) => {
       const { offset } = decodeOffsetMessageId(id);
       const record = offset < store.watermarks.confirmed ? await store.recordAt(offset) : undefined;
-      const message = record && decodeMessages(record)[0];
+      const message = record && this.#decode(record)[0];
       return message?.offsetMessageId === id.toUpperCase() ? messageOf(message) : undefined;
     });
   }
@@ -312,12 +322,15 @@ export class Store {
       }
       const page = await this.#reading(() => this.#page(topic, queueId, offset, result).catch(unlessRemoved));
       if (page === undefined) continue;
-      for (const message of page) {
+      for (const [unitOffset, message] of page) {
         if (isOver()) return;
-        if (message.queueOffset >= end) break;
-        if (onCorrupt === 'throw' && message.storeHost === PLACEHOLDER_HOST) continue;
-        skipTo(message.queueOffset);
-        offset = message.queueOffset + Number(message.properties.get(PropertyName.INNER_NUM) ?? 1);
+        if (unitOffset >= end) break;
+        // A light queue lists the records of another topic, which have that topic's offsets.
+        const isSuspect =
+          message.storeHost === PLACEHOLDER_HOST || (message.topic === topic && message.queueOffset !== unitOffset);
+        if (onCorrupt === 'throw' && isSuspect) continue;
+        skipTo(unitOffset);
+        offset = unitOffset + Number(message.properties.get(PropertyName.INNER_NUM) ?? 1);
         yield messageOf(message);
       }
       if (!isOver()) skipTo(Math.min(end, result.nextBeginOffset));
@@ -325,16 +338,32 @@ export class Store {
     }
   }
 
-  async #page(topic: string, queueId: number, offset: number, result: GetResult): Promise<StoredMessage[]> {
+  /** Returns messages by the offsets of their queue units. No checksum covers the offset in the record itself. */
+  async #page(topic: string, queueId: number, offset: number, result: GetResult): Promise<Map<number, StoredMessage>> {
     await repeated((ready) => this.#store.select({ ...PAGE, topic, queueId, offset }, result, ready));
     if (result.nextBeginOffset <= offset) {
       const place = `queue ${queueId} of ${topic} at offset ${offset}`;
       throw new GantryError('STORE_DAMAGED', `cannot read ${place}: ${getStatusName(result.status)}`);
     }
-    if (result.status !== GetMessageStatus.FOUND) return [];
+    const page = new Map<number, StoredMessage>();
+    if (result.status !== GetMessageStatus.FOUND) return page;
     const bytes = new Uint8Array(result.totalBytes);
     await repeated((ready) => this.#store.copyRecords(result, bytes, 0, ready));
-    return decodeMessages(bytes.subarray(0, result.totalBytes));
+    for (let i = 0, at = 0; i < result.count; at += result.sizes[i++]!) {
+      const [message] = this.#decode(bytes.subarray(at, at + result.sizes[i]!));
+      if (message !== undefined) page.set(result.queueOffsets[i]!, message);
+    }
+    return page;
+  }
+
+  /** Returns the message of one record, or none if it fails the check that `forceVerifyPropCRC` asks for. */
+  #decode(record: Uint8Array): StoredMessage[] {
+    const messages = decodeMessages(record);
+    if (!this.#store.config.forceVerifyPropCRC || !messages[0]?.properties.has(PropertyName.CRC32)) return messages;
+    const outcome = readRecord(record, viewOf(record), 0, record.length, Verify.PROPERTY_CRC, new RecordView());
+    if (outcome === RecordOutcome.RECORD) return messages;
+    this.#warn(`the message at offset ${messages[0].physicalOffset} of the log is corrupt: its property CRC is wrong`);
+    return [];
   }
 
   #until(isMet: () => boolean, signal: AbortSignal | undefined): Promise<void> {
@@ -364,6 +393,12 @@ function unlessRemoved(error: unknown): undefined {
 function hasHash({ keys, properties, tags, topic }: StoreMessage, hash: number): boolean {
   if (tags !== undefined && queryHash(topic, tags, 'T') === hash) return true;
   return [...keys, properties[PropertyName.UNIQ_KEY]].some((key) => key && queryHash(topic, key, 'K') === hash);
+}
+
+/** UTF-8 cannot hold a lone surrogate, so an append has replaced it. */
+function storedKey(key: string): string {
+  checkArgument('key', key, is.text);
+  return Buffer.from(key).toString();
 }
 
 function messageOf(message: StoredMessage): StoreMessage {

@@ -97,6 +97,35 @@ for (const bad of [0, 50, 99]) {
   });
 }
 
+test('with forceVerifyPropCRC, no read returns a message whose header or properties are corrupt', async (t) => {
+  const { store, fs, places, warnings } = await events(t, { enabledAppendPropCRC: true, forceVerifyPropCRC: true });
+  // This is the last letter of the key "few".
+  flip(fs, FIRST_FILE, decodeOffsetMessageId(places[50]!.id).offset + 106);
+  for (const read of [store.read.bind(store, 't'), store.readByKey.bind(store, 't', 'k')]) {
+    assert.deepEqual(await offsets(read()), ALL.toSpliced(50, 1));
+    await assert.rejects(offsets(read({ onCorrupt: 'throw' })), { code: 'STORE_DAMAGED' });
+  }
+  assert.equal(await store.findById(places[50]!.id), undefined);
+  assert.equal((await store.findByKey('t', 'k')).length, 63);
+  assert.match(warnings().join(), /its property CRC is wrong/);
+});
+
+test('a corrupt queue offset in a record hides no later message, and is reported at its own place', async (t) => {
+  for (const byte of [25, 27]) {
+    const { store, fs, places } = await events(t);
+    flip(fs, FIRST_FILE, decodeOffsetMessageId(places[50]!.id).offset + byte);
+    assert.deepEqual((await offsets(store.read('t'))).toSpliced(50, 1), ALL.toSpliced(50, 1));
+    await assert.rejects(offsets(store.read('t', { onCorrupt: 'throw' })), /the message at offset 50 /);
+  }
+});
+
+test('a key with a lone surrogate finds its message', async (t) => {
+  const { store } = await events(t);
+  await store.append({ topic: 't', keys: 'a\ud800', body: 'event' });
+  assert.deepEqual(await offsets(store.readByKey('t', 'a\ud800')), [100]);
+  assert.equal((await store.findByKey('t', 'a\ud800')).length, 1);
+});
+
 test('readByKey tells a corrupt topic from a key with the same hash', async (t) => {
   const { store, fs, places } = await events(t);
   await store.append(['Aa', 'BB'].map((keys) => ({ topic: 't', keys, body: 'event' })));
