@@ -62,6 +62,9 @@ test('competing searches over more blocks than the cache holds all end, and the 
 test('the probes of a truncated file do not come back', async () => {
   const rig = new Rig().numberFrom(0);
   assert.equal(await rig.search(1000), 1000);
+  const firstProbe = () => rig.cache.copy(rig.file, SIZE / 2, UNIT_BYTES, SIZE, Buffer.alloc(UNIT_BYTES), 0, () => {});
+  assert.equal(firstProbe(), UNIT_BYTES);
   rig.cache.forget(rig.file);
+  assert.equal(firstProbe(), 0);
   assert.equal(await rig.numberFrom(100).search(1000), 900);
 });

@@ -39,6 +39,7 @@ export interface Block {
 
 /** This read needs the bytes of a block from `from` to below `needed`. */
 interface Waiter {
+  /** @internal */
   from: number;
   needed: number;
   ready: Ready;
