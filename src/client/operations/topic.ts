@@ -117,6 +117,7 @@ async function strandingRisks(requests: AdminRequests, change: TopicChange): Pro
   const set = `gantry topics set ${topic}`;
   return [
     `${address}: nobody reads the queues from ${first} on any more, where messages wait: ${waiting}. ` +
+      'Later messages of their keys overtake them, even in an ordered group. ' +
       `To drain them, run "${set} --read-queues ${old} --write-queues ${first}", wait 30 s and until ` +
       `"gantry lag --topic ${topic}" shows 0, then run "${set} --queues ${first}"`,
   ];

@@ -1,7 +1,7 @@
 // Warns where an order has no effect: a group that is not orderly reads a FIFO topic, or the clients of an ordered group
 // don't do their part. RocketMQ gives no warning.
 
-import { type BaseDependencies, type Findings, setNewest } from '../../../common/index.ts';
+import { type BaseDependencies, durationText, type Findings, setNewest } from '../../../common/index.ts';
 import { topicTypeOf } from '../../../message/index.ts';
 import { isOrderedByKey, isRetryTopic, ORDER_ATTRIBUTE } from '../../../protocol/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
@@ -104,7 +104,8 @@ export class UnorderedReaders {
   notInForce(group: string, topic: string, cause: Cause): void {
     const subject = `${group} (${cause})`;
     if (isRetryTopic(topic) || this.#note(subject) < RENEW_MS) return;
-    const { advice, severity } = CAUSES[cause];
+    const { severity } = CAUSES[cause];
+    const advice = `${CAUSES[cause].advice} This finding ends ${durationText(FINDING_MS)} after the last such read.`;
     const order = isOrderedByKey(this.#deps.groups.find(group)) ? 'key' : 'queue';
     const text = `Group ${group} is ordered by ${order}, but ${CAUSES[cause].text(topic)}.`;
     this.#deps.findings.raise({ id: NOT_IN_FORCE, subject, severity, text, advice, forMs: FINDING_MS });
