@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FakeClock } from '../../common/index.ts';
+import { FakeClock, SeededRandom } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { repeated } from '../read/repeated.ts';
 import { ReadCache } from './read-cache.ts';
@@ -67,4 +67,20 @@ test('the probes of a truncated file do not come back', async () => {
   rig.cache.forget(rig.file);
   assert.equal(firstProbe(), 0);
   assert.equal(await rig.numberFrom(100).search(1000), 900);
+});
+
+test('reading ahead never reuses the buffer of the block that is being copied', async () => {
+  // This disk fills the buffer at once, as a thread may, and reports it later.
+  const read: ReadLane['read'] = (_file, target, length, position, done) => {
+    target.fill(position / BLOCK_BYTES);
+    queueMicrotask(() => done(undefined, length));
+  };
+  const cache = new ReadCache({ read, isIdle: true, isSlow: true } as ReadLane, BLOCK_BYTES, 0);
+  const [{ file }, random, bytes] = [new Rig(), new SeededRandom(1), new Uint8Array(BLOCK_BYTES)];
+  for (let i = 0; i < 2000; i++) {
+    const block = random.int(12);
+    const isDense = random.int(2) === 0;
+    await repeated((ready) => cache.copy(file, block * BLOCK_BYTES, BLOCK_BYTES, SIZE, bytes, 0, ready, isDense) > 0);
+    assert.equal(bytes[0], block);
+  }
 });

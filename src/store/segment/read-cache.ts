@@ -250,13 +250,13 @@ export class ReadCache {
   #fetch(file: SegmentFile, key: number, index: number, limit: number): void {
     if (!this.#lane.isIdle || !this.#readsAhead()) return;
     if (index * this.blockBytes + this.blockBytes <= limit && !this.#blocks.has(key))
-      this.#load(file, key, index, limit);
+      this.#load(file, key, index, limit, this.#lastBlock);
   }
 
-  #load(file: SegmentFile, key: number, index: number, limit: number): Block {
+  #load(file: SegmentFile, key: number, index: number, limit: number, inUse?: Block): Block {
     // Blocks that are being read can exceed the limit. The cache shrinks again once such a burst is over.
-    if (this.#blocks.size > this.#maxBlocks && this.#loading === 0) this.#evict();
-    if (this.#blocks.size >= this.#maxBlocks) this.#evict();
+    if (this.#blocks.size > this.#maxBlocks && this.#loading === 0) this.#evict(inUse);
+    if (this.#blocks.size >= this.#maxBlocks) this.#evict(inUse);
     this.#loading++;
     this.#pieces.drop(key, key + 1);
     const start = index * this.blockBytes;
@@ -309,9 +309,10 @@ export class ReadCache {
     else this.#lane.read(file, target, length, position, done, cost);
   }
 
-  #evict(): void {
+  /** `inUse` is spared: its reader has not copied from it yet, and the next read would overwrite its buffer. */
+  #evict(inUse: Block | undefined): void {
     for (const [key, block] of this.#blocks) {
-      if (block.loading) continue;
+      if (block.loading || block === inUse) continue;
       if (!block.isUsed) return this.#drop(key, block);
       block.isUsed = false;
       this.#blocks.delete(key);
