@@ -195,6 +195,20 @@ test(
   },
 );
 
+test('a release whose claims have no apiVersion and kind accepts them', KUBERNETES, async (t) => {
+  await startControlPlane(t);
+  const helpers = readFileSync('charts/gantry/templates/_helpers.tpl', 'utf8');
+  const untyped = helpers.replace('apiVersion: v1\n  kind: PersistentVolumeClaim\n  ', '');
+  assert.notEqual(untyped, helpers);
+  await sh(`cp -r charts/gantry "${folder}/untyped"`);
+  write('untyped/templates/_helpers.tpl', untyped);
+  await sh(`helm install typed "${folder}/untyped"`);
+  const specs = () => sh(`kubectl get statefulsets -o 'jsonpath={.items[*].spec}'`);
+  const before = await specs();
+  await sh('helm upgrade typed charts/gantry');
+  assert.equal(await specs(), before);
+});
+
 test('a value replaces only the pods that depend on it', needs('helm'), async () => {
   const templates = async (values: string): Promise<string[]> => {
     const find = await render(`--set brokers=2 --set ${values}`);

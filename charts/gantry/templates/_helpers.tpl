@@ -57,7 +57,9 @@ spec:
 
 {{/* Takes size too. */}}
 {{- define "gantry.claim" -}}
-- metadata:
+- apiVersion: v1
+  kind: PersistentVolumeClaim
+  metadata:
     name: data
   spec:
     accessModes: [ReadWriteOnce]

@@ -29,6 +29,7 @@ import {
   eligibleOf,
   emptySet,
   FIRST_BROKER_ID,
+  isAddressReused,
   isReplaced,
   MAX_REPLICAS,
   masterHeaderOf,
@@ -36,6 +37,7 @@ import {
   replicaOf,
   syncStateSetOf,
   withMaster,
+  withNewStore,
   withReplica,
   withSyncStateSet,
 } from './replica-set.ts';
@@ -115,7 +117,7 @@ export class ControllerCore {
       return refuse(`the controller has the limit of ${MAX_REPLICA_SETS} broker names`);
     }
     const address = registerCheckCode.split(';', 1)[0]!;
-    return { ...granted, change: this.#changeTo(withReplica(set, { id, address, registerCheckCode })) };
+    return { ...granted, change: this.#changeTo(withNewStore(set, { id, address, registerCheckCode })) };
   }
 
   registerBroker(request: RegisterBrokerRequest): Decision {
@@ -130,7 +132,9 @@ export class ControllerCore {
       const added = this.#mayLearn(clusterName, brokerName, brokerId) && withForgotten(set, brokerId, brokerAddress);
       if (!added) return notRegistered(`${brokerName} with id ${brokerId}`);
       set = added;
-    } else if (replica.address !== brokerAddress) set = withReplica(set, { ...replica, address: brokerAddress });
+    } else if (replica.address !== brokerAddress || replica.replacedBy !== undefined) {
+      set = withReplica(set, { id: brokerId, address: brokerAddress, registerCheckCode: replica.registerCheckCode });
+    }
     this.liveness.restarted(brokerName, brokerId);
     // A master that registers has restarted, and may have lost the end of its log. Its epoch ends here. This is unlike
     // RocketMQ, which lets the master continue if it is back before its heartbeat expires.
@@ -282,12 +286,16 @@ export class ControllerCore {
         brokerAddress: address,
         alive: this.liveness.isAlive(brokerName, id),
       }));
+      const hidden = set.replicas.filter(
+        (one) => this.liveness.isDead(brokerName, one.id) && isAddressReused(set, one),
+      );
       const rivals = this.#rivals.of(brokerName);
       replicasInfoTable.set(brokerName, {
         ...masterHeaderOf(set),
         gantryUncleanAtMs: set.uncleanAtMs,
         gantryEligible: syncStateSetOf(set).gantryEligible,
         ...(rivals.length > 0 && { gantryRivals: rivals }),
+        ...(hidden.length > 0 && { gantryAddressReused: hidden.map(({ id }) => id) }),
         inSyncReplicas: replicas.filter(({ brokerId }) => set.syncStateSet.includes(brokerId)),
         notInSyncReplicas: replicas.filter(({ brokerId }) => !set.syncStateSet.includes(brokerId)),
       });

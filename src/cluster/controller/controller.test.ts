@@ -186,12 +186,13 @@ test('one controller grows to three, and the other two carry on without it', asy
   assert.equal((await world.until(() => second.notices[0], 5))['masterBrokerId'], '2');
 });
 
-test('settings whose newcomers could outvote the group refuse the start', async (t) => {
+test('settings with other members than the log cause a warning, and unusable ones refuse the start', async (t) => {
   const world = new World(t);
   const controller = await world.start();
   await controller.stop();
   const peers = `n0-${controller.address};n1-127.0.0.1:1;n2-127.0.0.1:2`;
-  await assert.rejects(world.start('n0', peers), /the group consists of n0;/);
+  assert.equal((await world.start('n0', peers)).metadata.isLeader, true);
+  assert.match(world.logger.texts('warn').join(), /the group consists of n0;/);
   await assert.rejects(world.start('n7', peers), /must be one of n0, n1, n2/);
   await assert.rejects(world.start('n0', 'n0:9878'), /is not a member/);
 });

@@ -35,13 +35,14 @@ import {
 import { NamesrvSettings } from '../namesrv/index.ts';
 import type { Envelope, Saved } from '../raft/index.ts';
 import { PASSING_TROUBLE_MS } from '../replication/ha/index.ts';
+import { Bootstrap, checkMembers } from './bootstrap.ts';
 import { listConfig, updateConfig } from './config-requests.ts';
 import { ControllerCore, type Decision } from './controller-core.ts';
 import { DecisionQueue } from './decision-queue.ts';
 import { electable } from './eligible.ts';
 import type { ControllerEvents, ControllerFigures, ElectionResult } from './figures.ts';
 import { ELECTION_TICKS, GroupMember } from './group-member.ts';
-import { checkMembers, folderOf, type GroupPlan, planGroup } from './group-plan.ts';
+import { folderOf, type GroupPlan, planGroup } from './group-plan.ts';
 import { importJavaLog } from './java-log.ts';
 import type { Suspect } from './liveness.ts';
 import type { ControllerMetadata } from './protocol.ts';
@@ -91,6 +92,7 @@ export class Controller {
   readonly #client: RemotingClient;
   readonly #core: ControllerCore;
   readonly #member: GroupMember;
+  readonly #bootstrap: Bootstrap;
   readonly #queue: DecisionQueue;
   /** The connection on which each peer's latest message arrived. */
   readonly #peerChannels = new Map<string, Channel>();
@@ -129,16 +131,34 @@ export class Controller {
       clock,
       logger,
     });
+    const client = new RemotingClient({
+      clock,
+      logger,
+      findings,
+      failStop,
+      connectTimeoutMs: 1_000,
+      network: options.network,
+      tls: server.tls,
+      credentials: innerCredentials(options.settings),
+      ...clientOptionsOf(options.settings),
+    });
     const bound = await server.listen(listenHost, port);
     try {
       const peers = { ...plan.peers, [plan.selfId]: addressText(host, bound) };
       const saved = readRaftFile(fs, folder, logger) ?? importJavaLog(fs, options.storePath, { ...plan, peers });
-      checkMembers(plan, saved.entries.findLast((entry) => entry.members)?.members ?? saved.snapshot.members, logger);
-      const controller = new Controller(options, { ...plan, peers }, server, saved, new RaftFile(fs, folder, saved));
+      const members = saved.entries.findLast((entry) => entry.members)?.members ?? saved.snapshot.members;
+      await checkMembers({ plan, client, clock, logger }, members);
+      const controller = new Controller(
+        options,
+        { ...plan, peers },
+        { client, server },
+        saved,
+        new RaftFile(fs, folder, saved),
+      );
       await controller.#member.catchUp();
       return controller;
     } catch (error) {
-      await server.close(0);
+      await Promise.all([server.close(0), client.close()]);
       throw error;
     }
   }
@@ -146,12 +166,12 @@ export class Controller {
   private constructor(
     options: ControllerOptions & { readonly deps: Pick<Reporters, 'failStop'> },
     plan: GroupPlan,
-    server: RemotingServer,
+    { client, server }: { client: RemotingClient; server: RemotingServer },
     saved: Saved,
     file: RaftFile,
   ) {
     const { events, settings } = options;
-    const { clock, logger, findings, failStop } = options.deps;
+    const { clock, logger, failStop } = options.deps;
     const rules = {
       get enableElectUncleanMaster() {
         return settings.value('enableElectUncleanMaster') === true;
@@ -161,21 +181,11 @@ export class Controller {
     this.#options = options;
     this.#plan = plan;
     this.#server = server;
-    const credentials = innerCredentials(settings);
-    this.#client = new RemotingClient({
-      clock,
-      logger,
-      findings,
-      failStop,
-      connectTimeoutMs: 1_000,
-      network: options.network,
-      tls: server.tls,
-      credentials,
-      ...clientOptionsOf(settings),
-    });
+    this.#client = client;
     this.#core = new ControllerCore(rules, clock);
     const send = (envelope: Envelope) => this.#sendToPeer(envelope);
     this.#member = new GroupMember({ ...options.deps, id: plan.selfId, saved, file, core: this.#core, events, send });
+    this.#bootstrap = new Bootstrap({ plan, client, clock, logger }, this.#member);
     this.#queue = new DecisionQueue(this.#core, this.#member, failStop, (set, before) =>
       this.#announceMaster(set, before),
     );
@@ -244,6 +254,7 @@ export class Controller {
       if (late > tickMs) this.#core.liveness.paused(late);
       this.#core.liveness.noteLeader(this.#member.leader !== undefined);
       this.#core.liveness.forgetDead();
+      this.#bootstrap.tick();
       this.#member.tick();
       this.#queue.decideOverdue();
       this.#warnOfMasterless();
@@ -267,7 +278,8 @@ export class Controller {
       this.#serve(Number(code), (request) => this.#decide(request, read));
     }
     this.#serveAtOnce(RequestCode.CONTROLLER_GET_METADATA_INFO, (request) => {
-      request.respond(ResponseCode.SUCCESS, null, this.metadata);
+      const gantryHistory = request.header.bool('gantryHistory', false) ? this.#member.hasHistory : undefined;
+      request.respond(ResponseCode.SUCCESS, null, { ...this.metadata, gantryHistory });
     });
     this.#serveAtOnce(RequestCode.BROKER_HEARTBEAT, (request) => {
       const isBack = this.#core.heartbeat(readHeartbeat(request.header), request.channel.id);

@@ -51,6 +51,8 @@ interface Waiter {
 export class GroupMember {
   /** Says why this member takes no part any more, until a restart. */
   failure: string | undefined;
+  /** Whether a member with an empty log may be elected. bootstrap.ts decides that. */
+  mayFormGroup = false;
   readonly #node: RaftNode;
   readonly #options: GroupMemberOptions;
   readonly #waiters = new Set<Waiter>();
@@ -92,15 +94,34 @@ export class GroupMember {
     return this.leader === this.#options.id;
   }
 
+  get term(): number {
+    return this.#node.election.term;
+  }
+
+  /** Whether the group is known to exist: this member has entries of it, or waits to be added to it. */
+  get hasHistory(): boolean {
+    return this.#node.log.last.index > 0 || !Object.hasOwn(this.members, this.#options.id);
+  }
+
+  /** Saves the group's real members in the empty log. Raft lets no other controller campaign, also after a restart. */
+  awaitAddition(members: Members): void {
+    const { election, log } = this.#node;
+    log.install({ ...log.snapshot, members });
+    election.stepDown();
+    this.#drain();
+  }
+
   tick(): void {
     if (!this.#ended && this.#unsaved !== undefined) this.#writing = this.#write(this.#unsaved);
-    if (this.#isOut) return;
+    if (this.#isOut || !(this.hasHistory || this.mayFormGroup)) return;
     this.#node.tick();
     this.#drain();
   }
 
   receive(from: string, message: Message): void {
     if (this.#isOut) return;
+    const isAmongEmpty = 'lastIndex' in message && message.lastIndex === 0 && this.#node.log.last.index === 0;
+    if (isAmongEmpty && !this.mayFormGroup) return;
     this.#node.receive(from, message);
     this.#drain();
   }

@@ -1,8 +1,8 @@
 // Finds out which group a controller belongs to, from the settings of either of RocketMQ's two controller types.
 
 import { parseAddressList, parsePeers, type Settings } from '../../common/config/index.ts';
-import { GantryError, type Logger } from '../../common/index.ts';
-import { differingMembers, type Members } from '../raft/index.ts';
+import { GantryError } from '../../common/index.ts';
+import type { Members } from '../raft/index.ts';
 
 export interface GroupPlan {
   readonly group: string;
@@ -29,21 +29,6 @@ export function folderOf(storePath: string, { selfId }: GroupPlan): string {
   return `${storePath}/gantry-${encodeURIComponent(selfId)}`;
 }
 
-/**
- * The log says who the members are. Refuses settings that add so many new members that the newcomers could elect a
- * leader among themselves.
- */
-export function checkMembers({ peers }: GroupPlan, members: Members, logger: Logger): void {
-  const differing = differingMembers(peers, members);
-  if (differing.length === 0) return;
-  const text =
-    `the settings list the controllers ${namesOf(peers)}, but the group consists of ${namesOf(members)}; ` +
-    'add or remove one at a time with "gantry controllers add" or "gantry controllers delete"';
-  const newcomers = differing.filter((id) => Object.hasOwn(peers, id));
-  if (2 * newcomers.length > Object.keys(peers).length) throw new GantryError('CONFIG_VALUE', text);
-  logger.warn(text);
-}
-
 function jRaftPeers(settings: Settings): Members {
   const list = (key: string) =>
     parseAddressList(settings.text(key)?.replaceAll(',', ';') ?? '', placeOf(settings, key));
@@ -58,6 +43,6 @@ function placeOf(settings: Settings, key: string): string {
   return `${key} (${settings.origin(key)})`;
 }
 
-function namesOf(members: Members): string {
+export function namesOf(members: Members): string {
   return Object.keys(members).join(', ');
 }

@@ -2,8 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { toJson } from '../../common/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
-import { Scene } from './scene.test.support.ts';
+import { NAMES, Scene } from './scene.test.support.ts';
 
 test('a restored broker that starts first is not elected, and then the longest log is', () => {
   const scene = new Scene([1, 2, 3]).killAll();
@@ -44,6 +45,40 @@ test('nobody waits for the old id of an emptied store, and it is dropped', () =>
     scene.set.replicas.map(({ id }) => id),
     [2, 3, 4],
   );
+});
+
+function moveTo(scene: Scene, brokerId: number, brokerAddress: string): void {
+  scene.kill(brokerId);
+  assert.equal(scene.take(scene.core.registerBroker({ ...NAMES, brokerId, brokerAddress })), 0);
+  scene.beat(brokerId, { brokerAddr: brokerAddress });
+}
+
+test('a replica that fails at the first address of another is not forgotten', () => {
+  const scene = new Scene([1, 2, 3]);
+  moveTo(scene, 3, 'host9');
+  moveTo(scene, 2, 'host3');
+  scene.kill(2);
+  assert.equal(scene.alter([1, 3]), 0);
+  assert.equal(scene.set.replicas.length, 3);
+});
+
+test('a replica that is down stays missing when another one gets its address', () => {
+  const scene = new Scene([1, 2, 3]);
+  scene.kill(2);
+  moveTo(scene, 3, 'host2');
+  assert.equal(scene.alter([1, 3]), 0);
+  assert.match(toJson(scene.core.getSyncStateData(['b']).body), /"gantryAddressReused":\[2\]/);
+});
+
+test('a replica that registers again was not replaced by the empty store at its address', () => {
+  const scene = new Scene([1, 2, 3]);
+  scene.kill(2);
+  scene.join(4, 'host2');
+  scene.kill(4);
+  moveTo(scene, 2, 'host2');
+  scene.kill(2);
+  assert.equal(scene.alter([1, 3]), 0);
+  assert.equal(scene.set.replicas.length, 4);
 });
 
 test('a replica without its snapshot is elected only by an operator', () => {

@@ -8,6 +8,8 @@ export interface Replica {
   readonly id: number;
   readonly address: string;
   readonly registerCheckCode: string;
+  /** Read this through `isReplaced`. */
+  readonly replacedBy?: number | undefined;
 }
 
 export interface ReplicaSet {
@@ -68,13 +70,33 @@ export function replicaOf(set: ReplicaSet, id: number | undefined): Replica | un
   return set.replicas.find((replica) => replica.id === id);
 }
 
-/**
- * Tells whether a replica with a higher id has applied for that id from this replica's address, which means that the
- * store there was emptied.
- */
+/** Tells whether an empty store has taken this replica's place, and the replica has not registered since. */
 export function isReplaced(set: ReplicaSet, id: number): boolean {
-  const claim = `${replicaOf(set, id)?.address};`;
-  return set.replicas.some((other) => other.id > id && other.registerCheckCode.startsWith(claim));
+  const replica = replicaOf(set, id);
+  // A controller of an earlier release keeps the mark of a replica that registers elsewhere.
+  return replica?.replacedBy !== undefined && replicaOf(set, replica.replacedBy)?.address === replica.address;
+}
+
+/**
+ * Adds a replica with a new store. Only such a store can replace another. Replicas that have an identity may pass
+ * addresses among themselves, as pods do.
+ */
+export function withNewStore(set: ReplicaSet, replica: Replica): ReplicaSet {
+  const [former, ...more] = set.replicas.filter(
+    ({ address, id }) => address === replica.address && !isReplaced(set, id),
+  );
+  // If several replicas were last seen at this address, it is unknown whose store was emptied.
+  if (former === undefined || more.length > 0) return withReplica(set, replica);
+  return withReplica(withReplica(set, { ...former, replacedBy: replica.id }), replica);
+}
+
+/** Tells whether a replica that first joined elsewhere has this one's last address, and so answers in its place. */
+export function isAddressReused(set: ReplicaSet, { address, id }: Replica): boolean {
+  const hasMoved = ({ registerCheckCode: code }: Replica): boolean => code !== '' && !code.startsWith(`${address};`);
+  return (
+    !isReplaced(set, id) &&
+    set.replicas.some((other) => other.id !== id && other.address === address && hasMoved(other))
+  );
 }
 
 export function withReplica(set: ReplicaSet, replica: Replica): ReplicaSet {

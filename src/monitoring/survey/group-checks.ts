@@ -227,6 +227,15 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
       advice: `If the new master is RocketMQ or an earlier version, move each group back with "gantry reset GROUP TOPIC -b ${name} --to ${timeText(atMs - CLOCK_SKEW_MS)}". If the preview skips messages, choose an earlier time. Then run "gantry replicas acknowledge -b ${name}".`,
     };
   }
+  for (const brokerId of sets[name]?.gantryAddressReused ?? []) {
+    yield {
+      id: 'member-missing',
+      severity: 'warning',
+      figures: { brokerId },
+      text: `The controller counts on replica ${brokerId}, which is down. Another replica has its last address.`,
+      advice: `Start it. If it is gone for good, run "gantry replicas delete -b ${name} ${brokerId}".`,
+    };
+  }
   for (const member of present) {
     // A learner is not meant to be elected. Its master reports it if it falls behind.
     if (!member.isMaster && member.settings?.get('asyncLearner') === 'true') continue;

@@ -87,6 +87,8 @@ export interface ReplicaSet {
   readonly gantryUncleanAtMs?: number;
   /** These replicas outside the sync state set have every acknowledged message. */
   readonly gantryEligible?: readonly number[];
+  /** These replicas are down, and another one has their last address. */
+  readonly gantryAddressReused?: readonly number[];
   readonly gantryRivals?: readonly Rival[];
   readonly inSyncReplicas: ReadonlyArray<{ brokerId: number; brokerAddress: string; alive?: boolean }>;
   readonly notInSyncReplicas: ReplicaSet['inSyncReplicas'];
