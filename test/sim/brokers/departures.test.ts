@@ -34,7 +34,7 @@ async function terminate(broker: Machine, stopped: Machine[]): Promise<void> {
 
 for (const mode of ['controller', 'dledger'] as const) {
   for (const fault of ['partition', 'crash']) {
-    scenario(`${mode}: after a ${fault}, the former master forwards for a while`, { mode }, async (s) => {
+    scenario(`${mode}: after a ${fault}, every slave forwards`, { mode }, async (s) => {
       const old = await s.master();
       await s.time.sleep(15_000);
       const heal = s.network.separate([old], s.cluster.servers);
@@ -43,13 +43,54 @@ for (const mode of ['controller', 'dledger'] as const) {
       heal();
       if (fault === 'crash') old.start();
       await s.healthy();
-      for (const slave of await s.slaves()) assert.equal(await sendsAt(s, slave), slave === old, slave.name);
+      for (const slave of await s.slaves()) assert.ok(await sendsAt(s, slave), slave.name);
       assert.equal((await s.read()).at(-1), 'old-route');
       await s.time.sleep(120_000);
-      assert.equal(await sendsAt(s, old), false);
+      assert.ok(await sendsAt(s, old));
     });
   }
+
+  scenario(`${mode}: a master that has handed over and restarted forwards`, { mode }, async (s) => {
+    const old = await s.master();
+    await terminate(old, []);
+    old.start();
+    await s.healthy();
+    assert.notEqual(await s.master(), old);
+    assert.ok(await sendsAt(s, old));
+    assert.deepEqual(await s.read(), ['old-route']);
+  });
 }
+
+scenario('two slaves that take each other for the master forward a request once each', UNITS, async (s) => {
+  const slaves = await s.slaves();
+  let forwarded = 0;
+  for (const [at, slave] of slaves.entries()) {
+    const { rights, role } = (slave.server as Broker).internals;
+    Object.defineProperty(role, 'electedAddr', { value: addressOf(slaves[1 - at]!) });
+    // A slave looks up the user of a send only to forward it.
+    const callerOf = rights.callerOf.bind(rights);
+    rights.callerOf = (request) => {
+      if (request.code === RequestCode.SEND_MESSAGE_V2) forwarded++;
+      return callerOf(request);
+    };
+  }
+  const sent = s.operator.requests.ask(addressOf(slaves[0]), 'SEND_MESSAGE_V2', SEND, { body: 'x' });
+  await assert.rejects(sent, /the group has no master now/);
+  assert.equal(forwarded, 2);
+});
+
+scenario('asyncLearner takes a running slave out of the sync state set, and back in', UNITS, async (s) => {
+  const [slave] = await s.slaves();
+  const { role } = (slave.server as Broker).internals;
+  for (const isLearner of [true, false]) {
+    await s.operator.requests.ask(addressOf(slave), 'UPDATE_BROKER_CONFIG', null, {
+      body: `asyncLearner=${isLearner}`,
+    });
+    assert.ok(await s.trySend());
+    await s.time.sleep(15_000);
+    assert.deepEqual({ inSync: role.isInSyncSet, follows: role.isFollowing() }, { inSync: !isLearner, follows: true });
+  }
+});
 
 for (const [who, apartMs] of [
   ['master', 5000],

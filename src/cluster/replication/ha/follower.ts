@@ -81,6 +81,8 @@ export class Follower {
   #savedEpochs = -1;
   /** Whether both logs were empty when the present connection began. Then nothing has expired that this log lacks. */
   #hasBegunTogether = false;
+  /** The value of `asyncLearner` in the latest handshake. */
+  #isLearner: boolean | undefined;
 
   /** Begins when `ready` resolves. */
   constructor(options: FollowerOptions, address: string, ready: Promise<void>) {
@@ -103,6 +105,14 @@ export class Follower {
     this.link?.closed('this slave has stopped following');
     this.#pauses.wakeAll();
     return this.#ended;
+  }
+
+  tick(): void {
+    // Only a handshake tells the master whether sends wait for this slave.
+    const { asyncLearner } = this.#store.config;
+    if (this.isAppending && asyncLearner !== (this.#isLearner ?? asyncLearner))
+      this.link?.closed('asyncLearner has changed');
+    else this.link?.tick();
   }
 
   /** Reports to the master how far this log is safe, and stops reading from the master while the store lags. */
@@ -170,6 +180,7 @@ export class Follower {
 
   async #cutByEpoch(link: MasterLink, own: EpochFile, brokerId: number): Promise<void> {
     const { syncFromLastFile, asyncLearner } = this.#store.config;
+    this.#isLearner = asyncLearner;
     const master = await link.handshake({ brokerId, syncFromLastFile, asyncLearner });
     this.#masterEpochs = master.epochs;
     this.#goal = master.end;

@@ -134,7 +134,7 @@ export abstract class HAService {
     this.#tickedAt = now;
     if (this.#hasSkippedTick) return;
     for (const connection of this.#connections) connection.tick();
-    this.#follower?.link?.tick();
+    this.#follower?.tick();
     // The snapshot may have arrived, which the store does not report as progress.
     this.#follower?.progressed();
     this.update();

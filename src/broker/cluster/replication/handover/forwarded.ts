@@ -1,4 +1,4 @@
-// Serves the requests that a former master forwards (relay.ts). Each of its clients gets a connection within this
+// Serves the requests that a slave forwards (relay.ts). Each of its clients gets a connection within this
 // process, under the client's own address and version. So the handlers treat the client as if it had connected here,
 // and a message keeps its bornHost.
 

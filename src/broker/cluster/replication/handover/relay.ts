@@ -1,6 +1,7 @@
 // Intercepts all requests that need the master, before they reach their handlers. During a handover the requests are
-// held. A former master forwards them to the new one, whatever has deposed it. RocketMQ has nothing like it: its clients
-// keep a route for 30 s, and with a single broker group their sends fail for that long.
+// held. In a group with elections, every slave forwards them to its master, since it may have been the master in a
+// client's route. RocketMQ has nothing like it: its clients keep a route for 30 s, and with a single broker group their
+// sends fail for that long.
 //
 // A request is forwarded inside GANTRY_FORWARD, which this broker signs with its own key. The client's permissions have
 // been checked here by then, and the request names its user for later checks. forwarded.ts is the other end.
@@ -21,22 +22,16 @@ import {
 import type { Rights } from '../../../base/rights.ts';
 import { SUBSCRIPTION } from '../../../consume/pull/pull-message.ts';
 import type { ConsumerManager } from '../../../state/client/consumer-manager.ts';
-import type { EventHistory } from '../../../state/history/event-history.ts';
 import type { Member } from '../role/member.ts';
-import { wasMaster } from '../role/role.ts';
 import type { Forwarding } from './types.ts';
 
 type Dependencies = Pick<Member, 'brokerAddress' | 'config' | 'peerClock' | 'reach' | 'role'> & {
-  readonly history: EventHistory;
   readonly consumers: ConsumerManager;
   readonly rights: Rights;
 };
 
-/**
- * A former master forwards for this long, which is four times as long as a client keeps a route. Then it is a slave
- * like any other.
- */
-const FORWARD_MS = 120_000;
+/** A broker counts as a former master for this long, which is four times as long as a client keeps a route. */
+const FORMER_MASTER_MS = 120_000;
 /** The timeout of a forwarded request is this long, plus the time that the request asks to wait for messages. */
 const ANSWER_MS = 30_000;
 const PROBE_MS = 3000;
@@ -45,12 +40,8 @@ const MAX_POLL_MS = 600_000;
 const MAX_BYTES = 64 * 1024 * 1024;
 /** Each request is counted as this many bytes plus its body. */
 const REQUEST_BYTES = 1024;
-/**
- * A request is forwarded at most this many times, because for a moment two slaves may each believe that the other is
- * the master.
- */
-const MAX_HOPS = 3;
 
+/** What a former master knows of its clients. Its departure waits for them. */
 interface Target {
   /** The broker that this one has handed over to. It is undefined after a failover. */
   readonly successor: string | undefined;
@@ -78,15 +69,14 @@ export class Relay {
   constructor(deps: Dependencies) {
     this.#deps = deps;
     deps.role.onDeposed = () => this.#beginForwarding();
-    if (wasMaster(deps.history.all(), deps.brokerAddress)) this.#beginForwarding();
   }
 
   /** Returns a handler that gets its requests through this relay. */
   around(handler: RequestHandler): RequestHandler {
     return this.holding((request) => {
-      const target = this.#target && this.#liveTarget();
-      if (target === undefined || this.#answersItself(target, request)) handler(request);
-      else this.#forward(target, request);
+      const master = this.#masterFor(request);
+      if (master === undefined) handler(request);
+      else this.#forward(master, request);
     });
   }
 
@@ -144,7 +134,7 @@ export class Relay {
   #liveTarget(): Target | undefined {
     const { peerClock, role } = this.#deps;
     const target = this.#target;
-    if (target !== undefined && (!role.isSlave || peerClock.monotonic() - target.sinceMs > FORWARD_MS))
+    if (target !== undefined && (!role.isSlave || peerClock.monotonic() - target.sinceMs > FORMER_MASTER_MS))
       this.#target = undefined;
     return (role.electedAddr ?? target?.successor) === undefined ? undefined : this.#target;
   }
@@ -154,16 +144,28 @@ export class Relay {
     return this.#deps.role.electedAddr ?? target.successor!;
   }
 
-  /**
-   * After a failover, the former master serves pulls if every slave does. And nobody has checked its successor, which may
-   * be a Java broker or out of reach. A slave's refusal then lets the client try another group at once.
-   */
-  #answersItself(target: Target, { code }: Request): boolean {
-    if (target.successor !== undefined) return false;
-    const address = this.#addressOf(target);
-    if (address !== this.#unreached) return this.#deps.config.slaveReadEnable && requestRow(code).role === 'pull';
-    this.#probe ??= this.#probeMaster(address);
-    return true;
+  /** Returns the address to which a request is forwarded, or undefined if this broker answers it. */
+  #masterFor({ code }: Request): string | undefined {
+    const { role } = this.#deps;
+    const target = this.#target && this.#liveTarget();
+    if (target?.successor !== undefined) return this.#addressOf(target);
+    if (!role.isSlave || role.isActing) return undefined;
+    const master = role.electedAddr;
+    if (master === undefined || this.#servesAsSlave(code, target !== undefined)) return undefined;
+    if (master !== this.#unreached) return master;
+    // The master is a Java broker, or out of reach. A slave's refusal lets the client try another group at once.
+    this.#probe ??= this.#probeMaster(master);
+    return undefined;
+  }
+
+  #servesAsSlave(code: number, isFormerMaster: boolean): boolean {
+    const { config } = this.#deps;
+    const { role, sequence } = requestRow(code);
+    if (role === 'pull') return config.slaveReadEnable;
+    // In strict mode the master asks its slaves for their own votes on a lock.
+    if (sequence === 'locks') return config.lockInStrictMode;
+    // The offsets of a former master may belong to messages that the group has lost.
+    return code === RequestCode.QUERY_CONSUMER_OFFSET && !isFormerMaster && this.#deps.role.isOnline;
   }
 
   async #probeMaster(address: string): Promise<void> {
@@ -179,12 +181,13 @@ export class Relay {
     this.#press(request.channel);
   }
 
-  #forward(target: Target, request: Request): void {
-    const { peerClock, reach } = this.#deps;
+  #forward(address: string, request: Request): void {
+    const { brokerAddress, peerClock, reach } = this.#deps;
     const { channel, code, header } = request;
-    const address = this.#addressOf(target);
-    const hops = header.intOr('gantryHops', 0) + 1;
-    if (hops > MAX_HOPS) return request.respond(ResponseCode.SERVICE_NOT_AVAILABLE, 'the group has no master now');
+    // For a moment, two slaves may each believe that the other is the master. No broker forwards a request twice.
+    const via = header.get('gantryVia')?.split(';') ?? [];
+    if (via.includes(brokerAddress))
+      return request.respond(ResponseCode.SERVICE_NOT_AVAILABLE, 'the group has no master now');
     const { kind, waitField } = requestRow(code);
     const pollMs = waitField === undefined ? 0 : Math.max(0, header.longOr(waitField, 0));
     const fields: ExtFields = {
@@ -192,15 +195,16 @@ export class Relay {
       ...(kind === 'pull' && this.#subscriptionOf(request)),
       ...callerFields(this.#deps.rights.callerOf(request)),
       gantryCode: code,
-      gantryHops: hops,
+      gantryVia: [...via, brokerAddress].join(';'),
       gantryOneway: request.oneway,
       gantryClient: channel.id,
       gantryClientAddress: channel.remoteAddress,
       gantryLanguage: header.languageCode,
       gantryVersion: header.version,
     };
-    target.requests++;
-    if (kind === 'send') {
+    const target = this.#target;
+    if (target !== undefined) target.requests++;
+    if (target !== undefined && kind === 'send') {
       target.lastSendMs = peerClock.monotonic();
       target.lastSender = channel.remoteAddress;
     }

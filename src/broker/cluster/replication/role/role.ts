@@ -11,7 +11,6 @@ import {
   type RoleEvent,
   type RoleState,
 } from '../../../../cluster/replication/index.ts';
-import type { RecordedEvent } from '../../../../common/index.ts';
 import {
   errorText,
   type FailStop,
@@ -76,14 +75,6 @@ export interface RoleDependencies {
   /** Registers the broker with the name servers under its present id, and with the epoch of its election. */
   announce(epoch: number | undefined): void;
   isFollowing(): boolean;
-}
-
-const AS_MASTER = 'the master';
-
-/** Tells whether the last role that these events give the broker at `address` is that of the master. */
-export function wasMaster(events: readonly RecordedEvent[], address: string): boolean {
-  const last = events.findLast((event) => event.kind === 'role' && event.address === address);
-  return last?.text.includes(AS_MASTER) === true;
 }
 
 /** One call of `become`. */
@@ -289,7 +280,7 @@ export class Role {
         return;
       case 'announce': {
         const { epoch } = action.assignment;
-        const role = `${this.isSlave ? `slave ${config.brokerId}` : AS_MASTER} of ${config.brokerName}`;
+        const role = `${this.isSlave ? `slave ${config.brokerId}` : 'the master'} of ${config.brokerName}`;
         logger.info(`this broker is now ${role}`);
         recordEvent({
           kind: 'role',
