@@ -44,12 +44,32 @@ export function dial(
 ): Socket {
   const secure = tls?.clientOptions();
   const lookup = systemLookup.forSockets;
-  if (secure === undefined) return createConnection({ lookup, ...options }, connected);
+  if (secure === undefined) {
+    const plain = createConnection({ lookup, ...options }, () => {
+      if (!isConnectedToItself(plain)) return connected();
+      // A reset leaves no TIME_WAIT, which could keep the port from its server for another minute.
+      plain.resetAndDestroy().emit('error', nobodyListens());
+    });
+    return plain;
+  }
   const servername = isIP(options.host ?? '') === 0 ? options.host : undefined;
   // As in Java, it is enough to trust an intermediate certificate authority. Its root need not be trusted too.
   const socket = nodeTls()
     .connect({ servername, lookup, allowPartialTrustChain: true, ...secure, ...options }, connected)
     .setNoDelay(options.noDelay ?? false);
+  socket.once('connect', () => isConnectedToItself(socket) && socket.destroy(nobodyListens()));
   writeInPieces(socket);
   return socket;
+}
+
+/**
+ * While nobody listens on a local port in the ephemeral range, the system may choose it as the source of a connection to
+ * that very port. TCP then connects the socket to itself, and the server can't have its port back.
+ */
+function isConnectedToItself({ localAddress, localPort, remoteAddress, remotePort }: Socket): boolean {
+  return localPort !== undefined && localPort === remotePort && localAddress === remoteAddress;
+}
+
+function nobodyListens(): Error {
+  return Object.assign(new Error('connect ECONNREFUSED: the socket has connected to itself'), { code: 'ECONNREFUSED' });
 }

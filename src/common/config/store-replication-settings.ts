@@ -218,7 +218,7 @@ export const REPLICATION = {
     type: 'text',
     public: true,
     default: null,
-    text: 'All members of the DLedger group, as in n0-host:40911;n1-host:40911;n2-host:40911.',
+    text: 'All members of the DLedger group, as in n0-host:20911;n1-host:20911;n2-host:20911.',
   },
   dLegerSelfId: {
     type: 'text',
