@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
 import { base } from '../src/cli/run.test.support.ts';
-import { AdminClient, PushConsumer, Worker } from '../src/client/index.ts';
+import { AdminClient, ClientInstance, PushConsumer, Worker } from '../src/client/index.ts';
 import { CollectingLogger, silentLogger } from '../src/common/index.ts';
 import { until } from '../src/common/until.test.support.ts';
 import { world } from '../src/monitoring/dashboard/dashboard.test.support.ts';
@@ -148,4 +148,78 @@ test('a trial broker gets only the topics for which it is named', async (t) => {
   );
   await gantry.run('topics set named --queues 9');
   assert.equal(topics.select('named')!.writeQueueNums, 9);
+});
+
+async function twoBrokers(t: TestContext) {
+  const cluster = new World(t);
+  const a = await cluster.broker({});
+  const b = await cluster.broker({ brokerName: 'b' }, '/b');
+  const logger = new CollectingLogger();
+  const admin = new AdminClient({ namesrvAddr: cluster.namesrvAddr, logger });
+  cluster.atEnd.push(() => admin.close());
+  await admin.start();
+  await admin.createTopic(topic, { readQueueNums: 1, writeQueueNums: 1 });
+  const routed = async () => (await admin.topicRoute(topic))?.queueDatas.map(({ brokerName }) => brokerName);
+  await until(async () => (await routed())?.length === 2);
+  await admin.createSubscriptionGroup(group, { order: 'key' }, { brokerAddr: a.address });
+  return { a, admin, b, logger, routed };
+}
+
+for (const knowsField of [true, false]) {
+  test(`a topic that is deleted on one broker keeps the other in its route${knowsField ? '' : ', on an older name server'}`, async (t) => {
+    const { a, admin, b, logger, routed } = await twoBrokers(t);
+    await admin.updateConsumerOffset(group, { topic, brokerName: 'a', queueId: 0 }, 0);
+    const invoke = ClientInstance.prototype.invokeBroker;
+    const sent = t.mock.method(
+      ClientInstance.prototype,
+      'invokeBroker',
+      function (this: ClientInstance, ...[address, code, ext, ...rest]: Parameters<typeof invoke>) {
+        return invoke.call(this, address, code, knowsField ? ext : { ...ext, gantryBrokerNames: undefined }, ...rest);
+      },
+    );
+    await admin.deleteTopic(topic, { brokerAddr: a.address });
+    assert.deepEqual(await routed(), ['b']);
+    assert.equal(
+      sent.mock.calls.some((call) => call.arguments[1] === RequestCode.REGISTER_TOPIC_IN_NAMESRV),
+      !knowsField,
+    );
+    assert.match(logger.texts('warn').join(), /keys of orders move to other brokers/);
+    await admin.deleteTopic(topic, { brokerAddr: b.address });
+    assert.equal(await routed(), undefined);
+  });
+}
+
+test('a deletion that one broker refuses leaves just that broker in the route', async (t) => {
+  const { a, admin, routed } = await twoBrokers(t);
+  a.server.register(RequestCode.DELETE_TOPIC_IN_BROKER, (request) => request.respond(ResponseCode.NO_PERMISSION));
+  await assert.rejects(admin.deleteTopic(topic), { responseCode: ResponseCode.NO_PERMISSION });
+  assert.deepEqual(await routed(), ['a']);
+});
+
+test('AdminClient resets a group also on a broker that lacks it, and creates no unknown group', async (t) => {
+  const { a, admin, b } = await twoBrokers(t);
+  assert.equal((await admin.resetOffset(group, topic, 0)).length, 2);
+  assert.deepEqual(b.internals.groups.find(group), a.internals.groups.find(group));
+  await assert.rejects(admin.resetOffset('misspelt', topic, 0), {
+    responseCode: ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
+  });
+  b.server.register(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, (request) => request.respond(ResponseCode.SYSTEM_BUSY));
+  await assert.rejects(admin.resetOffset(group, topic, 0), {
+    responseCode: ResponseCode.SYSTEM_BUSY,
+    message: /done only on a:/,
+  });
+});
+
+test('AdminClient warns when a group loses its order, and of a quota for nobody', async (t) => {
+  const { a, admin, logger } = await twoBrokers(t);
+  await admin.createSubscriptionGroup(group, { order: 'key', retryMaxTimes: 2 });
+  await admin.setQuota(`Group:${group}`, { deliverMessages: 1 });
+  assert.deepEqual(logger.texts('warn'), []);
+  await admin.createSubscriptionGroup(group, { retryMaxTimes: 3 });
+  assert.equal(a.internals.groups.find(group)!.consumeMessageOrderly, false);
+  await admin.setQuota('Group:misspelt', { deliverMessages: 1 });
+  assert.match(
+    logger.texts('warn').join('\n'),
+    /^shipping loses its order by key.*\nthere is no Group:misspelt yet.*$/,
+  );
 });

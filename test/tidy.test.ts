@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { posix, sep } from 'node:path';
 import { test } from 'node:test';
+import { requestCodes, requestName } from '../src/remoting/request-table.ts';
 
 /** Lower layers first: a folder imports from those before it only. */
 const LAYERS = [
@@ -31,6 +32,7 @@ const LAYERS = [
   'auth',
   'client',
   'client/definitions',
+  'client/operations/move',
   'cluster/raft',
   'cluster/replication/ha',
   'cluster/replication/dledger',
@@ -241,6 +243,16 @@ test("no service knows the broker's context, and only the assembly takes it whol
   const whole =
     /^src\/(broker\/([\w-]+|cluster\/java-tier|cluster\/register\/create-registration)\.ts|deprecated|monitoring\/(dashboard|metrics)|server\/health)/;
   assert.deepEqual(linesWith(/: BrokerContext\b(?!\[)/, whole), []);
+});
+
+test('commands, the dashboard and AdminClient send a changing request only through src/client/operations', () => {
+  const changing = requestCodes(({ kind }) => ['change', 'action', 'registry'].includes(kind)).map(requestName);
+  assert.ok(changing.length > 50);
+  // Tools also use two requests of clients. A name that is put together from parts would escape the search.
+  const names = [...changing, 'UPDATE_CONSUMER_OFFSET', 'END_TRANSACTION'].join('|');
+  const request = new RegExp(String.raw`\b(${names})\b|\b(AUTH|UPDATE|DELETE|GANTRY)_\w*\$\{|RequestCode\[`);
+  const noTool = /^src\/(?!(cli|monitoring\/(dashboard|survey)|client\/(admin|definitions))\/)/;
+  assert.deepEqual(linesWith(request, noTool), []);
 });
 
 test('one function says whether a role is that of a slave', () => {

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Broker } from '../src/broker/index.ts';
-import { fingerprintOf } from '../src/cli/move/fingerprints.ts';
 import { Run } from '../src/cli/run.test.support.ts';
 import { Worker } from '../src/client/index.ts';
+import { fingerprintOf } from '../src/client/operations/move/fingerprints.ts';
 import { until } from '../src/common/until.test.support.ts';
 import { Gantry } from './monitoring/gantry.ts';
 import { ACL_CONF, ADMIN, createShop, createTopic, ok, SHOP, sendFields, World } from './security/world.ts';
@@ -268,6 +268,38 @@ test('a move that 0.6.0 has begun, without a record, is finished and taken back'
   await gantry.run('kv delete GANTRY_TOPIC_MOVES orders');
   await gantry.run('topics create prices --attributes +cleanup.policy=COMPACTION -b a');
   assert.match(await gantry.run('topics move prices --to b', 1), /is compacted/);
+});
+
+test('a move whose record is lost does not report success while a group stays suspended', async (t) => {
+  const { a, b, commit, connect, gantry, move, send } = await shop(t);
+  await send(a);
+  await connect(a, 'shop');
+  await move('--to b --timeout 0', 1);
+  await commit(a, 'shop', 1);
+  const failsWithoutRecord = async (): Promise<string> => {
+    await gantry.run('kv delete GANTRY_TOPIC_MOVES orders');
+    assert.doesNotMatch(await move('--to b', 1), /has moved|already/);
+    return /suspended group: shop on b.*Run "gantry (.*?)"/.exec(gantry.stderr)![1]!;
+  };
+  await failsWithoutRecord();
+  await move('--to b --ignore shop');
+  assert.match(gantry.stderr, /shop is suspended on b/);
+  await gantry.run(await failsWithoutRecord());
+  await move('--to b');
+  assert.deepEqual(perms(a, b), [0, 6]);
+});
+
+test('the way back notes a removal only if there was one, and ends with the drain', async (t) => {
+  const { gantry, move } = await shop(t);
+  await gantry.run('topics set orders --keep 1d -b a');
+  await move('--to b');
+  assert.doesNotMatch(await gantry.run('topics move orders --back'), /was removed/);
+  await gantry.run('topics set orders --keep default -b b');
+  assert.match(
+    await move('--back'),
+    /a keeps what was removed from the topic.*"gantry cluster drain -b b --yes"\.\n$/s,
+  );
+  assert.match(await move('--back'), /already.*cluster drain -b b/s);
 });
 
 test('a fingerprint does not depend on a password', () => {

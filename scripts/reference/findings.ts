@@ -7,7 +7,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'member-missing':
     'a server that `dLegerPeers`, `totalReplicas`, `controllerAddr`, `-n` or the controller names is not found; or a broker has left without a graceful shutdown in the last day',
   'no-report':
-    'a registered broker does not answer, refuses, or is a Java broker; or the controllers may have a leader, but none answers the command',
+    'a registered broker does not answer or refuses; or it is a Java broker, which is only a note; or the controllers may have a leader, but none answers the command',
   'no-spare': 'a DLedger group lacks a member; or a DLedger group or a group of controllers has only two members',
   'group-without-master': 'no member of a broker group that answers is the master',
   'two-masters': 'several members of a broker group are master',

@@ -21,8 +21,6 @@ export type { LogGrowth } from './operate/admin/log-growth.ts';
 export { runtimeTable } from './operate/admin/runtime-info.ts';
 export * from './operate/diagnosis/index.ts';
 export { CheckStatus } from './operate/doublewrite/double-write-check.ts';
-export type { DrainState } from './operate/drain/drain-requests.ts';
-export type { Remainder } from './operate/drain/remains.ts';
 export { replayToPops } from './operate/one-message/pop-replay.ts';
 export { replayTarget } from './operate/one-message/replay-target.ts';
 export { copyIn, isRecall, Search } from './operate/trace/copies.ts';

@@ -86,7 +86,11 @@ export function registerProcessors(
   const routes = new TopicRoutes({ clock, logger, ...reach }, config.loadBalancePollNameServerInterval);
   const hold = new PullRequestHold(peerClock, store, context.arrivals);
   context.topics.whenDeleted((topic) => hold.answer(topic));
-  const handover = elections && { ...elections, hold, relay: new Relay(context) };
+  const handover = elections && {
+    ...elections,
+    hold,
+    relay: new Relay(context),
+  };
   const registry = withGuards(server, () => context, handover?.relay);
 
   const uniqueIds = new UniqueIds(

@@ -1,5 +1,5 @@
-// Chooses the brokers that a command works on: one (-b), those of a cluster (--cluster), or all that the name server
-// knows.
+// Chooses the brokers that a command works on: one (-b), those of a cluster (--cluster), or all that the name servers
+// know.
 
 import {
   AdminClient,
@@ -9,6 +9,7 @@ import {
   brokerKeyRisks,
   type Choice,
   ClientInstance,
+  type ClusterView,
   chosenRoutes,
   isChosen,
   type MessageQueue,
@@ -16,17 +17,25 @@ import {
   type QueueRange,
   ReceivedMessage,
   type Routes,
-  routesAt,
   type Scope,
   scopeOf,
   TIMEOUT_MS,
+  viewOf,
 } from '../client/index.ts';
-import { silentLogger, systemClock } from '../common/index.ts';
+import type { GroupReport, MoveAccess } from '../client/operations/move/index.ts';
+import { type Clock, silentLogger, systemClock } from '../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../message/index.ts';
-import { PROMPT_MS, promptReport, type Reported, type Survey, surveyCluster } from '../monitoring/survey/index.ts';
+import {
+  PROMPT_MS,
+  promptReport,
+  type Reported,
+  reportOf,
+  type Survey,
+  surveyCluster,
+} from '../monitoring/survey/index.ts';
 import { TOOLS_GROUP } from '../protocol/index.ts';
 import { MAX_TABLE_FRAME_BYTES, NOT_REPLICATED } from '../remoting/index.ts';
-import { CommandFailure, failureLine } from '../server/terminal/index.ts';
+import { CommandFailure, failureLine, StatusLines } from '../server/terminal/index.ts';
 import {
   type ClientSideOptions,
   clientAddress,
@@ -48,9 +57,12 @@ const PULL_MESSAGES = 32;
 /** A command has all its answers when it closes, so it hardly waits for a server that hangs to close its side. */
 const CLOSE_MS = 100;
 
-export class Cluster extends AdminRequests {
+export class Cluster extends AdminRequests implements MoveAccess {
+  readonly view: ClusterView;
+  readonly clock: Clock = systemClock;
   readonly admin: AdminClient;
   readonly options: ClusterOptions;
+  readonly #status = new StatusLines();
   readonly #client: ClientInstance;
   /** The groups without a master that were reported already. */
   readonly #leftOut = new Set<string>();
@@ -92,6 +104,7 @@ export class Cluster extends AdminRequests {
     });
     this.options = options;
     this.#client = client;
+    this.view = viewOf(client, this);
     this.admin = new AdminClient({ namesrvAddr, client });
   }
 
@@ -105,13 +118,23 @@ export class Cluster extends AdminRequests {
     return this.#client.nameServers.known();
   }
 
-  /** Returns the chosen brokers, as the first name server that answers knows them. */
+  warn(text: string): void {
+    warn(text);
+  }
+
+  showWait(stage: string, text: string): void {
+    this.#status.show(stage, text);
+  }
+
+  async groupReport(address: string, group: string): Promise<GroupReport | undefined> {
+    return (await reportOf(this, address, group)).report?.groups[0];
+  }
+
+  /** Returns the chosen brokers, as the name servers together know them. */
   async routes(timeoutMs: number = TIMEOUT_MS, choice: Choice = this.options): Promise<Routes> {
-    const [addresses, requests] = [await this.nameServers(), this.within(timeoutMs)];
-    return Promise.any(addresses.map((address) => routesAt(requests, address))).then(
-      (routes) => chosenRoutes(routes, choice),
-      (failure: AggregateError) => Promise.reject(failure.errors[0]),
-    );
+    // A command with a shorter limit diagnoses, and must not wait for brokers to name further name servers.
+    const routes = timeoutMs < TIMEOUT_MS ? this.view.routes(timeoutMs) : this.view.allRoutes();
+    return chosenRoutes(await routes, choice);
   }
 
   /** Warns of the chosen groups that have no master. @throws CommandFailure if none has one. */

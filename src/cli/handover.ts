@@ -3,14 +3,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DepartureProgress, DepartureSpec, HandoverPlan, HandoverState } from '../broker/index.ts';
 import { DepartureSteps, recentSender } from '../broker/index.ts';
+import { askHandover } from '../client/index.ts';
 import { countOf, durationText, GantryError, systemClock, systemRandom } from '../common/index.ts';
-import { type ExtFields, ResponseCode } from '../remoting/index.ts';
+import type { ExtFields } from '../remoting/index.ts';
 import { CommandFailure, print, printJson, StatusLines, safeText, table, usage } from '../server/terminal/index.ts';
 import type { Cluster } from './cluster.ts';
 import { figure } from './commands/cluster-command.ts';
 import type { HandoverOptions } from './commands/cluster-handover.ts';
 
-type Ask = (request: 'GANTRY_GET_HANDOVER' | 'GANTRY_HAND_OVER', fields?: ExtFields) => Promise<HandoverState>;
+type Ask = (request: 'state' | 'begin', fields?: ExtFields) => Promise<HandoverState>;
 
 const LOOK_MS = 200;
 /** After a handover, the other slaves get this long to be in sync with the new master. */
@@ -24,13 +25,13 @@ export async function handOver(cluster: Cluster, options: HandoverOptions): Prom
   const isHook = options.yes && options.waitForReplicas !== undefined;
   const ask: Ask = (request, fields) =>
     retrying(isHook || fields?.['departure'] !== undefined ? options.timeout : 0, () =>
-      stateOf(cluster, address!, request, { to, allowIncomplete, ...fields }),
+      askHandover<HandoverState>(cluster, address!, request, { to, allowIncomplete, ...fields }),
     );
   const say = (text: string): void => (cluster.options.json ? undefined : print(safeText(text)));
 
   // A plan needs the controller. The departure waits for one that is just being replaced, so it can begin without.
-  let state = await ask('GANTRY_GET_HANDOVER', { plan: true }).catch((error: unknown) =>
-    options.yes ? ask('GANTRY_GET_HANDOVER') : Promise.reject(error),
+  let state = await ask('state', { plan: true }).catch((error: unknown) =>
+    options.yes ? ask('state') : Promise.reject(error),
   );
   const { brokerName, isMaster: wasMaster, plan } = state;
   const finish = (mayStop: boolean): void => {
@@ -49,7 +50,7 @@ export async function handOver(cluster: Cluster, options: HandoverOptions): Prom
   const depart = state.runsDepartures ? departInBroker : departOlderBroker;
   const { areAllLeaving, failure } = options.yes ? await depart(ask, options) : {};
   if (failure !== undefined) throw new CommandFailure(failure);
-  state = await ask('GANTRY_GET_HANDOVER');
+  state = await ask('state');
   if (state.isMaster) {
     if (!areAllLeaving) throw new CommandFailure(`${state.address} has become the master again`);
     finish(true);
@@ -74,7 +75,7 @@ export async function handOver(cluster: Cluster, options: HandoverOptions): Prom
 /** Returns why the group would take no sends without this broker, if that is still so after `limitMs`. */
 async function whyNeeded(ask: Ask, state: HandoverState, limitMs: number): Promise<string | undefined> {
   for (const endMs = systemClock.monotonic() + limitMs; ; await sleep(LOOK_MS)) {
-    const { neededBecause } = await ask('GANTRY_GET_HANDOVER', { needed: true }).catch(() => state);
+    const { neededBecause } = await ask('state', { needed: true }).catch(() => state);
     if (neededBecause === undefined || systemClock.monotonic() >= endMs) return neededBecause;
   }
 }
@@ -85,11 +86,11 @@ async function departInBroker(ask: Ask, options: HandoverOptions): Promise<Depar
   for (;;) {
     const spec = specOf(options);
     const waitMs = spec.waitMs && Math.max(0, Math.round(beganMs + spec.waitMs - systemClock.monotonic()));
-    let departure = (await ask('GANTRY_HAND_OVER', { ...spec, holdMs: options.hold, waitMs })).departure!;
+    let departure = (await ask('begin', { ...spec, holdMs: options.hold, waitMs })).departure!;
     while (!departure.isOver) {
       if (departure.step !== undefined) status.show(departure.step, departure.text!);
       await sleep(LOOK_MS);
-      departure = (await ask('GANTRY_GET_HANDOVER', { departure: departure.id })).departure!;
+      departure = (await ask('state', { departure: departure.id })).departure!;
     }
     if (!departure.hasLapsed) return departure;
   }
@@ -109,9 +110,9 @@ async function retrying<T>(limitMs: number, request: () => Promise<T>): Promise<
 async function departOlderBroker(ask: Ask, options: HandoverOptions): Promise<DepartureProgress> {
   const status = new StatusLines();
   const broker = {
-    state: () => ask('GANTRY_GET_HANDOVER'),
-    stateInGroup: () => ask('GANTRY_GET_HANDOVER', { needed: true }),
-    handOver: () => ask('GANTRY_HAND_OVER', { holdMs: options.hold }),
+    state: () => ask('state'),
+    stateInGroup: () => ask('state', { needed: true }),
+    handOver: () => ask('begin', { holdMs: options.hold }),
   };
   const show = (step: string, text: string): void => status.show(step, text);
   const deps = { clock: systemClock, random: systemRandom, broker, isCancelled: () => false, show };
@@ -122,16 +123,6 @@ async function departOlderBroker(ask: Ask, options: HandoverOptions): Promise<De
 
 function specOf({ linger, timeout, waitForReplicas }: HandoverOptions): DepartureSpec {
   return { waitMs: waitForReplicas, timeoutMs: timeout, lingerMs: linger };
-}
-
-async function stateOf(cluster: Cluster, address: string, request: Parameters<Ask>[0], fields: ExtFields) {
-  const allowed = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED];
-  const { body, code } = await cluster.ask(address, request, fields, { allowed });
-  if (code === ResponseCode.SUCCESS) return JSON.parse(Buffer.from(body).toString()) as HandoverState;
-  throw new CommandFailure(
-    `${address} is RocketMQ's broker or an older Gantry, which cannot hold and forward sends. A slave may simply be ` +
-      'stopped. Stopping a master moves its role, but sends then fail until clients have a new route',
-  );
 }
 
 function preview({ address, brokerName }: HandoverState, plan: HandoverPlan): void {

@@ -32,12 +32,13 @@ export class Run {
     environment: Record<string, string> = {},
     script: string = program,
     launcher: readonly string[] = [],
+    limitMs = 60_000,
   ) {
     const [command, ...rest] = [...launcher, process.execPath, script, ...args];
     this.child = spawn(command!, rest, {
       cwd: base,
       env: { PATH: process.env['PATH'], HOME: base, ...environment },
-      timeout: 60_000,
+      timeout: limitMs,
     });
     this.child.stdout.setEncoding('utf8').on('data', (text) => {
       this.stdout += text;

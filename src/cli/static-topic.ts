@@ -10,7 +10,7 @@
 // MQAdminUtils.
 
 import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
-import { keyRisks, type TopicShape, topicFields, withoutMaster } from '../client/index.ts';
+import { keyRisks, saveStaticTopic, type TopicShape, withoutMaster } from '../client/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { CommandFailure } from '../server/terminal/index.ts';
 import { warn } from './client-side.ts';
@@ -209,7 +209,6 @@ async function saveHolder(
   { address, hosted, name, queueCount, topic }: Holder,
   mapping: { topic: string; scope: string; totalQueues: number; epoch: number },
 ): Promise<void> {
-  const fields = topicFields(mapping.topic, { ...topic, readQueueNums: queueCount, writeQueueNums: queueCount });
-  const body = JSON.stringify({ ...mapping, bname: name, dirty: false, hostedQueues: Object.fromEntries(hosted) });
-  await cluster.ask(address, 'UPDATE_AND_CREATE_STATIC_TOPIC', { ...fields, force: false }, { body });
+  const detail = { ...mapping, bname: name, dirty: false, hostedQueues: Object.fromEntries(hosted) };
+  await saveStaticTopic(cluster, address, { ...topic, readQueueNums: queueCount, writeQueueNums: queueCount }, detail);
 }

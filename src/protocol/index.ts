@@ -1,3 +1,4 @@
+export type * from './drain.ts';
 export * from './group-offsets.ts';
 export * from './group-order.ts';
 export type * from './message-trace.ts';

@@ -1,6 +1,15 @@
 // Creates the topics and the group of one run of `gantry bench`, and removes them again.
 
-import { type AdminRequests, BrokerError, topicFields } from '../../client/index.ts';
+import {
+  type AdminRequests,
+  applyGroup,
+  BrokerError,
+  deleteGroup,
+  deleteRouteAt,
+  deleteTopicAt,
+  groupChange,
+  saveTopic,
+} from '../../client/index.ts';
 import { failureLine, Progress } from '../../server/terminal/index.ts';
 
 export class OwnTopics {
@@ -13,13 +22,12 @@ export class OwnTopics {
   }
 
   async createTopic(address: string, topic: string, queues: number): Promise<void> {
-    const fields = topicFields(topic, { readQueueNums: queues, writeQueueNums: queues });
-    await created(this.#topics, { address, topic }, this.#requests.ask(address, 'UPDATE_AND_CREATE_TOPIC', fields));
+    const shape = { readQueueNums: queues, writeQueueNums: queues };
+    await created(this.#topics, { address, topic }, saveTopic(this.#requests, address, topic, shape));
   }
 
   async createGroup(address: string, groupName: string): Promise<void> {
-    const body = JSON.stringify({ groupName });
-    const request = this.#requests.ask(address, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { body });
+    const request = applyGroup(this.#requests, groupChange({ address }, groupName, {}));
     await created(this.#groups, { address, groupName }, request);
   }
 
@@ -29,11 +37,13 @@ export class OwnTopics {
    */
   async remove(nameServers: readonly string[] | undefined): Promise<string[]> {
     const failures = new Map<string, string>();
-    const ask = async (...request: Parameters<AdminRequests['ask']>): Promise<Uint8Array | undefined> => {
-      const [address] = request;
+    const ask = async <T>(
+      address: string,
+      request: (requests: AdminRequests) => Promise<T>,
+    ): Promise<T | undefined> => {
       if (failures.has(address)) return undefined;
       try {
-        return (await this.#requests.ask(...request)).body;
+        return await request(this.#requests);
       } catch (error) {
         failures.set(address, failureLine(error));
         return undefined;
@@ -41,20 +51,20 @@ export class OwnTopics {
     };
     const progress = new Progress('removing topics');
     for (const { address, groupName } of this.#groups) {
-      await ask(address, 'DELETE_SUBSCRIPTIONGROUP', { groupName, cleanOffset: true });
+      await ask(address, (requests) => deleteGroup(requests, address, groupName, true));
     }
     for (const [i, { address, topic }] of this.#topics.entries()) {
       progress.update(i, this.#topics.length);
-      await ask(address, 'DELETE_TOPIC_IN_BROKER', { topic });
+      await ask(address, (requests) => deleteTopicAt(requests, address, topic));
     }
     progress.end();
     const known = new Set(nameServers);
     for (const address of nameServers === undefined ? new Set(this.#topics.map((one) => one.address)) : []) {
-      const config = Buffer.from((await ask(address, 'GET_BROKER_CONFIG', null)) ?? []).toString();
-      for (const one of /^namesrvAddr=(.+)/m.exec(config)?.[1]?.match(/[^;\s]+/g) ?? []) known.add(one);
+      const settings = await ask(address, (requests) => requests.settings(address));
+      for (const one of settings?.get('namesrvAddr')?.match(/[^;\s]+/g) ?? []) known.add(one);
     }
     for (const topic of new Set(this.#topics.map((one) => one.topic))) {
-      for (const address of known) await ask(address, 'DELETE_TOPIC_IN_NAMESRV', { topic });
+      for (const address of known) await ask(address, (requests) => deleteRouteAt(requests, address, topic));
     }
     return [...failures.values()];
   }

@@ -1,12 +1,13 @@
 import { isIP } from 'node:net';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { AccessExplanation, Action, Need, PolicyEntry } from '../../auth/index.ts';
+import type { PublicUser } from '../../client/index.ts';
 import { systemClock } from '../../common/index.ts';
 import { type Column, CommandFailure, safeText, usage } from '../../server/terminal/index.ts';
-import { type Cluster, clusterCommand, onCluster } from './cluster-command.ts';
+import { type Cluster, clusterCommand, loadOperations, onCluster } from './cluster-command.ts';
 import { askAll, brokersToChange, changeAll, printMerged } from './every-server.ts';
 import { command } from './frame.ts';
-import { accountJson, expectUser, type PublicUser, userAt } from './users.ts';
+import { expectUser } from './users.ts';
 
 type Auth = typeof import('../../auth/index.ts');
 
@@ -104,12 +105,14 @@ function rowOf(auth: Auth, username: string, entry: PolicyEntry): EntryRow {
 async function entriesAt(cluster: Cluster, address: string, username: string): Promise<PolicyEntry[]> {
   const auth = await loadAuth();
   const subject = auth.subjectOf(username);
+  const { accountJson } = await loadOperations();
   const acl = await accountJson<Record<string, unknown>>(cluster, address, 'AUTH_GET_ACL', { subject });
   return auth.readAclInfo(acl ?? {});
 }
 
 async function list(cluster: Cluster): Promise<void> {
   const auth = await loadAuth();
+  const { accountJson } = await loadOperations();
   const found = await askAll(cluster, await cluster.addresses('broker'), async (address) => {
     const acls = (await accountJson<Array<{ subject: string }>>(cluster, address, 'AUTH_LIST_ACL', {})) ?? [];
     return acls
@@ -126,6 +129,7 @@ async function show(cluster: Cluster, username: string): Promise<void> {
   const auth = await loadAuth();
   const addresses = await cluster.addresses('broker');
   await expectUser(cluster, addresses, username);
+  const { userAt } = await loadOperations();
   const found = await askAll(cluster, addresses, async (address) => {
     if ((await userAt(cluster, address, username)) === undefined) return [];
     return (await entriesAt(cluster, address, username)).map((entry) => rowOf(auth, username, entry));
@@ -144,15 +148,14 @@ async function set(cluster: Cluster, username: string, resources: string[], opti
   const decision = options.allow === undefined ? 'Deny' : 'Allow';
   const entries = resources.map((text) => ({ resource: resourceIn(auth, text), actions, sourceIps, decision }));
   const subject = auth.subjectOf(username);
-  const body = JSON.stringify({ subject, policies: [{ policyType: options.default ? 'Default' : 'Custom', entries }] });
+  const { saveAcl } = await loadOperations();
+  const acl = { subject, policies: [{ policyType: options.default ? 'Default' : 'Custom', entries }] };
   const addresses = await brokersToChange(cluster);
   const users = await expectUser(cluster, addresses, username);
   if (users.some(({ userType }) => userType === 'Super')) {
     process.stderr.write(`gantry: ${safeText(username)} is a super user, for whom no entry counts\n`);
   }
-  await changeAll(cluster, addresses, `the ACL of ${username} is saved`, (address) =>
-    cluster.ask(address, 'AUTH_UPDATE_ACL', { subject }, { body }),
-  );
+  await changeAll(cluster, addresses, `the ACL of ${username} is saved`, (address) => saveAcl(cluster, address, acl));
 }
 
 async function remove(
@@ -177,11 +180,12 @@ async function remove(
   if (unknown !== undefined && failed.length === 0) {
     throw new CommandFailure(`${username} has no ${policyType.toLowerCase()} entry for ${unknown}; see "gantry acl"`);
   }
+  const { deleteAcl } = await loadOperations();
   await changeAll(cluster, addresses, `the entries of ${username} are deleted`, async (address) => {
     const entries = await entriesAt(cluster, address, username);
-    if (options.all && entries.length > 0) await cluster.ask(address, 'AUTH_DELETE_ACL', { subject });
+    if (options.all && entries.length > 0) await deleteAcl(cluster, address, { subject });
     for (const resource of resources.filter((one) => has(entries, one))) {
-      await cluster.ask(address, 'AUTH_DELETE_ACL', { subject, policyType, resource });
+      await deleteAcl(cluster, address, { subject, policyType, resource });
     }
   });
 }
@@ -196,6 +200,7 @@ async function explain(
   // A broker's refusal names the user as "User:shop", so that form is accepted too.
   const username = auth.usernameOf(userOrSubject) ?? userOrSubject;
   const actions = options.action === undefined || options.action.includes('All') ? ACTIONS : options.action;
+  const { userAt } = await loadOperations();
   const needs = actions.map((action) => needOf(auth, text, action));
   const found = await askAll(cluster, await cluster.addresses('broker'), async (address) => {
     const settings = await cluster.settings(address);

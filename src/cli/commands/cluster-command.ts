@@ -11,6 +11,11 @@ import { clientCommand, type Help } from './frame.ts';
 export { durationOption, pointInTime, timeSpan, wholeSeconds, zeroOrMore } from './store/options.ts';
 export type { Cluster, ClusterOptions };
 
+/** Every start of the program defines all commands, so only the one that runs loads the client. */
+export function loadOperations(): Promise<typeof import('../../client/index.ts')> {
+  return import('../../client/index.ts');
+}
+
 export function clusterCommand(
   parent: Command,
   name: string,
@@ -77,19 +82,32 @@ export function printRows<Row>(
 }
 
 /** Makes a change on one broker after the other. If one fails, the output shows where it is done already. */
-export async function changeEach(
-  { options }: Cluster,
+export function changeEach(
+  cluster: Cluster,
   addresses: readonly string[],
   done: string | ((address: string) => string),
   change: (address: string) => Promise<unknown>,
 ): Promise<void> {
-  const changed: string[] = [];
-  try {
+  return printChanges(cluster, done, async (note) => {
     for (const address of addresses) {
       await change(address);
+      note(address);
+    }
+  });
+}
+
+/** Prints each server that `apply` notes as changed, also if it fails later. */
+export async function printChanges(
+  { options }: Cluster,
+  done: string | ((address: string) => string),
+  apply: (note: (address: string) => void) => Promise<void>,
+): Promise<void> {
+  const changed: string[] = [];
+  try {
+    await apply((address) => {
       changed.push(address);
       if (!options.json) print(safeText(`${address}: ${typeof done === 'string' ? done : done(address)}`));
-    }
+    });
   } finally {
     if (options.json) printJson({ changed });
   }

@@ -2,7 +2,7 @@ import { type Command, Option } from 'commander';
 import { CommandFailure } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import type { ExplainOptions } from '../explain.ts';
-import { type Cluster, changeEach, clusterCommand, onCluster, printRows } from './cluster-command.ts';
+import { type Cluster, changeEach, clusterCommand, loadOperations, onCluster, printRows } from './cluster-command.ts';
 import { askAll, changeAll, printMerged } from './every-server.ts';
 import { clientCommand, command } from './frame.ts';
 
@@ -110,8 +110,9 @@ async function set(
   if (others === undefined) await warnOfShorterSetting(cluster, addresses, { key, value, asks });
   if (others === undefined && key === 'brokerPermission') await cluster.warnOfMovedKeys(cluster.options);
   const fields = { gantryExplain: true, gantryNextStart: choice.nextStart === true };
+  const { saveSettings } = await loadOperations();
   const change = async (address: string): Promise<void> => {
-    const { remark } = await cluster.ask(address, `UPDATE_${others?.kind ?? 'BROKER'}_CONFIG`, fields, { body });
+    const { remark } = await saveSettings(cluster, { address, kind: others?.kind ?? 'BROKER' }, body, fields);
     if (!remark) return;
     warn(`${address}: ${remark}`);
     for (const [phrase, outcome] of Object.entries(NOT_IN_FORCE)) {

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { ControllerState } from '../../monitoring/survey/index.ts';
 import { CommandFailure } from '../../server/terminal/index.ts';
-import { type Cluster, changeEach, clusterCommand, onCluster, printRows } from './cluster-command.ts';
+import { type Cluster, changeEach, clusterCommand, loadOperations, onCluster, printRows } from './cluster-command.ts';
 import { command, type Help } from './frame.ts';
 
 export interface ControllerOption {
@@ -107,9 +107,10 @@ async function changeMembers(
   const leader = leaderOf(group!).address;
   const members = await membersAt(cluster, leader);
   change(members);
+  const { saveSettings } = await loadOperations();
   const setting = `${PEERS}=${[...members].map(([id, address]) => `${id}-${address}`).join(';')}`;
   await changeEach(cluster, [leader], `the members are changed; put ${setting} into their files`, async () => {
-    await cluster.ask(leader, 'UPDATE_CONTROLLER_CONFIG', null, { body: `${setting}\n` });
+    await saveSettings(cluster, { address: leader, kind: 'CONTROLLER' }, `${setting}\n`);
     if ((await membersAt(cluster, leader)).size === members.size) return;
     throw new CommandFailure(
       `${leader} took ${setting} but kept its members, as Java's controllers do until a restart`,

@@ -1,9 +1,9 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { countOf, EVENT_KINDS, eventText, isLoss, type RecordedEvent, timeText } from '../../common/index.ts';
-import type { ExtFields } from '../../remoting/index.ts';
+import type { RemotingResponse } from '../../remoting/index.ts';
 import { CommandFailure, failureLine, paint, print, printJson, safeText, usage } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
-import { type Cluster, changeEach, clusterCommand, onCluster, pointInTime } from './cluster-command.ts';
+import { type Cluster, changeEach, clusterCommand, loadOperations, onCluster, pointInTime } from './cluster-command.ts';
 import { command, wholeNumber } from './frame.ts';
 
 interface Choice {
@@ -52,10 +52,10 @@ export function addSilence(groups: Command): void {
     .option('--undo', 'report it again')
     .action(
       onCluster(async (cluster, group: string, { undo }: { undo?: boolean }) => {
+        const { silenceGroup } = await loadOperations();
         const unchanged = new Set<string>();
         const change = async (address: string): Promise<void> => {
-          const { body } = await cluster.ask(address, 'GANTRY_SILENCE_GROUP', { group, undo });
-          if (undo && JSON.parse(Buffer.from(body).toString()).events.length === 0) unchanged.add(address);
+          if (!(await silenceGroup(cluster, address, group, undo))) unchanged.add(address);
         };
         const done = (address: string): string =>
           `${group} ${unchanged.has(address) ? 'was not silenced' : undo ? 'is reported again' : 'is silenced'}`;
@@ -74,9 +74,9 @@ function knownKinds(text: string): string {
  * Asks masters and slaves, since a former master may have events that it could not hand on. The members of a broker
  * group stand in for each other, but nobody has the events of a group that is down as a whole.
  */
-async function askAll(cluster: Cluster, request: 'GANTRY_GET_EVENTS' | 'GANTRY_ACKNOWLEDGE_LOSSES', fields: ExtFields) {
+async function askAll(cluster: Cluster, ask: (address: string) => Promise<RemotingResponse>) {
   const { gatherEvents } = await import('../../monitoring/survey/index.ts');
-  const gathered = await gatherEvents(cluster, await cluster.addresses('broker'), request, fields);
+  const gathered = await gatherEvents(await cluster.addresses('broker'), ask);
   const failures = gathered.failures.map(({ address, error }) => `${address}: ${failureLine(error)}`);
   const routes = cluster.onlyAddress === undefined ? await cluster.routes() : undefined;
   for (const { address, brokerName } of [...(routes?.lost ?? []), ...(routes?.stopped ?? [])]) {
@@ -93,7 +93,9 @@ async function list(cluster: Cluster, options: ListOptions): Promise<void> {
   const { count, group, kind: kinds, since: sinceMs, topic, unacknowledged: open, until: untilMs } = options;
   if (sinceMs !== undefined && untilMs !== undefined && sinceMs > untilMs) usage('--since is later than --until');
   const fields = { sinceMs, untilMs, topic, group, kinds, open };
-  const { completeSinceMs, events, expectAll } = await askAll(cluster, 'GANTRY_GET_EVENTS', fields);
+  const { completeSinceMs, events, expectAll } = await askAll(cluster, (address) =>
+    cluster.ask(address, 'GANTRY_GET_EVENTS', fields),
+  );
   const shown = events.slice(-count);
   if (cluster.options.json) printJson(shown);
   else if (shown.length > 0) print(shown.map(eventLines).join('\n'));
@@ -113,7 +115,8 @@ async function acknowledge(cluster: Cluster, ids: string[], options: Choice & { 
   const { all, group, topic } = options;
   if (ids.length === 0 && (all ?? group ?? topic) === undefined) usage('name ids, --group, --topic or --all');
   const fields = { ids: ids.length === 0 ? undefined : ids.join(','), group, topic };
-  const { events, expectAll } = await askAll(cluster, 'GANTRY_ACKNOWLEDGE_LOSSES', fields);
+  const { acknowledgeLosses } = await loadOperations();
+  const { events, expectAll } = await askAll(cluster, (address) => acknowledgeLosses(cluster, address, fields));
   if (cluster.options.json) printJson(events);
   else print([...events.map(eventLines), `${countOf(events.length, 'event')} acknowledged.`].join('\n'));
   expectAll();

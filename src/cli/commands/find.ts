@@ -6,7 +6,15 @@ import { CommandFailure, usage } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
 import type { QueueRange } from '../cluster.ts';
 import { printMessages } from '../messages.ts';
-import { type Cluster, clusterCommand, grouped, onCluster, pointInTime, zeroOrMore } from './cluster-command.ts';
+import {
+  type Cluster,
+  clusterCommand,
+  grouped,
+  loadOperations,
+  onCluster,
+  pointInTime,
+  zeroOrMore,
+} from './cluster-command.ts';
 import { wholeNumber } from './frame.ts';
 
 interface FindOptions {
@@ -141,7 +149,7 @@ async function traceOf(
   key: string,
 ): Promise<MessageTrace> {
   if (cluster.onlyAddress === undefined) return cluster.admin.traceMessage(key, topic);
-  const { askForTrace, traceWith } = await import('../../client/index.ts');
+  const { askForTrace, traceWith } = await loadOperations();
   return traceWith(key, async (wanted) => [
     await askForTrace({ requests: cluster, name: brokerName, address }, wanted, topic),
   ]);

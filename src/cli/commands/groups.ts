@@ -10,6 +10,7 @@ import {
   clusterCommand,
   figure,
   grouped,
+  loadOperations,
   onCluster,
   printRows,
   trueOrFalse,
@@ -173,7 +174,7 @@ function subscriptionsText({ gantrySubscriptions }: Member): string {
 }
 
 async function set(cluster: Cluster, group: string, options: Record<string, unknown>, called: Command): Promise<void> {
-  const { applyGroup, planGroup } = await import('../../client/index.ts');
+  const { applyGroup, planGroup } = await loadOperations();
   const named = Object.entries(FIELDS).filter(([option]) => option in options);
   const plan = await planGroup(await cluster.scope(), group, {
     fields: Object.fromEntries(named.map(([option, field]) => [field, options[option]])),
@@ -204,29 +205,32 @@ async function setMode(
   { share }: { share: number },
 ): Promise<void> {
   const addresses = [...new Set((await cluster.queues(topic)).map(({ address }) => address))];
-  const body = JSON.stringify({ topic, consumerGroup, mode: mode.toUpperCase(), popShareQueueNum: share });
+  const { saveRequestMode } = await loadOperations();
+  const wish = { topic, consumerGroup, mode: mode.toUpperCase(), popShareQueueNum: share };
   await changeEach(cluster, addresses, `group ${consumerGroup} will ${mode} ${topic}`, (address) =>
-    cluster.ask(address, 'SET_MESSAGE_REQUEST_MODE', null, { body }),
+    saveRequestMode(cluster, address, wish),
   );
 }
 
 async function unsubscribe(cluster: Cluster, group: string, topic: string): Promise<void> {
+  const { unsubscribeGroup } = await loadOperations();
   const unread = new Map<string, number>();
   const done = (address: string): string =>
     unread.has(address)
       ? `group ${group} leaves ${countOf(unread.get(address)!, 'message')} unread, and is unsubscribed from ${topic}`
       : `group ${group} has not read ${topic}`;
   await changeEach(cluster, await cluster.mastersOf(group), done, async (address) => {
-    const { ext } = await cluster.ask(address, 'GANTRY_UNSUBSCRIBE', { group, topic });
-    if (ext['found'] === 'true') unread.set(address, Number(ext['count']));
+    const count = await unsubscribeGroup(cluster, address, group, topic);
+    if (count !== undefined) unread.set(address, count);
   });
   if (unread.size === 0)
     throw new CommandFailure(`group ${group} has no subscription to ${topic}; see "gantry lag ${group}"`);
 }
 
 async function remove(cluster: Cluster, group: string, { offsets }: { offsets: boolean }): Promise<void> {
+  const { deleteGroup } = await loadOperations();
   const masters = await cluster.findToRemove(() => cluster.mastersOf(group));
-  await changeEach(cluster, masters, `group ${group} is deleted`, (brokerAddr) =>
-    cluster.admin.deleteSubscriptionGroup(group, { brokerAddr, cleanOffset: offsets }),
+  await changeEach(cluster, masters, `group ${group} is deleted`, (address) =>
+    deleteGroup(cluster, address, group, offsets),
   );
 }

@@ -2,8 +2,7 @@
 // asked.
 
 import type { Command } from 'commander';
-import { CommandFailure } from '../../server/terminal/index.ts';
-import { type Cluster, onBroker, onCluster, withTarget } from './cluster-command.ts';
+import { type Cluster, loadOperations, onBroker, onCluster, withTarget } from './cluster-command.ts';
 import { askAll, changeAll, printMerged } from './every-server.ts';
 import { clientCommand, command } from './frame.ts';
 
@@ -26,24 +25,20 @@ export function addKv(program: Command): void {
     'Save a value.',
     "gantry kv set ORDER_TOPIC_CONFIG orders 'broker-a:4;broker-b:4'",
   ).action(
-    onCluster(async (cluster, namespace: string, key: string, value: string) =>
-      changeAll(cluster, await cluster.nameServers(), `${key} is saved`, (address) =>
-        cluster.ask(address, 'PUT_KV_CONFIG', { namespace, key, value }),
-      ),
-    ),
+    onCluster((cluster, namespace: string, key: string, value: string) => save(cluster, { namespace, key, value })),
   );
   nameServerCommand(
     kv,
     'delete <namespace> <key>',
     'Delete a value.',
     'gantry kv delete ORDER_TOPIC_CONFIG orders',
-  ).action(
-    onCluster(async (cluster, namespace: string, key: string) =>
-      changeAll(cluster, await cluster.nameServers(), `${key} is deleted`, (address) =>
-        cluster.ask(address, 'DELETE_KV_CONFIG', { namespace, key }),
-      ),
-    ),
-  );
+  ).action(onCluster((cluster, namespace: string, key: string) => save(cluster, { namespace, key })));
+}
+
+async function save(cluster: Cluster, entry: { namespace: string; key: string; value?: string }): Promise<void> {
+  const { saveKeyValue } = await loadOperations();
+  const done = `${entry.key} is ${entry.value === undefined ? 'deleted' : 'saved'}`;
+  await changeAll(cluster, await cluster.nameServers(), done, (address) => saveKeyValue(cluster, address, entry));
 }
 
 export function addWrites(program: Command): void {
@@ -81,12 +76,10 @@ async function get(cluster: Cluster, namespace: string, only: string | undefined
 
 async function setWrites(cluster: Cluster, brokerName: string, isOn: boolean): Promise<void> {
   const done = `producers ${isOn ? 'may write' : 'are no longer sent'} to ${brokerName}`;
-  await changeAll(cluster, await cluster.nameServers(), done, async (address) => {
-    const request = isOn ? 'ADD_WRITE_PERM_OF_BROKER' : 'WIPE_WRITE_PERM_OF_BROKER';
-    const { ext } = await cluster.ask(address, request, { brokerName });
-    if (Number(ext[isOn ? 'addTopicCount' : 'wipeTopicCount']) > 0) return;
-    throw new CommandFailure(`there is no route to a broker named ${brokerName}`);
-  });
+  const { setRoutedWrites } = await loadOperations();
+  await changeAll(cluster, await cluster.nameServers(), done, (address) =>
+    setRoutedWrites(cluster, address, brokerName, isOn),
+  );
   // The broker may hang, and the change must not wait for it.
   await cluster.warnOfMovedKeys({ broker: brokerName });
 }

@@ -3,9 +3,8 @@
 import type { Command } from 'commander';
 import { countOf, timeText } from '../../common/index.ts';
 import type { CancelledMessage, MovedMessage } from '../../protocol/index.ts';
-import type { ExtFields } from '../../remoting/index.ts';
 import { CommandFailure, print, printJson, safeText } from '../../server/terminal/index.ts';
-import { type Cluster, clusterCommand, onCluster } from './cluster-command.ts';
+import { type Cluster, clusterCommand, loadOperations, onCluster } from './cluster-command.ts';
 import { yesOption } from './frame.ts';
 
 const PREVIEW = 'Nothing was changed. Add --yes to do it.';
@@ -42,24 +41,24 @@ export function addCancel(program: Command): void {
 }
 
 /** Asks one master after the other. A producer that has repeated its send may have stored the message on several. */
-async function askEach<T>(
+async function askEach<T, Fields extends { apply: boolean }>(
   cluster: Cluster,
   addresses: readonly string[],
-  request: 'GANTRY_CANCEL_MESSAGE' | 'GANTRY_DEAD_LETTER_MESSAGE',
-  fields: ExtFields,
+  act: (cluster: Cluster, address: string, fields: Fields) => Promise<T | undefined>,
+  fields: Fields,
   describe: (answer: T) => string[],
 ): Promise<T[]> {
   const answers: T[] = [];
   try {
     for (const address of addresses) {
-      const body = await cluster.find(address, request, fields);
-      if (body === undefined) continue;
-      const answer: T = { address, ...JSON.parse(Buffer.from(body).toString()) };
+      const found = await act(cluster, address, fields);
+      if (found === undefined) continue;
+      const answer: T = { address, ...found };
       answers.push(answer);
       if (!cluster.options.json) print(describe(answer).map(safeText).join('\n'));
     }
   } finally {
-    if (cluster.options.json) printJson({ written: fields['apply'] === true && answers.length > 0, messages: answers });
+    if (cluster.options.json) printJson({ written: fields.apply && answers.length > 0, messages: answers });
   }
   return answers;
 }
@@ -89,8 +88,9 @@ async function move(
     key !== undefined && outcome === 'fetched' ? 'Done. The key goes on.' : OUTCOMES[outcome],
     ...(isOrdered && outcome !== 'finished-meanwhile' ? [IF_HUNG] : []),
   ];
+  const { moveToDeadLetters } = await loadOperations();
   const fields = { group, msgId, withEarlier, apply: yes === true };
-  const moved = await askEach(cluster, await cluster.mastersOf(group), 'GANTRY_DEAD_LETTER_MESSAGE', fields, describe);
+  const moved = await askEach(cluster, await cluster.mastersOf(group), moveToDeadLetters, fields, describe);
   if (moved.length > 0) return;
   throw new CommandFailure(
     `message ${msgId} is not the first unfinished one in a queue of ${group}, or the group pops without order and so is not blocked; see "gantry doctor"`,
@@ -104,7 +104,8 @@ async function cancel(cluster: Cluster, topic: string, msgId: string, { yes }: {
     wasCancelled ? 'It is cancelled already.' : yes ? 'Done. It will not be delivered.' : PREVIEW,
   ];
   const addresses = [...new Set((await cluster.queues(topic)).map(({ address }) => address))];
+  const { cancelMessage } = await loadOperations();
   const fields = { topic, msgId, apply: yes === true };
-  if ((await askEach(cluster, addresses, 'GANTRY_CANCEL_MESSAGE', fields, describe)).length === 0)
+  if ((await askEach(cluster, addresses, cancelMessage, fields, describe)).length === 0)
     throw new CommandFailure(`no message of ${topic} has the id ${msgId}; see "gantry trace"`);
 }

@@ -11,7 +11,7 @@ import {
 import { changedQuota, isBurst, isLimit, mergeQuotas, quotaResource } from '../../protocol/quotas/index.ts';
 import { type Column, CommandFailure, print, printJson, safeText, table, usage } from '../../server/terminal/index.ts';
 import { warn } from '../client-side.ts';
-import { type Cluster, clusterCommand, onCluster, printRows } from './cluster-command.ts';
+import { type Cluster, clusterCommand, loadOperations, onCluster, printRows } from './cluster-command.ts';
 import { type Answers, askAll, expectAll } from './every-server.ts';
 import { command, timeSpan } from './frame.ts';
 
@@ -131,12 +131,12 @@ async function set(cluster: Cluster, text: string, flags: Record<string, unknown
     usage(
       `--${unfit.replace(/[A-Z]/, (letter) => `-${letter.toLowerCase()}`)} does not apply to a ${kind.toLowerCase()}`,
     );
-  const body = JSON.stringify(change);
+  const { reviewQuota, saveQuota } = await loadOperations();
   const result = await askAll(cluster, await cluster.addresses(), (address) =>
-    cluster.ask(address, 'GANTRY_SET_QUOTA', { resource }, { body }),
+    saveQuota(cluster, address, resource, change),
   );
   const changed = result.answers.map(({ address }) => address);
-  const found = (await quotasOn(cluster, changed)).answers.map(({ value }) => value);
+  const { found, risks } = await reviewQuota(cluster, changed, resource);
   const rows = mergeQuotas(found).filter((row) => row.resource === resource);
   if (cluster.options.json) printJson({ changed, failed: result.failed, quotas: rows });
   else if (changed.length > 0) {
@@ -147,18 +147,15 @@ async function set(cluster: Cluster, text: string, flags: Record<string, unknown
     );
     if (rows.length > 0) print(table(rows, columnsOf(rows, found.length).slice(0, -1)));
   }
-  const own = found.flatMap(({ quotas }) => quotas.filter((quota) => quota.resource === resource));
-  if (own.length > 0 && own.every(({ isAbsent }) => isAbsent))
-    warn(`there is no ${resource} yet; the quota holds as soon as it is created`);
+  for (const risk of risks) warn(risk);
   expectAll(result);
 }
 
 async function remove(cluster: Cluster, text: string): Promise<void> {
+  const { deleteQuota } = await loadOperations();
   const { resource } = checked(() => quotaResource(text));
-  const result = await askAll(cluster, await cluster.addresses(), (address) =>
-    cluster.json<{ existed: boolean }>(address, 'GANTRY_DELETE_QUOTA', { resource }),
-  );
-  const changed = result.answers.filter(({ value }) => value?.existed).map(({ address }) => address);
+  const result = await askAll(cluster, await cluster.addresses(), (address) => deleteQuota(cluster, address, resource));
+  const changed = result.answers.filter(({ value }) => value).map(({ address }) => address);
   if (changed.length === 0 && result.failed.length === 0)
     throw new CommandFailure(`there is no quota of ${resource}; see "gantry quotas"`);
   if (cluster.options.json) printJson({ changed, failed: result.failed });

@@ -9,6 +9,7 @@ import {
   changeEach,
   clusterCommand,
   figure,
+  loadOperations,
   onBroker,
   onCluster,
   printRows,
@@ -132,7 +133,7 @@ interface HaStatus {
 
 /** RocketMQ 4 doesn't list its connections, so each registered slave is asked where its log ends. */
 async function statusByLogEnds(cluster: Cluster, master: string): Promise<HaStatus> {
-  const { routesAt } = await import('../../client/index.ts');
+  const { routesAt } = await loadOperations();
   const settings = await cluster.settings(master);
   if (isSlaveRole(settings.get('brokerRole'))) return { master: false };
   const { brokers } = await Promise.any((await cluster.nameServers()).map((one) => routesAt(cluster, one))).catch(
@@ -198,15 +199,11 @@ async function epochs(cluster: Cluster): Promise<void> {
 
 async function elect(cluster: Cluster, brokerName: string, options: ControllerOption, ids: string[]): Promise<void> {
   const id = brokerId(ids.length > 1 ? ids.join(' ') : ids[0]);
-  const { ResponseCode } = await import('../../remoting/index.ts');
+  const { electReplica } = await loadOperations();
   const leader = await leaderFor(cluster, brokerName, [id], options);
-  const fields = { clusterName: await clusterOf(cluster, brokerName), brokerName, brokerId: id, designateElect: true };
-  const allowed = [ResponseCode.CONTROLLER_MASTER_STILL_EXIST];
-  const { ext } = await cluster.ask(leader, 'CONTROLLER_ELECT_MASTER', fields, { allowed });
-  const { masterAddress } = ext;
-  const [masterBrokerId, masterEpoch] = [Number(ext['masterBrokerId']), Number(ext['masterEpoch'])];
-  if (masterBrokerId !== id) throw new CommandFailure(`the controller has kept replica ${masterBrokerId} as master`);
-  if (cluster.options.json) printJson({ brokerName, masterBrokerId, masterAddress, masterEpoch });
+  const group = { clusterName: await clusterOf(cluster, brokerName), brokerName };
+  const { masterAddress, masterEpoch } = await electReplica(cluster, leader, group, id);
+  if (cluster.options.json) printJson({ brokerName, masterBrokerId: id, masterAddress, masterEpoch });
   else print(safeText(`${brokerName}: replica ${id} at ${masterAddress} is master in epoch ${masterEpoch}`));
 }
 
@@ -215,8 +212,9 @@ async function acknowledge(cluster: Cluster, brokerName: string, options: Contro
   const [found] = await setsOf(cluster, brokerName, { controller: leader });
   if (found!.set.gantryUncleanAtMs === undefined)
     throw new CommandFailure(`the controller has no unclean election of ${brokerName} on record`);
+  const { acknowledgeElection } = await loadOperations();
   await changeEach(cluster, [leader], `the unclean election of ${brokerName} is acknowledged`, (address) =>
-    cluster.ask(address, 'CONTROLLER_ALTER_SYNC_STATE_SET', { brokerName, gantryAcknowledge: true }),
+    acknowledgeElection(cluster, address, brokerName),
   );
 }
 
@@ -245,7 +243,9 @@ async function remove(
   if (living && !all) usage('--force needs --all; stop a single replica first');
   const leader = await leaderFor(cluster, brokerName, ids, options);
   const clusterName = await clusterOf(cluster, brokerName);
-  const fields = { clusterName, brokerName, brokerControllerIdsToClean: ids.join(';'), isCleanLivingBroker: living };
+  const { forgetReplicas } = await loadOperations();
   const done = all ? `${brokerName} is forgotten` : `${brokerName} is now without ${ids.join(', ')}`;
-  await changeEach(cluster, [leader], done, (address) => cluster.ask(address, 'CLEAN_BROKER_DATA', fields));
+  await changeEach(cluster, [leader], done, (address) =>
+    forgetReplicas(cluster, address, { clusterName, brokerName, ids, living }),
+  );
 }

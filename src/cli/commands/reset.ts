@@ -1,9 +1,16 @@
 import type { Command } from 'commander';
-import type { ResetPlan } from '../../client/index.ts';
-import { countOf, countText, listText, timeText } from '../../common/index.ts';
+import { countOf, countText, timeText } from '../../common/index.ts';
 import { CommandFailure, print, printJson, table, usage } from '../../server/terminal/index.ts';
 import { quietLogger, warn } from '../client-side.ts';
-import { type Cluster, clusterCommand, figure, onCluster, pointInTime, zeroOrMore } from './cluster-command.ts';
+import {
+  type Cluster,
+  clusterCommand,
+  figure,
+  loadOperations,
+  onCluster,
+  pointInTime,
+  zeroOrMore,
+} from './cluster-command.ts';
 import { yesOption } from './frame.ts';
 
 interface ResetOptions {
@@ -46,7 +53,7 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   if ((options.to ?? 0) > Date.now())
     quietLogger.warn(`${timeText(options.to)} is in the future, so the reset skips every message that waits now`);
   const spec = { group, topic, to: options.to, queue: options.queue, offset: options.offset };
-  const { applyReset, expectMasters, planReset, resetTotals } = await import('../../client/index.ts');
+  const { applyReset, broadcastRisks, expectMasters, planReset, resetTotals } = await loadOperations();
   if (cluster.onlyAddress === undefined) await expectMasters(cluster, await cluster.routes(), topic);
   // Most groups without offsets are new, so a preview does not warn of them.
   const plan = await planReset(cluster, await cluster.addresses(), spec, { suspectsNew: options.yes });
@@ -57,7 +64,7 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   }
   if (spec.offset !== undefined && plan.moves.length > 1)
     throw new CommandFailure('--offset moves one queue: name it with --queue and --broker');
-  const warnings = plan.broadcasts.map((broadcast) => broadcastText(group, broadcast));
+  const warnings = broadcastRisks(plan, true);
   for (const text of new Set([...plan.risks, ...warnings])) warn(text);
   const moves = options.yes ? await applyReset(cluster, plan) : plan.moves;
   const { repeated, skipped } = resetTotals(moves);
@@ -75,19 +82,4 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   print(`\nThe reset${time} skips ${countOf(skipped, 'message')} and delivers ${countText(repeated)} again.`);
   const done = warnings.length > 0 ? 'Done. The warning names the exceptions.' : 'Done.';
   print(options.yes ? done : 'Nothing was changed. Add --yes to do it.');
-}
-
-function broadcastText(
-  group: string,
-  { brokerName, moved, offsets, unmoved }: ResetPlan['broadcasts'][number],
-): string {
-  const counts = `FROM and the counts ${offsets.size > 0 ? 'are those of the slowest in each queue, as last known' : "don't apply, as no member's offsets are known"}`;
-  const again = `To move them all, reset when "gantry groups show ${group} -b ${brokerName}" lists all members, which can take 30 s after a change of master`;
-  const seek = 'Java pull consumers are not moved at all: call seek() in each, with the offsets under TO';
-  const who =
-    moved === 'first'
-      ? `no member of ${group} is connected to ${brokerName}. If the group broadcasts, only the first member to pull is moved`
-      : `${group} broadcasts: only its connected members are moved`;
-  const names = unmoved.length > 0 ? ` The reset does not reach ${listText(unmoved)}.` : '';
-  return `${who}, and ${counts}.${names} ${moved === 'none' ? seek : again}`;
 }

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
+import type { MoveOptions } from '../../client/operations/move/index.ts';
 import { usage } from '../../server/terminal/index.ts';
-import type { MoveOptions } from '../move/course.ts';
 import { type Cluster, durationOption, onCluster, timeSpan } from './cluster-command.ts';
 import { ignoreOption } from './cluster-drain.ts';
 import { clientCommand } from './frame.ts';
@@ -46,5 +46,5 @@ If the command is interrupted, run it again: until it has ended, the target may 
 async function move(cluster: Cluster, topic: string, options: MoveOptions): Promise<void> {
   if (options.to === undefined && !options.back && !options.finish)
     usage('--to, --back or --finish is needed; see --help');
-  await (await import('../move/move.ts')).moveTopic(cluster, topic, options);
+  await (await import('../move.ts')).moveTopic(cluster, topic, options);
 }

@@ -10,15 +10,17 @@ import {
 } from '../../protocol/index.ts';
 import { TOPIC_PAGES } from '../../remoting/index.ts';
 import { CommandFailure, Progress } from '../../server/terminal/index.ts';
+import { warn } from '../client-side.ts';
 import type { StaticTopicSpec } from '../static-topic.ts';
 import {
   applyPlan,
   type Cluster,
-  changeEach,
   clusterCommand,
   figure,
   grouped,
+  loadOperations,
   onCluster,
+  printChanges,
   printRows,
   trueOrFalse,
 } from './cluster-command.ts';
@@ -159,7 +161,7 @@ async function show(cluster: Cluster, topic: string): Promise<void> {
 }
 
 async function route(cluster: Cluster, topic: string): Promise<void> {
-  const found = await cluster.admin.topicRoute(topic);
+  const found = await cluster.view.topicRoute(topic);
   if (found === undefined) throw new CommandFailure(`the name server knows no topic ${topic}`);
   const rows = found.queueDatas.map((queues) => ({
     ...queues,
@@ -175,7 +177,7 @@ async function route(cluster: Cluster, topic: string): Promise<void> {
 }
 
 async function set(cluster: Cluster, topic: string, options: SetOptions): Promise<void> {
-  const { applyTopic, planTopic } = await import('../../client/index.ts');
+  const { applyTopic, planTopic } = await loadOperations();
   const {
     keep,
     order,
@@ -210,7 +212,7 @@ async function setStatic(cluster: Cluster, topic: string, spec: StaticTopicSpec)
 
 async function remove(cluster: Cluster, topic: string): Promise<void> {
   // A deletion that was interrupted has left the topic on the name servers, although no broker may have it.
-  const isRouted = async (): Promise<boolean> => (await cluster.admin.topicList()).includes(topic);
+  const isRouted = async (): Promise<boolean> => (await cluster.view.topics()).includes(topic);
   const addresses = await cluster
     .findToRemove(() => cluster.queues(topic))
     .then(
@@ -221,7 +223,12 @@ async function remove(cluster: Cluster, topic: string): Promise<void> {
   if (broker !== undefined) {
     throw new CommandFailure('name servers delete a topic for a whole cluster: use --cluster in place of --broker');
   }
-  await changeEach(cluster, addresses, `topic ${topic} is deleted`, (brokerAddr) =>
-    cluster.admin.deleteTopic(topic, { brokerAddr, ...(name !== undefined && { cluster: name }) }),
+  const { applyTopicDeletion, planTopicDeletion } = await loadOperations();
+  const scope = await cluster.scope();
+  const masters = scope.masters.filter(({ address }) => addresses.includes(address));
+  if (masters.length < addresses.length) throw new CommandFailure('a master has just changed; run this command again');
+  const plan = await planTopicDeletion({ ...scope, masters }, cluster.view, topic, name);
+  await printChanges(cluster, `topic ${topic} is deleted`, (deleted) =>
+    applyTopicDeletion(cluster, plan, { deleted, warn }),
   );
 }

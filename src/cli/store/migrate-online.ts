@@ -3,6 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CheckStatus, type DoubleWriteReport } from '../../broker/index.ts';
+import { saveSettings } from '../../client/index.ts';
 import { countOf } from '../../common/index.ts';
 import { type QueueKind, STORE_TYPES } from '../../offline/index.ts';
 import { CommandFailure, facts, Progress, paint, print, printJson } from '../../server/terminal/index.ts';
@@ -43,8 +44,7 @@ export async function migrateOnline(options: OnlineOptions): Promise<void> {
     const { comparison, objection } = step?.number === 2 || fill?.isComplete ? await compare(ask) : {};
     const isSafe = objection === undefined;
     const saved = isSafe && step !== undefined && options.yes === true;
-    if (saved)
-      await cluster.ask(address, 'UPDATE_BROKER_CONFIG', null, { body: settingLines(step.settings).join('\n') });
+    if (saved) await saveSettings(cluster, { address, kind: 'BROKER' }, settingLines(step.settings).join('\n'));
     if (options.json) printJson({ address, layout, comparison, isSafe, isDone: step === undefined, step, saved });
     else {
       printState(address, layout, comparison);

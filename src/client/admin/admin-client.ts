@@ -9,6 +9,7 @@ import {
   isRecord,
   type Rule,
   type Rules,
+  setNewest,
   timeText,
   within,
 } from '../../common/index.ts';
@@ -25,17 +26,15 @@ import {
   type ClusterInfo,
   type ExtFields,
   type JsonValue,
+  MASTER_ID,
   NOT_REPLICATED,
-  parseClusterInfo,
   parseJson,
   type RemotingResponse,
-  RequestCode,
   ResponseCode,
   servingAddress,
   type TopicRoute,
   toJsonBytes,
 } from '../../remoting/index.ts';
-import { expectSuccess } from '../connection/client-errors.ts';
 import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { jsonField } from '../message/queue-json.ts';
@@ -43,11 +42,22 @@ import type { MessageQueue } from '../message/queues.ts';
 import { checkGroup, checkTopic, NAME, QUEUE, TRUTHY } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
 import { AdminRequests, type Request, topicFields } from '../operations/admin-requests.ts';
-import { applyGroup, groupChange } from '../operations/group.ts';
-import { brokersIn, downGroups, NO_ROUTES, type Routes, routesIn, type Scope, scopeOf } from '../operations/masters.ts';
-import { forgetMove } from '../operations/move-record.ts';
-import { previewReset, resetAt } from '../operations/reset.ts';
+import { broadcastRisks } from '../operations/broadcast-reset.ts';
+import { onEvery, viewOf } from '../operations/cluster-access.ts';
+import { applyGroup, deleteGroup, planGroup } from '../operations/group.ts';
+import {
+  brokersIn,
+  clusterInfoOf,
+  downGroups,
+  NO_ROUTES,
+  type Routes,
+  type Scope,
+  scopeOf,
+} from '../operations/masters.ts';
+import { deleteQuota, reviewQuota, saveQuota } from '../operations/quota.ts';
+import { planReset, previewReset, resetMasters, saveOffset } from '../operations/reset.ts';
 import { applyTopic, planTopic } from '../operations/topic.ts';
+import { applyTopicDeletion, planTopicDeletion } from '../operations/topic-deletion.ts';
 import {
   type ConsumerConnection,
   type ConsumerProgress,
@@ -148,6 +158,7 @@ const NO_END = '9223372036854775807';
 /** The default of a broker's setting maxMsgsNumBatch. */
 const QUERY_LIMIT = 64;
 const MAX_CLOCK_SKEW_MS = 1000;
+const MAX_KEPT_ROUTES = 10_000;
 const REQUEST_TIMEOUT_MS = 5000;
 /** A call waits this long to learn which broker groups are down. It needs that only for a warning. */
 const MAX_DOWN_GROUPS_MS = 1000;
@@ -165,6 +176,7 @@ const MAX_DOWN_GROUPS_MS = 1000;
  */
 export class AdminClient extends Closable {
   #running = false;
+  readonly #lastRoutes = new Map<string, TopicRoute>();
   /** With the time limit 0, that of the client's settings holds. */
   readonly #requests = new AdminRequests(async (address, code, ext, body, timeoutMs) => {
     const response = await this.client.invokeBroker(address, code, ext, body, timeoutMs || undefined);
@@ -172,6 +184,7 @@ export class AdminClient extends Closable {
       this.client.logger.warn(`${address}: ${response.remark}`);
     return response;
   }, 0);
+  readonly #view = viewOf(this.client, this.#requests);
 
   /** @throws GantryError CONFIG_VALUE */
   constructor(options: AdminClientOptions = {}) {
@@ -199,26 +212,23 @@ export class AdminClient extends Closable {
    * @throws BrokerError, GantryError REMOTING_..., CLIENT_STATE
    */
   async clusterInfo(): Promise<ClusterInfo> {
-    const response = await this.#nameServer('the cluster', RequestCode.GET_BROKER_CLUSTER_INFO, null);
-    return parseClusterInfo(json(response));
+    return clusterInfoOf((await this.#view.routes()).brokers);
   }
 
-  /** Returns all topics that the name server knows. @throws as `clusterInfo` */
+  /** Returns all topics that a name server knows. @throws as `clusterInfo` */
   async topicList(): Promise<string[]> {
-    const response = await this.#nameServer('the topics', RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, null);
-    const topics = jsonField(json(response), 'topicList');
-    return Array.isArray(topics) ? topics.map(String) : [];
+    return this.#view.topics();
   }
 
-  /** Returns the route of a topic, or undefined if the name server knows none. @throws as `clusterInfo` */
+  /** Returns the route of a topic, or undefined if no name server knows one. @throws as `clusterInfo` */
   async topicRoute(topic: string): Promise<TopicRoute | undefined> {
     checkArgument('topic', topic, is.text);
-    return this.client.nameServers.topicRoute(topic);
+    return this.#view.topicRoute(topic);
   }
 
   /** Returns the queues that a topic's consumers read. @throws GantryError NO_ROUTE, and as `clusterInfo` */
   async topicQueues(topic: string): Promise<readonly MessageQueue[]> {
-    await this.#route(topic);
+    await this.client.routes.require(checkArgument('topic', topic, is.text));
     return this.client.routes.subscribeQueues(topic);
   }
 
@@ -232,37 +242,23 @@ export class AdminClient extends Closable {
     const attributes = Object.entries(settings.attributes ?? {}).map(([name, value]) => `+${name}=${value}`);
     const wish = { fields: topicFields(topic, settings), attributes, isWhole: true };
     const { changes, risks } = await planTopic(await this.#scope(settings), topic, wish, this.client.clock.now());
-    for (const risk of risks) this.client.logger.warn(risk);
+    this.#warnOf(risks);
     for (const change of changes) await applyTopic(this.#requests, change);
   }
 
-  /** Deletes a topic from the brokers, and its route from all name servers. @throws as `createTopic` */
+  /** Deletes a topic from the chosen brokers, and those from its route on all name servers. @throws as `createTopic` */
   async deleteTopic(topic: string, where: Target = {}): Promise<void> {
     checkTopic(topic);
     const target = this.#check('the target', where, TARGET_RULES);
-    // A broker whose replicas have not confirmed the deletion has still made it, so the route must go too.
-    let unconfirmed: unknown;
-    for (const address of await this.#targets(target)) {
-      await this.#broker(`deleting ${topic}`, address, 'DELETE_TOPIC_IN_BROKER', { topic }).catch((error) => {
-        if (!errorText(error).includes(NOT_REPLICATED)) throw error;
-        unconfirmed ??= error;
-      });
-    }
-    const header = { topic, clusterName: target.cluster };
-    const { nameServers } = this.client;
-    for (const address of await nameServers.known()) {
-      const response = await nameServers.invokeAt(address, RequestCode.DELETE_TOPIC_IN_NAMESRV, header, null);
-      expectSuccess(`deleting ${topic}`, address, response);
-    }
-    await forgetMove(this.#requests, await nameServers.known(), topic).catch((error) =>
-      this.client.warn(errorText(error)),
-    );
-    if (unconfirmed !== undefined) throw unconfirmed;
+    const plan = await planTopicDeletion(await this.#scope(target), this.#view, topic, target.cluster);
+    this.#warnOf(plan.risks);
+    await applyTopicDeletion(this.#requests, plan, { warn: this.client.warn });
   }
 
   /**
    * Creates or changes a consumer group. `config` holds fields of RocketMQ's SubscriptionGroupConfig.
    * The further field `order` makes it orderly by `'queue'`, or by `'key'`, which only Gantry's brokers accept.
+   * Fields that are left out go back to their defaults. If that ends the group's order, a warning is logged.
    * @throws as `createTopic`
    */
   async createSubscriptionGroup(
@@ -282,23 +278,20 @@ export class AdminClient extends Closable {
     const pairs = attributes instanceof Map ? [...attributes] : Object.entries(attributes ?? {});
     const wish = { fields: settings, isWhole: true, attributes: pairs.map((pair) => pair.join('=')) };
     const kind = order === 'key' || order === 'queue' ? order : undefined;
-    for (const address of await this.#targets(target)) {
-      // The table of groups may be large, and only this change depends on what it holds.
-      const before = kind === 'queue' ? (await this.#requests.groups(address)).get(group) : undefined;
-      const change = groupChange({ address, before }, group, { ...wish, order: kind });
-      for (const risk of change.risks) this.client.warn(risk);
-      await applyGroup(this.#requests, change);
-    }
+    const { brokerAddr: broker } = target;
+    const scope = broker === undefined ? await this.#scope(target) : scopeOf(this.#requests, NO_ROUTES, { broker });
+    const { changes, risks } = await planGroup(scope, group, { ...wish, order: kind });
+    this.#warnOf(risks);
+    for (const change of changes) await applyGroup(this.#requests, change);
   }
 
   /** Deletes a consumer group, and its offsets unless `cleanOffset` is false. @throws as `createTopic` */
   async deleteSubscriptionGroup(group: string, where: Target & { cleanOffset?: boolean } = {}): Promise<void> {
     checkArgument('group', group, is.text);
     const target = this.#check('the target', where, { ...TARGET_RULES, cleanOffset: is.boolean });
-    const header = { groupName: group, cleanOffset: target.cleanOffset ?? true };
-    for (const address of await this.#targets(target)) {
-      await this.#broker(`deleting ${group}`, address, 'DELETE_SUBSCRIPTIONGROUP', header);
-    }
+    await onEvery(await this.#targets(target), (address) =>
+      deleteGroup(this.#requests, address, group, target.cleanOffset ?? true),
+    );
   }
 
   /**
@@ -309,18 +302,16 @@ export class AdminClient extends Closable {
    */
   async setQuota(resource: string, limits: QuotaChange, where: Target = {}): Promise<void> {
     changedQuota(quotaResource(resource).kind, {}, limits);
-    const body = Buffer.from(JSON.stringify(limits));
-    for (const address of await this.#targets(this.#check('the target', where, TARGET_RULES))) {
-      await this.#broker(`setting the quota of ${resource}`, address, 'GANTRY_SET_QUOTA', { resource }, body);
-    }
+    const addresses = await this.#targets(this.#check('the target', where, TARGET_RULES));
+    await onEvery(addresses, (address) => saveQuota(this.#requests, address, resource, limits));
+    this.#warnOf((await reviewQuota(this.#requests, addresses, quotaResource(resource).resource)).risks);
   }
 
   /** Deletes a quota, if there is one. @throws as `setQuota` */
   async deleteQuota(resource: string, where: Target = {}): Promise<void> {
     quotaResource(resource);
-    for (const address of await this.#targets(this.#check('the target', where, TARGET_RULES))) {
-      await this.#broker(`deleting the quota of ${resource}`, address, 'GANTRY_DELETE_QUOTA', { resource });
-    }
+    const addresses = await this.#targets(this.#check('the target', where, TARGET_RULES));
+    await onEvery(addresses, (address) => deleteQuota(this.#requests, address, resource));
   }
 
   /** Returns the quotas of the masters, each with its sum over them. @throws as `createTopic` */
@@ -407,7 +398,6 @@ export class AdminClient extends Closable {
     force = true,
     dryRun = false,
   ): Promise<Array<[MessageQueue, number]>> {
-    const offsets: Array<[MessageQueue, number]> = [];
     checkArgument('group', group, is.text);
     const spec = { group, topic, to: checkArgument('timestamp', timestamp, is.number(), this.client.warn) };
     const isForce = checkArgument('force', force ?? true, TRUTHY, this.client.warn);
@@ -417,13 +407,14 @@ export class AdminClient extends Closable {
     }
     if ((await this.#route(topic)).logicQueues.length > 0)
       this.client.warn(`${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`);
-    for (const address of await this.#masters(topic)) {
-      if (isDryRun) {
-        for (const { brokerName, queueId, to } of await previewReset(this.#requests, address, spec))
-          offsets.push([{ topic, brokerName, queueId }, to]);
-      } else offsets.push(...(await resetAt(this.#requests, address, spec, isForce)));
+    const masters = await this.#masters(topic);
+    if (isDryRun) {
+      const steps = await Promise.all(masters.map((address) => previewReset(this.#requests, address, spec)));
+      return steps.flat().map(({ brokerName, queueId, to }) => [{ topic, brokerName, queueId }, to]);
     }
-    return offsets;
+    const plan = await planReset(this.#requests, masters, spec, { isLenient: true });
+    this.#warnOf([...plan.risks, ...broadcastRisks(plan)]);
+    return [...(await resetMasters(this.#requests, plan, isForce)).values()].flat();
   }
 
   /** Sets one offset of a group. @throws as `minOffset` */
@@ -432,15 +423,8 @@ export class AdminClient extends Closable {
     const queue = checkArgument('queue', given, QUEUE, this.client.warn);
     const commitOffset = checkArgument('offset', offset, is.whole(-1), this.client.warn);
     const address = await this.client.masterAddress(queue);
-    const header = {
-      consumerGroup: group,
-      topic: queue.topic,
-      queueId: queue.queueId,
-      commitOffset,
-      bname: queue.brokerName,
-      gantryOperator: true,
-    };
-    await this.#broker(`an offset of ${group}`, address, 'UPDATE_CONSUMER_OFFSET', header);
+    const { brokerName, queueId, topic } = queue;
+    await saveOffset(this.#requests, group, { address, brokerName, queueId, topic }, commitOffset);
   }
 
   /**
@@ -494,7 +478,7 @@ export class AdminClient extends Closable {
   async traceMessage(key: string, topic?: string): Promise<MessageTrace> {
     checkArgument('key', key, is.text);
     if (topic !== undefined) checkArgument('topic', topic, is.text);
-    return traceInCluster(this.#requests, await this.#clusterWithLost(), key, topic);
+    return traceInCluster(this.#requests, await this.#view.routes(), key, topic);
   }
 
   /**
@@ -550,8 +534,11 @@ export class AdminClient extends Closable {
   }
 
   async #route(topic: string): Promise<TopicRoute> {
-    await this.client.routes.require(checkArgument('topic', topic, is.text));
-    const route = this.client.routes.get(topic);
+    checkArgument('topic', topic, is.text);
+    // As for any client, the last known route serves while the name servers are away.
+    const last = this.#lastRoutes.get(topic);
+    const route = (await this.#view.topicRoute(topic).catch((error: unknown) => last ?? Promise.reject(error))) ?? last;
+    if (route !== undefined) setNewest(this.#lastRoutes, topic, route, MAX_KEPT_ROUTES);
     if (route !== undefined) return route;
     throw new GantryError('NO_ROUTE', `the name server ${this.client.nameServers.current} knows no topic ${topic}`);
   }
@@ -570,14 +557,8 @@ export class AdminClient extends Closable {
   }
 
   #knownRoutes(): Promise<Routes> {
-    const routes = this.#clusterWithLost()
-      .then(routesIn)
-      .catch(() => NO_ROUTES);
+    const routes = this.#view.routes().catch(() => NO_ROUTES);
     return within(this.client.clock, MAX_DOWN_GROUPS_MS, routes, NO_ROUTES);
-  }
-
-  async #clusterWithLost(): Promise<JsonValue> {
-    return json(await this.#nameServer('the cluster', RequestCode.GET_BROKER_CLUSTER_INFO, { gantryLost: true }));
   }
 
   /** Returns the master of each broker that has a topic, or else a slave. */
@@ -587,9 +568,13 @@ export class AdminClient extends Closable {
 
   /** @throws GantryError NO_ROUTE if a broker has only slaves, because a reset without it would look complete. */
   async #masters(topic: string): Promise<string[]> {
+    await this.#view.allNameServers();
     const brokerDatas = await this.#brokersOf(topic, (text) => this.client.logger.warn(`resetOffset: ${text}`));
     return Promise.all(
-      brokerDatas.map(({ brokerName }) => this.client.masterAddress({ topic, brokerName, queueId: 0 })),
+      brokerDatas.map(
+        ({ brokerAddrs, brokerName }) =>
+          brokerAddrs[MASTER_ID] ?? this.client.masterAddress({ topic, brokerName, queueId: 0 }),
+      ),
     );
   }
 
@@ -599,6 +584,7 @@ export class AdminClient extends Closable {
   }
 
   async #scope({ brokerAddr: broker, cluster }: Target): Promise<Scope> {
+    if (broker === undefined) await this.#view.allNameServers();
     const running = broker === undefined && { brokers: brokersIn(await this.clusterInfo()) };
     const scope = scopeOf(this.#requests, { ...(await this.#knownRoutes()), ...running }, { broker, cluster });
     for (const name of scope.leftOut)
@@ -611,20 +597,12 @@ export class AdminClient extends Closable {
     );
   }
 
-  async #nameServer(what: string, code: number, ext: ExtFields | null): Promise<RemotingResponse> {
-    const { nameServers } = this.client;
-    const response = await nameServers.invoke(code, ext, null);
-    return expectSuccess(what, nameServers.current, response);
+  #warnOf(risks: readonly string[]): void {
+    for (const risk of risks) this.client.logger.warn(risk);
   }
 
-  async #broker(
-    what: string,
-    address: string,
-    request: Request,
-    ext: ExtFields | null,
-    body?: Uint8Array,
-  ): Promise<RemotingResponse> {
-    return this.#requests.ask(address, request, ext, { what, ...(body && { body }) });
+  async #broker(what: string, address: string, request: Request, ext: ExtFields | null): Promise<RemotingResponse> {
+    return this.#requests.ask(address, request, ext, { what });
   }
 }
 

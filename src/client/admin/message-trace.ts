@@ -11,15 +11,9 @@ import {
   type MessageFinding,
   type MessageTrace,
 } from '../../protocol/index.ts';
-import {
-  type JsonValue,
-  parseClusterInfo,
-  type RemotingResponse,
-  ResponseCode,
-  servingAddress,
-} from '../../remoting/index.ts';
+import { type RemotingResponse, ResponseCode, servingAddress } from '../../remoting/index.ts';
 import type { AdminRequests } from '../operations/admin-requests.ts';
-import { downGroups, routesIn } from '../operations/masters.ts';
+import { clusterInfoOf, downGroups, type Routes } from '../operations/masters.ts';
 
 /** One broker, and the way to ask it. */
 type Asked = { readonly requests: AdminRequests; readonly name: string; readonly address: string };
@@ -30,15 +24,14 @@ const MAX_MESSAGES = 64;
 const OFFSETS_ONLY = 'This broker is RocketMQ or an older Gantry. It tells only of visible messages and offsets.';
 const ONLY_PAST = 'The offset of the group is past the message, but this broker does not tell why.';
 
-/** @param cluster the name server's answer to GET_BROKER_CLUSTER_INFO */
 export function traceInCluster(
   requests: AdminRequests,
-  cluster: JsonValue,
+  routes: Routes,
   key: string,
   topic?: string,
 ): Promise<MessageTrace> {
-  const { brokers } = parseClusterInfo(cluster);
-  const names = [...Object.keys(brokers), ...downGroups(routesIn(cluster))].sort();
+  const { brokers } = clusterInfoOf(routes.brokers);
+  const names = [...Object.keys(brokers), ...downGroups(routes)].sort();
   const ask = async (brokerName: string, wanted: string): Promise<BrokerTrace> => {
     const address = servingAddress(brokers[brokerName]);
     if (address === undefined) return { brokerName, messages: [], notes: ['This broker is not running.'] };

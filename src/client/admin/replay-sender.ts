@@ -16,7 +16,7 @@ import { expectDurable } from '../consumer/send-back.ts';
 import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
 import { type MessageQueue, queueKey } from '../message/queues.ts';
 import { TIMEOUT_MS } from '../operations/admin-requests.ts';
-import { applyReplay, planReplay } from '../operations/replay.ts';
+import { applyReplay, planReplay, replayForPops } from '../operations/replay.ts';
 import { SendKernel } from '../producer/send-kernel.ts';
 
 export class ReplaySender {
@@ -79,8 +79,9 @@ export class ReplaySender {
     return result;
   }
 
-  async #storeForPops({ msgId, physicalOffset: offset, queue }: ReceivedMessage): Promise<SendResult> {
-    const { body, code, remark } = await this.#ask(queue, RequestCode.GANTRY_REPLAY_DEAD_LETTER, { offset, msgId });
+  async #storeForPops(message: ReceivedMessage): Promise<SendResult> {
+    const { msgId, queue } = message;
+    const { body, code, remark } = await replayForPops(message, (...request) => this.#ask(queue, ...request));
     if (code !== ResponseCode.SUCCESS)
       throw new GantryError('RESPONSE', `${queue.brokerName} has not stored message ${msgId} again: ${remark}`);
     const { offsetMsgId, queueOffset, topic }: ReplayedMessage = JSON.parse(Buffer.from(body).toString());

@@ -8,8 +8,12 @@ import {
   type GroupWish,
   groupChange,
   type Holder,
+  saveAcl,
+  saveQuota,
+  saveUser,
   type TopicChange,
   topicChange,
+  type UserChange,
 } from '../index.ts';
 import {
   ACL,
@@ -81,7 +85,8 @@ export function changeText({ before, broker, fields, kind, name }: Change): stri
 export async function makeChange(requests: AdminRequests, change: Change): Promise<void> {
   if (change.kind === 'topics') await applyTopic(requests, asTopicChange(change));
   else if (change.kind === 'groups') await applyGroup(requests, asGroupChange(change));
-  else await (change.kind === 'users' ? saveUser : saveQuota)(requests, change);
+  else if (change.kind === 'users') await saveAccount(requests, change);
+  else await saveQuota(requests, change.broker.address, change.name, change.fields);
 }
 
 export function holderOf(broker: BrokerDefinitions, kind: 'topics' | 'groups', name: string): Holder {
@@ -122,33 +127,22 @@ function retryPolicy(delays: unknown): object {
   return { type: 'EXPONENTIAL', exponentialRetryPolicy: delays };
 }
 
-async function saveUser(requests: AdminRequests, { before, broker, fields, name }: Change): Promise<void> {
-  const [all, what, subject] = [{ ...before, ...fields }, `saving the user ${name}`, `User:${name}`];
-  const body = JSON.stringify({
+async function saveAccount(requests: AdminRequests, { before, broker, fields, name }: Change): Promise<void> {
+  const all = { ...before, ...fields };
+  const user: UserChange = {
     username: name,
-    password: fields['password'],
+    password: fields['password'] as string | undefined,
     userType: all['super'] ? 'Super' : 'Normal',
     userStatus: all['enabled'] === false ? 'disable' : 'enable',
-  });
-  if (before === undefined) await requests.ask(broker.address, 'AUTH_CREATE_USER', { username: name }, { body, what });
+  };
+  if (before === undefined) await saveUser(requests, broker.address, 'CREATE', user);
   const entries = prefixed(fields, ACL).map(([, entry]) => entry as AclEntry);
   const policies = [...new Set(entries.map(({ policyType }) => policyType))].map((policyType) => ({
     policyType,
     entries: entries.filter((entry) => entry.policyType === policyType),
   }));
-  if (entries.length > 0)
-    await requests.ask(
-      broker.address,
-      'AUTH_UPDATE_ACL',
-      { subject },
-      { body: JSON.stringify({ subject, policies }), what },
-    );
+  if (entries.length > 0) await saveAcl(requests, broker.address, { subject: `User:${name}`, policies });
   // This comes last, because it may change the caller's own password.
   if (before !== undefined && Object.keys(fields).length > entries.length)
-    await requests.ask(broker.address, 'AUTH_UPDATE_USER', { username: name }, { body, what });
-}
-
-async function saveQuota(requests: AdminRequests, { broker, fields, name }: Change): Promise<void> {
-  const more = { body: JSON.stringify(fields), what: `saving the quota ${name}` };
-  await requests.ask(broker.address, 'GANTRY_SET_QUOTA', { resource: name }, more);
+    await saveUser(requests, broker.address, 'UPDATE', user);
 }

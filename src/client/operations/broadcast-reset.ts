@@ -1,9 +1,10 @@
 // Finds out what a reset does to a broadcasting group. Each of its members keeps its own offsets, so the broker's
 // offsets of the group say nothing, and only the members that hear of the reset are moved.
 
+import { listText } from '../../common/index.ts';
 import { BROADCAST_SUFFIX } from '../../protocol/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
-import type { ResetSpec } from './reset.ts';
+import type { ResetPlan, ResetSpec } from './reset.ts';
 
 export interface BroadcastReset {
   /**
@@ -79,4 +80,25 @@ async function absentMembers(
   const fields = { group, topic, gantryAbsent: true };
   const answer = requests.json<{ gantryAbsent?: string[] }>(address, 'INVOKE_BROKER_TO_GET_CONSUMER_STATUS', fields);
   return (await answer.catch(() => undefined))?.gantryAbsent ?? [];
+}
+
+/** With `hasTable`, the texts also explain the columns that `gantry reset` prints. */
+export function broadcastRisks({ broadcasts, spec }: ResetPlan, hasTable = false): string[] {
+  return broadcasts.map((broadcast) => broadcastText(spec.group, broadcast, hasTable));
+}
+
+function broadcastText(
+  group: string,
+  { brokerName, moved, offsets, unmoved }: ResetPlan['broadcasts'][number],
+  hasTable: boolean,
+): string {
+  const counts = `FROM and the counts ${offsets.size > 0 ? 'are those of the slowest in each queue, as last known' : "don't apply, as no member's offsets are known"}`;
+  const again = `To move them all, reset when "gantry groups show ${group} -b ${brokerName}" lists all members, which can take 30 s after a change of master`;
+  const seek = `Java pull consumers are not moved at all: call seek() in each, with the ${hasTable ? 'offsets under TO' : 'new offsets'}`;
+  const who =
+    moved === 'first'
+      ? `no member of ${group} is connected to ${brokerName}. If the group broadcasts, only the first member to pull is moved`
+      : `${group} broadcasts: only its connected members are moved`;
+  const names = unmoved.length > 0 ? ` The reset does not reach ${listText(unmoved)}.` : '';
+  return `${who}${hasTable ? `, and ${counts}` : ''}.${names} ${moved === 'none' ? seek : again}`;
 }

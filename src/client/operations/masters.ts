@@ -1,7 +1,8 @@
 // Asks a name server which brokers it knows, and chooses the masters on which an operation works.
 
+import { groupBy } from '../../common/index.ts';
 import { compareText } from '../../protocol/index.ts';
-import { type ClusterInfo, MASTER_ID, parseClusterInfo } from '../../remoting/index.ts';
+import { type BrokerData, type ClusterInfo, MASTER_ID, parseClusterInfo } from '../../remoting/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
 
 export interface BrokerPlace {
@@ -53,11 +54,30 @@ export function routesIn(info: unknown = {}): Routes {
   return { brokers: brokersIn(parseClusterInfo(info)), lost, stopped };
 }
 
-export function brokersIn(info: ClusterInfo): RoutedBroker[] {
+export function brokersIn(info: { brokers: ClusterInfo['brokers'] | BrokerData[] }): RoutedBroker[] {
   const brokers = Object.values(info.brokers).flatMap(({ brokerAddrs, ...names }) =>
     Object.entries(brokerAddrs).map(([id, address]) => ({ ...names, brokerId: Number(id), address })),
   );
   return brokers.sort((a, b) => compareText(a.brokerName, b.brokerName) || a.brokerId - b.brokerId);
+}
+
+export function clusterInfoOf(routed: readonly RoutedBroker[]): ClusterInfo {
+  const groups = Array.from(
+    groupBy(routed, (one) => one.brokerName),
+    ([brokerName, members]): BrokerData => ({
+      cluster: members[0]!.cluster,
+      brokerName,
+      brokerAddrs: Object.fromEntries(members.map(({ address, brokerId }) => [brokerId, address])),
+    }),
+  );
+  const clusters = Array.from(
+    groupBy(groups, (one) => one.cluster),
+    ([name, members]) => [name, members.map(({ brokerName }) => brokerName).sort()],
+  );
+  return {
+    brokers: Object.fromEntries(groups.map((one) => [one.brokerName, one])),
+    clusters: Object.fromEntries(clusters),
+  };
 }
 
 export function isChosen(place: BrokerPlace, { broker = place.brokerName, cluster = place.cluster }: Choice): boolean {

@@ -2,8 +2,8 @@
 // RocketMQ's name servers show that table to everybody, so a record holds nothing that is derived from a secret.
 
 import { attempt, errorText, GantryError, isRecord } from '../../common/index.ts';
-import { ResponseCode } from '../../remoting/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
+import { topicRouteAt } from './cluster-view.ts';
 
 export const MOVES_NAMESPACE = 'GANTRY_TOPIC_MOVES';
 /** RocketMQ's clients and name servers take 16 MiB for all records together. */
@@ -81,10 +81,9 @@ export async function forgetMove(
   topic: string,
 ): Promise<void> {
   if (!(await readMoves(requests, nameServers).catch(() => undefined))?.has(topic)) return;
-  // Another cluster may still have the topic.
-  const allowed = [ResponseCode.TOPIC_NOT_EXIST];
-  const { code } = await requests.ask(nameServers[0]!, 'GET_ROUTEINFO_BY_TOPIC', { topic }, { allowed });
-  if (code !== ResponseCode.SUCCESS) await saveMove(requests, nameServers, topic, undefined);
+  // Another broker may still have the topic.
+  const routes = await Promise.all(nameServers.map((address) => topicRouteAt(requests, address, topic)));
+  if (!routes.some(Boolean)) await saveMove(requests, nameServers, topic, undefined);
 }
 
 /** Returns the command that continues a move. */

@@ -10,6 +10,7 @@ import { types } from 'node:util';
 import { checkArgument, GantryError, is, isRecord, type Rule } from '../../common/index.ts';
 import { DELIVERY_PROPERTIES, decodeOffsetMessageId, normalTopicOf, PropertyName } from '../../message/index.ts';
 import { isRetryTopic, type ReplayTarget, retryTopic } from '../../protocol/index.ts';
+import { type ExtFields, RequestCode } from '../../remoting/index.ts';
 import { copyOf, deadLetterTopic } from '../consumer/send-back.ts';
 import type { EncodedMessage } from '../message/message-encoder.ts';
 import { RECEIVED, type ReceivedMessage } from '../message/message-types.ts';
@@ -81,4 +82,12 @@ export function deadLetterCopy(message: ReceivedMessage, topic: string): Encoded
   else if (message.queue.topic.startsWith(DEAD))
     properties.set(PropertyName.ORIGIN_GROUP, message.queue.topic.slice(DEAD.length));
   return copyOf(message, topic, properties);
+}
+
+/** Has the broker store a dead letter in the retry topic of its group's pops. `ask` adds the group, and finds the broker. */
+export function replayForPops<Answer>(
+  { msgId, physicalOffset: offset }: ReceivedMessage,
+  ask: (code: number, fields: ExtFields) => Answer,
+): Answer {
+  return ask(RequestCode.GANTRY_REPLAY_DEAD_LETTER, { offset, msgId });
 }

@@ -1,8 +1,9 @@
 // Resets a consumer group in a topic, in two steps: a plan that only reads, and the change.
 
-import { errorText, GantryError, groupBy, parseJson, sumBy } from '../../common/index.ts';
+import { errorText, GantryError, parseJson, sumBy } from '../../common/index.ts';
 import { isLightQueue, type QueueReset } from '../../protocol/index.ts';
 import { MASTER_ID, ResponseCode } from '../../remoting/index.ts';
+import { isNetworkError } from '../connection/client-errors.ts';
 import { jsonField, jsonNumber, queueEntries } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import type { AdminRequests, QueueRange } from './admin-requests.ts';
@@ -25,10 +26,14 @@ export interface ResetSpec {
   readonly offset?: number | undefined;
 }
 
+type NewOffsets = Array<[MessageQueue, number]>;
+
 export type Move = QueueRange & QueueReset;
 
 export interface ResetPlan {
   readonly spec: ResetSpec;
+  /** The addresses of the masters to reset. */
+  readonly masters: readonly string[];
   /** It is empty if no master has such a queue. */
   readonly moves: readonly Move[];
   /** The group's settings, or undefined if no master has the group. */
@@ -41,6 +46,8 @@ export interface ResetPlan {
 }
 
 interface ResetOptions {
+  /** All masters are reset, and what would refuse the plan is only a risk. Programs rely on that. */
+  readonly isLenient?: boolean;
   /** A group without members and offsets is taken for one that may broadcast. */
   readonly suspectsNew?: boolean | undefined;
   /** The group's settings may also come from the broker at this address. */
@@ -51,20 +58,22 @@ export async function planReset(
   requests: AdminRequests,
   masters: readonly string[],
   spec: ResetSpec,
-  { home, suspectsNew }: ResetOptions = {},
+  { home, isLenient, suspectsNew }: ResetOptions = {},
 ): Promise<ResetPlan> {
   const { group, topic } = spec;
   // A group that is named like a light queue is in no table.
   const settingsAt = async (address: string) =>
     isLightQueue(group) ? {} : (await requests.groups(address)).get(group);
-  const found = await Promise.all(masters.concat(home ?? []).map(settingsAt));
+  // Null stands for a broker that does not show its groups to this user.
+  const ifHidden = (error: unknown) => (isLenient && !isNetworkError(error) ? null : Promise.reject(error));
+  const found = await Promise.all(masters.concat(home ?? []).map((address) => settingsAt(address).catch(ifHidden)));
   const moves: Move[] = [];
-  const broadcasts = [];
+  const broadcasts: Array<ResetPlan['broadcasts'][number]> = [];
   const risks = new Set<string>();
-  for (const address of masters) {
+  const planAt = async (address: string): Promise<void> => {
     const queues = await requests.queuesAt(address, topic);
     const steps = queues.length === 0 ? [] : await previewReset(requests, address, spec);
-    if (steps.length === 0) continue;
+    if (steps.length === 0) return;
     const place = { address, brokerName: steps[0]!.brokerName, queueIds: steps.map(({ queueId }) => queueId) };
     const broadcast = await reviewBroadcast(requests, place, spec, suspectsNew);
     if (broadcast !== undefined) broadcasts.push({ ...broadcast, brokerName: place.brokerName });
@@ -74,9 +83,25 @@ export async function planReset(
     });
     for (const risk of await checkMoves(requests, own, spec)) risks.add(risk);
     moves.push(...own);
+  };
+  for (const address of masters) {
+    await planAt(address).catch((error: unknown) => {
+      // A broker that is out of reach refuses any plan, since the reset would stop halfway there.
+      if (!isLenient || isNetworkError(error)) throw error;
+      risks.add(`the reset of ${group} goes ahead without its checks: ${errorText(error)}`);
+    });
   }
+  const affected = isLenient ? masters : [...new Set(moves.map(({ address }) => address))];
   const lacking = masters.filter((_, at) => found[at] === undefined);
-  return { spec, moves, settings: found.find(Boolean), lacking, broadcasts, risks: [...risks] };
+  return {
+    spec,
+    masters: affected,
+    moves,
+    settings: found.find(Boolean) ?? undefined,
+    lacking,
+    broadcasts,
+    risks: [...risks],
+  };
 }
 
 /** Gantry counts what the group is owed. RocketMQ and earlier versions only tell offsets, so every message counts. */
@@ -126,43 +151,76 @@ async function checkMoves(requests: AdminRequests, moves: readonly Move[], { off
   ];
 }
 
-/** Returns the moves that were made. If one broker fails, the error says where the reset is done already. */
+/** Returns the moves that were made. */
 export async function applyReset(requests: AdminRequests, plan: ResetPlan): Promise<Move[]> {
-  const done: Move[] = [];
-  for (const moves of groupBy(plan.moves, ({ address }) => address).values()) {
+  const done = await resetMasters(requests, plan);
+  const offsets = new Map(
+    Array.from(done, ([address, rows]) => [address, new Map(rows.map(([one, to]) => [one.queueId, to]))]),
+  );
+  return plan.moves.map((move) => {
+    // The end of a queue may have moved since the plan was made.
+    const to = offsets.get(move.address)?.get(move.queueId) ?? move.from;
+    return { ...move, to, skipped: move.skipped + Math.max(0, to - Math.max(move.to, move.from)) };
+  });
+}
+
+/** Returns the new offsets by the address of their master. If one fails, the error says where the reset is done already. */
+export async function resetMasters(
+  requests: AdminRequests,
+  plan: ResetPlan,
+  isForce = true,
+): Promise<Map<string, NewOffsets>> {
+  const done = new Map<string, NewOffsets>();
+  const nameOf = (address: string): string =>
+    plan.moves.find((move) => move.address === address)?.brokerName ?? address;
+  for (const address of plan.masters) {
     try {
-      done.push(...(await applyAt(requests, plan, moves)));
+      done.set(address, await applyAt(requests, plan, address, isForce));
     } catch (error) {
-      if (done.length === 0) throw error;
-      const names = [...new Set(done.map(({ brokerName }) => brokerName))].join(', ');
-      refuse(`the reset is done only on ${names}: ${errorText(error)}`);
+      // The error keeps its class and its codes, which programs match on.
+      if (done.size > 0 && error instanceof GantryError)
+        error.message = `the reset is done only on ${[...done.keys()].map(nameOf).join(', ')}: ${error.message}`;
+      throw error;
     }
   }
   return done;
 }
 
-async function applyAt(requests: AdminRequests, plan: ResetPlan, moves: readonly Move[]): Promise<Move[]> {
-  const [{ address, queueId }, { lacking, settings, spec }] = [moves[0]!, plan];
-  const queue = (spec.queue ?? spec.offset) === undefined ? undefined : queueId;
+async function applyAt(
+  requests: AdminRequests,
+  plan: ResetPlan,
+  address: string,
+  isForce: boolean,
+): Promise<NewOffsets> {
+  const { lacking, moves, settings, spec } = plan;
+  const queue =
+    (spec.queue ?? spec.offset) === undefined ? undefined : moves.find((move) => move.address === address)!.queueId;
   // Without this setting, a broker would ignore the queue and move all of them.
   if (queue !== undefined && (await requests.settings(address)).get('useServerSideResetOffset') !== 'true')
     refuse(`${address} can move a single queue only with useServerSideResetOffset=true`);
-  if (lacking.includes(address)) await applyGroup(requests, groupChange({ address, model: settings }, spec.group, {}));
-  const offsets = new Map((await resetAt(requests, address, { ...spec, queue })).map(([one, to]) => [one.queueId, to]));
-  return moves.map((move) => {
-    // The end of a queue may have moved since the plan was made.
-    const to = offsets.get(move.queueId) ?? move.from;
-    return { ...move, to, skipped: move.skipped + Math.max(0, to - Math.max(move.to, move.from)) };
-  });
+  if (settings !== undefined && lacking.includes(address))
+    await applyGroup(requests, groupChange({ address, model: settings }, spec.group, {}));
+  return resetAt(requests, address, { ...spec, queue }, isForce);
+}
+
+/** Stores one offset. Unlike a reset, it tells no connected consumer. */
+export async function saveOffset(
+  requests: AdminRequests,
+  group: string,
+  { address, brokerName: bname, queueId, topic }: MessageQueue & { address: string },
+  commitOffset: number,
+): Promise<void> {
+  const fields = { consumerGroup: group, topic, queueId, commitOffset, bname, gantryOperator: true };
+  await requests.ask(address, 'UPDATE_CONSUMER_OFFSET', fields, { what: `an offset of ${group}` });
 }
 
 /** Makes the change on one master, and returns the new offsets. */
-export async function resetAt(
+async function resetAt(
   requests: AdminRequests,
   address: string,
   spec: ResetSpec,
-  isForce = true,
-): Promise<Array<[MessageQueue, number]>> {
+  isForce: boolean,
+): Promise<NewOffsets> {
   const more = { what: `the reset of ${spec.group}` };
   const { body } = await requests.ask(address, 'INVOKE_BROKER_TO_RESET_OFFSET', { ...fieldsOf(spec), isForce }, more);
   const table = body.length === 0 ? [] : queueEntries(jsonField(parseJson(body), 'offsetTable'));

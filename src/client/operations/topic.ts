@@ -69,6 +69,27 @@ export async function applyTopic(requests: AdminRequests, change: TopicChange): 
   await requests.ask(address, 'UPDATE_AND_CREATE_TOPIC', fields, { what: `saving the topic ${topic}` });
 }
 
+/** For a step of a larger operation, whose plan has covered it. The attributes stay. */
+export async function saveTopic(
+  requests: AdminRequests,
+  address: string,
+  topic: string,
+  shape: Partial<TopicShape>,
+): Promise<void> {
+  await requests.ask(address, 'UPDATE_AND_CREATE_TOPIC', topicFields(topic, shape));
+}
+
+/** @param mapping RocketMQ's TopicQueueMappingDetail */
+export async function saveStaticTopic(
+  requests: AdminRequests,
+  address: string,
+  shape: Partial<TopicShape>,
+  mapping: { topic: string },
+): Promise<void> {
+  const fields = { ...topicFields(mapping.topic, shape), force: false };
+  await requests.ask(address, 'UPDATE_AND_CREATE_STATIC_TOPIC', fields, { body: JSON.stringify(mapping) });
+}
+
 /**
  * @param changes those of one topic, at least one. They must not be made yet, since they hide what is counted here.
  * @param all every master, whether it changes or not

@@ -326,6 +326,12 @@ export class NamesrvProcessor {
   #deleteTopic(request: Request): void {
     const clusterName = request.header.get('clusterName');
     const topic = request.header.required('topic');
+    const brokerNames = request.header.get('gantryBrokerNames');
+    if (brokerNames !== undefined) {
+      this.#routes.deleteQueues(topic, brokerNames.split(';'));
+      this.#deps.logger.info(`topic ${topic} deleted from ${brokerNames}`);
+      return succeed(request);
+    }
     this.#routes.deleteTopic(topic, clusterName === '' ? undefined : clusterName);
     this.#deps.logger.info(`topic ${topic} deleted${clusterName ? ` from the cluster ${clusterName}` : ''}`);
     succeed(request);

@@ -326,7 +326,12 @@ export class RouteInfo {
   /** Forgets a topic, on all brokers or on those of one cluster. It comes back when a broker registers with it. */
   deleteTopic(topic: string, clusterName?: string): void {
     if (clusterName === undefined) return this.#forgetTopic(topic);
-    for (const brokerName of this.#clusters.get(clusterName) ?? []) this.#removeQueues(topic, brokerName);
+    this.deleteQueues(topic, this.#clusters.get(clusterName) ?? []);
+  }
+
+  /** Takes these brokers out of a topic's route. @internal */
+  deleteQueues(topic: string, brokerNames: Iterable<string>): void {
+    for (const brokerName of brokerNames) this.#removeQueues(topic, brokerName);
   }
 
   /**

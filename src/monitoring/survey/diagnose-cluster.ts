@@ -118,7 +118,7 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
   if (report === undefined) {
     yield {
       id: 'no-report',
-      severity: 'warning',
+      severity: 'note',
       figures: {},
       text: 'Only the role and the log of this broker can be examined from here: it is RocketMQ, or an older Gantry.',
       advice: 'Run "gantry doctor DIRECTORY" on its store.',
@@ -215,18 +215,23 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
     };
   }
   const ifGone = 'If it is gone for good, replace it (docs/reference/controller.md).';
+  const voters = members.find(({ isLeader }) => isLeader)?.peers.length || size;
+  const ifLeaderless =
+    voters < size
+      ? 'If "gantry controllers" shows it as not a member, it waits for "gantry controllers add".'
+      : 'Check the network between it and the other controllers.';
   for (const { address, error } of absent) {
     // What a controller that can't be asked from here does for its group is unknown.
     const isOut = error === undefined || silenceOf(error) === 'absent';
-    const isSpareKnown = size > 1 && isOut && (hidden.length === 0 || absent.length - hidden.length >= size / 2);
+    const isSpareKnown =
+      size > 1 && voters === size && isOut && (hidden.length === 0 || absent.length - hidden.length >= size / 2);
     const state = error === undefined ? 'knows no leader' : `does not answer: ${error}`;
     yield {
       id: 'member-missing',
       severity: 'warning',
       figures: { address, reason: error, state: error && silenceOf(error) },
       text: `The controller ${address} ${state}.${isSpareKnown ? ` ${spareText(size, absent.length - hidden.length)}` : ''}`,
-      advice:
-        error === undefined ? 'Check the network between it and the other controllers.' : adviceFor(error, ifGone),
+      advice: error === undefined ? ifLeaderless : adviceFor(error, ifGone),
     };
   }
   if (absent.length === 0 && size === 2) yield pairOfVoters('controllers');

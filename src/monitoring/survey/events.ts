@@ -1,8 +1,7 @@
 // Joins the histories of several brokers, for `gantry events` and the dashboard.
 
-import type { AdminRequests } from '../../client/index.ts';
 import type { RecordedEvent } from '../../common/index.ts';
-import type { ExtFields } from '../../remoting/index.ts';
+import type { RemotingResponse } from '../../remoting/index.ts';
 
 export interface History {
   /** The oldest comes first. */
@@ -24,15 +23,13 @@ export function joinHistories(histories: ReadonlyArray<Partial<History>>): Histo
 
 /** Sends a request that answers with events to each broker. One that fails does not hide the others. */
 export async function gatherEvents(
-  requests: AdminRequests,
   addresses: readonly string[],
-  request: 'GANTRY_GET_EVENTS' | 'GANTRY_ACKNOWLEDGE_LOSSES',
-  fields: ExtFields,
+  request: (address: string) => Promise<RemotingResponse>,
 ): Promise<History & { failures: Array<{ address: string; error: unknown }> }> {
   const failures: Array<{ address: string; error: unknown }> = [];
   const ask = async (address: string): Promise<Partial<History>> => {
     try {
-      return JSON.parse(Buffer.from((await requests.ask(address, request, fields)).body).toString());
+      return JSON.parse(Buffer.from((await request(address)).body).toString());
     } catch (error) {
       failures.push({ address, error });
       return {};

@@ -71,7 +71,9 @@ export class Bystanders {
       assert.ok(time.elapsed < end, `the messages ${missing()} never arrive`);
     await this.#deployments.finish(this.#sends.length);
     const addresses = cluster.members.map(addressOf);
-    const { events, failures } = await gatherEvents(operator.requests, addresses, 'GANTRY_GET_EVENTS', {});
+    const { events, failures } = await gatherEvents(addresses, (at) =>
+      operator.requests.ask(at, 'GANTRY_GET_EVENTS', {}),
+    );
     assert.deepEqual([...failures, ...events.filter(({ kind }) => LOSS_KINDS.some((loss) => loss === kind))], []);
   }
 

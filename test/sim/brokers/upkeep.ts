@@ -1,7 +1,7 @@
 // Episodes of a group's ordinary life: days pass, a broker grows into a group, and a drain is begun and undone.
 
 import assert from 'node:assert/strict';
-import type { DrainState } from '../../../src/broker/index.ts';
+import type { DrainState } from '../../../src/protocol/index.ts';
 import type { Machine } from './machine.ts';
 import { pick } from './model/feature.ts';
 import { STEADY_MS } from './model/model.ts';

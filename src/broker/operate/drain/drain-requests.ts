@@ -1,32 +1,15 @@
 // Answers the requests of `gantry cluster drain` (docs/formats/replica-requests.md).
 
 import { GantryError } from '../../../common/index.ts';
-import { isRetryOrDeadLetterTopic } from '../../../protocol/index.ts';
+import { type DrainState, isRetryOrDeadLetterTopic } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { topicRoute } from '../../base/name-servers.ts';
 import { answerLater, type HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { isWriteable } from '../../state/topic/topic-config.ts';
-import { type Remainder, type RemainsSource, remainsOf } from './remains.ts';
+import { type RemainsSource, remainsOf } from './remains.ts';
 
 type Dependencies = RemainsSource & Pick<BrokerContext, 'brokerAddress' | 'drain' | 'mappings' | 'reach' | 'role'>;
-
-export interface DrainState {
-  readonly brokerName: string;
-  readonly address: string;
-  readonly isMaster: boolean;
-  readonly isDraining: boolean;
-  /** How much longer sends are accepted. It is undefined unless the broker is being drained. */
-  readonly closesInMs: number | undefined;
-  readonly remains: readonly Remainder[];
-  /**
-   * False if the log has changed while `remains` was made. A message may then have moved, as from the timer to its
-   * topic, without being counted in either place.
-   */
-  readonly isSteady: boolean;
-  /** The topics for which no other broker takes sends. They are listed only on request. */
-  readonly onlyHere?: readonly string[];
-}
 
 const MAX_GRACE_MS = 86_400_000;
 const ROUTES_AT_ONCE = 64;

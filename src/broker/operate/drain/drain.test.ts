@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { writeWhole } from '../../../io/index.ts';
+import type { DrainState } from '../../../protocol/index.ts';
 import { parseJson, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { Broker } from '../../broker.ts';
 import { GROUP, Group, HOUR_MS, TOPIC } from '../../cluster/replication/role/group.test.support.ts';
 import { Readers } from '../../state/subscription/cluster-readers.test.support.ts';
-import type { DrainState } from './drain-requests.ts';
 
 async function stateOf(group: Group, broker: Broker): Promise<DrainState> {
   const { body } = await group.ask(broker, RequestCode.GANTRY_GET_DRAIN, { routes: true });

@@ -4,6 +4,7 @@ import { countOf, listText, timeText } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import {
   REVIVE_TOPIC_PREFIX,
+  type Remainder,
   SCHEDULE_TOPIC,
   TIMER_TOPIC,
   TRANS_CHECK_MAX_TIME_TOPIC,
@@ -16,19 +17,6 @@ import type { GroupSnapshot, TopicSnapshot } from '../diagnosis/types.ts';
 import { delayLevels, timerState, transactionState, type WaitingSource } from '../diagnosis/waiting-messages.ts';
 
 export type RemainsSource = GroupSource & WaitingSource & Pick<BrokerContext, 'revive'>;
-
-export interface Remainder {
-  readonly kind: 'group' | 'topic' | 'pops' | 'delayed' | 'timers' | 'transactions';
-  /** The name of the group or the topic. For the other kinds it is the kind. */
-  readonly name: string;
-  readonly count: number;
-  /** Says what these messages are waiting for. */
-  readonly text: string;
-  /** True if these messages will not go away with time, as far as the broker can tell. */
-  readonly isStuck: boolean;
-  /** The messages remain at least until this time, in ms since 1970. */
-  readonly untilMs?: number;
-}
 
 /** The search for the latest delivery time reads only the newest timed messages, up to this count and size. */
 const MAX_TIMED_READ = 256;

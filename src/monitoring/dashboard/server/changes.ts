@@ -2,7 +2,7 @@
 // hold.
 
 import { type Broker, topicNames } from '../../../broker/index.ts';
-import { type EncodedMessage, encodeMessage, sendHeader } from '../../../client/index.ts';
+import { AdminRequests, type EncodedMessage, encodeMessage, sendHeader } from '../../../client/index.ts';
 import { errorText, type Logger } from '../../../common/index.ts';
 import { UniqueIds } from '../../../message/index.ts';
 import {
@@ -95,6 +95,11 @@ export async function ask(
   const response = await channel.ask(code, header, body).finally(() => channel.close());
   if (STORED.some((name) => ResponseCode[name] === response.code)) return response;
   throw new Refusal(409, response.remark ?? `The broker refused with code ${response.code}.`);
+}
+
+/** Lets an operation work on the broker of this process, whatever address it names. Every failure is a Refusal. */
+export function ownRequests(call: Call): AdminRequests {
+  return new AdminRequests((_address, code, ext, body) => ask(call, code, ext, body ?? undefined));
 }
 
 export function logChange(logger: Logger, visitor: Visitor, what: string): void {

@@ -3,7 +3,7 @@
 
 import { AccessControl, RemoteAccounts } from '../../../auth/index.ts';
 import type { Broker } from '../../../broker/index.ts';
-import { AdminRequests, ANSWER_MS, routesAt } from '../../../client/index.ts';
+import { AdminRequests, ANSWER_MS, ClusterView } from '../../../client/index.ts';
 import {
   type Clock,
   type FailStop,
@@ -87,13 +87,12 @@ function standalone(cluster: ClusterReach, { logger, findings, failStop }: Repor
   });
   const invoke = impatient((...request) => client.invoke(...request));
   const requests = new AdminRequests(invoke);
+  const view = new ClusterView({ requests, clock, nameServers });
 
   // Users are looked up on the first broker of the cluster that answers, and masters are tried first. A proxy without a
   // broker also fetches its users from the cluster.
   const askBroker = async (code: number, ext: ExtFields): Promise<RemotingResponse> => {
-    const routes = await Promise.any(
-      nameServers().map((address) => routesAt(requests.within(ANSWER_MS), address)),
-    ).catch(() => {
+    const routes = await view.routes(ANSWER_MS).catch(() => {
       throw new GantryError('NO_ROUTE', 'no name server answers');
     });
     const brokers = routes.brokers.filter((one) => one.cluster === clusterName);

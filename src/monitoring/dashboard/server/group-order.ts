@@ -1,8 +1,8 @@
 // Changes the order of a group: on one broker as a part (parts.ts), and on all masters for the API.
 
-import { AdminRequests, applyGroup, NO_ROUTES, planGroup, scopeOf } from '../../../client/index.ts';
+import { applyGroup, NO_ROUTES, planGroup, scopeOf } from '../../../client/index.ts';
 import type { Call, SiteCall } from './call.ts';
-import { ask, logChange } from './changes.ts';
+import { logChange, ownRequests } from './changes.ts';
 import { Refusal } from './input.ts';
 
 export async function setOrderPart(call: Call): Promise<{ isChanged: boolean; risks?: readonly string[] }> {
@@ -12,7 +12,7 @@ export async function setOrderPart(call: Call): Promise<{ isChanged: boolean; ri
   if (order !== 'none' && order !== 'queue' && order !== 'key')
     throw new Refusal(400, 'The order must be none, queue or key.');
   if (!context.groups.has(group)) return { isChanged: false };
-  const requests = new AdminRequests((_address, code, ext, body) => ask(call, code, ext, body ?? undefined));
+  const requests = ownRequests(call);
   const scope = scopeOf(requests, NO_ROUTES, { broker: context.brokerAddress });
   const { changes, risks } = await planGroup(scope, group, { order: order !== 'none' && order });
   await applyGroup(requests, changes[0]!);

@@ -1,10 +1,10 @@
 // Does what `gantry dead-letters move` and `gantry cancel` do, with the same requests, to the message at a place.
 
+import { cancelMessage, moveToDeadLetters } from '../../../client/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import type { CancelledMessage, MovedMessage } from '../../../protocol/index.ts';
-import { RequestCode } from '../../../remoting/index.ts';
 import type { Call } from './call.ts';
-import { ask, logChange } from './changes.ts';
+import { logChange, ownRequests } from './changes.ts';
 import { requested } from './records.ts';
 
 export async function move(call: Call): Promise<MovedMessage> {
@@ -13,9 +13,9 @@ export async function move(call: Call): Promise<MovedMessage> {
   visitor.requireChange('Update', 'Group', group);
   const { message } = await requested(call);
   const fields = { group, msgId: message.offsetMessageId, apply: true };
-  const { body } = await ask(call, RequestCode.GANTRY_DEAD_LETTER_MESSAGE, fields);
+  const moved = await moveToDeadLetters(ownRequests(call), context.brokerAddress, fields);
   logChange(context.logger, visitor, `moved message ${message.messageId} to the dead letters of ${group}`);
-  return JSON.parse(Buffer.from(body).toString());
+  return moved!;
 }
 
 export async function cancel(call: Call): Promise<CancelledMessage> {
@@ -24,7 +24,7 @@ export async function cancel(call: Call): Promise<CancelledMessage> {
   const topic = message.properties.get(PropertyName.REAL_TOPIC) ?? message.topic;
   visitor.requireChange('Update', 'Topic', topic);
   const fields = { topic, msgId: message.offsetMessageId, apply: true };
-  const { body } = await ask(call, RequestCode.GANTRY_CANCEL_MESSAGE, fields);
+  const cancelled = await cancelMessage(ownRequests(call), context.brokerAddress, fields);
   logChange(context.logger, visitor, `cancelled message ${message.messageId} of ${topic}`);
-  return JSON.parse(Buffer.from(body).toString());
+  return cancelled!;
 }

@@ -1,14 +1,14 @@
 // Lists and changes quotas: on one broker as a part (parts.ts), and on the masters of all groups for the API.
 
 import { brokerQuotas } from '../../../broker/index.ts';
+import { deleteQuota, saveQuota } from '../../../client/index.ts';
 import { attempt } from '../../../common/index.ts';
 import { type BrokerQuotas, QUOTA_LIMITS, type QuotaChange } from '../../../protocol/index.ts';
 import { mergeQuotas, quotaResource } from '../../../protocol/quotas/index.ts';
-import { RequestCode } from '../../../remoting/index.ts';
 import type { QuotaList } from '../api.ts';
 import { named } from './brokers.ts';
 import type { Call, SiteCall } from './call.ts';
-import { ask, logChange } from './changes.ts';
+import { logChange, ownRequests } from './changes.ts';
 import { type Input, Refusal } from './input.ts';
 
 /** A visitor sees the defaults, and the quotas of the topics and groups that it sees, and of its own user. */
@@ -29,11 +29,11 @@ export async function setQuotaPart(call: Call): Promise<object> {
   visitor.requireChange('Update', 'Cluster', context.config.brokerClusterName);
   const resource = input.required('resource', 2048).trim();
   const given = limitsIn(input);
-  if (Object.keys(given).length === 0) await ask(call, RequestCode.GANTRY_DELETE_QUOTA, { resource });
+  if (Object.keys(given).length === 0) await deleteQuota(ownRequests(call), context.brokerAddress, resource);
   else {
     const old = context.quotas.table.entry(attempt(() => quotaResource(resource).resource) ?? '') ?? {};
     const change = { ...Object.fromEntries(Object.keys(old).map((limit) => [limit, null])), ...given };
-    await ask(call, RequestCode.GANTRY_SET_QUOTA, { resource }, Buffer.from(JSON.stringify(change)));
+    await saveQuota(ownRequests(call), context.brokerAddress, resource, change);
   }
   logChange(context.logger, visitor, `changed the quota of ${JSON.stringify(resource)}`);
   return {};

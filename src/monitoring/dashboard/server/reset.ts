@@ -6,12 +6,12 @@
 import {
   AdminRequests,
   applyReset,
+  ClusterView,
   chosenRoutes,
   expectMasters,
   planReset,
   type ResetSpec,
   resetTotals,
-  routesAt,
   scopeOf,
 } from '../../../client/index.ts';
 import { errorText, GantryError } from '../../../common/index.ts';
@@ -94,10 +94,11 @@ async function mastersOf(
 ): Promise<string[]> {
   const own = deployment.broker;
   const isOwn = own !== undefined && only === own.internals.config.brokerName;
-  const nameServer = roll.nameServers.find(({ error }) => error === undefined)?.address;
+  const nameServers = roll.nameServers.filter(({ error }) => error === undefined).map(({ address }) => address);
   if (isOwn && !own.internals.role.isSlave) return [own.address];
-  if (nameServer === undefined) return own !== undefined && (only === undefined || isOwn) ? [own.address] : [];
-  const routes = chosenRoutes(await routesAt(requests, nameServer), { broker: only });
+  if (nameServers.length === 0) return own !== undefined && (only === undefined || isOwn) ? [own.address] : [];
+  const view = new ClusterView({ requests, clock: deployment.peerClock, nameServers: () => nameServers });
+  const routes = chosenRoutes(await view.allRoutes(), { broker: only });
   await expectMasters(requests, routes, topic);
   return scopeOf(requests, routes, {}).masters.map(({ address }) => address);
 }

@@ -2,8 +2,8 @@
 // timed and delayed message once it is due and not before, and a transaction's message only if that was committed.
 
 import assert from 'node:assert/strict';
-import { BrokerTransactions } from '../../../../src/cli/transactions.ts';
 import {
+  BrokerTransactions,
   type LocalTransactionState,
   PushConsumer,
   type ReceivedMessage,

@@ -1,18 +1,18 @@
 // Reads what the brokers of a move have of its topic.
 
+import { GantryError, sumBy } from '../../../common/index.ts';
+import { Perm } from '../../../protocol/index.ts';
+import { GROUP_PAGES } from '../../../remoting/index.ts';
 import {
   ATTRIBUTE,
   type BrokerDefinitions,
   type Definition,
   type Master,
   readDefinitions,
-} from '../../client/definitions/index.ts';
-import type { MoveRecord, Placement } from '../../client/index.ts';
-import { GantryError, sumBy } from '../../common/index.ts';
-import { Perm } from '../../protocol/index.ts';
-import { GROUP_PAGES } from '../../remoting/index.ts';
-import { CommandFailure } from '../../server/terminal/index.ts';
-import type { Cluster } from '../cluster.ts';
+} from '../../definitions/index.ts';
+import type { MoveRecord, Placement } from '../../index.ts';
+import { refusal } from '../../index.ts';
+import type { MoveAccess } from './access.ts';
 
 export const OPEN: number = Perm.READ | Perm.WRITE;
 /** The fields of `rules` are these prefixes, each followed by a group. */
@@ -32,13 +32,13 @@ export function takesSends({ shape }: MoveBroker): boolean {
   return (shape.perm & Perm.WRITE) !== 0;
 }
 
-export async function endAt(cluster: Cluster, address: string, topic: string): Promise<number> {
+export async function endAt(cluster: MoveAccess, address: string, topic: string): Promise<number> {
   return sumBy(await cluster.queuesAt(address, topic), ({ maxOffset }) => maxOffset);
 }
 
-/** Returns undefined if the master does not answer. @throws CommandFailure if the topic can't be moved. */
+/** Returns undefined if the master does not answer. @throws GantryError if the topic can't be moved. */
 export async function readBroker(
-  cluster: Cluster,
+  cluster: MoveAccess,
   master: Master,
   topic: string,
   held: MoveRecord['held'],
@@ -59,7 +59,7 @@ export async function readBroker(
   return { ...broker, groups, rules, end, shape: { readQueues, writeQueues, perm } };
 }
 
-async function rulesAt(cluster: Cluster, address: string, topic: string): Promise<Definition> {
+async function rulesAt(cluster: MoveAccess, address: string, topic: string): Promise<Definition> {
   type Modes = { messageRequestModeMap?: Record<string, object> };
   const modes = (await cluster.json<Modes>(address, 'GET_ALL_MESSAGE_REQUEST_MODE'))?.messageRequestModeMap;
   const { forbiddenTable = {} } = await cluster.table(address, GROUP_PAGES);
@@ -79,5 +79,5 @@ function refuseSpecial({ staticTopics, stored, topics }: BrokerDefinitions, topi
     why = 'is compacted, and the latest values of its keys would stay behind';
   else if (definition?.[`${ATTRIBUTE}message.type`] === 'LITE')
     why = 'has lite topics, which are bound to their brokers';
-  if (why !== undefined) throw new CommandFailure(`${topic} cannot be moved: it ${why}`);
+  if (why !== undefined) throw refusal(`${topic} cannot be moved: it ${why}`);
 }

@@ -17,8 +17,8 @@ import {
   prefixed,
   subjectText,
   unmet,
-} from '../../client/definitions/index.ts';
-import type { MoveRecord } from '../../client/index.ts';
+} from '../../definitions/index.ts';
+import type { MoveRecord } from '../../index.ts';
 import { type MoveBroker, takesSends } from './brokers.ts';
 import { changedSince, fingerprintOf, hasChanged, hasLostFields } from './fingerprints.ts';
 import type { Reader } from './readers.ts';
@@ -53,7 +53,7 @@ export function copiesFor(parties: Parties, target: MoveBroker, records: readonl
 
   const returning = (subject: string, all: Definition, present: Definition, from: string): Definition => {
     const [theirs, own] = [printAt(from, subject), printAt(to, subject)];
-    const changed = unmet(changedSince(all, theirs), present);
+    const changed = unmet(changedSince(withoutPlacement(all), theirs), present);
     const taken = only(
       changed,
       (field) => theirs !== undefined && own !== undefined && !hasChanged(present, field, own),
@@ -67,7 +67,7 @@ export function copiesFor(parties: Parties, target: MoveBroker, records: readonl
 
   const wantedOf = (kind: Kind, name: string, model: BrokerDefinitions): Definition | undefined => {
     const [subject, present] = [subjectText(kind, name), target[kind].get(name)];
-    const all = only(model[kind].get(name)!, (field) => !PLACEMENT.includes(field));
+    const all = withoutPlacement(model[kind].get(name)!);
     if (present === undefined) {
       // Without any fingerprint, a user that is missing on the way back may have been deleted too.
       const mayBeDeleted =
@@ -84,7 +84,7 @@ export function copiesFor(parties: Parties, target: MoveBroker, records: readonl
     }
     // Once the sources are closed, the target's own settings are the newer ones.
     if (record.stage !== 'copy') return undefined;
-    if (record.isBack) return returning(subject, all, present, model.brokerName);
+    if (record.isBack) return returning(subject, model[kind].get(name)!, present, model.brokerName);
     // A user keeps what it has on the target. Others keep what the source can't express, such as order by key.
     if (kind === 'users') return only(all, (field) => field.startsWith(ACL) && !(field in present));
     return kind === 'quotas' ? undefined : unmet(all, fitted(present, model.product));
@@ -112,6 +112,10 @@ export function copiesFor(parties: Parties, target: MoveBroker, records: readonl
   for (const { brokerName, rules: all } of record.stage === 'copy' ? sources.toReversed() : [])
     Object.assign(rules, record.isBack ? returning(RULES, all, target.rules, brokerName) : all);
   return { target, changes, caveats, rules: target.product === 'RocketMQ 4' ? {} : rules };
+}
+
+function withoutPlacement(definition: Definition): Definition {
+  return only(definition, (field) => !PLACEMENT.includes(field));
 }
 
 /** Returns the record's fingerprints with those of the present definitions. After the copy, it only adds missing ones. */

@@ -1,14 +1,13 @@
 // Finds the groups that read a topic on a broker, and what they have yet to consume. Gantry tells what it owes them.
 // RocketMQ tells only offsets, so there the group's filter is applied to what lies beyond them.
 
-import type { Remainder } from '../../broker/index.ts';
-import { type Members, orderOfReader, previewReset, type ReaderOrder } from '../../client/index.ts';
-import { sumBy } from '../../common/index.ts';
-import { popRetryTopics } from '../../message/index.ts';
-import { reportOf } from '../../monitoring/survey/index.ts';
-import { TOOLS_GROUP } from '../../protocol/index.ts';
-import { ResponseCode } from '../../remoting/index.ts';
-import type { Cluster } from '../cluster.ts';
+import { sumBy } from '../../../common/index.ts';
+import { popRetryTopics } from '../../../message/index.ts';
+import type { Remainder } from '../../../protocol/index.ts';
+import { TOOLS_GROUP } from '../../../protocol/index.ts';
+import { ResponseCode } from '../../../remoting/index.ts';
+import { type Members, orderOfReader, previewReset, type ReaderOrder } from '../../index.ts';
+import type { MoveAccess } from './access.ts';
 import { FORBIDDEN, MODE, type MoveBroker } from './brokers.ts';
 
 export interface Reader {
@@ -31,7 +30,7 @@ type Progress = Pick<Reader, 'isKnownToPop' | 'isOnline' | 'retries' | 'unread'>
 /** A pull passes at least 800 messages that its filter rejects. Beyond this many pulls, a queue's rest counts as wanted. */
 const MAX_FILTER_PULLS = 2000;
 
-export async function readersAt(cluster: Cluster, source: MoveBroker, topic: string): Promise<Reader[]> {
+export async function readersAt(cluster: MoveAccess, source: MoveBroker, topic: string): Promise<Reader[]> {
   const { address, product } = source;
   const [names, groups] = await Promise.all([cluster.readersOf(address, topic), cluster.groups(address)]);
   const readers: Reader[] = [];
@@ -49,11 +48,11 @@ export async function readersAt(cluster: Cluster, source: MoveBroker, topic: str
 }
 
 async function owedByGantry(
-  cluster: Cluster,
+  cluster: MoveAccess,
   { group, members, source }: Omit<Reader, keyof Progress>,
   topic: string,
 ): Promise<Progress> {
-  const { mode, order, topics = [] } = (await reportOf(cluster, source.address, group)).report?.groups[0] ?? {};
+  const { mode, order, topics = [] } = (await cluster.groupReport(source.address, group)) ?? {};
   const { lag = 0, retrying = 0 } = topics.find((one) => one.topic === topic) ?? {};
   // Without order, a job in its back-off holds up nothing but the end of the move.
   const backedOff = order === undefined ? retrying : 0;
@@ -66,7 +65,7 @@ async function owedByGantry(
 }
 
 async function unreadOnJava(
-  cluster: Cluster,
+  cluster: MoveAccess,
   { group, members, source }: Omit<Reader, keyof Progress>,
   topic: string,
 ): Promise<Progress> {
@@ -84,7 +83,7 @@ async function unreadOnJava(
 
 /** A broker remembers the subscription that comes with a pop, by default for ten minutes. */
 async function subscriptionOf(
-  cluster: Cluster,
+  cluster: MoveAccess,
   { address, product }: MoveBroker,
   group: string,
   topic: string,
@@ -97,7 +96,7 @@ async function subscriptionOf(
 
 /** Returns the offset up to which a filter rejects everything. Some clients commit only what they were given. */
 async function firstWanted(
-  cluster: Cluster,
+  cluster: MoveAccess,
   { address, from, queueId, to, topic }: { address: string; topic: string; queueId: number; from: number; to: number },
   { expressionType = 'TAG', subString: subscription }: Subscription = { subString: '*' },
 ): Promise<number> {
@@ -125,7 +124,7 @@ export function remainsOf(readers: readonly Reader[]): Remainder[] {
 
 /** The listener of a consumer that pops says nothing about its order. */
 export async function orderOf(
-  cluster: Cluster,
+  cluster: MoveAccess,
   { group, isKnownToPop, members, source }: Reader,
 ): Promise<ReaderOrder> {
   const asked = members && isKnownToPop ? { ...members, consumeType: 'CONSUME_POP' } : members;

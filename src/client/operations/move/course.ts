@@ -1,9 +1,8 @@
 // Decides from the options and the topic's record where it goes: on with the recorded move, back, or to a new broker.
 
-import { type MoveRecord, moveCommand, type Placement } from '../../client/index.ts';
-import { Perm } from '../../protocol/index.ts';
-import { CommandFailure } from '../../server/terminal/index.ts';
-import type { WaitOptions } from '../waiting.ts';
+import { Perm } from '../../../protocol/index.ts';
+import type { WaitOptions } from '../../index.ts';
+import { type MoveRecord, moveCommand, type Placement, refusal } from '../../index.ts';
 import { type MoveBroker, OPEN, takesSends } from './brokers.ts';
 
 export interface MoveOptions extends WaitOptions {
@@ -37,7 +36,7 @@ const NEW = {
   ends: {},
 } as const;
 
-/** @throws CommandFailure */
+/** @throws GantryError */
 export function courseOf(found: Found, options: MoveOptions): MoveRecord {
   const { brokers, placement, saved, topic } = found;
   if (options.to === undefined) {
@@ -105,5 +104,5 @@ function shapeFor(target: MoveBroker, sources: ReadonlyArray<Placement[string]>)
 }
 
 function fail(text: string): never {
-  throw new CommandFailure(text);
+  throw refusal(text);
 }

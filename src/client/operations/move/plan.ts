@@ -1,24 +1,25 @@
 // Reads how far a topic has moved, what its targets lack, and what can't be promised. It changes nothing.
 
-import { ATTRIBUTE } from '../../client/definitions/index.ts';
+import { errorText } from '../../../common/index.ts';
+import { Perm } from '../../../protocol/index.ts';
+import { ATTRIBUTE } from '../../definitions/index.ts';
 import {
+  ANSWER_MS,
+  awaited,
   keyRisks,
   MOVES_NAMESPACE,
   type MoveRecord,
   moveCommand,
+  named,
   type Placement,
   readMoves,
+  refusal,
   scopeOf,
   withoutMaster,
-} from '../../client/index.ts';
-import { errorText } from '../../common/index.ts';
-import { Perm } from '../../protocol/index.ts';
-import { CommandFailure } from '../../server/terminal/index.ts';
-import { warn } from '../client-side.ts';
-import type { Cluster } from '../cluster.ts';
-import { awaited, named } from '../waiting.ts';
-import { OPEN, readBroker, takesSends } from './brokers.ts';
-import { caveatsOf, obstaclesOf } from './caveats.ts';
+} from '../../index.ts';
+import type { MoveAccess } from './access.ts';
+import { type MoveBroker, OPEN, readBroker, takesSends } from './brokers.ts';
+import { adviceBeforeStop, caveatsOf, obstaclesOf } from './caveats.ts';
 import { courseOf, type Found, isUnderWay, type MoveOptions } from './course.ts';
 import { type Copies, copiesFor, type Parties } from './definitions.ts';
 import { orderOf, readersAt, remainsOf } from './readers.ts';
@@ -26,6 +27,10 @@ import { orderOf, readersAt, remainsOf } from './readers.ts';
 export interface MovePlan extends Parties {
   /** The brokers of the move that have no master, or whose master does not answer. */
   readonly away: readonly string[];
+  /** All masters of the topic that have answered, also those from which it has moved. */
+  readonly brokers: readonly MoveBroker[];
+  /** What the operator must do before a former broker of the topic is stopped. */
+  readonly beforeStop: readonly string[];
   readonly copies: readonly Copies[];
   /** If there is one, nobody may read the targets until the sources are consumed. */
   readonly orderReasons: readonly string[];
@@ -36,8 +41,8 @@ export interface MovePlan extends Parties {
 
 type Survey = Found & { readonly records: readonly MoveRecord[]; readonly lost: readonly string[] };
 
-/** @throws CommandFailure if the topic can't be moved. */
-export async function planMove(cluster: Cluster, topic: string, options: MoveOptions): Promise<MovePlan> {
+/** @throws GantryError if the topic can't be moved. */
+export async function planMove(cluster: MoveAccess, topic: string, options: MoveOptions): Promise<MovePlan> {
   const found = await survey(cluster, topic, options);
   const course = courseOf(found, options);
   // What --finish gives up is no group that a later wait may leave out.
@@ -69,39 +74,43 @@ export async function planMove(cluster: Cluster, topic: string, options: MoveOpt
   // The former brokers have served these clients before, and the way back must not be blocked.
   if (record.isBack) caveats.push(...refusals.map((refusal) => `Clients may be refused: ${refusal}.`));
   const [isOrdered, obstacles] = [orderReasons.length > 0, record.isBack ? [] : refusals];
-  return { ...parties, record: { ...record, isOrdered }, orderReasons, obstacles, caveats: [...new Set(caveats)] };
+  return {
+    ...parties,
+    record: { ...record, isOrdered },
+    orderReasons,
+    obstacles,
+    beforeStop: adviceBeforeStop(record, found.brokers),
+    caveats: [...new Set(caveats)],
+  };
 }
 
 /** Reads the brokers of a move again, since groups may have begun, and masters may have changed. */
-export async function refreshed(cluster: Cluster, plan: MovePlan): Promise<MovePlan> {
+export async function refreshed(cluster: MoveAccess, plan: MovePlan): Promise<MovePlan> {
   const found = await survey(cluster, plan.topic, { back: plan.record.isBack }, plan.away);
   const now = await partiesOf(cluster, found, plan.record);
   if (now.record.stage !== plan.record.stage)
-    throw new CommandFailure(`somebody else has changed the permissions of ${plan.topic}; run this command again`);
+    throw refusal(`somebody else has changed the permissions of ${plan.topic}; run this command again`);
   return { ...plan, ...now };
 }
 
 async function survey(
-  cluster: Cluster,
+  cluster: MoveAccess,
   topic: string,
   { back, to }: Pick<MoveOptions, 'back' | 'to'>,
   away: readonly string[] = [],
 ): Promise<Survey> {
-  const [route, routes, all] = await Promise.all([
-    cluster.admin.topicRoute(topic),
-    cluster.routes(),
-    readMoves(cluster, await cluster.nameServers()),
-  ]);
+  const routes = await cluster.view.allRoutes();
+  const route = await cluster.view.topicRoute(topic);
+  // A slow name server may have the only current record.
+  const all = await readMoves(cluster.within(ANSWER_MS), await cluster.view.allNameServers());
   const saved = all.get(topic);
   if (saved === null)
-    throw new CommandFailure(
+    throw refusal(
       `the record of the move is unreadable; remove it with "gantry kv delete ${MOVES_NAMESPACE} ${topic}"`,
     );
-  if (route === undefined) throw new CommandFailure(`there is no topic ${topic}; see "gantry topics"`);
+  if (route === undefined) throw refusal(`there is no topic ${topic}; see "gantry topics"`);
   if (route.orderTopicConf)
-    throw new CommandFailure(
-      `the name servers fix the queues of ${topic} (ORDER_TOPIC_CONFIG), so producers would not follow`,
-    );
+    throw refusal(`the name servers fix the queues of ${topic} (ORDER_TOPIC_CONFIG), so producers would not follow`);
   const shapes = new Map<string, Placement[string]>();
   for (const { brokerName, perm, readQueueNums: readQueues, writeQueueNums: writeQueues } of route.queueDatas)
     shapes.set(brokerName, { readQueues, writeQueues, perm });
@@ -116,7 +125,7 @@ async function survey(
       readBroker(cluster, master, topic, held).catch((error: unknown) => {
         // A trial broker that only answers with errors must not block the way back.
         if (!back || master.brokerName !== saved?.to) throw error;
-        return void warn(`${master.brokerName} counts as away: ${errorText(error)}`);
+        return void cluster.warn(`${master.brokerName} counts as away: ${errorText(error)}`);
       }),
     ),
   );
@@ -127,7 +136,7 @@ async function survey(
 }
 
 /** The brokers may be behind the record, as when one that was away returns with its old permission. */
-async function partiesOf(cluster: Cluster, { brokers, records, topic }: Survey, course: MoveRecord) {
+async function partiesOf(cluster: MoveAccess, { brokers, records, topic }: Survey, course: MoveRecord) {
   const { ends, from, goal } = course;
   const targets = brokers.filter(({ brokerName }) => brokerName in goal);
   const sources = brokers
@@ -141,7 +150,7 @@ async function partiesOf(cluster: Cluster, { brokers, records, topic }: Survey, 
   );
   const writers = targets.filter(({ brokerName }) => goal[brokerName]!.perm & Perm.WRITE);
   if (targets.length === 0 || (writers.length === 0 && away.some((name) => name in goal)))
-    throw new CommandFailure(
+    throw refusal(
       `${named(away)} is away, so ${topic} cannot go there${course.isBack ? '' : '; --back undoes the move'}`,
     );
   let { stage } = course;
@@ -153,7 +162,7 @@ async function partiesOf(cluster: Cluster, { brokers, records, topic }: Survey, 
     ([name]) => !sources.some((one) => one.brokerName === name && one.shape.perm !== 0),
   );
   const parties = { topic, record: { ...course, stage, ends: Object.fromEntries(retired) }, targets, sources, readers };
-  return { ...parties, away, copies: targets.map((target) => copiesFor(parties, target, records)) };
+  return { ...parties, away, brokers, copies: targets.map((target) => copiesFor(parties, target, records)) };
 }
 
 function refuseUnsafe(
@@ -164,18 +173,18 @@ function refuseUnsafe(
   const { readers, record, sources, targets } = parties;
   const halfway = readers.find(({ source, unread }) => unread > 0 && source.shape.perm === Perm.WRITE)?.source;
   if (halfway !== undefined && options.to !== undefined && !saved?.isBack)
-    throw new CommandFailure(
+    throw refusal(
       `${topic} is on its way to ${halfway.brokerName}, which holds newer messages; finish that move first${saved ? ', or use --back' : ''}`,
     );
   if (sources.length === 0 && targets.some(({ topics }) => !topics.has(topic)))
-    throw new CommandFailure(`no broker that answers has ${topic} in use; see "gantry topics route ${topic}"`);
+    throw refusal(`no broker that answers has ${topic} in use; see "gantry topics route ${topic}"`);
   if (record.isBack || options.force || !isUnderWay(record)) return;
   let [away] = parties.away;
   // Without a record, any broker that is down may be the source of a move that has begun.
   if (saved === undefined && targets[0]!.shape.perm === Perm.WRITE)
     away ??= (options.from ? undefined : lost[0]) ?? (sources.length === 0 ? 'the source' : undefined);
   if (away !== undefined)
-    throw new CommandFailure(`${away} is away, and may hold older messages of ${topic}; start it, or add --force`);
+    throw refusal(`${away} is away, and may hold older messages of ${topic}; start it, or add --force`);
 }
 
 export function isOrderedTopic({ sources, topic }: Parties): boolean {
@@ -184,7 +193,7 @@ export function isOrderedTopic({ sources, topic }: Parties): boolean {
     .some((one) => one?.['order'] || one?.[`${ATTRIBUTE}message.type`] === 'FIFO');
 }
 
-async function reasonsForOrder(cluster: Cluster, parties: Parties): Promise<string[]> {
+async function reasonsForOrder(cluster: MoveAccess, parties: Parties): Promise<string[]> {
   const { readers, record, sources, targets, topic } = parties;
   if (sources.length === 0 || !isUnderWay(record)) return [];
   if (targets.some(({ shape }) => shape.perm === Perm.WRITE) || (record.stage === 'wait' && record.isOrdered))
@@ -198,7 +207,7 @@ async function reasonsForOrder(cluster: Cluster, parties: Parties): Promise<stri
 
 /** The way back keeps the order only if the former brokers hold nothing unread. */
 async function whyNoOrder(
-  cluster: Cluster,
+  cluster: MoveAccess,
   { saved, topic }: Found,
   { record, targets }: Parties,
 ): Promise<string | undefined> {
@@ -216,7 +225,11 @@ async function whyNoOrder(
 }
 
 /** From one broker to one other, the wait keeps the order. With more, a key can change between queues that are both read. */
-async function movedKeys(cluster: Cluster, { brokers, topic }: Found, { from, goal }: MoveRecord): Promise<string[]> {
+async function movedKeys(
+  cluster: MoveAccess,
+  { brokers, topic }: Found,
+  { from, goal }: MoveRecord,
+): Promise<string[]> {
   const writable = ({ perm, writeQueues }: Placement[string]): number => (perm & Perm.WRITE ? writeQueues : 0);
   const places = brokers.map(({ address, brokerName, shape }) => ({
     address,

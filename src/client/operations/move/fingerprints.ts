@@ -2,7 +2,7 @@
 // later which fields were changed, added or removed. A password is left out, since its hash would allow guessing it.
 
 import { createHash } from 'node:crypto';
-import { type Definition, only } from '../../client/definitions/index.ts';
+import { type Definition, only } from '../../definitions/index.ts';
 
 export function fingerprintOf(definition: Definition): string {
   const fields = Object.entries(definition).filter(([field]) => field !== 'password');

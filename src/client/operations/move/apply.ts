@@ -2,15 +2,22 @@
 // and every step may be repeated.
 
 import { isDeepStrictEqual } from 'node:util';
-import type { Remainder } from '../../broker/index.ts';
-import { applyGroup, groupChange, type MoveRecord, readMoves, saveMove } from '../../client/index.ts';
-import { systemClock } from '../../common/index.ts';
-import { Perm } from '../../protocol/index.ts';
-import { CommandFailure } from '../../server/terminal/index.ts';
-import { warn } from '../client-side.ts';
-import type { Cluster } from '../cluster.ts';
-import { masterOf } from '../drain.ts';
-import { awaited, deadlineOf, poll, remainsText } from '../waiting.ts';
+import type { Remainder } from '../../../protocol/index.ts';
+import { Perm } from '../../../protocol/index.ts';
+import {
+  applyGroup,
+  awaited,
+  deadlineOf,
+  groupChange,
+  type MoveRecord,
+  masterOf,
+  poll,
+  readMoves,
+  refusal,
+  remainsText,
+  saveMove,
+} from '../../index.ts';
+import type { MoveAccess } from './access.ts';
 import { endAt } from './brokers.ts';
 import { prepareTargets } from './copy.ts';
 import type { MoveOptions } from './course.ts';
@@ -20,23 +27,24 @@ import { isOrderedTopic, type MovePlan, refreshed } from './plan.ts';
 import { orderOf, remainsOf } from './readers.ts';
 import { expectRoute, type Perms, setPerms } from './route.ts';
 import { type Sighting, watchSources } from './source-watch.ts';
+import { expectGroupsRead } from './suspensions.ts';
 
 /** The targets stay write-only for at most this long after --grace. Then only the groups that are behind are held. */
 const MAX_OVERTIME_MS = 30_000;
 
 export class RunningMove {
-  readonly #cluster: Cluster;
+  readonly #cluster: MoveAccess;
   readonly #options: MoveOptions;
   readonly #deadlineMs: number;
   #plan: MovePlan;
-  /** A name server that has failed once is not waited for again. */
-  #nameServers: readonly string[] | undefined;
+  /** The name servers of whose failure the operator has been told. */
+  readonly #reported = new Set<string>();
 
-  constructor(cluster: Cluster, plan: MovePlan, options: MoveOptions) {
+  constructor(cluster: MoveAccess, plan: MovePlan, options: MoveOptions) {
     this.#cluster = cluster;
     this.#plan = plan;
     this.#options = options;
-    this.#deadlineMs = deadlineOf(options);
+    this.#deadlineMs = deadlineOf(cluster.clock, options);
   }
 
   get record(): MoveRecord {
@@ -74,7 +82,7 @@ export class RunningMove {
     await this.#save({ stage: 'wait' });
     // The targets of an ordered move are opened only after --grace, so a later run need not wait for it again.
     const isGraceOver = sources.length === 0 || (record.isOrdered && !isWriteOnly);
-    const routesEndMs = systemClock.monotonic() + (isGraceOver ? 0 : this.#options.grace);
+    const routesEndMs = this.#cluster.clock.monotonic() + (isGraceOver ? 0 : this.#options.grace);
     const watch = watchSources(this.#cluster, this.#plan, this.#options.grace, routesEndMs);
     const look = (): Promise<Sighting> => watch().catch((error: unknown) => this.#withoutSources(error));
     const waitsFor = (one: Sighting): string | undefined => (one.isHopeless ? undefined : one.waitsFor);
@@ -82,7 +90,7 @@ export class RunningMove {
     let seen: Sighting = await look().catch(() => unseen);
     if (isWriteOnly) {
       const untilMs = Math.max(routesEndMs, Math.min(this.#deadlineMs, routesEndMs + MAX_OVERTIME_MS));
-      seen = await poll(seen, look, waitsFor, untilMs);
+      seen = await poll(this.#cluster, seen, look, waitsFor, untilMs);
       await this.#openForReading(seen);
     }
     const release = async (one: Sighting): Promise<Sighting> => {
@@ -92,11 +100,17 @@ export class RunningMove {
     };
     // With --timeout, a group that does not consume has all of that time to start.
     const waitsToEnd = this.#options.timeout === undefined ? waitsFor : (one: Sighting) => one.waitsFor;
-    seen = await poll(await release(seen), () => look().then(release), waitsToEnd, this.#deadlineMs);
+    seen = await poll(this.#cluster, await release(seen), () => look().then(release), waitsToEnd, this.#deadlineMs);
     if (seen.waitsFor !== undefined) return seen;
     await this.#openForReading(seen);
     await this.#save({ stage: 'moved' });
     return seen;
+  }
+
+  async checkGroups(): Promise<void> {
+    await this.#release(() => true);
+    const ignore = [...this.record.ignore, ...(this.#options.ignore ?? [])];
+    await expectGroupsRead(this.#cluster, await refreshed(this.#cluster, this.#plan), ignore);
   }
 
   /** Takes each source out of the route on which nothing can surface any more, and returns what keeps the others. */
@@ -104,7 +118,7 @@ export class RunningMove {
     const [cluster, { away, sources, topic }] = [this.#cluster, this.#plan];
     // A group that the move has not waited for may still read its backlog, so only --finish gives rows up.
     const { finish, timeout = 0 } = this.#options;
-    const [givenUp, deadlineMs] = finish ? [this.#options, deadlineOf({ timeout })] : [{}, 0];
+    const [givenUp, deadlineMs] = finish ? [this.#options, deadlineOf(cluster.clock, { timeout })] : [{}, 0];
     const left = awaited(awayRows(away), givenUp);
     await this.closeSources();
     for (const source of sources) {
@@ -113,7 +127,13 @@ export class RunningMove {
         end: await endAt(cluster, address, topic),
         rows: awaited(await lateAt(cluster, source, topic), givenUp),
       });
-      const { end, rows } = await poll(await look(), look, (one) => remainsText(one.rows, 0, {}), deadlineMs);
+      const { end, rows } = await poll(
+        this.#cluster,
+        await look(),
+        look,
+        (one) => remainsText(one.rows, 0, {}),
+        deadlineMs,
+      );
       left.push(...rows);
       if (rows.length > 0) continue;
       await this.#save({ ends: { ...this.record.ends, [brokerName]: end } });
@@ -143,7 +163,7 @@ export class RunningMove {
     await this.prepare();
     const rows = awaited(remains, this.record);
     if (rows.some(({ kind }) => kind === 'topic'))
-      warn('the source still grows after --grace; what arrives there from now on can be overtaken');
+      this.#cluster.warn('the source still grows after --grace; what arrives there from now on can be overtaken');
     for (const reader of readers.filter(({ group }) => rows.some(({ name }) => name === group))) {
       if (isAllOrdered || (await orderOf(this.#cluster, reader)).kind !== 'none') await this.#hold(reader.group);
     }
@@ -156,7 +176,9 @@ export class RunningMove {
       const { held } = this.record;
       if (!held.some((one) => one.group === group && one.brokerName === brokerName)) {
         await this.#save({ held: [...held, { brokerName, group }] });
-        warn(`${group} is behind, and is suspended on ${brokerName}, for all its topics there, to keep its order`);
+        this.#cluster.warn(
+          `${group} is behind, and is suspended on ${brokerName}, for all its topics there, to keep its order`,
+        );
       }
       await this.#setConsume(brokerName, group, false);
     }
@@ -164,7 +186,7 @@ export class RunningMove {
 
   async #release(isDue: (hold: MoveRecord['held'][number]) => boolean): Promise<void> {
     for (const hold of this.record.held.filter((one) => isDue(one) && !this.#plan.away.includes(one.brokerName))) {
-      const moves = await readMoves(this.#cluster, this.#nameServers ?? (await this.#cluster.nameServers()));
+      const moves = await readMoves(this.#cluster, await this.#cluster.view.responsiveNameServers());
       moves.delete(this.#plan.topic);
       const isHeldByAnother = [...moves.values()].some((move) =>
         move?.held.some((one) => isDeepStrictEqual(one, hold)),
@@ -194,15 +216,18 @@ export class RunningMove {
   /** A run that finds a newer record ends, so that it can't undo the way back that somebody has taken meanwhile. */
   async #save(change: Partial<MoveRecord>): Promise<void> {
     const [cluster, { topic }] = [this.#cluster, this.#plan];
-    const nameServers = this.#nameServers ?? (await cluster.nameServers());
+    const nameServers = await cluster.view.responsiveNameServers();
     if (((await readMoves(cluster, nameServers)).get(topic)?.revision ?? 0) > this.record.revision)
-      throw new CommandFailure(`another command has taken over the move of ${topic}`);
+      throw refusal(`another command has taken over the move of ${topic}`);
     // With the time, a record also outranks one on a name server that was away when this move began.
-    const record = { ...this.record, ...change, revision: Math.max(this.record.revision + 1, Date.now()) };
+    const record = { ...this.record, ...change, revision: Math.max(this.record.revision + 1, cluster.clock.now()) };
     const failures = await saveMove(cluster, nameServers, topic, record);
-    for (const [address, reason] of failures)
-      warn(`the name server ${address} lacks the record of this move: ${reason}`);
-    this.#nameServers = nameServers.filter((address) => !failures.has(address));
+    for (const address of await cluster.view.allNameServers()) {
+      const reason = nameServers.includes(address) ? failures.get(address) : 'it does not answer';
+      if (reason === undefined || this.#reported.has(address)) continue;
+      this.#reported.add(address);
+      cluster.warn(`the name server ${address} lacks the record of this move: ${reason}`);
+    }
     this.#plan = { ...this.#plan, record };
   }
 }

@@ -1,8 +1,8 @@
 // Says what a move can't promise, and why a target would refuse clients.
 
-import { checksUsers, isTrial } from '../../client/definitions/index.ts';
-import { writableIn } from '../../client/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../protocol/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../../protocol/index.ts';
+import { checksUsers, isTrial } from '../../definitions/index.ts';
+import { type MoveRecord, writableIn } from '../../index.ts';
 import type { MoveBroker } from './brokers.ts';
 import { type Parties, usersOf } from './definitions.ts';
 
@@ -58,4 +58,15 @@ export function* caveatsOf({ readers, sources }: Parties, target: MoveBroker): I
     yield `Changes to other topics spread them to ${to}. Give a trial broker gantryTrialBroker=true.`;
   if (writableIn(target.stored.topics.get(AUTO_CREATE_TOPIC_KEY_TOPIC)) > 0)
     yield `${target.brokerName} offers ${AUTO_CREATE_TOPIC_KEY_TOPIC}, so it attracts the new topics of other teams. Start a trial broker with autoCreateTopicEnable=false, on an empty store.`;
+}
+
+/** The retries of consumers that pull have a topic of their own, so they stay on a source after the move has ended. */
+export function adviceBeforeStop({ from, goal }: MoveRecord, brokers: readonly MoveBroker[]): string[] {
+  const retired = brokers.filter(({ brokerName, end, shape }) => shape.perm === 0 && end > 0 && !(brokerName in goal));
+  return [...new Set([...from, ...retired.map(({ brokerName }) => brokerName)])].map((name) => {
+    const { product = 'Gantry' } = brokers.find(({ brokerName }) => brokerName === name) ?? {};
+    return product === 'Gantry'
+      ? `Retries may still wait on ${name}. Before you stop it for good, run "gantry cluster drain -b ${name} --yes".`
+      : `Retries may still wait on ${name}. Keep it running until they have ended, which by default can take five hours.`;
+  });
 }

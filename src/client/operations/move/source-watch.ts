@@ -1,11 +1,10 @@
 // Watches the sources of a move until they are consumed. Brokers take sends for a read-only topic from whoever still has
 // the old route, so the ends of the queues are watched too.
 
-import type { Remainder } from '../../broker/index.ts';
-import { sumBy, systemClock } from '../../common/index.ts';
-import type { Cluster } from '../cluster.ts';
-import { masterOf } from '../drain.ts';
-import { awaited, remainsText } from '../waiting.ts';
+import { sumBy } from '../../../common/index.ts';
+import type { Remainder } from '../../../protocol/index.ts';
+import { awaited, masterOf, remainsText } from '../../index.ts';
+import type { MoveAccess } from './access.ts';
 import { endAt } from './brokers.ts';
 import type { Parties } from './definitions.ts';
 import { type Reader, readersAt, remainsOf } from './readers.ts';
@@ -24,7 +23,7 @@ export interface Sighting {
 
 /** Returns the function that takes one look. `routesEndMs` is the monotonic time by which clients have the new route. */
 export function watchSources(
-  cluster: Cluster,
+  cluster: MoveAccess,
   { record, sources, topic }: Parties,
   graceMs: number,
   routesEndMs: number,
@@ -32,9 +31,9 @@ export function watchSources(
   let firstEnd: number | undefined;
   let lastEnd: number | undefined;
   let grownMs = Number.NEGATIVE_INFINITY;
-  let hopefulMs = systemClock.monotonic();
+  let hopefulMs = cluster.clock.monotonic();
   return async () => {
-    const nowMs = systemClock.monotonic();
+    const nowMs = cluster.clock.monotonic();
     const found = await Promise.all(
       sources.map(async (source) => {
         const address = await masterOf(cluster, source.brokerName);

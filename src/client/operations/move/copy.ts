@@ -1,13 +1,13 @@
 // Prepares the targets of a move. Every step may be repeated.
 
-import { makeChange, prefixed, subjectText } from '../../client/definitions/index.ts';
-import { topicFields } from '../../client/index.ts';
-import { retryTopic } from '../../protocol/index.ts';
-import type { Cluster } from '../cluster.ts';
+import { retryTopic } from '../../../protocol/index.ts';
+import { makeChange, prefixed, subjectText } from '../../definitions/index.ts';
+import { type RequestMode, saveOffset, saveRequestMode, saveTopic } from '../../index.ts';
+import type { MoveAccess } from './access.ts';
 import { FORBIDDEN, MODE, takesSends } from './brokers.ts';
 import type { MovePlan } from './plan.ts';
 
-export async function prepareTargets(cluster: Cluster, { copies, readers, record, topic }: MovePlan): Promise<void> {
+export async function prepareTargets(cluster: MoveAccess, { copies, readers, record, topic }: MovePlan): Promise<void> {
   for (const { changes, rules, target } of copies) {
     const { address, brokerName } = target;
     for (const change of changes) await makeChange(cluster, change);
@@ -20,13 +20,11 @@ export async function prepareTargets(cluster: Cluster, { copies, readers, record
       const retries = retryTopic(group);
       const config = source.stored.topics.get(retries);
       if (config === undefined) continue;
-      if (!target.stored.topics.has(retries))
-        await cluster.ask(address, 'UPDATE_AND_CREATE_TOPIC', topicFields(retries, config));
+      if (!target.stored.topics.has(retries)) await saveTopic(cluster, address, retries, config);
       await setStart(cluster, { address, group, topic: retries }, false);
     }
     for (const [group, mode] of prefixed(rules, MODE))
-      if (groups.has(group))
-        await cluster.ask(address, 'SET_MESSAGE_REQUEST_MODE', null, { body: JSON.stringify(mode) });
+      if (groups.has(group)) await saveRequestMode(cluster, address, mode as RequestMode);
     for (const [group] of prefixed(rules, FORBIDDEN))
       await cluster.ask(address, 'UPDATE_AND_GET_GROUP_FORBIDDEN', { group, topic, readable: false });
   }
@@ -34,7 +32,7 @@ export async function prepareTargets(cluster: Cluster, { copies, readers, record
 
 /** Without an offset, a client would begin at the end of a new queue, and skip what was sent before it noticed. */
 async function setStart(
-  cluster: Cluster,
+  cluster: MoveAccess,
   { address, group, topic }: Record<'address' | 'group' | 'topic', string>,
   skipsOld: boolean,
 ): Promise<void> {
@@ -42,10 +40,9 @@ async function setStart(
   const offsets = [];
   for (const queue of queues) offsets.push(await cluster.storedOffset(group, queue));
   const isAtEnd = skipsOld && offsets.every((offset) => offset === undefined);
-  for (const [at, { maxOffset, minOffset, queueId }] of queues.entries()) {
+  for (const [at, queue] of queues.entries()) {
+    const { maxOffset, minOffset } = queue;
     if (offsets[at] !== undefined && maxOffset > 0) continue;
-    const commitOffset = Math.max(0, isAtEnd ? maxOffset : minOffset);
-    const fields = { consumerGroup: group, topic, queueId, commitOffset, gantryOperator: true };
-    await cluster.ask(address, 'UPDATE_CONSUMER_OFFSET', fields);
+    await saveOffset(cluster, group, queue, Math.max(0, isAtEnd ? maxOffset : minOffset));
   }
 }

@@ -1,0 +1,19 @@
+// What a tool gives to a move.
+
+import type { ClusterAccess } from '../../index.ts';
+
+/** The part of a Gantry broker's report that says what it owes a group. */
+export interface GroupReport {
+  readonly mode?: string | undefined;
+  readonly order?: unknown;
+  readonly topics: ReadonlyArray<{
+    readonly topic: string;
+    readonly lag: number;
+    readonly retrying?: number | undefined;
+    readonly retryOf?: string | undefined;
+  }>;
+}
+
+export interface MoveAccess extends ClusterAccess {
+  groupReport(address: string, group: string): Promise<GroupReport | undefined>;
+}
