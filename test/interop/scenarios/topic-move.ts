@@ -6,6 +6,8 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { AdminClient } from '../../../src/client/index.ts';
+import { silentLogger } from '../../../src/common/index.ts';
 import { Gantry, PROGRAM } from '../../monitoring/gantry.ts';
 import { ACL_CONF, ADMIN, SHOP } from '../../security/world.ts';
 import { Child } from '../child.ts';
@@ -60,6 +62,50 @@ async function killAt(step: number, words: string, env: Record<string, string>):
   assert.deepEqual(await once(child, 'exit'), [null, 'SIGKILL']);
 }
 
+/**
+ * Java's broker knows no offset in an empty queue, so a new consumer asks for its end, and skips a message that arrives
+ * in between. The load begins to send just then. The trial broker gets no offsets here, since that is the move's job.
+ */
+async function setFirstOffsets(namesrvAddr: string, isOld: boolean, brokers: number): Promise<void> {
+  await withAdmin(namesrvAddr, isOld, async (admin) => {
+    await until('the route', async () => (await admin.topicRoute('orders'))?.brokerDatas.length === brokers);
+    for (const group of ['shop-ordered', 'shop-plain']) {
+      for (const { brokerAddrs } of (await admin.topicRoute('orders'))!.brokerDatas)
+        await admin.createSubscriptionGroup(group, {}, { brokerAddr: brokerAddrs[0]! });
+      for (const queue of await admin.topicQueues('orders')) await admin.updateConsumerOffset(group, queue, 0);
+    }
+  });
+}
+
+async function withAdmin(
+  namesrvAddr: string,
+  isOld: boolean,
+  act: (admin: AdminClient) => Promise<void>,
+): Promise<void> {
+  const admin = new AdminClient({
+    namesrvAddr,
+    requestTimeoutMs: 30_000,
+    logger: silentLogger,
+    ...(!isOld && { credentials: ADMIN }),
+  });
+  await admin.start();
+  await act(admin).finally(() => admin.close());
+}
+
+/** Java's name servers can only delete a whole route. */
+function deleteOnOneBroker(namesrvAddr: string, isOld: boolean): Promise<void> {
+  return withAdmin(namesrvAddr, isOld, async (admin) => {
+    const routed = async () => (await admin.topicRoute('spare'))?.brokerDatas ?? [];
+    await admin.createTopic('spare');
+    await until('both brokers', async () => (await routed()).length === 2);
+    const [first, second] = await routed();
+    await admin.deleteTopic('spare', { brokerAddr: first!.brokerAddrs[0]! });
+    // RocketMQ 4 answers before it registers.
+    if (isOld) await until('the other broker', async () => (await routed()).length > 0);
+    assert.deepEqual(await routed(), [second]);
+  });
+}
+
 /** A team has a second Java broker, and the clients that MovingLoad describes. */
 async function startShop(env: Env, isOld: boolean, isTeam: boolean) {
   const conf = isOld ? LATE : { ...LATE, ...ACL_CONF };
@@ -80,6 +126,9 @@ async function startShop(env: Env, isOld: boolean, isTeam: boolean) {
   for (const name of isTeam ? ['java', 'java2'] : ['java'])
     await gantry.run(`definitions apply ${file} -b ${name} --yes`);
   assert.match(await gantry.run(`definitions apply ${file} -b java`), /Nothing to change/);
+  await setFirstOffsets(namesrvAddr, isOld, isTeam ? 2 : 1);
+  if (isTeam) await deleteOnOneBroker(namesrvAddr, isOld);
+  await gantry.run('doctor -b java --timeout 30s');
 
   const old = prepareJava(() => {}, 'java-4').classPath;
   const classPath = isOld ? old : `${env.javaClassPath}:${old.split(':').at(-1)}`;
