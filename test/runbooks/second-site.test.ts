@@ -1,81 +1,98 @@
-// Follows "A second site" of docs/reference/replication.md. Each Group has a name server of its own.
+// Follows "A second site" of docs/reference/replication.md there and back, until the far machine is switched off.
 
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
-import { GROUP, Group, offsetOf, stored, TOPIC } from '../../src/broker/cluster/replication/role/group.test.support.ts';
-import type { Broker } from '../../src/broker/index.ts';
-import { Run } from '../../src/cli/run.test.support.ts';
-import { Controller } from '../../src/cluster/controller/index.ts';
-import { readNamesrvSettings } from '../../src/common/config/index.ts';
-import { onlyLogging, systemClock, systemRandom } from '../../src/common/index.ts';
-import { MemoryFileSystem } from '../../src/io/index.ts';
-import { RequestCode } from '../../src/remoting/index.ts';
-import { Gantry } from '../monitoring/gantry.ts';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { until } from '../../src/common/until.test.support.ts';
+import { LOOKING, ON_LINUX, Shop, Site } from './site.ts';
 
-const NAMES = { brokerName: 'g', brokerIP1: '127.0.0.1' };
+const HOME = ['127.0.0.11', '127.0.0.12'] as const;
+const FAR = '127.0.0.13';
+const PAGE = /## A second site.*?\n## /s.exec(readFileSync('docs/reference/replication.md', 'utf8'))![0];
 
-/** Starts an empty controller, and returns its address and the function that starts a member under it. */
-async function underController(t: TestContext, site: Group) {
-  const text = 'controllerDLegerSelfId=n0\ncontrollerDLegerPeers=n0-127.0.0.1:0';
-  const fs = new MemoryFileSystem({ clock: systemClock });
-  const controller = await Controller.start({
-    settings: readNamesrvSettings({ file: { path: '/controller/controller.conf', text } }),
-    storePath: '/controller',
-    deps: { fs, clock: systemClock, ...onlyLogging(site.logger), random: systemRandom },
-  });
-  t.after(() => controller.stop());
-  const start = (store = {}, before?: Broker) =>
-    site.start(
-      { ...NAMES, controllerAddr: controller.address },
-      { enableControllerMode: true, allAckInSyncStateSet: true, ...store },
-      before,
-    );
-  return { address: controller.address, start };
+/** Returns the settings that the page names in the step with these words. */
+function settingsOf(words: string): Record<string, string> {
+  const step = PAGE.split('\n').find((line) => line.includes(words))!;
+  return Object.fromEntries(Array.from(step.matchAll(/`(\w+)=(\w+)`/g), ([, key, value]) => [key!, value!]));
 }
 
-test('a learner raises no alarm, takes over alone when the first site is lost, and hands back', async (t) => {
-  const [first, second] = [new Group(t), new Group(t)];
-  const { start } = await underController(t, first);
-  const [master, learner] = [await start(), await start({ asyncLearner: true })];
-  for (const properties of [{}, {}, { TIMER_DELAY_SEC: '3600' }])
-    await first.until(async () => (await first.send(master, properties)) === 0);
-  await first.pull(master, 0);
-  await first.ask(master, RequestCode.UPDATE_CONSUMER_OFFSET, {
-    consumerGroup: GROUP,
-    topic: TOPIC,
-    queueId: 0,
-    commitOffset: 1,
-  });
-  await first.until(() => offsetOf(learner) === 1 && !learner.internals.state.lacksSnapshot);
-  await first.copied(master, learner);
-  const findings = async (): Promise<string> => {
-    const run = new Run(['doctor', '--json', '--timeout', '30s', '-n', await first.namesrvAddr()]);
-    await run.end();
-    assert.ok(run.stdout.includes(learner.address), run.stdout + run.stderr);
-    return run.stdout;
-  };
-  assert.doesNotMatch(await findings(), /not-in-sync|replica-behind/);
-  master.internals.store.config.haMaxGapNotInSync = -1;
-  assert.match(await findings(), /replica-behind/);
+function printed(words: string): string {
+  assert.ok(PAGE.includes(`\`gantry ${words}\``), words);
+  return words;
+}
 
-  await learner.stop();
-  assert.equal(await first.send(master), 0);
-  const alone = await second.start(NAMES, {}, learner);
-  assert.deepEqual([stored(alone), offsetOf(alone)], [2, 1]);
-  await second.until(() => alone.internals.timer.metrics.count(TOPIC) === 1);
-  await second.until(async () => (await second.send(alone)) === 0);
-  const gantry = new Gantry(await second.namesrvAddr());
-  assert.deepEqual((await gantry.json(`topics route ${TOPIC}`))[0].brokerAddrs, { 0: alone.address });
+function inSync(site: Site, count: number): Promise<void> {
+  return site.shows(
+    'replicas',
+    (rows: Array<{ inSync: boolean }>) => rows.filter((row) => row.inSync).length === count,
+  );
+}
 
-  await Promise.all([alone.stop(), master.stop()]);
-  const { address, start: startAgain } = await underController(t, second);
-  const grown = await startAgain({}, alone);
-  await second.until(() => second.logger.texts('warn').some((text) => text.includes('waits for an election')));
-  await gantry.run(`replicas elect -b g 2 -a ${address}`);
-  await second.until(async () => (await second.send(grown)) === 0);
-  const home = await startAgain();
-  await second.until(() => home.internals.role.isInSyncSet && offsetOf(home) === 1);
-  await gantry.run('cluster handover -b g --yes');
-  await second.until(() => !home.internals.role.isSlave);
-  assert.equal(stored(home), 4);
-});
+test(
+  'the way back from a second site refuses no send, and ends with a learner that nobody waits for',
+  ON_LINUX,
+  async (t) => {
+    const shop = new Shop(t);
+    const first = await Site.init(t, 'first', [...HOME, FAR]);
+    await Promise.all(HOME.map((host) => first.start(host)));
+    await inSync(first, 2);
+    await first.start(FAR, { asyncLearner: true });
+    await first.gantry.run('topics create orders --queues 2');
+    await first.shows('topics route orders', (rows) => rows.length === 1);
+    await shop.connect(first);
+    await shop.send();
+    await shop.close();
+    const far = first.addressOf(FAR);
+    await first.shows(`topics -b ${far}`, (rows) => rows[0]?.messages === 6);
+    await first.shows(
+      'replicas progress',
+      (rows: Array<{ behindBytes: number }>) => rows.length === 2 && rows.every((row) => row.behindBytes === 0),
+    );
+    await first.switchOff([...HOME, ...first.nameServers.map((address) => address.split(':')[0]!)]);
+
+    const second = await Site.init(t, 'second', [...HOME, FAR]);
+    const { gantry } = second;
+    const hasMaster = (address: string) =>
+      second.shows('topics route orders', (rows) => rows[0].brokerAddrs[0] === address);
+    await first.stop(FAR);
+    await first.start(FAR, { ...settingsOf('Restart the learner'), namesrvAddr: second.setting(FAR, 'namesrvAddr') });
+    await hasMaster(far);
+    await shop.connect(second);
+    await shop.send();
+
+    await first.stop(FAR);
+    const controllerAddr = second.setting(FAR, 'controllerAddr');
+    const run = await first.start(FAR, { ...settingsOf('Restart the far broker'), controllerAddr });
+    await run.until(/waits for an election/);
+    await gantry.run(
+      printed('replicas elect -b broker-a ID -a CONTROLLERS').replace('ID', '3').replace('CONTROLLERS', controllerAddr),
+    );
+    await hasMaster(far);
+    await shop.connect(second);
+    await shop.send();
+    // The first name server is stale from here on: it takes the far broker for lost, and never hears of the others.
+    const namesrvAddr = second.nameServers[1];
+    await gantry.run(`config set namesrvAddr ${namesrvAddr} -b ${far}`);
+    await Promise.all([shop.send(), ...HOME.map((host) => second.start(host, { namesrvAddr }))]);
+    await inSync(second, 3);
+    await gantry.run(printed('config set minInSyncReplicas 2 -b broker-a'));
+    await gantry.run(`${printed('cluster handover -b broker-a --yes')} --linger 1s`);
+    await inSync(second, 3);
+    await gantry.run(printed('config set asyncLearner true -b FAR:10911').replace('FAR:10911', far));
+    await inSync(second, 2);
+    await shop.send();
+    await first.shows(`topics -b ${far}`, (rows) => rows[0].messages >= 30);
+    await inSync(second, 2);
+    const minimums: Array<{ value: string }> = await gantry.json('config get minInSyncReplicas');
+    assert.deepEqual(
+      minimums.map(({ value }) => value),
+      ['2', '2', '2'],
+    );
+
+    await first.switchOff([FAR]);
+    await shop.send();
+    assert.equal(shop.missing.length, 12);
+    shop.isFailing = false;
+    await until(() => shop.missing.length === 0, { ...LOOKING, what: () => `the messages ${shop.missing}` });
+  },
+);
