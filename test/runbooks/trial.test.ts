@@ -23,7 +23,9 @@ test('a trial ends with a drain, after which no retry is left on its broker', ON
   await shop.connect(site);
   await shop.send();
   const move = 'topics move orders --yes --grace 1s --timeout 1m';
-  await gantry.run(`${move} --to trial`);
+  // One address stands for both name servers, as that of a load balancer does.
+  await gantry.run(`${move} --to trial -n ${site.nameServers[0]}`);
+  assert.deepEqual((await gantry.json('kv get GANTRY_TOPIC_MOVES'))[0].servers, site.nameServers);
   await shop.send();
 
   await site.makeStale(OLD, TRIAL);

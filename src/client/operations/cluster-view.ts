@@ -31,8 +31,7 @@ export class ClusterView {
   readonly #silent = new Set<string>();
   /** The name servers that only the brokers have named. */
   #discovered: readonly string[] = [];
-  /** Those may serve further clusters, which the user has not asked about. */
-  #clusters: ReadonlySet<string> = new Set();
+  #clusters: readonly string[] = [];
   #discovery: { readonly atMs: number; readonly done: Promise<void> } | undefined;
 
   constructor(deps: ViewDependencies) {
@@ -50,6 +49,11 @@ export class ClusterView {
       this.#discovery = { atMs, done: this.#discover().catch(() => {}) };
     await this.#discovery.done;
     return this.#addresses();
+  }
+
+  /** A name server that the user has not given may serve further clusters, so only these count there. */
+  clustersAt(nameServer: string): readonly string[] | undefined {
+    return this.#discovered.includes(nameServer) ? this.#clusters : undefined;
   }
 
   /** Leaves out those that have let the latest query wait. */
@@ -90,9 +94,14 @@ export class ClusterView {
 
   async topics(): Promise<string[]> {
     const ask = async (address: string): Promise<string[]> => {
-      const answer = await this.#deps.requests.json<JsonObject>(address, 'GET_ALL_TOPIC_LIST_FROM_NAMESERVER');
-      const topics = answer?.['topicList'];
-      return Array.isArray(topics) ? topics.map(String) : [];
+      const { requests } = this.#deps;
+      const asked = this.clustersAt(address)?.map((cluster) =>
+        requests.json<JsonObject>(address, 'GET_TOPICS_BY_CLUSTER', { cluster }),
+      );
+      const answers = await Promise.all(
+        asked ?? [requests.json<JsonObject>(address, 'GET_ALL_TOPIC_LIST_FROM_NAMESERVER')],
+      );
+      return answers.flatMap((answer) => answer?.['topicList'] ?? []).map(String);
     };
     return [...new Set((await this.#askAll(ask, ({ length }) => length > 0)).flat())];
   }
@@ -102,7 +111,7 @@ export class ClusterView {
   }
 
   #filterFor(nameServer: string): (broker: { readonly cluster: string }) => boolean {
-    return ({ cluster }) => !this.#discovered.includes(nameServer) || this.#clusters.has(cluster);
+    return ({ cluster }) => this.clustersAt(nameServer)?.includes(cluster) ?? true;
   }
 
   /** Returns the answers in the order of the list. An empty one is quick to give, so it shortens the wait less. */
@@ -149,7 +158,7 @@ export class ClusterView {
     };
     const further = listed.filter((address) => !given.includes(address)).slice(0, MAX_DISCOVERED);
     this.#discovered = (await Promise.all(further.map(ifOurs))).flat();
-    this.#clusters = new Set(brokers.map(({ cluster }) => cluster));
+    this.#clusters = [...new Set(brokers.map(({ cluster }) => cluster))];
   }
 
   async #someBrokers(given: readonly string[]): Promise<readonly RoutedBroker[]> {

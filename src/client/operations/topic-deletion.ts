@@ -14,8 +14,11 @@ import { saveTopic } from './topic.ts';
 export interface TopicDeletion extends Plan<BrokerPlace> {
   readonly topic: string;
   readonly nameServers: readonly string[];
-  /** With this, the route also loses the brokers of that cluster, or of all, that have no master now. */
-  readonly whole: { readonly cluster: string | undefined } | undefined;
+  /**
+   * Unless a broker is named, each name server deletes the route for these clusters, and so also for their groups that
+   * have no master now. An undefined cluster means all.
+   */
+  readonly clusters?: ReadonlyMap<string, ReadonlyArray<string | undefined>>;
 }
 
 export interface DeletionEvents {
@@ -30,7 +33,11 @@ export async function planTopicDeletion(
   cluster?: string,
 ): Promise<TopicDeletion> {
   const nameServers = await view.allNameServers();
-  if (!isNamed) return { topic, nameServers, changes: masters, risks: [], whole: { cluster } };
+  if (!isNamed) {
+    const clustersAt = (address: string) => (cluster === undefined && view.clustersAt(address)) || [cluster];
+    const clusters = new Map(nameServers.map((address) => [address, clustersAt(address)]));
+    return { topic, nameServers, changes: masters, risks: [], clusters };
+  }
   const route = await view.topicRoute(topic);
   const changes = await Promise.all(masters.map((master) => withRoutedName(requests, master, route)));
   const places = (route?.queueDatas ?? []).flatMap((queues) => {
@@ -40,7 +47,7 @@ export async function planTopicDeletion(
     return address === undefined ? [] : { address, before, after: goes ? 0 : before };
   });
   const risks = await keyRisks(requests.within(ANSWER_MS), topic, places);
-  return { topic, nameServers, changes, risks, whole: undefined };
+  return { topic, nameServers, changes, risks };
 }
 
 /** A master may have been named by another address than the one that it advertises. */
@@ -59,7 +66,7 @@ export async function applyTopicDeletion(
   plan: TopicDeletion,
   events: DeletionEvents,
 ): Promise<void> {
-  const { changes, nameServers, topic, whole } = plan;
+  const { changes, clusters, nameServers, topic } = plan;
   const failures: unknown[] = [];
   const gone: string[] = [];
   for (const { address, brokerName } of changes) {
@@ -74,10 +81,11 @@ export async function applyTopicDeletion(
     gone.push(brokerName);
   }
   if (gone.length > 0) {
-    const unroute = (address: string): Promise<void> =>
-      whole !== undefined && gone.length === changes.length
-        ? deleteRouteAt(requests, address, topic, whole.cluster)
-        : removeFromRoute(requests, address, topic, gone);
+    const unroute = async (address: string): Promise<void> => {
+      if (clusters === undefined || gone.length < changes.length)
+        return removeFromRoute(requests, address, topic, gone);
+      for (const cluster of clusters.get(address)!) await deleteRouteAt(requests, address, topic, cluster);
+    };
     await onEvery(nameServers, unroute).catch((error: unknown) => failures.push(error));
     await forgetMove(requests, nameServers, topic).catch((error: unknown) => events.warn(errorText(error)));
   }

@@ -22,10 +22,12 @@ export interface Reader {
   readonly unread: number;
   /** What waits in the retry topics of its pops, which are read only together with the topic. */
   readonly retries: number;
+  /** Both figures may be too low. */
+  readonly hasUncountedJobs?: boolean | undefined;
 }
 
 type Subscription = NonNullable<Members['subscriptionTable']>[string];
-type Progress = Pick<Reader, 'isKnownToPop' | 'isOnline' | 'retries' | 'unread'>;
+type Progress = Pick<Reader, 'hasUncountedJobs' | 'isKnownToPop' | 'isOnline' | 'retries' | 'unread'>;
 
 /** A pull passes at least 800 messages that its filter rejects. Beyond this many pulls, a queue's rest counts as wanted. */
 const MAX_FILTER_PULLS = 2000;
@@ -52,12 +54,13 @@ async function owedByGantry(
   { group, members, source }: Omit<Reader, keyof Progress>,
   topic: string,
 ): Promise<Progress> {
-  const { mode, order, topics = [] } = (await cluster.groupReport(source.address, group)) ?? {};
+  const { hasUncountedJobs, mode, order, topics = [] } = (await cluster.groupReport(source.address, group)) ?? {};
   const { lag = 0, retrying = 0 } = topics.find((one) => one.topic === topic) ?? {};
   // Without order, a job in its back-off holds up nothing but the end of the move.
   const backedOff = order === undefined ? retrying : 0;
   return {
     isOnline: members !== undefined || (await subscriptionOf(cluster, source, group, topic)) !== undefined,
+    hasUncountedJobs,
     isKnownToPop: mode === 'pop',
     unread: Math.max(0, lag - backedOff),
     retries: backedOff + sumBy(topics, (one) => (one.retryOf === topic ? Math.max(one.lag, one.retrying ?? 0) : 0)),
@@ -112,8 +115,12 @@ async function firstWanted(
 
 export function remainsOf(readers: readonly Reader[]): Remainder[] {
   return readers
-    .filter(({ isBroadcasting, unread }) => unread > 0 && !isBroadcasting)
+    .filter(({ hasUncountedJobs, isBroadcasting, unread }) => (unread > 0 || hasUncountedJobs) && !isBroadcasting)
     .map(({ group, isOnline, source, unread }) => {
+      if (unread === 0) {
+        const text = `unknown number of jobs, which ${source.brokerName} has not counted yet`;
+        return { kind: 'group', name: group, count: 1, text, isStuck: false };
+      }
       let why = isOnline ? '' : '; no consumer is connected';
       if (source.groups.get(group)?.['consume'] === false) why = '; the group is suspended (consumeEnable)';
       if (source.rules[FORBIDDEN + group]) why = '; the group is forbidden to read it';
