@@ -42,10 +42,9 @@ test('the slave takes over from a master that stops, and that one returns as sla
   const { group, start, bothInSync } = await controlled(t);
   const [first, second] = [await start(), await start()];
   await bothInSync();
-  assert.deepEqual(
-    [await group.send(first), await group.send(second)],
-    [ResponseCode.SUCCESS, ResponseCode.SYSTEM_BUSY],
-  );
+  assert.deepEqual([await group.send(first), await group.send(second)], [ResponseCode.SUCCESS, ResponseCode.SUCCESS]);
+  // The slave has forwarded its send.
+  await group.until(() => stored(first) === 2);
   const onSlave = await group.ask(second, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' });
   assert.match(onSlave.remark!, /not the master/);
   await first.stop();
@@ -56,7 +55,7 @@ test('the slave takes over from a master that stops, and that one returns as sla
   );
   await assert.rejects(start(first, 'broker-b'), /brokerIdentity holds .* DefaultCluster#broker-b#ID is expected/);
   const again = await start(first);
-  await group.until(() => stored(again) === 2);
+  await group.until(() => stored(again) === 3);
   assert.deepEqual([again.internals.config.brokerId, second.internals.config.brokerId], [1, 0]);
 });
 
