@@ -232,3 +232,49 @@ scenario('doctor says what limits a group that pops', { mode: 'single' }, async 
   assert.match(texts[0]!, /^one-key .* have the key "hot"/);
   assert.match(texts[1]!, /^slots .* all their slots are busy/);
 });
+
+scenario(
+  'a handler with a signal outlasts its lease, unless another Worker gets the job',
+  { mode: 'single' },
+  async (s) => {
+    const shop = await Shop.open(s, 1);
+    const outcomes: string[] = [];
+    const work = async (group: string, blocks: number, restMs: number): Promise<Worker> => {
+      const machine = s.machine();
+      await createGroup(s, group);
+      const worker = new Worker({
+        ...s.clientOptions(machine),
+        group,
+        concurrency: 1,
+        popInvisibleTime: 5000,
+        maxReconsumeTimes: 1,
+        async handler(_, { signal }) {
+          for (let block = 0; block < blocks; block++) {
+            await pause(machine.process.clock, 2000);
+            machine.process.pause(14_000);
+          }
+          await pause(machine.process.clock, 1);
+          await pause(machine.process.clock, restMs);
+          outcomes.push(`${group} ${signal.aborted ? 'is aborted' : 'succeeds'}`);
+        },
+      });
+      worker.subscribe(JOBS);
+      await worker.start();
+      return worker;
+    };
+    await work('short', 1, 200);
+    await work('long', 3, 15_000);
+    const replaced = await work('replaced', 1, 15_000);
+    await shop.add(['a']);
+    await s.time.sleep(500);
+    replaced.pause();
+    const others = await shop.work('replaced', {}, () => {});
+    await s.time.sleep(100_000);
+    assert.deepEqual(outcomes, ['short succeeds', 'replaced is aborted', 'long succeeds']);
+    assert.deepEqual(others, ['a#1']);
+    assert.deepEqual(
+      s.lines.filter((line) => line.includes('%DLQ%')),
+      [],
+    );
+  },
+);

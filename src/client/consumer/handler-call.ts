@@ -23,6 +23,8 @@ export class HandlerCall {
   reason: Error | undefined;
   isAbandoned = false;
   hasSucceeded = false;
+  /** Whether it goes on under the lease of its message's retry. */
+  hasOutlastedLease = false;
   // An AbortController costs more than an empty handler, so it is made only for one that reads its signal.
   #controller: AbortController | undefined;
 

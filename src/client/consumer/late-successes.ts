@@ -24,6 +24,11 @@ export class LateSuccesses {
   }
 }
 
+export function isRetryOf(retry: ReceivedMessage, earlier: ReceivedMessage): boolean {
+  if (retry.msgId !== earlier.msgId) return false;
+  return idOf(retry, retry.reconsumeTimes) === idOf(earlier, earlier.reconsumeTimes + 1);
+}
+
 /** A Java producer that reuses its message gives different messages one id. */
 function idOf({ bornTimestamp, msgId, storedBody, topic }: ReceivedMessage, retries: number): string {
   return `${topic} ${msgId} ${bornTimestamp} ${retries} ${createHash('sha256').update(storedBody).digest('base64')}`;

@@ -24,7 +24,7 @@ import {
   type MessageListener,
 } from './consume-service.ts';
 import { HandlerCall } from './handler-call.ts';
-import { LateSuccesses } from './late-successes.ts';
+import { isRetryOf, LateSuccesses } from './late-successes.ts';
 import { ListenerCalls, type ListenerOptions, RETURNED_FAILURE } from './listener-calls.ts';
 import { Pace } from './pace.ts';
 import type { Failure } from './retry-plan.ts';
@@ -78,10 +78,13 @@ const MIN_RETRIES_TO_PREFETCH = 3;
 const OVERDUE_WAIT_MS = 10_000;
 /** A last attempt after a crash has this long to crash again, before another such attempt may begin. */
 const PROBATION_MS = 10_000;
+/** A broker takes some seconds to deliver the message of an expired lease again. */
+const RETURN_WAIT_MS = 10_000;
 
 interface Task {
   readonly from: PopSource;
-  readonly leases: readonly Lease[];
+  /** A lease that has expired is replaced if its message returns while the handler runs. */
+  readonly leases: Lease[];
   readonly call: HandlerCall;
   /** On the monotonic clock. */
   readonly poppedAt: number;
@@ -100,6 +103,8 @@ export class PopService {
   readonly #successors = new Map<string, Task[]>();
   /** Ordered handlers that have lost their slot, but still run. */
   readonly #overdue = new Underway();
+  /** Running tasks whose lease has expired. Each timer gives up the wait for the message's return. */
+  readonly #unleased = new Map<Task, Timer>();
   readonly #pace: Pace;
   readonly #late = new LateSuccesses();
   #prefetch = 0;
@@ -118,7 +123,7 @@ export class PopService {
     this.#pace = new Pace(client.clock, concurrency, invisibleMs, resume, (text) => client.warn(`${group}: ${text}`));
     const mayStart = (): boolean => this.#pace.mayStart();
     this.#pool = new CallPool(concurrency, client.logger, client.failStop, (task) => this.#run(task), mayStart);
-    this.#leases = new Leases(client, group, invisibleMs, (lease, reason) => this.#lost(lease, reason));
+    this.#leases = new Leases(client, group, invisibleMs, (...loss) => this.#lost(...loss));
     this.calls = new ListenerCalls({
       ...options,
       success: 'CONSUME_SUCCESS',
@@ -157,6 +162,7 @@ export class PopService {
     const { clock, settings } = this.#client;
     this.calls.stop();
     this.#pace.stop();
+    for (const task of this.#unleased.keys()) this.#endWait(task);
     this.#leases.stop();
     await endsWithin(clock, settings.requestTimeoutMs, this.#leases.settled());
   }
@@ -164,16 +170,55 @@ export class PopService {
   #room(): number {
     const { isOpen, size, waiting } = this.#pool;
     const { isStartSlow, limit } = this.#pace;
-    const slots = Math.min(limit - size, isStartSlow ? 1 - waiting : limit);
+    const slots = Math.min(limit - size + this.#unleased.size, isStartSlow ? 1 - waiting : limit);
     return isOpen && this.#lateReports === 0 ? slots * this.#options.batchSize + this.#prefetch : 0;
   }
 
-  /** A handler that reads its signal may return without having done its work, so only that of another counts. */
-  #lost(lease: Lease, reason: string): void {
-    const { failsWithErrors, order } = this.#options;
-    const call = [...this.#running].find(({ leases }) => leases.includes(lease))?.call;
-    call?.abandon(reason);
-    if (call === undefined || call.hasSignal || order !== undefined || !failsWithErrors) return;
+  /** Without order, a message may well return to this consumer, so its handler is left alone for a while. */
+  #lost(lease: Lease, reason: string, mayReturn: boolean): void {
+    const task = [...this.#running].find(({ leases }) => leases.includes(lease));
+    if (task === undefined) return;
+    if (!mayReturn || !this.#countsLateSuccess || task.leases.length > 1) return this.#abandon(task, lease, reason);
+    // Ticks are counted, because the message can't return while the event loop is blocked once more.
+    let leftMs = RETURN_WAIT_MS;
+    const tick = (): void => {
+      leftMs -= RETRY_MS;
+      if (leftMs <= 0) this.#abandon(task, lease, reason);
+    };
+    this.#unleased.set(task, this.#client.clock.every(RETRY_MS, tick));
+    this.sources.fillSoon();
+  }
+
+  get #countsLateSuccess(): boolean {
+    return this.#options.order === undefined && this.#options.failsWithErrors;
+  }
+
+  /** Gives the lease of a retry to the handler that still runs its earlier attempt. Returns false if there is none. */
+  #resume(lease: Lease): boolean {
+    if (!this.#countsLateSuccess) return false;
+    const now = this.#client.clock.monotonic();
+    for (const task of this.#running) {
+      const old = task.leases[0]!;
+      const mayHaveExpired = old.isLost || old.expiresAt <= now || task.call.hasOutlastedLease;
+      if (!mayHaveExpired || task.call.isAbandoned || !isRetryOf(lease.message, old.message)) continue;
+      void this.#leases.release(old);
+      task.leases[0] = lease;
+      task.call.hasOutlastedLease = true;
+      this.#endWait(task);
+      return true;
+    }
+    return false;
+  }
+
+  #endWait(task: Task): void {
+    this.#unleased.get(task)?.cancel();
+    this.#unleased.delete(task);
+  }
+
+  /** A handler that reads its signal may now return without having done its work, so only the success of another counts. */
+  #abandon({ call }: Task, lease: Lease, reason: string): void {
+    call.abandon(reason);
+    if (call.hasSignal || !this.#countsLateSuccess) return;
     const outcome = call.ended!.then(() => call.hasSucceeded && !call.hasSignal);
     this.#late.note(lease.message, outcome);
     void outcome.then((isDone) => isDone && !this.#pool.isStopped && this.#leases.ack(lease));
@@ -193,6 +238,7 @@ export class PopService {
     this.#options.notePolicy?.(groupPolicy);
     for (const lease of this.#leases.hold(unwanted)) this.#leases.ack(lease);
     for (const lease of this.#leases.hold(messages)) {
+      if (lease.message.reconsumeTimes > 0 && this.#resume(lease)) continue;
       const outcome = this.#late.take(lease.message);
       if (outcome === undefined) leases.push(lease);
       else void this.#admitUnless(outcome, from, lease, knowsLeases);
@@ -201,8 +247,11 @@ export class PopService {
   }
 
   async #admitUnless(isDone: Promise<boolean>, from: PopSource, lease: Lease, knowsLeases: boolean): Promise<void> {
-    if (await within(this.#client.clock, START_WITHIN_MS, isDone, false)) this.#leases.ack(lease);
-    else this.#admit(from, [lease], knowsLeases);
+    if (!(await within(this.#client.clock, START_WITHIN_MS, isDone, false)))
+      return this.#admit(from, [lease], knowsLeases);
+    // This lease may have expired too, while its answer waited for a blocked event loop.
+    this.#late.note(lease.message, isDone);
+    this.#leases.ack(lease);
   }
 
   #admit(from: PopSource, leases: readonly Lease[], knowsLeases: boolean): void {
@@ -299,6 +348,7 @@ export class PopService {
       this.#pace.began(call.beganAt);
       const failure = await called;
       this.#running.delete(task);
+      this.#endWait(task);
       this.#pace.ended(call.beganAt);
       const maxPrefetch = this.#options.retries.maxReconsumeTimes < MIN_RETRIES_TO_PREFETCH ? 0 : MAX_PREFETCH;
       if (this.#suspect === task) this.#suspect = undefined;
@@ -334,7 +384,7 @@ export class PopService {
     this.calls.count(from.queue.topic, done, leases.length - done);
     for (let at = 0; at < leases.length; at++) {
       const lease = leases[at]!;
-      if (at < done && key === undefined && lease.expiresAt <= now)
+      if (at < done && key === undefined && (lease.isLost || lease.expiresAt <= now || call.hasOutlastedLease))
         this.#late.note(lease.message, Promise.resolve(true));
       if (at < done) this.#leases.ack(lease);
       else if (isInterrupted || lease.isLost) this.#leases.giveBack(lease);

@@ -29,11 +29,14 @@ export interface Lease {
   isLost: boolean;
 }
 
+/** `mayReturn` is false if the broker seems out of reach, so that the message's retry will go to another member. */
+type LossListener = (lease: Lease, reason: string, mayReturn: boolean) => void;
+
 export class Leases {
   readonly #client: ClientInstance;
   readonly #group: string;
   readonly #durationMs: number;
-  readonly #lost: (lease: Lease, reason: string) => void;
+  readonly #lost: LossListener;
   readonly #kernel: PopKernel;
   readonly #held = new Set<Lease>();
   /** Acknowledgements leave together at the end of the loop turn, in one request to each broker. */
@@ -46,7 +49,7 @@ export class Leases {
   /** No request is repeated after this monotonic time. */
   #repeatsUntil = Number.POSITIVE_INFINITY;
 
-  constructor(client: ClientInstance, group: string, durationMs: number, lost: (lease: Lease, reason: string) => void) {
+  constructor(client: ClientInstance, group: string, durationMs: number, lost: LossListener) {
     this.#client = client;
     this.#group = group;
     this.#durationMs = durationMs;
@@ -190,23 +193,25 @@ export class Leases {
         return this.#kernel.renew(lease.message, this.#durationMs, timeoutMs);
       });
       if (isLost ?? sentAt > lease.expiresAt)
-        this.#lose(lease, 'it has expired, or an operator has moved the message or its group');
+        this.#lose(lease, 'it has expired, or an operator has moved the message or its group', true);
       lease.renewAt = sentAt + this.#durationMs / 3;
       lease.expiresAt = sentAt + this.#durationMs;
     } catch (error) {
       // A refusal may be lifted, and takes nothing from the time that was granted.
       lease.renewAt = clock.monotonic() + MIN_TIMEOUT_MS;
-      if (lease.renewAt + REPEAT_MS >= lease.expiresAt) this.#lose(lease, errorText(error));
+      // Attempts end before the lease does. So one that ends later has timed out because the event loop was blocked.
+      const wasBlocked = clock.monotonic() > lease.expiresAt;
+      if (lease.renewAt + REPEAT_MS >= lease.expiresAt) this.#lose(lease, errorText(error), wasBlocked);
     }
     lease.renewal = undefined;
   }
 
-  #lose(lease: Lease, why: string): void {
+  #lose(lease: Lease, why: string, mayReturn: boolean): void {
     lease.isLost = true;
     if (!this.#held.delete(lease)) return;
     const reason = `the lease of message ${lease.message.msgId} was lost: ${why}`;
     this.#client.logger.warn(`${this.#group}: ${reason}; another member may get it`);
-    this.#lost(lease, reason);
+    this.#lost(lease, reason, mayReturn);
   }
 
   #settle(lease: Lease, failure: string, request: (timeoutMs: number) => Promise<void>): void {
