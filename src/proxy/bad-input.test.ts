@@ -74,6 +74,8 @@ test('sends are refused for what is wrong with them', async (t) => {
   for (const [code, request, headers] of cases) {
     assert.equal(await codeOf(client, 'SendMessage', request, headers), code, JSON.stringify(request).slice(0, 200));
   }
+  const distant = await client.call('SendMessage', message({ deliveryTimestamp: { seconds: 99_999_999_999 } }));
+  assert.match(JSON.stringify(distant.messages), /maxDelayTimeMills/);
 });
 
 test('receipt handles that are forged or too old are refused for good', async (t) => {

@@ -180,7 +180,10 @@ export class PropertiesWriter {
     const { maxDelayTimeMills: max, messageDelayLevel, useDelayLevel } = this.#config;
     const delayMs = atMs - this.#clock.now();
     if (max > 0 && delayMs > max) {
-      refuse(Code.ILLEGAL_DELIVERY_TIME, `the max delay time of message is too large, max is ${max}`);
+      refuse(
+        Code.ILLEGAL_DELIVERY_TIME,
+        `the max delay time of message is too large, max is ${max} (maxDelayTimeMills)`,
+      );
     }
     if (useDelayLevel) this.#add(DELAY, delayLevelOf(messageDelayLevel, delayMs));
     this.#add(TIMER_DELIVER_MS, atMs);

@@ -134,7 +134,9 @@ function wrongHandle(
   if (topic !== handle.topic) return 'recall failed, topic not match';
   if (config.brokerName !== handle.brokerName) return 'recall failed, broker service not available';
   const valid = /^\d{1,15}$/.test(handle.timestamp);
-  if (!valid || slotMs - clock.now() >= config.timerMaxDelaySec * 1000) return 'recall failed, timestamp invalid';
+  if (!valid) return 'recall failed, timestamp invalid';
+  if (slotMs - clock.now() >= config.timerMaxDelaySec * 1000)
+    return `recall failed, timestamp invalid (it lies beyond timerMaxDelaySec, which is ${config.timerMaxDelaySec})`;
   return undefined;
 }
 

@@ -90,6 +90,8 @@ test('a send is answered with a handle, and the handle cancels: cancelled, alrea
   config.appendTopicForTimerDeleteKey = appendTopicForTimerDeleteKey;
   assert.match((await recall(w, encodeRecallHandle({ ...made, brokerName: 'x' }))).remark!, /service not available/);
   assert.match((await recall(w, encodeRecallHandle({ ...made, topic: 'U' }))).remark!, /topic not match/);
+  const distant = encodeRecallHandle({ ...made, timestamp: String(start + 4 * 86_400_000) });
+  assert.match((await recall(w, distant)).remark!, /timerMaxDelaySec/);
   assert.match((await recall(w, 'none')).remark!, /handle is invalid/);
   assert.equal((await recall(w, handles[0]!, 'nobody')).code, ResponseCode.TOPIC_NOT_EXIST);
   // The last possible moment: the slot has started but is not over.
