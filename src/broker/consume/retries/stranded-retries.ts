@@ -4,9 +4,10 @@
 //
 //   %RETRY%group ◄──► %RETRY%group_topic        read ─► store the copies ─► sync ─► commit
 //
+// All topics share the queue on the left, so a retry leaves it even if nobody pops its topic yet. It would hold up the others.
 // A failure in between repeats a retry. What has nowhere to go, as for lite topics, stays and counts as lag.
 
-import { type BaseDependencies, type Findings, Rounds, TimeSlice } from '../../../common/index.ts';
+import { type BaseDependencies, type Findings, Rounds, SeldomWarning, TimeSlice } from '../../../common/index.ts';
 import { normalTopicOf, PropertyName } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
@@ -43,10 +44,12 @@ const READ_BYTES = 1024 * 1024;
 
 export class StrandedRetries {
   readonly #deps: Dependencies;
+  readonly #warnings: SeldomWarning;
   #rounds: Rounds | undefined;
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
+    this.#warnings = new SeldomWarning(deps.clock, deps.logger);
   }
 
   start(): void {
@@ -104,6 +107,21 @@ export class StrandedRetries {
     return mode === 'ordered-pop' && bindTopicOf(groups.find(group)) === undefined ? 'pop' : mode;
   }
 
+  /** Decides where a retry goes that lies in the unread retry topic of pulls, or else in one of pops. */
+  #wayOf(group: string, origin: string, isPulled: boolean): 'pop' | 'pull' | 'drop' | 'stay' {
+    const { groups, store, topics } = this.#deps;
+    const mode = this.#modeOf(group, origin);
+    if (mode === 'ended') return 'drop';
+    if (!isPulled) return mode === 'pull' ? 'pull' : 'stay';
+    if (topics.has(origin)) return mode === 'pop' || bindTopicOf(groups.find(group)) === undefined ? 'pop' : 'stay';
+    if (store.deletedBelow(origin) === 0) return 'stay';
+    this.#warnings.warn(
+      `${origin}@${group}`,
+      `retries of ${group} are dropped, because their topic ${origin} is deleted`,
+    );
+    return 'drop';
+  }
+
   /** Returns whether the queue has advanced. */
   async #moveSome({ group, queueId, topic }: GroupQueue, rounds: Rounds): Promise<boolean> {
     const { beginnings, offsets, pop, store } = this.#deps;
@@ -124,11 +142,11 @@ export class StrandedRetries {
     for (const message of await messagesOf(store, selected)) {
       if (!isOurs()) return false;
       const origin = normalTopicOf(isPulled ? (message.properties.get(PropertyName.RETRY_TOPIC) ?? '') : topic, group);
-      const mode = this.#modeOf(group, origin);
-      if (mode === 'ended') continue;
-      if (mode === (isPulled ? 'pop' : 'pull')) {
-        failure = await retryCopyOf(this.#deps, message, group, origin, mode)
-          .then((copy) => storeCopy(this.#deps, copy))
+      const way = this.#wayOf(group, origin, isPulled);
+      if (way === 'drop') continue;
+      if (way !== 'stay') {
+        failure = await retryCopyOf(this.#deps, message, group, origin, way)
+          .then(async (copy) => void (await storeCopy(this.#deps, copy)))
           .catch((error: unknown) => error);
         if (failure === undefined) continue;
       }
