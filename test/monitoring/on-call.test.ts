@@ -160,12 +160,13 @@ async function withDeadLetter(t: TestContext, fifo: boolean, options: StartBroke
   return { ...all, addReader, consumer, receive };
 }
 
-test('a replay to an ordered group goes to its topic, unless another group would get it too', async (t) => {
+test('a replay to an ordered group goes to its topic, or to its retry topic if another group would get it too', async (t) => {
   const { addReader, consumer, gantry, receive } = await withDeadLetter(t, true);
   assert.match(await gantry.run('dead-letters replay G'), / {2}T \S+ queue 0 offset 1\n/);
   await consumer.deadLetter(await receive());
   await addReader();
-  assert.match(await gantry.run('dead-letters replay G', 1), /consumes in order.* gantry dead-letters replay G --to T/);
+  assert.match(await gantry.run('dead-letters replay G'), / {2}%RETRY%G_T \S+ queue 0 offset 0\n/);
+  await consumer.deadLetter(await receive());
   assert.equal((await gantry.json('dead-letters'))[0].waiting, 1);
   await gantry.run('dead-letters replay G --to misspelt');
   await gantry.run(/not come from misspelt.* first run: gantry (.*)/.exec(gantry.stderr)![1]!);
@@ -173,7 +174,7 @@ test('a replay to an ordered group goes to its topic, unless another group would
   assert.doesNotMatch(gantry.stderr, /not come from/);
   assert.equal((await receive()).text(), 'odd');
   const [{ messages, waiting }] = await gantry.json('dead-letters');
-  assert.deepEqual([messages, waiting], [2, 0]);
+  assert.deepEqual([messages, waiting], [3, 0]);
 });
 
 for (const enableRetryTopicV2 of [false, true]) {

@@ -33,7 +33,7 @@ export function addDeadLetters(program: Command, ends: Ends): void {
 export function addReplay(parent: Command, ends: Ends): void {
   const help = {
     notes: `Dead letters stay where they are, and the next replay begins after those that were sent.
-A group that reads no retry topic, such as one that consumes in order, gets them through their own topic. If other groups read that too, it needs --to.`,
+A group that reads no retry topic, such as one that pulls in order, gets them through their own topic. If other groups read that too, it needs --to.`,
     failsIf: 'a dead letter could not be sent',
     examples: ['gantry dead-letters replay GID_orders', 'gantry dead-letters replay GID_orders --to orders --count 10'],
     json: 'print results as lines of JSON',

@@ -4,8 +4,12 @@
 import { normalTopicOf, PropertyName, popRetryTopics, type StoredMessage } from '../../../message/index.ts';
 import { BUILT_IN_GROUP, type ReplayTarget, retryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
 
-export type TargetContext = Pick<BrokerContext, 'consumers' | 'groups' | 'locks' | 'offsets' | 'pop' | 'topics'>;
+export type TargetContext = Pick<
+  BrokerContext,
+  'consumers' | 'groups' | 'locks' | 'offsets' | 'pop' | 'subscriptions' | 'topics'
+>;
 
 /** Returns the topic to which a dead letter was sent at first. */
 export function originOf({ properties }: StoredMessage, group: string): string {
@@ -17,11 +21,11 @@ export function replayTarget(context: TargetContext, group: string, topic: strin
   const { consumers, offsets } = context;
   const readers = [...offsets.readersOf(topic), ...consumers.groupsOfTopic(topic)];
   const isOnlyReader = readers.every((name) => name === group || BUILT_IN_GROUP.test(name));
-  return { ...retryWay(context, group, topic), isOnlyReader };
+  return { ...retryWay(context, group, topic, isOnlyReader), isOnlyReader };
 }
 
-function retryWay(context: TargetContext, group: string, topic: string): ReplayTarget {
-  const { consumers, groups, locks, offsets, pop, topics } = context;
+function retryWay(context: TargetContext, group: string, topic: string, isOnlyReader: boolean): ReplayTarget {
+  const { consumers, groups, locks, offsets, pop, subscriptions, topics } = context;
   const [members, retry] = [consumers.find(group), retryTopic(group)];
   const queueIds = [...(offsets.find(group, topic)?.committed.keys() ?? [])];
   const orders = queueIds.map((queueId) => pop.account.orderOf({ group, topic, queueId }));
@@ -29,6 +33,9 @@ function retryWay(context: TargetContext, group: string, topic: string): ReplayT
   const readsRetry =
     members === undefined ? offsets.find(group, retry)?.committed.size : members.subscriptions.has(retry);
   if (readsRetry) return { topic: retry };
+  const popsInOrder = subscriptions.find(group, topic)?.mode === 'ordered-pop' && !bindTopicOf(groups.find(group));
+  // RocketMQ's ordered pops read no retry topic, so the topic itself is the safer way where it is open.
+  if (popsInOrder && !isOnlyReader) return { isPopped: true };
   if (groups.find(group)?.consumeMessageOrderly || orders.includes('queue')) return { refusal: 'it consumes in order' };
   const isPopped = (name: string): boolean => topics.has(name) && (offsets.find(group, name)?.committed.size ?? 0) > 0;
   const hasRetried = popRetryTopics(topic, group).some(isPopped);
