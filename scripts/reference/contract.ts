@@ -2,7 +2,7 @@
 
 import { CLAUSES } from '../../test/contract/clauses.ts';
 import { OUR_CONSUMERS } from '../../test/contract/our-consumers.ts';
-import { JAVA_ROWS, ROUTES, STOCK_ROWS } from '../../test/contract/rows.ts';
+import { FAULTS, JAVA_ROWS, ROUTES, STOCK_ROWS } from '../../test/contract/rows.ts';
 import { type ConsumerKind, ORDERS, type Order } from '../../test/contract/stage.ts';
 
 function tableOf(rows: ReadonlyArray<Omit<ConsumerKind, 'start'>>, orders: readonly Order[]): string {
@@ -31,6 +31,7 @@ export function contractPage(): string {
       .map((clause) => `- ${clause}`)
       .join('\n'),
     'Where a consumer does not keep the order of its group, the other clauses hold, and `doctor` reports it.',
+    `For a \`Worker\` without order and by key, the command, the test broker, the metrics and the dashboard count the same lag. That is tested with retry delays from 100 ms to a week, and each of these in the middle: ${FAULTS.join('; ')}.`,
     '## Our client on Gantry',
     `These hold on each route: ${ROUTES.join('; ')}.`,
     tableOf(OUR_CONSUMERS, ORDERS),

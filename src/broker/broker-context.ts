@@ -297,7 +297,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     isWatched: (group, topic) =>
       !isSlaveRole(store.config.brokerRole) && subscriptions.isOwed(group, topic) && !history.isSilenced(group),
   });
-  const pop = new PopState({ ...shared, failing, fs, timer, arrivals, orders, traffic });
+  const pop = new PopState({ ...shared, failing, fs, schedule, timer, arrivals, orders, traffic });
   const revive = new PopReviveService({
     ...shared,
     timer,
@@ -425,6 +425,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   });
   role.addMasterDuty(definitions.joining());
   role.addMasterDuty(keptJobs);
+  pop.rebuild.whenDone(() => void context.keeping.lookAnew());
   role.isPlanned = context.store.recovery.clean;
   role.addMasterDuty({ start: () => members.start(role.isPlanned), stop: () => members.stop() });
   role.addMasterDuty(context.savedClients);

@@ -15,7 +15,7 @@ export interface Lag {
   readonly retrying?: number;
   /**
    * The age of the oldest of them. That of a pulled one counts from its failure. The field is absent if no age is known,
-   * as for retries that wait in the timer.
+   * as for pulled ones that wait in the timer.
    */
   readonly retryingMs?: number;
   /** The age of the oldest message that is ready or with a consumer, or 0 if there is none. */

@@ -8,6 +8,7 @@ import { isRetryTopic, retryTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../protoc
 
 /** Dispatch is awaited for at most this many loop turns, so that a stuck store doesn't hang the test. */
 const MAX_TURNS = 10_000;
+const MAX_COUNTING_MS = 30_000;
 const MESSAGES = 256;
 const BYTES = 64 * 1024 * 1024;
 
@@ -16,8 +17,9 @@ export interface Rest {
   readonly broker: Broker;
   readonly topic: string;
   readonly queues: ReadonlyArray<{ readonly queueId: number; readonly consumed: number; readonly end: number }>;
-  /** The number of popped messages that are not acknowledged yet. */
-  readonly inFlight: number;
+  /** The unfinished messages that the group's offset has passed, and those of them that wait for a retry. */
+  readonly outstanding: number;
+  readonly retrying: number;
   readonly lag: number;
 }
 
@@ -82,29 +84,36 @@ export function restsOf(brokers: readonly Broker[], group: string, topic?: strin
 
 /** If the group has never read a queue, all messages in that queue are remaining work. */
 function restOf(broker: Broker, group: string, topic: string): Rest {
-  const { offsets, pop, store } = broker.internals;
-  let inFlight = 0;
+  const { pop, store, topics } = broker.internals;
+  // A copy can wait for a queue that has no message yet.
+  const queueIds = new Set([...queuesOf(broker, topic), ...Array(topics.select(topic)?.readQueueNums ?? 0).keys()]);
+  let outstanding = 0;
+  let retrying = 0;
   let lag = 0;
-  const queues = queuesOf(broker, topic).map((queueId) => {
+  const queues = Array.from(queueIds, (queueId) => {
     const end = store.maxOffsetInQueue(topic, queueId);
-    const consumed = Math.max(offsets.query(group, topic, queueId), store.minOffsetInQueue(topic, queueId));
-    inFlight += pop.account.inFlight({ topic, group, queueId });
+    const consumed = Math.max(pop.nextOffset(topic, group, queueId), store.minOffsetInQueue(topic, queueId));
+    const passed = pop.account.outstanding({ topic, group, queueId }, consumed);
+    outstanding += passed.count;
+    retrying += passed.retrying;
     lag += Math.max(0, end - consumed);
     return { queueId, consumed, end };
   });
-  return { broker, topic, queues, inFlight, lag: lag + inFlight };
+  return { broker, topic, queues, outstanding, retrying, lag: lag + outstanding };
 }
 
 /** Counts as `gantry lag` does, except that a group which has never come to the broker is owed every message. */
-export function owedOf({ broker, inFlight, lag, queues, topic }: Rest, group: string): number {
-  const { groups, owed, subscriptions } = broker.internals;
+export function owedOf({ broker, lag, outstanding, queues, topic }: Rest, group: string): number {
+  const { owed, pop, subscriptions } = broker.internals;
   if (!subscriptions.isOwed(group, topic)) return lag;
-  const count = sumBy(
-    queues,
-    ({ consumed, end, queueId }) => owed.between({ group, topic, queueId }, consumed, end).count,
-  );
-  // Only a pop without order moves the offset past the messages that it hands out.
-  return groups.find(group)?.consumeMessageOrderly ? Math.max(count, inFlight) : count + inFlight;
+  const count = sumBy(queues, ({ consumed, end, queueId }) => {
+    const queue = { group, topic, queueId };
+    const { order, readTo = 0, unfinished = [] } = pop.account.of(queue) ?? {};
+    // The messages of an ordered pop may be acknowledged in any order.
+    if (order === 'queue') return unfinished.length + owed.between(queue, Math.max(consumed, readTo), end).count;
+    return owed.between(queue, consumed, end).count;
+  });
+  return count + outstanding;
 }
 
 /**
@@ -120,7 +129,7 @@ function topicsOf(broker: Broker, group: string, topic?: string): string[] {
   return [...new Set([...wanted, ...[retryTopic(group), ...retries].filter((name) => topics.has(name))])];
 }
 
-/** Counts the messages of a group that wait for their next try. */
+/** Counts the pulled messages of a group that wait for their next try. */
 export async function waitingRetries(brokers: readonly Broker[], group: string): Promise<number> {
   const counts = await Promise.all(brokers.map((broker) => retriesOn(broker, group)));
   return counts.reduce((sum, count) => sum + count, 0);
@@ -136,4 +145,9 @@ async function retriesOn(broker: Broker, group: string): Promise<number> {
     lists.push(read(broker, SCHEDULE_TOPIC, queueId, schedule.offsets.of(queueId + 1)));
   const waiting = (await Promise.all(lists)).flat();
   return timed + waiting.filter(({ properties }) => properties.get(PropertyName.REAL_TOPIC) === topic).length;
+}
+
+/** Resolves when a broker that has begun to lead knows its unfinished jobs, so that a test may ask for the lag at once. */
+export function jobsCounted({ internals }: Broker): Promise<void> {
+  return internals.pop.account.rebuilt(systemClock, MAX_COUNTING_MS);
 }

@@ -12,6 +12,7 @@ import {
 } from '../io/index.ts';
 import { zoneIn } from '../protocol/index.ts';
 import { localBrokers } from '../proxy/index.ts';
+import { jobsCounted } from './progress.ts';
 import { checkStartOptions, type StartBrokerOptions } from './start-options.ts';
 import {
   createTopicsAndGroups,
@@ -57,8 +58,8 @@ export async function startBroker(given: StartBrokerOptions = {}): Promise<TestB
       ? await startNameServer(options, dir, { fs: disk ?? nodeFileSystem, clock: peerClock, logger })
       : undefined;
   const namesrvAddress = options.namesrvAddress ?? nameServer!.address;
-  const start = (port: number, fs: FileSystem = nodeFileSystem): Promise<Broker> =>
-    Broker.start({
+  const start = async (port: number, fs: FileSystem = nodeFileSystem): Promise<Broker> => {
+    const started = await Broker.start({
       config: { ...options.config, brokerIP1: HOST, listenPort: port },
       storeConfig: { ...SMALL_FILES, ...options.storeConfig, storePathRootDir: `${dir}/store` },
       namesrvAddrs: namesrvAddress,
@@ -68,6 +69,9 @@ export async function startBroker(given: StartBrokerOptions = {}): Promise<TestB
       vipPort: false,
       deps: { fs, clock, peerClock, random, logger },
     });
+    await jobsCounted(started);
+    return started;
+  };
   let broker: Broker | undefined;
   try {
     broker = await start(options.port ?? 0, disk);

@@ -18,7 +18,7 @@ import type { Member, TestMember } from './cluster-member.ts';
 import { masterOf, statesOf, whyNotReady } from './cluster-state.ts';
 import { CRASH_KIND, type CrashKind } from './crash.ts';
 import { type Faults, faultsOfAll } from './faults.ts';
-import { committedOffset } from './progress.ts';
+import { committedOffset, jobsCounted } from './progress.ts';
 import { type TestHelperDependencies, TestHelpers } from './test-helpers.ts';
 
 /** @internal */
@@ -124,6 +124,7 @@ export class TestCluster extends TestHelpers {
     await this.#inTurn(async () => {
       await (kind === undefined ? found.stop() : found.kill(kind));
       await found.start();
+      await jobsCounted(found.broker);
     });
     return found;
   }

@@ -14,6 +14,7 @@ import {
   type Clock,
   checkArgument,
   checkFields,
+  GantryError,
   is,
   isRecord,
   nextTurn,
@@ -64,6 +65,7 @@ const WAIT_RULES: Rules<WaitOptions> = { topic: is.text, timeoutMs: is.number() 
 const WAIT_MS = 4000;
 /** The consumers' progress is polled at this interval, in ms. */
 const ASK_MS = 20;
+const COUNTING = 'a new master is still counting its unfinished jobs';
 
 /** The methods that `TestBroker` and `TestCluster` share. In a cluster they cover the masters of all groups. */
 export abstract class TestHelpers {
@@ -126,11 +128,16 @@ export abstract class TestHelpers {
 
   // --- Consumers
 
-  /** Returns the number of messages that a group has yet to consume, including unacknowledged ones and retries. */
+  /**
+   * Returns the number of messages that a group has yet to consume, including unacknowledged ones and retries.
+   * @throws GantryError NO_ROUTE during an election, and until the new master has counted its unfinished jobs.
+   */
   lag(group: string, topic: string): number {
     checkArgument('group', group, is.text);
     if (topic !== undefined) checkArgument('topic', topic, is.text);
-    return restsOf(this.#deps.masters(), group, topic).reduce((sum, rest) => sum + owedOf(rest, group), 0);
+    const masters = this.#deps.masters();
+    if (masters.some(isCounting)) throw new GantryError('NO_ROUTE', `the lag is unknown: ${COUNTING}`);
+    return restsOf(masters, group, topic).reduce((sum, rest) => sum + owedOf(rest, group), 0);
   }
 
   /**
@@ -148,12 +155,13 @@ export abstract class TestHelpers {
     const end = systemClock.monotonic() + (options.timeoutMs ?? WAIT_MS);
     for (;;) {
       const masters = await this.#dispatchedMasters(end - systemClock.monotonic());
+      const isKnown = !masters.some(isCounting);
       const rests = restsOf(masters, group, options.topic);
       // A connected consumer is awaited until it has committed. Without one, nobody passes what the filter rejects.
       const isConnected = masters.some(({ internals }) => internals.consumers.find(group) !== undefined);
       const open = rests.filter((rest) => (isConnected ? rest.lag : owedOf(rest, group)) > 0);
       const retries = open.length > 0 || rests.length === 0 ? 0 : await waitingRetries(masters, group);
-      if (rests.length > 0 && open.length === 0 && retries === 0) return;
+      if (isKnown && rests.length > 0 && open.length === 0 && retries === 0) return;
       const left = end - systemClock.monotonic();
       if (left <= 0) throw new Error(missingText(masters, group, options, open, retries));
       // A consumer reports its offset when it pulls, and otherwise every few seconds. Answering its waiting pulls makes
@@ -212,6 +220,10 @@ export abstract class TestHelpers {
   }
 }
 
+function isCounting({ internals }: Broker): boolean {
+  return internals.pop.rebuild.isUnderway;
+}
+
 function missingText(
   masters: readonly Broker[],
   group: string,
@@ -224,11 +236,14 @@ function missingText(
   const facts = open.map((rest) => {
     const behind = rest.queues.filter(({ consumed, end }) => consumed < end);
     const queues = behind.map(({ queueId, consumed, end }) => `queue ${queueId} is at ${consumed} of ${end}`);
-    if (rest.inFlight > 0) queues.push(`${rest.inFlight} are received and not acknowledged`);
+    const { outstanding, retrying } = rest;
+    if (outstanding > retrying) queues.push(`${outstanding - retrying} are received and not acknowledged`);
+    if (retrying > 0) queues.push(`${retrying} wait for their next try, and advance() moves the time`);
     const place = masters.length > 1 ? ` on ${rest.broker.internals.config.brokerName}` : '';
     return `${rest.lag} messages of ${rest.topic} are left${place} (${queues.join(', ')})`;
   });
   if (retries > 0) facts.push(`${retries} messages wait for their next try (advance() moves the time)`);
+  if (masters.some(isCounting)) facts.push(COUNTING);
   if (facts.length === 0) facts.push(`it has never read ${topic ?? 'anything'}`);
   facts.push(members === 0 ? 'no member is connected' : `${members} members are connected`);
   return `group ${group} has not consumed everything after ${timeoutMs} ms: ${facts.join('; ')}`;

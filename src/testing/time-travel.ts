@@ -2,6 +2,7 @@
 
 import type { Broker } from '../broker/index.ts';
 import { nextTurn, pause, systemClock } from '../common/index.ts';
+import { idleMsOf } from './next-due.ts';
 import { RunningHandlers } from './running-handlers.ts';
 import type { MovableClock } from './test-clock.ts';
 
@@ -16,6 +17,12 @@ const QUIET_TURNS = 6;
 const QUIET_STEPS = 10;
 const LOOK_MS = 5000;
 const MAX_STEP_MS = 60_000;
+/**
+ * After this many, which give consumers time to answer, the clock leaps to the next message that is due. A leap misses no
+ * hour of `deleteWhen`. The last minute is not skipped, so that periodic work can catch up.
+ */
+const IDLE_STEPS = 60;
+const MAX_LEAP_MS = 3_000_000;
 /**
  * The clock may be advanced this much further than asked. Due messages arrive slightly late: at the end of a timer
  * tick, or at the next poll.
@@ -33,15 +40,19 @@ export async function travel(clock: MovableClock, ms: number, brokers: readonly 
   const least = ms / MAX_STEPS;
   const handlers = new RunningHandlers(brokers);
   let steps = 0;
+  let before = '';
   for (let left = ms; left > 0; ) {
     await handlers.ended(clock.now() + left);
-    const before = position(brokers);
     const next = steps < QUIET_STEPS ? clock.nextMs() : Math.min(MAX_STEP_MS, clock.nextMs(LOOK_MS));
-    const step = Math.min(left, Math.max(1, least, next));
+    const maxLeapMs = steps < IDLE_STEPS ? 0 : Math.min(MAX_LEAP_MS, left - MAX_STEP_MS);
+    const idle = maxLeapMs > 0 ? await Promise.all(brokers.map((broker) => idleMsOf(broker, maxLeapMs))) : [];
+    const step = Math.min(left, Math.max(1, least, next, Math.min(maxLeapMs, ...idle)));
     clock.advance(step);
     left -= step;
     await quiet(brokers, patience);
-    steps = position(brokers) === before ? steps + 1 : 0;
+    const after = `${position(brokers)} ${brokers.map(({ internals }) => internals.stats.getMessages)}`;
+    steps = after === before ? steps + 1 : 0;
+    before = after;
   }
   for (let more = 0; more < MAX_MORE_MS && !brokers.every(isDone); more += MORE_MS) {
     clock.advance(MORE_MS);
@@ -80,9 +91,9 @@ function position(brokers: readonly Broker[]): string {
 }
 
 function positionOf({ internals: context }: Broker): string {
-  const { wrote, dispatched } = context.store.watermarks;
+  const { minimum, wrote, dispatched } = context.store.watermarks;
   const { queueOffset, slotMs } = context.timer.position ?? { queueOffset: 0, slotMs: 0 };
-  return `${wrote} ${dispatched} ${queueOffset} ${slotMs}`;
+  return `${minimum} ${wrote} ${dispatched} ${queueOffset} ${slotMs}`;
 }
 
 /** Returns whether all due messages have been delivered. */

@@ -19,3 +19,6 @@ const ON_JAVA = [WORKER, PULLING_PUSH_CONSUMER, SIMPLE_CONSUMER, PULL_CONSUMER].
 );
 
 export const JAVA_ROWS: Record<'5.1.0' | '5.5.0', readonly ConsumerKind[]> = { '5.1.0': ON_JAVA, '5.5.0': ON_JAVA };
+
+/** What happens to a broker while jobs run and wait for their retries. */
+export const FAULTS = ['nothing', 'a restart', 'a kill', 'a failover'] as const;

@@ -10,6 +10,10 @@ import { type Cluster, clusterCommand, figure, grouped, onCluster, printRows } f
 export interface LagRow {
   readonly group: string;
   readonly topic: string;
+  /** It is set for jobs of `topic` that have moved to this retry topic. `queueId` is then one of its queues. */
+  readonly retryTopic?: string;
+  /** The figures may lack jobs that run or wait for a retry. */
+  readonly isUnknown?: boolean;
   readonly broker?: string;
   readonly queueId?: number;
   readonly lag: number;
@@ -26,7 +30,7 @@ const LATE_MS = 60_000;
 export function addLag(program: Command): void {
   clusterCommand(program, 'lag', 'Print how far consumer groups are behind, the worst first.', {
     notes:
-      'Lag includes messages in flight, and leaves out those that a filter rejects. RETRYING counts failed messages that wait for their next attempt. Java brokers count rejected messages too, and tell neither age nor retries.',
+      'Lag includes messages in flight, and leaves out those that a filter rejects. RETRYING counts failed messages that wait for their next attempt. A popped message counts under its own topic, also in a retry queue. Java brokers count rejected messages too, and tell neither age nor retries.',
     examples: ['gantry lag', 'gantry lag billing --topic orders'],
   })
     .argument('[group]', 'print each queue of this group')
@@ -53,13 +57,18 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
     if (queues.flat().length === 0) throw new CommandFailure(`there is no topic ${topic}; see "gantry topics"`);
   }
   for (const { brokerName, groups } of brokers) {
-    if (!groups.some((one) => one.hasUncountedRetries)) continue;
-    warn(`${brokerName} is still counting its delayed messages, so RETRYING may be too low`);
+    if (groups.some((one) => one.hasUncountedJobs))
+      warn(`${brokerName} has not counted the jobs that run or wait for a retry, so their lag is unknown`);
+    else if (groups.some((one) => one.hasUncountedRetries))
+      warn(`${brokerName} is still counting its delayed messages, so RETRYING may be too low`);
   }
   const all = brokers.flatMap(({ brokerName, groups }) => lagRows({ broker: { name: brokerName }, groups }, byQueue));
-  const chosen = all.filter((row) =>
-    topic === undefined ? row.lag + row.retrying > 0 || !isRetryTopic(row.topic) : row.topic === topic,
-  );
+  const chosen = all.flatMap((row) => {
+    const storedIn = row.retryTopic ?? row.topic;
+    if (storedIn === topic) return { ...row, topic };
+    const isWorthShowing = row.lag + row.retrying > 0 || !isRetryTopic(storedIn);
+    return isWorthShowing && row.topic === (topic ?? row.topic) ? row : [];
+  });
   const moved = brokers.map(async ({ brokerName, address }) => {
     const behind = chosen.filter((row) => row.broker === brokerName && row.lag > 0).map((row) => row.topic);
     if (behind.length === 0) return [];
@@ -70,7 +79,7 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
     const text = `a queue of the static topic ${name} has moved, so its lag may be too high: messages on the former broker can count although the group has passed them; "gantry lag GROUP" shows each broker`;
     warn(text);
   }
-  const rows = byQueue ? chosen : grouped(chosen, (row) => `${row.group} ${row.topic}`).map(total);
+  const rows = byQueue ? chosen : totalsByTopic(chosen);
   printRows(
     cluster,
     rows.sort((a, b) => b.lag - a.lag),
@@ -108,12 +117,14 @@ export function lagRows(
 ): LagRow[] {
   return groups
     .filter(({ isSystem }) => !isSystem)
-    .flatMap(({ group, topics }) =>
-      topics.flatMap(({ topic, queues, lag, inFlight, retrying = 0, lagMs, retryingMs, quota }) => {
+    .flatMap(({ group, hasUncountedJobs, topics }) =>
+      topics.flatMap(({ topic, retryOf, queues, lag, inFlight, retrying = 0, lagMs, retryingMs, quota }) => {
         const parts = byQueue && queues.length > 0 ? queues : [{ lag, inFlight, retrying, lagMs, retryingMs }];
         return parts.map((part) => ({
           group,
-          topic,
+          topic: retryOf ?? topic,
+          ...(retryOf !== undefined && { retryTopic: topic }),
+          ...(hasUncountedJobs && { isUnknown: true }),
           broker: broker.name,
           ...part,
           retrying: part.retrying ?? 0,
@@ -121,6 +132,10 @@ export function lagRows(
         }));
       }),
     );
+}
+
+export function totalsByTopic(rows: LagRow[]): LagRow[] {
+  return grouped(rows, (row) => `${row.group} ${row.topic}`).map(total);
 }
 
 function total(rows: [LagRow, ...LagRow[]]): LagRow {
@@ -131,6 +146,7 @@ function total(rows: [LagRow, ...LagRow[]]): LagRow {
   return {
     group,
     topic,
+    ...(rows.some((row) => row.isUnknown) && { isUnknown: true }),
     lag: sumBy(rows, (row) => row.lag),
     inFlight: sumBy(rows, (row) => row.inFlight),
     retrying: sumBy(rows, (row) => row.retrying),
@@ -148,15 +164,17 @@ function oldestMs({ lagMs, retrying, retryingMs }: LagRow): number | undefined {
 
 export function lagColumns(byQueue: boolean, rows: readonly LagRow[] = []): Column<LagRow>[] {
   const quota: Column<LagRow> = { title: 'LIMITED BY QUOTA', text: (row) => row.quota ?? '' };
+  const queue = figure<LagRow>('QUEUE', (row) => row.queueId);
   const place: Column<LagRow>[] = [
     { title: 'BROKER', text: (row) => row.broker ?? '' },
-    figure('QUEUE', (row) => row.queueId),
+    { ...queue, text: (row) => (row.retryTopic === undefined ? '' : 'retry ') + queue.text(row) },
   ];
+  const lag = figure<LagRow>('LAG', (row) => row.lag);
   return [
     { title: 'GROUP', text: (row) => row.group },
     { title: 'TOPIC', text: (row) => row.topic },
     ...(byQueue ? place : []),
-    figure('LAG', (row) => row.lag),
+    { ...lag, text: (row) => (row.isUnknown ? 'unknown' : lag.text(row)) },
     figure('IN FLIGHT', (row) => row.inFlight),
     figure('RETRYING', (row) => row.retrying),
     {

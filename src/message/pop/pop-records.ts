@@ -28,10 +28,12 @@ export interface PopCheckPoint {
   rePutTimes: string | undefined;
   /** If true, redelivery doesn't increase the messages' retry count. */
   suspend: boolean;
-  /** Whether the consumer renews the pop while its handler runs. RocketMQ ignores this field and the next. */
+  /** Whether the consumer renews the pop while its handler runs. RocketMQ ignores this field and the next two. */
   isLease?: boolean;
   /** Why the message has failed. It is empty if the consumer has given no reason. */
   lastError?: string | undefined;
+  /** Marks a failure that has no `lastError`. @internal */
+  isFailed?: boolean;
 }
 
 /** One acknowledged message. */
@@ -115,10 +117,11 @@ export function encodeCheckPoint(ck: PopCheckPoint): string {
   const { bitMap, brokerName, group, offsetDiffs, invisibleTimeMs, num, popTime, queueId } = ck;
   const diffs = offsetDiffs.length === 0 ? '' : `"d":[${offsetDiffs.join(',')}],`;
   const error = ck.lastError === undefined ? '' : `"ge":${text(ck.lastError)},`;
+  const failed = ck.isFailed === true ? '"gf":true,' : '';
   const lease = ck.isLease === true ? '"gl":true,' : '';
   const rePut = ck.rePutTimes === undefined ? '' : `"rp":${text(ck.rePutTimes)},`;
   return (
-    `{"bm":${bitMap},${nameField(brokerName)}"c":${text(group)},${diffs}${error}${lease}"it":${invisibleTimeMs},"n":${num},"pt":${popTime},` +
+    `{"bm":${bitMap},${nameField(brokerName)}"c":${text(group)},${diffs}${error}${failed}${lease}"it":${invisibleTimeMs},"n":${num},"pt":${popTime},` +
     `"q":${queueId},"reviveTime":${reviveTimeOf(ck)},"ro":${ck.reviveOffset},${rePut}"so":${ck.startOffset},"sp":${ck.suspend},"t":${text(ck.topic)}}`
   );
 }
@@ -149,7 +152,7 @@ const optionalText = (value: unknown): string | undefined => (isText(value) ? va
 export function decodeCheckPoint(json: string): PopCheckPoint | undefined {
   const fields = parseObject(json);
   if (fields === undefined) return undefined;
-  const { bm, bn, c, d, ge, gl, it, n, pt, q, ro, so, sp, t, rp } = fields;
+  const { bm, bn, c, d, ge, gf, gl, it, n, pt, q, ro, so, sp, t, rp } = fields;
   const offsetDiffs = wholeNumbers(d);
   const numbers = [so, pt, it, bm, n, q, ro].map((value) => wholeNumber(value, 0));
   if (offsetDiffs === undefined || numbers.includes(undefined) || !isText(t) || !isText(c)) return undefined;
@@ -168,6 +171,7 @@ export function decodeCheckPoint(json: string): PopCheckPoint | undefined {
     brokerName: optionalText(bn),
     rePutTimes: typeof rp === 'number' ? String(rp) : optionalText(rp),
     suspend: sp === true,
+    ...(gf === true && { isFailed: true }),
     ...(gl === true && { isLease: true }),
     ...(isText(ge) && { lastError: ge }),
   };

@@ -210,6 +210,8 @@ export interface GroupRow {
   state: 'stuck' | 'failing' | 'falling-behind' | 'suspended' | 'unknown' | 'keeping-up' | 'offline';
   silenced: boolean;
   lag: number;
+  /** Whether the figures may lack jobs that run or wait for a retry. */
+  uncounted?: Maybe<boolean>;
   /** The age of the oldest message that is not finished. Absent if there is none, or if it is unknown. */
   ageMs?: Maybe<number>;
   /** The lag in each of the last 15 minutes. Absent if there was none. */
@@ -249,6 +251,8 @@ export interface GroupQueue {
   offset: number;
   max: number;
   lag: number;
+  /** The topic whose popped messages come back through this queue. */
+  retryOf?: Maybe<string>;
   /** The number of messages that are delivered, but not finished. */
   inFlight: number;
   blockedKeys?: Maybe<
@@ -257,8 +261,12 @@ export interface GroupQueue {
   /** The oldest popped messages that run, since `atMs`, or that wait for their retry until then. */
   jobs?: Maybe<
     ReadonlyArray<{
-      offset: number;
+      /** Absent for a retry that has yet to reach the queue. */
+      offset: Maybe<number>;
       messages: number;
+      msgId: Maybe<string>;
+      key: Maybe<string>;
+      attempt: Maybe<number>;
       isRunning: boolean;
       atMs: number;
       consumer: Maybe<string>;
@@ -277,7 +285,7 @@ export interface GroupDetail extends Listing<GroupQueue> {
   /** The messages that consumers have, and the failed ones that wait for their next attempt. */
   running: number;
   retrying: number;
-  /** The retries among the running ones, where retries have a topic of their own. */
+  /** The retries among the running ones. */
   runningRetries: number;
   /** What `gantry doctor` says about the group. */
   problems: Problem[];

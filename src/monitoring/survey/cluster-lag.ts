@@ -64,6 +64,7 @@ export function mergeGroups(brokers: ReadonlyArray<Pick<BrokerGroups, 'groups'>>
       isSilenced: parts.every((part) => part.isSilenced),
       lagByMinute: sumByMinute(parts.map((part) => part.lagByMinute ?? [])),
       ...(parts.some((part) => part.hasManyNewDeadLetters) && { hasManyNewDeadLetters: true }),
+      ...(parts.some((part) => part.hasUncountedJobs) && { hasUncountedJobs: true }),
       deadLetters: sumBy(parts, (part) => part.deadLetters),
       deadLettersWaiting: sumBy(parts, (part) => part.deadLettersWaiting ?? part.deadLetters),
       topics,

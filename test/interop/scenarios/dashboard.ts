@@ -308,6 +308,36 @@ async function workOffFailures(visit: Visit): Promise<void> {
   await page.getByRole('link', { name: 'reminder' }).waitFor({ state: 'detached' });
 }
 
+async function freeKey(visit: Visit): Promise<void> {
+  const { mq, api } = await world(visit);
+  const runs: string[] = [];
+  const worker = new Worker({
+    namesrvAddr: mq.namesrvAddress,
+    group: 'shipping',
+    order: 'key',
+    retryDelayMs: 3_600_000,
+    logger: silentLogger,
+    handler(message) {
+      runs.push(message.text());
+      if (message.text() === 'poison') throw new Error('no address');
+    },
+  });
+  visit.after(() => worker.close());
+  worker.subscribe(topic);
+  await worker.start();
+  for (const body of ['poison', 'next']) await mq.publish(topic, { body, shardingKey: 'order-17' });
+  const page = await visit.open(`${api.url}/#/group?name=shipping`);
+  const rows = page.getByRole('row').filter({ hasText: 'order-17' });
+  await rows.filter({ hasText: 'is retried at' }).getByRole('cell', { name: '2', exact: true }).waitFor();
+  assert.equal(await button(page, 'Skip').count(), 0);
+  await checkLayout(page, 'jobs');
+  await button(rows, 'Move to dead letters').click();
+  await logIn(page);
+  await button(page, 'Apply').click();
+  await until('the key goes on', () => runs.length > 1);
+  assert.deepEqual(runs, ['poison', 'next']);
+}
+
 async function repairConsumer(visit: Visit): Promise<void> {
   const { mq, api } = await world(visit, {
     topics: { orders: { readQueueNums: 1, writeQueueNums: 1 }, '%RETRY%billing': {} },
@@ -575,6 +605,7 @@ export const dashboard: Suite = {
     inBrowser('after a bad night: groups, quotas, the last error and events, in both languages', afterANight),
     inBrowser('from the packed tarball: log in, send and find by keyboard', packedByKeyboard),
     inBrowser('skip a message with a preview, and send a dead letter again', repairConsumer),
+    inBrowser('a row is one job, and a blocked key is freed without a reset', freeKey),
     inBrowser('replay dead letters by their error, and cancel a delayed message', workOffFailures),
     inBrowser('a stalled disk turns its mark amber and says why', stalledDisk),
     inBrowser('HTML, terminal codes and formulas stay text', textStaysText),

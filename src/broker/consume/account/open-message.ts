@@ -36,7 +36,7 @@ export interface Handout {
 
 export class OpenMessage {
   offset: number;
-  /** The number of messages that this stands for: those of its key in its queue, or those of an unordered pop. */
+  /** The number of messages that this stands for: in order by key, those of its key in its queue. */
   count = 1;
   state: MessageState = MessageState.WAITING;
   attempts = 0;

@@ -1,9 +1,10 @@
 // The account of unfinished messages. It passes each receipt to the keeper of its pop, and tells the rest of the broker
 // what is unfinished. Nothing outside consume/ knows the keepers.
 
+import { type Clock, isSlaveRole, sumBy, Waiter } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
-import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
-import { isOrderedByKey } from '../../../protocol/index.ts';
+import { normalTopicOf, POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
+import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { Change, Changed, Keeper, Receipt, Unfinished } from '../account/keeper.ts';
 import { changedInOrder } from '../account/keeper.ts';
@@ -15,6 +16,7 @@ import { keylessName } from './keys/key-queue.ts';
 import type { SampledKey } from './keys/key-sample.ts';
 import { headOf } from './keys/key-table.ts';
 import type { ReadLock } from './read-lock.ts';
+import type { WaitingCopy } from './waiting-copies.ts';
 
 /** How a group stands in a queue that it pops. It is valid until the next `await`. */
 export interface QueueAccount {
@@ -24,11 +26,20 @@ export interface QueueAccount {
   readonly readTo: number;
   /** In order by key: whether the limit of open keys is reached. */
   readonly isFull: boolean;
-  /** Without order by key: how many messages are delivered, and neither acknowledged nor visible again. */
-  readonly inFlight: number;
   /** When a pop last took a message, and when the consumer had received the newest one that it has acknowledged. */
   readonly usedMs: number;
   readonly newestDoneSinceMs: number;
+}
+
+/** The unfinished messages that a group's offset has passed, because they were popped without order. */
+export interface Outstanding {
+  /** These have a check point, and lie in the queue itself. */
+  readonly popped: readonly Unfinished[];
+  /** These are on their way to the queue, which belongs to a retry topic. */
+  readonly copies: readonly WaitingCopy[];
+  /** The number of all of them, and of those that wait for a retry. */
+  readonly count: number;
+  readonly retrying: number;
 }
 
 /** The message that holds up a key. At least `ahead` messages come before the one that was asked about. */
@@ -58,15 +69,13 @@ export class Account {
   }
 
   acknowledge(receipt: Receipt, offsets: readonly number[]): string | undefined {
-    const { group, handle, queueId, topic } = receipt;
     const { byQueue } = this.#deps.pop.order;
     const keeper = this.#keeperOf(receipt);
     const isUnknown = keeper === byQueue && byQueue.lastPop(receipt) === undefined;
     const provenEnd = isUnknown ? this.inheritedEnd(receipt) : undefined;
     const proven = provenEnd === undefined ? offsets : offsets.filter((offset) => offset < provenEnd);
     const fault = keeper.acknowledge(receipt, proven);
-    if (isOrdered(receipt) && fault === undefined)
-      this.#deps.pop.queues.landed(topic, group, queueId, handle.popTime, proven.length);
+    if (isOrdered(receipt) && fault === undefined) this.#deps.pop.queues.landed(receipt, proven);
     return fault;
   }
 
@@ -128,14 +137,53 @@ export class Account {
       unfinished,
       readTo: keys?.scanned ?? Math.max(popped?.latest ?? -1, pop.order.byQueue.lastPop(queue)?.end ?? 0),
       isFull: keys?.isFull ?? false,
-      inFlight: Math.max(popped?.inFlight ?? 0, order === 'queue' ? unfinished.length : 0),
       usedMs: popped?.usedMs ?? 0,
       newestDoneSinceMs: popped?.open.newestDoneSinceMs ?? 0,
     };
   }
 
-  inFlight({ group, queueId, topic }: GroupQueue): number {
-    return this.#deps.pop.queues.inFlight(topic, group, queueId);
+  /** Until this is true, `outstanding` may lack messages. A slave keeps no account. */
+  get isKnown(): boolean {
+    return this.#deps.pop.rebuild.isKnown;
+  }
+
+  /** Whether this is a master that has yet to rebuild its account. */
+  get isRebuilding(): boolean {
+    return !isSlaveRole(this.#deps.store.config.brokerRole) && !this.isKnown;
+  }
+
+  /** Waits for the end of a rebuild, but at most for `limitMs`. */
+  async rebuilt(clock: Clock, limitMs: number): Promise<void> {
+    if (!this.#deps.pop.rebuild.isUnderway) return;
+    const waiter = new Waiter(clock);
+    const stopListening = this.#deps.pop.rebuild.whenDone(() => waiter.wakeAll());
+    await waiter.sleep(limitMs);
+    stopListening();
+  }
+
+  /**
+   * Lag, retention, moves and drains all ask this, whatever order the group has by now. The messages from `unreadFrom` on
+   * are left out: after a crash or a reset, the group's offset may stand before a message that has a check point.
+   */
+  outstanding(queue: GroupQueue, unreadFrom: number): Outstanding {
+    const { pop, store } = this.#deps;
+    const { group, queueId, topic } = queue;
+    const popped = pop.checkPoints.list(queue).filter(({ offset }) => offset < unreadFrom);
+    const copies = pop.copies.list(queue);
+    // A retry that has just been stored is not in its queue yet.
+    const isRetry = isRetryTopic(topic) && normalTopicOf(topic, group) !== topic;
+    const arriving = isRetry
+      ? store.maxOffsetInQueue(topic, queueId, false) - store.maxOffsetInQueue(topic, queueId)
+      : 0;
+    const coming = copies.length + Math.max(0, arriving);
+    const failed = sumBy(popped, ({ state }) => Number(state === MessageState.FAILED));
+    return { popped, copies, count: popped.length + coming, retrying: failed + coming };
+  }
+
+  /** Whether any popped message of the queue is unfinished. */
+  hasPopped({ group, queueId, topic }: GroupQueue): boolean {
+    const queue = this.#deps.pop.queues.find(topic, group, queueId);
+    return queue !== undefined && queue.inFlight + queue.open.size > 0;
   }
 
   /** Whether a group has acknowledged a message in any queue of a topic since a time. */

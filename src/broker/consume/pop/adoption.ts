@@ -1,7 +1,8 @@
 // The state of ordered pops is saved and copied with a delay, so after a crash or a failover a consumer may hold a
 // message that this broker takes for undelivered. Its receipt handle proves the delivery, and that the message's
 // predecessors were finished. The broker adopts it unless the offset may mean another message by now, the group was
-// reset, or this broker has itself delivered from the key or the queue.
+// reset, or this broker has itself delivered from the key or the queue. A handle proves nothing about other queues,
+// because a master of release 0.6 did not wait for them. So a key with a predecessor there repeats its tail instead.
 
 import { errorText, TimeSlice } from '../../../common/index.ts';
 import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
@@ -81,13 +82,13 @@ async function adopt(
     pop.order.byQueue.take({ group, queueId, topic, offsets: [offset] }, handout);
     return queue.commit(offset);
   }
+  if (await pop.inherited.hasPredecessor(keys, message)) return;
   if (!(await scanTo(context, queue, keys, offset))) return;
   const name = keys.nameOf(message.queueOffset, message.properties);
   const key = keys.find(name);
   if (key === undefined || key.popTime > popTime || key.last < offset) return;
   for (let one = keys.table.siblingsOf(name || keys.keyless); one !== undefined; one = one.sibling)
-    if (one.holder !== undefined) return;
-  // Predecessors in other queues stay unfinished, because a master of release 0.6 did not wait for them.
+    if (one.holder !== undefined || (one.queue.isRetry && !keys.isRetry)) return;
   if (keys.skipTo(key, message)) pop.keys.take(key, handout);
   pop.order.byQueue.remove(queue);
   pop.keys.changed(keys);

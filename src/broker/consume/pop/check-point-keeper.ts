@@ -53,7 +53,7 @@ export class CheckPointKeeper implements Keeper<Taken> {
     }
     queue.lastStart = start;
     queue.lastPopTime = handout.popTime;
-    queue.open.add(start + distances[0]!, distances.length, handout);
+    if (popRefusal === undefined) queues.opened(queue, ck, handout.holder, pop.logEnd);
     traffic.checkPointed(pop.topic, queue.group, 1);
     return undefined;
   }
@@ -94,14 +94,15 @@ export class CheckPointKeeper implements Keeper<Taken> {
     const ck = this.checkPointOf(change, offset, { popTime, invisibleTimeMs, isLease: isLease && kind === 'renewal' });
     ck.suspend = kind === 'unseen';
     ck.lastError = isLease && kind === 'failure' ? (lastError ?? '') : lastError;
+    if (kind === 'failure' && ck.lastError === undefined) ck.isFailed = true;
     // The new pop time is earlier than the old one if the clock was set back, or that of the last master was ahead.
     offsets.starts.popped(group, popTime);
     if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
     if (!revive.checkPoint(ck, handle.reviveQueueId)) return revive.reason;
     if (config.enablePopLog)
       logger.info(`${group} has ${topic} queue ${queueId} offset ${offset} back at ${popTime + invisibleTimeMs}`);
-    const outcome = queues.changed(change, popTime) ? 'changed' : 'repeated';
     const { logEnd } = revive;
+    const outcome = queues.changed(change, ck, logEnd) ? 'changed' : 'repeated';
     traffic.checkPointed(topic, group, 1);
     traffic.acknowledged(topic, group, 1);
     const synced = revive.replace(handle, () => this.#ackOrigin(change));
@@ -126,9 +127,12 @@ export class CheckPointKeeper implements Keeper<Taken> {
     };
   }
 
-  /** Only the pops that this master has made or changed are listed. */
-  list({ group, queueId, topic }: GroupQueue): OpenMessage[] {
-    return this.#deps.queues.find(topic, group, queueId)?.open.list() ?? [];
+  list({ group, queueId, topic }: GroupQueue): readonly OpenMessage[] {
+    const queue = this.#deps.queues.find(topic, group, queueId);
+    if (queue === undefined) return [];
+    const unstored = this.#deps.unstored.messagesOf(queue);
+    if (unstored === undefined) return queue.open.list();
+    return [...unstored.values(), ...queue.open.list().filter(({ offset }) => !unstored.has(offset))];
   }
 
   checkPointOf(queue: GroupQueue, startOffset: number, handout: Handout, offsetDiffs: number[] = [0]): PopCheckPoint {
@@ -176,8 +180,8 @@ export class CheckPointKeeper implements Keeper<Taken> {
     return { ackOffset, startOffset, group, topic, queueId, popTime, brokerName: this.#deps.config.brokerName };
   }
 
-  #count({ group, handle, queueId, topic }: Receipt, { length }: readonly number[]): void {
-    this.#deps.traffic.acknowledged(topic, group, length);
-    this.#deps.queues.landed(topic, group, queueId, handle.popTime, length);
+  #count(receipt: Receipt, offsets: readonly number[]): void {
+    this.#deps.traffic.acknowledged(receipt.topic, receipt.group, offsets.length);
+    this.#deps.queues.landed(receipt, offsets);
   }
 }

@@ -6,7 +6,7 @@ import type { MessageStore } from '../../../store/index.ts';
 
 const GRACE_MS = 5000;
 /** For this long, a new master adopts ordered pops that it has not heard of. */
-const ADOPTION_MS = 60_000;
+export const ADOPTION_MS = 60_000;
 
 export class Leases {
   /** The end of the log when this broker began to lead. No former master has delivered a later record. */
@@ -43,6 +43,11 @@ export class Leases {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#knowsAllPops = false;
+  }
+
+  /** Whether a crash or a failover may have left this broker with an old state of ordered pops. */
+  get mayLackPops(): boolean {
+    return !this.#knowsAllPops && this.inheritedTo > 0;
   }
 
   /** Whether consumers may still report ordered pops that a crash or a failover has made this broker miss. */

@@ -1,68 +1,103 @@
-// The pops of one queue that still have unacknowledged messages. Only diagnosis uses this, so it need not be
-// exact, and it is not saved.
+// The messages of one queue that have a check point, and are neither acknowledged nor revived. This is derived from
+// the stored check points, and account-rebuild.ts restores it when a broker begins to lead.
 
-import type { ChangeReason, Handout } from '../account/open-message.ts';
-import { OpenMessage } from '../account/open-message.ts';
+import { innerList } from '../../../common/index.ts';
+import { type PopCheckPoint, reviveTimeOf } from '../../../message/index.ts';
+import { MessageState, OpenMessage } from '../account/open-message.ts';
 
-/** An entry is dropped this long after its messages were to come back, in case their return was never reported. */
-const STALE_MS = 60_000;
+/** With more unfinished messages than this in one queue, the account is unknown. Delivery does not depend on it. */
+export const MAX_ACCOUNTED = 1_000_000;
 
-/** The messages of one check point. `offset` is that of the first. Their attempts are counted in their records. */
-class OpenPop extends OpenMessage {
+/** One check point, which all its messages share. Their attempts are counted in their records. */
+export class OpenPop extends OpenMessage {
   /** A change of the invisible time gives a message a new pop time, but keeps this. */
-  receivedMs: number = Number.POSITIVE_INFINITY;
+  receivedMs = 0;
+  /** A truncation before this offset of the log removes the check point. */
+  logEnd = 0;
+
+  /** The state follows from the check point alone, so that it is the same after a restart. */
+  static of(ck: PopCheckPoint): OpenPop {
+    const pop = new OpenPop(ck.startOffset);
+    if (ck.isFailed || ck.lastError !== undefined) pop.state = MessageState.FAILED;
+    else if (!ck.suspend) pop.state = ck.isLease ? MessageState.LEASED : MessageState.DELIVERED;
+    pop.attempts = ck.suspend ? 0 : 1;
+    pop.popTime = ck.popTime;
+    pop.receivedMs = ck.popTime;
+    pop.dueMs = reviveTimeOf(ck);
+    pop.lastError = ck.lastError || undefined;
+    return pop;
+  }
 
   override get sinceMs(): number {
     return this.receivedMs;
   }
+
+  /** Describes one of its messages. */
+  at(offset: number): OpenPop {
+    return offset === this.offset ? this : Object.assign(new OpenPop(offset), this, { offset });
+  }
 }
 
-/** Both maps have the pop time as their key, since that is what acknowledgements and check points name. */
 export class OpenPops {
-  /** A consumer has these messages. */
-  readonly #held = new Map<number, OpenPop>();
-  /** A consumer has reported these as failed, and they wait for their retry. */
-  readonly #failed = new Map<number, OpenPop>();
-
   /** When the consumer had received the newest of the messages that it has acknowledged. */
   newestDoneSinceMs = 0;
   lastDoneMs = 0;
+  /** The newest check point of each message, by queue offset. */
+  readonly #newest = new Map<number, OpenPop>();
+  /** A message that is popped again after a crash or a reset has further ones. No list is empty. */
+  readonly #older = new Map<number, OpenPop[]>();
+  #list: OpenPop[] | undefined;
 
-  add(offset: number, count: number, handout: Handout, reason?: ChangeReason, sinceMs: number = handout.popTime): void {
-    const pops = reason?.kind === 'failure' ? this.#failed : this.#held;
-    const pop = new OpenPop(offset);
-    const other = pops.get(handout.popTime);
-    pop.deliver(handout);
-    if (reason !== undefined) pop.change(reason, pop.dueMs);
-    pop.count = count + (other?.count ?? 0);
-    pop.offset = Math.min(offset, other?.offset ?? offset);
-    pop.receivedMs = Math.min(sinceMs, other?.receivedMs ?? sinceMs);
-    pop.dueMs = Math.max(pop.dueMs, other?.dueMs ?? 0);
-    pops.set(handout.popTime, pop);
+  get size(): number {
+    return this.#newest.size;
   }
 
-  /** Removes messages of a pop. Returns that pop if a consumer still had them. */
-  remove(popTime: number, count: number): OpenMessage | undefined {
-    const pops = this.#held.has(popTime) ? this.#held : this.#failed;
-    const pop = pops.get(popTime);
+  /** Returns false if there is no room. A check point that is known already is ignored. */
+  add(offset: number, pop: OpenPop): boolean {
+    const other = this.#newest.get(offset);
+    if (other === undefined && this.size >= MAX_ACCOUNTED) return false;
+    if (other !== undefined && this.find(offset, pop.popTime) !== undefined) return true;
+    const isNewest = other === undefined || other.popTime < pop.popTime;
+    if (isNewest) this.#newest.set(offset, pop);
+    if (other !== undefined) innerList(this.#older, offset).push(isNewest ? other : pop);
+    this.#list = undefined;
+    return true;
+  }
+
+  find(offset: number, popTime: number): OpenPop | undefined {
+    const newest = this.#newest.get(offset);
+    if (newest?.popTime === popTime) return newest;
+    return this.#older.get(offset)?.find((pop) => pop.popTime === popTime);
+  }
+
+  /** Ends one delivery of a message, and returns its check point if that was open. */
+  remove(offset: number, popTime: number): OpenPop | undefined {
+    const pop = this.find(offset, popTime);
     if (pop === undefined) return undefined;
-    pop.count -= count;
-    if (pop.count <= 0) pops.delete(popTime);
-    return pops === this.#held ? pop : undefined;
+    const older = this.#older.get(offset);
+    if (older === undefined) this.#newest.delete(offset);
+    else if (older.includes(pop)) older.splice(older.indexOf(pop), 1);
+    else this.#newest.set(offset, older.pop()!);
+    if (older?.length === 0) this.#older.delete(offset);
+    this.#list = undefined;
+    return pop;
   }
 
-  list(): OpenMessage[] {
-    return [...this.#held.values(), ...this.#failed.values()];
+  removeIf(isRemoved: (pop: OpenPop) => boolean): void {
+    for (const [offset, pops] of this.#older)
+      for (const pop of pops.filter(isRemoved)) this.remove(offset, pop.popTime);
+    for (const [offset, pop] of this.#newest) if (isRemoved(pop)) this.remove(offset, pop.popTime);
   }
 
-  clear(): void {
-    this.#held.clear();
-    this.#failed.clear();
+  postpone(offset: number, popTime: number, dueMs: number): void {
+    const pop = this.find(offset, popTime);
+    if (pop !== undefined) pop.dueMs = dueMs;
+    this.#list = undefined;
   }
 
-  dropStale(now: number): void {
-    for (const pops of [this.#held, this.#failed]) {
-      for (const [popTime, { dueMs }] of pops) if (dueMs + STALE_MS < now) pops.delete(popTime);
-    }
+  /** Lists each message once. */
+  list(): readonly OpenMessage[] {
+    this.#list ??= Array.from(this.#newest, ([offset, pop]) => pop.at(offset));
+    return this.#list;
   }
 }

@@ -35,7 +35,7 @@ export class PopQueue extends ReadLock {
    * Delivered messages that are neither acknowledged nor visible again. RocketMQ calls this PopInflightMessageCounter.
    */
   inFlight = 0;
-  /** The pops that these messages belong to. */
+  /** Unlike `inFlight`, which limits pops, this outlasts a restart and a reset, as check points do. */
   readonly open: OpenPops = new OpenPops();
   /** The wall-clock time in ms of the last pop. */
   usedMs = 0;
@@ -195,7 +195,6 @@ export class PopQueue extends ReadLock {
 
   forgetInFlight(): void {
     this.inFlight = 0;
-    this.open.clear();
   }
 
   /** Forgets all pops, because the group continues at another offset. RocketMQ calls this clearOffsetQueue. */

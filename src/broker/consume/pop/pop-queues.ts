@@ -11,18 +11,30 @@ import {
   innerMap,
   type Timer,
 } from '../../../common/index.ts';
-import { normalTopicOf, type PopCheckPoint, type StoredMessage } from '../../../message/index.ts';
+import {
+  normalTopicOf,
+  offsetByIndex,
+  type PopCheckPoint,
+  reviveTimeOf,
+  type StoredMessage,
+} from '../../../message/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { OwnLog } from '../../base/own-log.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
-import type { Change } from '../account/keeper.ts';
+import type { Change, Receipt } from '../account/keeper.ts';
+import { MessageState } from '../account/open-message.ts';
+import type { AccountRebuild } from './account-rebuild.ts';
+import { OpenPop } from './open-pops.ts';
 import { type PoppedRange, PopQueue } from './pop-queue.ts';
 
 /** As in RocketMQ, the state of a queue is removed when no pop has used it for this long. */
 const UNUSED_MS = 300_000;
 /** The time between two searches for unused queues. */
 const SWEEP_MS = 30_000;
+/** A pop that the revive service has passed by this much never comes back here: its record is corrupt or elsewhere. */
+const STALE_MS = 10_000;
 /** Each time a queue's number of unsaved pops reaches a multiple of this, it forgets those that are already synced. */
 const MANY_PENDING = 256;
 
@@ -30,6 +42,7 @@ export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables {
   readonly failStop: FailStop;
   readonly store: MessageStore;
   readonly failing: FailingGroups;
+  readonly rebuild: Pick<AccountRebuild, 'ended' | 'repeat'>;
   /** Where check points are stored. */
   readonly log: OwnLog;
   /** If a queue has more delivered but unacknowledged messages than this, nothing is popped from it. */
@@ -39,6 +52,8 @@ export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables {
 }
 
 export class PopQueues {
+  /** The revive service has handled every pop that was due before this wall-clock time. */
+  revivedToMs = 0;
   readonly #clock: Clock;
   readonly #log: OwnLog;
   readonly #options: PopQueuesOptions;
@@ -68,6 +83,7 @@ export class PopQueues {
   }
 
   start(): void {
+    this.revivedToMs = 0;
     this.#timer = this.#clock.every(SWEEP_MS, () => {
       if (!this.#upkeep.isBusy) this.#upkeep.run(this.#sweep());
     });
@@ -129,15 +145,36 @@ export class PopQueues {
     this.#startMs = Math.min(this.#startMs, popTime);
   }
 
-  /** Counts `count` messages of a pop as no longer in flight, because they are acknowledged. */
-  landed(topic: string, group: string, queueId: number, popTime: number, count: number): void {
-    this.#options.failing.acknowledged(topic, group, count);
+  /** Enters the messages of a new check point into the account. */
+  opened({ open }: PopQueue, ck: PopCheckPoint, holder: OpenPop['holder'], logEnd: number): OpenPop {
+    const pop = OpenPop.of(ck);
+    pop.holder = holder;
+    pop.logEnd = logEnd;
+    for (let i = 0; i < ck.num; i++) if (!open.add(offsetByIndex(ck, i), pop)) this.#options.rebuild.repeat();
+    return pop;
+  }
+
+  /** Counts messages of a pop as no longer in flight, because they are acknowledged. */
+  landed(receipt: Receipt, offsets: readonly number[]): void {
+    const { group, handle, queueId, topic } = receipt;
+    this.#options.failing.acknowledged(topic, group, offsets.length);
     const queue = this.find(topic, group, queueId);
+    const held = this.#end(receipt, handle.popTime, offsets);
     if (queue === undefined) return;
     const { open } = queue;
-    open.newestDoneSinceMs = Math.max(open.newestDoneSinceMs, open.remove(popTime, count)?.sinceMs ?? 0);
+    open.newestDoneSinceMs = Math.max(open.newestDoneSinceMs, held?.sinceMs ?? 0);
     open.lastDoneMs = this.#clock.now();
-    this.#lower(queue, popTime, count);
+    this.#lower(queue, handle.popTime, offsets.length);
+  }
+
+  /** Takes messages of a pop out of the account. Returns that pop unless they had failed. */
+  #end(place: GroupQueue, popTime: number, offsets: readonly number[]): OpenPop | undefined {
+    this.#options.rebuild.ended(place, popTime, offsets);
+    const open = this.find(place.topic, place.group, place.queueId)?.open;
+    if (!open?.size) return undefined;
+    let pop: OpenPop | undefined;
+    for (const offset of offsets) pop = open.remove(offset, popTime) ?? pop;
+    return pop?.state === MessageState.FAILED ? undefined : pop;
   }
 
   /** Whether a group has acknowledged a message in any queue of a topic since a time. */
@@ -147,10 +184,11 @@ export class PopQueues {
   }
 
   /** Counts one message of a pop as no longer in flight, because its invisible time is over. */
-  expired({ topic, group, queueId, popTime, suspend }: PopCheckPoint, message?: StoredMessage): void {
+  expired(ck: PopCheckPoint, offset: number, message?: StoredMessage): void {
+    const { group, popTime, queueId, suspend, topic } = ck;
     const queue = this.find(topic, group, queueId);
     const { failing } = this.#options;
-    const consumer = queue?.open.remove(popTime, 1)?.holder;
+    const consumer = this.#end(ck, popTime, [offset])?.holder;
     if (consumer !== undefined && !suspend)
       failing.popFailed(topic, group, popTime, consumer.isOpen ? 'expired' : 'left', consumer.remoteAddress);
     if (message !== undefined && !suspend)
@@ -158,23 +196,30 @@ export class PopQueues {
     this.#lower(queue, popTime, 1);
   }
 
+  /** Notes that messages could not be revived, and that their check point has a later time now. */
+  postponed(ck: PopCheckPoint, offsets: readonly number[]): void {
+    const open = this.find(ck.topic, ck.group, ck.queueId)?.open;
+    for (const offset of offsets) open?.postpone(offset, ck.popTime, reviveTimeOf(ck));
+  }
+
   /** Notes that a message has a new check point. Returns whether this is the first change since its delivery. */
-  changed(change: Change, popTime: number): boolean {
-    const { group, handle, invisibleTimeMs, isLease, offset, queueId, reason, topic } = change;
-    const open = this.find(topic, group, queueId)?.open;
-    this.notePopTime(popTime);
-    const held = open?.remove(handle.popTime, 1);
+  changed(change: Change, ck: PopCheckPoint, logEnd: number): boolean {
+    const { group, handle, offset, queueId, reason, topic } = change;
+    this.notePopTime(ck.popTime);
+    const held = this.#end(change, handle.popTime, [offset]);
     // A proxy renews over a connection of its own.
     const holder = held?.holder?.isOpen ? held.holder : change.holder;
-    open?.add(offset, 1, { popTime, invisibleTimeMs, isLease, holder }, reason, held?.sinceMs);
+    if (this.#options.groups.has(group))
+      this.opened(this.of(topic, group, queueId), ck, holder, logEnd).receivedMs = held?.sinceMs ?? ck.popTime;
     if (reason.kind === 'failure') this.#options.failing.popFailed(topic, group, handle.popTime, 'reported');
     return held?.sinceMs === handle.popTime;
   }
 
   /** Counts a failed message as no longer in flight, because a copy waits for its retry. */
-  copied({ group, handle, queueId, topic }: Change): void {
+  copied(change: Change): void {
+    const { group, handle, offset, queueId, topic } = change;
     const queue = this.find(topic, group, queueId);
-    queue?.open.remove(handle.popTime, 1);
+    this.#end(change, handle.popTime, [offset]);
     this.#options.failing.popFailed(topic, group, handle.popTime, 'reported');
     this.#lower(queue, handle.popTime, 1);
   }
@@ -234,6 +279,8 @@ export class PopQueues {
   /** Undoes the pops whose check points end after `end`. */
   cut(end: number): void {
     for (const queue of this.#pending) queue.cut(end);
+    for (const groups of this.#topics.values())
+      for (const queue of [...groups.values()].flat()) queue.open.removeIf(({ logEnd }) => logEnd > end);
   }
 
   #forgetTopic(topic: string): void {
@@ -260,13 +307,14 @@ export class PopQueues {
         yield;
         // The queues were removed, and perhaps created again, during the pause.
         if (groups.get(group) !== queues) continue;
-        for (const queue of queues) queue?.open.dropStale(this.#clock.now());
+        for (const queue of queues) queue?.open.removeIf(({ dueMs }) => dueMs + STALE_MS < this.revivedToMs);
         if (this.#options.topics.has(topic) && this.#options.groups.has(group)) {
           const isUsed = (queue: PopQueue): boolean =>
             queue !== undefined &&
             (queue.isLocked ||
               Math.max(queue.usedMs, queue.busyMs) > before ||
               queue.inFlight > 0 ||
+              queue.open.size > 0 ||
               queue.pending > 0);
           if (queues.some(isUsed)) continue;
         }

@@ -45,11 +45,14 @@ import { normalTopicOf } from '../../../message/index.ts';
 import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
 import type { Arrivals } from '../../base/longpolling/arrivals.ts';
 import type { TrafficStats } from '../../base/traffic-stats.ts';
+import type { ScheduleMessageService } from '../../produce/schedule/schedule-message-service.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
 import { Account } from './account.ts';
+import { AccountRebuild } from './account-rebuild.ts';
 import { CheckPointKeeper } from './check-point-keeper.ts';
+import { InheritedKeys } from './keys/inherited-keys.ts';
 import { KeyKeeper } from './keys/key-keeper.ts';
 import { type KvPut, openKvStore } from './kv/kv-put.ts';
 import { LateResults } from './late-results.ts';
@@ -60,6 +63,7 @@ import { PopQueues } from './pop-queues.ts';
 import type { QueueLevelConsumerManager } from './queue-level-consumer-manager.ts';
 import { RevivePut, type RevivePutDependencies } from './revive-put.ts';
 import { UnstoredPops } from './unstored-pops.ts';
+import { WaitingCopies } from './waiting-copies.ts';
 
 export interface PopStateDependencies extends RevivePutDependencies, ConsumptionTables {
   readonly fs: FileSystem;
@@ -70,6 +74,7 @@ export interface PopStateDependencies extends RevivePutDependencies, Consumption
   readonly arrivals: Arrivals;
   readonly failing: FailingGroups;
   readonly traffic: TrafficStats;
+  readonly schedule: ScheduleMessageService;
   readonly orders: QueueLevelConsumerManager;
 }
 
@@ -78,6 +83,9 @@ export class PopState {
   readonly account: Account;
   readonly checkPoints: CheckPointKeeper;
   readonly keys: KeyKeeper;
+  readonly copies: WaitingCopies;
+  readonly rebuild: AccountRebuild;
+  readonly inherited: InheritedKeys;
   /** How far each group has popped each queue, and how much of that may be saved. */
   readonly queues: PopQueues;
   /** Stores check points and acknowledgements. The service that reads them again is `BrokerContext.revive`. */
@@ -115,8 +123,12 @@ export class PopState {
     this.#kv = openKvStore(deps);
     this.rows = this.#kv?.rows;
     this.revive = this.#kv ?? new RevivePut(deps);
+    this.copies = new WaitingCopies(deps);
+    this.rebuild = new AccountRebuild({ ...deps, pop: this });
+    this.inherited = new InheritedKeys({ ...deps, pop: this });
     this.queues = new PopQueues({
       ...deps,
+      rebuild: this.rebuild,
       log: this.revive.log,
       threshold: () =>
         config.enablePopMessageThreshold ? config.popInflightMessageThreshold : Number.POSITIVE_INFINITY,
@@ -203,10 +215,14 @@ export class PopState {
     this.#kv?.start();
     this.queues.start();
     this.buffer.start();
+    this.rebuild.start();
   }
 
   /** Ends that work. The pops in `buffer` are stored. Those in `unstored` are forgotten, and will be popped again. */
   stop(): void {
+    this.rebuild.stop();
+    this.copies.clear();
+    this.inherited.forget();
     this.leases.stop();
     this.late.forget();
     this.buffer.stop();

@@ -65,6 +65,11 @@ export class UnstoredPops {
     return true;
   }
 
+  /** Returns a queue's unacknowledged messages, by offset. */
+  messagesOf(queue: PopQueue): ReadonlyMap<number, OpenMessage> | undefined {
+    return this.#of(queue)?.messages;
+  }
+
   /** Returns the first run of consecutive messages in a queue whose invisible time is over. */
   due(queue: PopQueue): { offset: number; count: number } | undefined {
     const open = this.#of(queue);

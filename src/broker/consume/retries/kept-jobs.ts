@@ -37,7 +37,7 @@ interface Dependencies extends CopyDependencies, BaseDependencies {
   readonly delay: (copy: InternalMessage, delayMs: number) => number;
 }
 
-/** A retry that waits this long is always copied, and a message is kept for this long after it is due. */
+/** A retry that waits this long is always copied, and an ordered message is kept for this long after it is due. */
 const LONG_WAIT_MS = 3_600_000;
 /** A shorter wait is not worth reading the message's age. */
 const MIN_COPIED_MS = 60_000;
@@ -68,11 +68,19 @@ export class KeptJobs implements RetentionFloor {
   }
 
   needed({ moves }: Removal): number {
-    return sumBy(moves, (move) => this.#keptIn(move).length);
+    return sumBy(moves, (move) => {
+      if (this.#isUnknown(move)) return move.to - move.from;
+      return (
+        this.#orderedIn(move).length + this.#unorderedBefore(move).filter(({ offset }) => offset >= move.from).length
+      );
+    });
   }
 
+  /** The result is before `move.from` if this broker has hidden an unfinished message while it was a slave. */
   firstNeeded(move: QueueMove): number {
-    return this.#keptIn(move).reduce((first, { offset }) => Math.max(move.from, Math.min(first, offset)), move.to);
+    if (this.#isUnknown(move)) return Math.min(move.from, move.to);
+    const kept = [...this.#orderedIn(move), ...this.#unorderedBefore(move)];
+    return kept.reduce((first, { offset }) => Math.min(first, offset), move.to);
   }
 
   mayCopy({ invisibleTimeMs, reason }: Change): boolean {
@@ -103,21 +111,33 @@ export class KeptJobs implements RetentionFloor {
       return undefined;
     const copies = await this.#copiesOf(group, message, 1, reason.lastError);
     if (copies.some((copy) => delay(copy, invisibleTimeMs) < invisibleTimeMs)) return undefined;
-    await this.#store(copies);
+    const storeTimestamp = clock.now();
+    for (const [at, queueOffset] of (await this.#store(copies)).entries())
+      if (this.#isMaster && !pop.copies.add({ ...copies[at]!, queueOffset, storeTimestamp })) pop.rebuild.repeat();
     return pop.checkPoints.endCopied(change);
   }
 
-  /** Also begins to replace the ordered ones that wait, so that a later look finds them gone. */
-  #keptIn({ from, queueId, to, topic }: QueueMove): Unfinished[] {
+  #isUnknown({ topic }: QueueMove): boolean {
+    return this.#deps.pop.account.isRebuilding && this.#deps.offsets.groupsOf(topic).length > 0;
+  }
+
+  #unorderedBefore({ queueId, to, topic }: QueueMove): Unfinished[] {
+    const { offsets, pop } = this.#deps;
+    return offsets.groupsOf(topic).flatMap((group) => pop.account.outstanding({ group, queueId, topic }, to).popped);
+  }
+
+  /** Also begins to replace those that wait, so that a later look finds them gone. */
+  #orderedIn({ from, queueId, to, topic }: QueueMove): Unfinished[] {
     const { clock, offsets, pop } = this.#deps;
-    const isKept = ({ count, dueMs, name, offset }: Unfinished): boolean =>
-      offset < to && offset + (name === undefined ? count : 1) > from && dueMs + LONG_WAIT_MS > clock.now();
+    const isKept = ({ dueMs, offset }: Unfinished): boolean =>
+      offset >= from && offset < to && dueMs + LONG_WAIT_MS > clock.now();
     return offsets.groupsOf(topic).flatMap((group) => {
       const queue = { group, queueId, topic };
       const { order, unfinished = [] } = pop.account.of(queue) ?? {};
+      if (order === 'none') return [];
       // In order by queue, the others are successors of the first.
       const kept = (order === 'queue' ? unfinished.slice(0, 1) : unfinished).filter(isKept);
-      if (order !== 'none' && kept.length > 0 && this.#isMaster) void this.#replaceAll(queue, kept);
+      if (kept.length > 0 && this.#isMaster) void this.#replaceAll(queue, kept);
       return kept;
     });
   }
@@ -180,10 +200,12 @@ export class KeptJobs implements RetentionFloor {
     return copies;
   }
 
-  /** What ends the original may be saved outside the log, so the copies are synced first. */
-  async #store(copies: readonly InternalMessage[]): Promise<void> {
-    for (const copy of copies) await storeCopy(this.#deps, copy);
+  /** What ends the original may be saved outside the log, so the copies are synced first. Returns their offsets. */
+  async #store(copies: readonly InternalMessage[]): Promise<number[]> {
+    const queueOffsets: number[] = [];
+    for (const copy of copies) queueOffsets.push(await storeCopy(this.#deps, copy));
     await this.#deps.store.flushLog();
+    return queueOffsets;
   }
 
   #warn({ group, topic }: GroupQueue, error: unknown): undefined {

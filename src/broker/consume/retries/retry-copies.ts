@@ -33,11 +33,11 @@ export async function retryCopyOf(
   return copy;
 }
 
-/** A copy that only lacks a replica's answer is in the log, and must not be made again. */
-export function storeCopy({ store, storeHost }: CopyDependencies, copy: InternalMessage): Promise<void> {
+/** Resolves to its queue offset. A copy that only lacks a replica's answer is in the log, and must not be made again. */
+export function storeCopy({ store, storeHost }: CopyDependencies, copy: InternalMessage): Promise<number> {
   return new Promise((resolve, reject) => {
-    putInternal(store, copy, storeHost, (status, _, reason) =>
-      isStored(status) ? resolve() : reject(new Error(`${copy.topic}: ${reason}`)),
+    putInternal(store, copy, storeHost, (status, { queueOffset }, reason) =>
+      isStored(status) ? resolve(queueOffset) : reject(new Error(`${copy.topic}: ${reason}`)),
     );
   });
 }

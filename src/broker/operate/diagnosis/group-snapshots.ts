@@ -4,9 +4,9 @@
 //   minOffset ... consumer offset ... next to deliver ... maxOffset
 //                        └── in flight ──┘└──── ready ────┘
 //
-// A pop moves the consumer offset immediately, so for pops the messages in flight are counted separately.
+// A pop moves the consumer offset immediately, so for pops the messages in flight come from the account.
 
-import { NOT_READ_MS, nextTurn, sumBy, TimeSlice, totalLag } from '../../../common/index.ts';
+import { NOT_READ_MS, nextTurn, TimeSlice, totalLag } from '../../../common/index.ts';
 import {
   isLightQueue,
   isOrderedByKey,
@@ -23,13 +23,16 @@ import type { BrokerContext } from '../../broker-context.ts';
 import type { Unfinished } from '../../consume/account/keeper.ts';
 import { MessageState } from '../../consume/account/open-message.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
+import type { Outstanding } from '../../consume/pop/account.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { ALL_TOPICS } from '../../state/owed/subscriptions.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import { deadLetterState } from './dead-letter-state.ts';
 import { BEHIND_MS, groupState } from './group-state.ts';
 import { handlerMsOf, MIN_HANDLER_MS } from './handler-time.ts';
+import { addJobs } from './jobs.ts';
 import { isAwaited, keyLag } from './ordered-lag.ts';
-import { expiryOfSuccessors, jobsOf, popLimitOf } from './popping-groups.ts';
+import { expiryOfSuccessors, popLimitOf } from './popping-groups.ts';
 import { liteStandstills, silenceOf, standstillOf } from './standstill.ts';
 import type { GroupSnapshot, QueueLag, TopicLag } from './types.ts';
 import { ageOf } from './waiting-messages.ts';
@@ -67,11 +70,14 @@ const GROUPS_AT_ONCE = 32;
 const MAX_QUEUE_GAP = 32;
 /** A client can commit an offset for any id, so the search needs an end of its own. */
 const MAX_QUEUE_ID = 65_535;
+/** Most rebuilds of the account end within this time, which spares a snapshot just after a start its "unknown". */
+const MAX_REBUILD_WAIT_MS = 200;
 const MIN_ABANDONED_HOURS = 72;
 
 /** Returns all groups, or only the named one. */
 export async function groupSnapshots(context: GroupSource, only?: string): Promise<GroupSnapshot[]> {
   const { clock, groups } = context;
+  await context.pop.account.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
   const configs = [...groups.all()].filter(({ groupName }) => only === undefined || groupName === only);
   const topics = await topicsByGroup(context, configs);
   const retries = await context.watch.retries.count(context.schedule.offsets, context.timer.metrics);
@@ -84,7 +90,7 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
       snapshots[i] = await groupSnapshot(context, config, topics.get(config.groupName)!, retries, slice);
   };
   await Promise.all(configs.slice(0, GROUPS_AT_ONCE).map(lane));
-  if (only !== undefined) for (const snapshot of snapshots) addJobs(context, snapshot);
+  if (only !== undefined) for (const snapshot of snapshots) await addJobs(context, snapshot);
   return snapshots;
 }
 
@@ -103,11 +109,7 @@ async function topicsByGroup(
     if (committed.size === 0 && consumers.hasLeft(group, topic)) return;
     if (!subscriptions.isOwed(group, topic)) return;
     found.add(topic);
-    // The retry topics of pops are added by name, since they have no offset before their first pop. The V1 name is left
-    // out if it is also that of another group's retry topic.
-    const retries = [popRetryTopicV2(topic, group)];
-    if (!groups.has(`${group}_${topic}`)) retries.push(popRetryTopicV1(topic, group));
-    for (const retry of retries) if (topics.has(retry)) found.add(retry);
+    for (const retry of popRetriesOf({ groups, topics }, group, topic)) found.add(retry);
   });
   await forEachInTurns(clock, configs, (config) => {
     for (const { topic } of (useStaticSubscription && config.subscriptionDataSet) || []) {
@@ -133,17 +135,23 @@ async function topicsByGroup(
 async function groupSnapshot(
   context: GroupSource,
   config: SubscriptionGroupConfig,
-  names: ReadonlySet<string>,
+  names: Set<string>,
   retries: RetryCounts,
   slice: TimeSlice,
 ): Promise<GroupSnapshot> {
   const { groupName: group, consumeEnable } = config;
-  const topics: TopicLag[] = [];
   if (slice.step()) await slice.next();
-  for (const topic of names) {
-    topics.push(await topicLag(context, group, topic, retries));
-    if (slice.step()) await slice.next();
+  const wasUncounted = isUncounted(context, group, names);
+  const lags = new Map<string, TopicLag>();
+  // Jobs move from a topic to its retry topics, which may be created meanwhile. In this order, none is missed.
+  for (const areRetries of [false, true]) {
+    for (const topic of [...names].filter((name) => isRetryTopic(name) === areRetries)) {
+      lags.set(topic, await topicLag(context, group, topic, retries));
+      if (!areRetries) for (const retry of popRetriesOf(context, group, topic)) names.add(retry);
+      if (slice.step()) await slice.next();
+    }
   }
+  const topics = Array.from(names, (topic) => lags.get(topic)!);
   const retry = retryTopic(group);
   if (!names.has(retry) && retries.byQueue.size > 0) {
     const lag = await topicLag(context, group, retry, retries);
@@ -160,6 +168,7 @@ async function groupSnapshot(
   const handlerMs = context.subscriptions.find(group, ALL_TOPICS)?.handlerMs;
   const silences = Array.from(online?.channels.values() ?? [], (client) => silenceOf(context, client) ?? 0);
   const silentMs = silences.length === 0 ? 0 : Math.round(Math.min(...silences));
+  const hasUncountedJobs = wasUncounted || isUncounted(context, group, names);
   const snapshot = {
     group,
     isSystem: isSystemPullGroup(group) || group.startsWith(REPLAY_GROUP_PREFIX),
@@ -177,7 +186,8 @@ async function groupSnapshot(
     ...(silentMs > 0 && { silentMs }),
     ...(handlerMs !== undefined && { handlerMs }),
     ...(await deadLetterState(context, group)),
-    ...(!retries.isComplete && { hasUncountedRetries: true }),
+    ...((hasUncountedJobs || !retries.isComplete) && { hasUncountedRetries: true }),
+    ...(hasUncountedJobs && { hasUncountedJobs }),
     topics,
     ...totalLag(topics),
   } satisfies GroupSnapshot;
@@ -186,13 +196,24 @@ async function groupSnapshot(
   return Object.assign(snapshot, { state: groupState(snapshot) }, lagByMinute && { lagByMinute });
 }
 
-function addJobs(context: GroupSource, { group, topics }: GroupSnapshot): void {
-  for (const { queues, topic } of topics) {
-    for (const queue of queues) {
-      const jobs = jobsOf(context, { group, topic, queueId: queue.queueId });
-      if (jobs.length > 0) Object.assign(queue, { jobs });
-    }
-  }
+/**
+ * The retry topics of pops are found by name, since they have no offset before their first pop. The V1 name is left out if
+ * it is also that of another group's retry topic.
+ */
+function popRetriesOf(
+  { groups, topics }: Pick<GroupSource, 'groups' | 'topics'>,
+  group: string,
+  topic: string,
+): string[] {
+  const retries = [popRetryTopicV2(topic, group)];
+  if (!groups.has(`${group}_${topic}`)) retries.push(popRetryTopicV1(topic, group));
+  return retries.filter((retry) => topics.has(retry));
+}
+
+/** Any group may have popped earlier. A slave never knows, and says so only of those that pop now. */
+function isUncounted({ pop, subscriptions }: GroupSource, group: string, topics: ReadonlySet<string>): boolean {
+  if (pop.account.isKnown) return false;
+  return [...topics].some((topic) => pop.account.isRebuilding || subscriptions.find(group, topic)?.mode === 'pop');
 }
 
 /** With a short retention, a service that is down over a weekend must still be reported as such. */
@@ -207,16 +228,13 @@ async function topicLag(context: GroupSource, group: string, topic: string, retr
   const { readQueueNums = 0 } = context.topics.select(topic) ?? {};
   if (context.config.enableNotifyBeforePopCalculateLag) await wakePops(context, group, topic, readQueueNums);
   for (let queueId = 0; queueId < readQueueNums; queueId++) {
-    const retrying = topic.startsWith(retry) ? retries.byQueue.get(retryKey(topic, queueId)) : undefined;
+    const retrying = topic === retry ? retries.byQueue.get(retryKey(topic, queueId)) : undefined;
     const queue = await queueLag(context, group, topic, queueId);
     const retryingMs = retrying ? await oldestRetryMs(context, retries, retryKey(topic, queueId)) : 0;
     const expiresAtMs = queue.inFlight > 0 && (await expiryOfSuccessors(context, { group, topic, queueId }, queue.lag));
     if (expiresAtMs) Object.assign(queue, { expiresAtMs });
     if (retrying)
       Object.assign(queue, { retrying: retrying + (queue.retrying ?? 0) }, retryingMs > 0 && { retryingMs });
-    // A popped message counts as in flight until its retry, whether it waits as a check point or as a copy.
-    if (retrying && topic !== retry)
-      Object.assign(queue, { lag: queue.lag + retrying, inFlight: queue.inFlight + retrying });
     queues.push(queue);
   }
   let unreadable = 0;
@@ -353,32 +371,39 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const isFiltered = first < maxOffset && owed.isFiltered(place);
   if (isFiltered) await watch.learn(() => owed.examine(place, first), { topic, queueId, offset: first });
   const popped = context.pop.account.of(place);
-  if (popped?.order === 'key')
-    return await keyLag(context, place, popped, (offset) => ageOf(context, topic, queueId, offset));
-  const failed = popped?.order === 'none' ? popped.unfinished.filter(({ state }) => state === MessageState.FAILED) : [];
+  if (popped?.order === 'key') {
+    // These were popped before the group had an order.
+    const earlier = context.pop.account.outstanding(place, first);
+    const lag = await keyLag(context, place, popped, (offset) => ageOf(context, topic, queueId, offset));
+    const retrying = (lag.retrying ?? 0) + earlier.retrying;
+    const counts = { lag: lag.lag + earlier.count, inFlight: lag.inFlight + earlier.count };
+    return Object.assign(lag, counts, retrying > 0 && { retrying });
+  }
   const isReset = offsets.hasReset(group, topic, queueId);
   const delivered = popped?.readTo ?? offsets.queryPull(group, topic, queueId);
   const next = isReset ? first : Math.min(maxOffset, Math.max(first, delivered));
   const [held, waiting] = [owed.between(place, first, next), owed.between(place, next, maxOffset)];
   const flow = offsets.find(group, topic)?.flows?.get(queueId);
   if (isFiltered && popped === undefined && flow?.isWaiting) flow.skipTo(held.first);
-  const inFlight = popped?.inFlight ?? (config.estimateAccumulation ? held.count : next - first);
+  const outstanding = context.pop.account.outstanding(
+    place,
+    popped?.order === 'none' ? Math.max(next, context.pop.nextOffset(topic, group, queueId)) : first,
+  );
+  const ordered = popped?.order === 'queue' ? popped.unfinished : [];
+  const pulled = config.estimateAccumulation ? held.count : next - first;
+  const inFlight = outstanding.count + (popped === undefined ? pulled : ordered.length);
+  const retrying = outstanding.retrying + ordered.filter(hasFailed).length;
   const ready = config.estimateAccumulation ? waiting.count : maxOffset - next;
   const readyMs = waiting.count > 0 ? await ageOf(context, topic, queueId, waiting.first) : 0;
-  const firstHeld =
-    popped === undefined
-      ? held.first
-      : lowestOf(popped.unfinished.filter(({ state }) => failed.length === 0 || state !== MessageState.FAILED));
-  const isHeld = (popped?.inFlight ?? held.count) > 0 && firstHeld !== undefined;
-  const lagMs = isHeld ? await ageOf(context, topic, queueId, Math.min(held.first, firstHeld)) : readyMs;
-  const retrying = Math.min(
-    inFlight,
-    sumBy(failed, ({ count }) => count),
-  );
-  const retryingMs = retrying > 0 ? await ageOf(context, topic, queueId, lowestOf(failed)!) : undefined;
+  const firstPulled = popped === undefined && held.count > 0 ? held.first : undefined;
+  const firstHeld = lowestOf([...ordered, ...outstanding.popped.filter((one) => !hasFailed(one))]) ?? firstPulled;
+  const lagMs =
+    firstHeld === undefined ? readyMs : await ageOf(context, topic, queueId, Math.min(held.first, firstHeld));
+  const retryingMs = outstanding.retrying > 0 ? await oldestFailureMs(context, place, outstanding) : undefined;
   const consumerOffset = committed < 0 ? undefined : committed;
   // A slow consumer that pulls always has messages in flight. One that pops may have none, but has asked lately.
-  const isAsked = inFlight > 0 || (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
+  const isAsked =
+    inFlight > outstanding.copies.length || (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
   const neglect = !isAsked && (readyMs ?? 0) >= NOT_READ_MS ? { isNeglected: true } : undefined;
   const counts = { lag: ready + inFlight, ready, inFlight, ...(retrying > 0 && { retrying }) };
   const stands = flow?.isWaiting && { standsMs: Math.round(context.clock.monotonic() - flow.sinceMs) };
@@ -396,6 +421,21 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
     ...stands,
     ...(stuck === 'paused' ? { isNeglected: true } : stuck && { stuck }),
   };
+}
+
+function hasFailed({ state }: Unfinished): boolean {
+  return state === MessageState.FAILED;
+}
+
+async function oldestFailureMs(
+  context: GroupSource,
+  { queueId, topic }: GroupQueue,
+  { copies, popped }: Outstanding,
+): Promise<number | undefined> {
+  const first = lowestOf(popped.filter(hasFailed));
+  const ageMs = first === undefined ? undefined : await ageOf(context, topic, queueId, first);
+  const now = context.clock.now();
+  return copies.reduce((oldest, { bornMs }) => Math.max(oldest ?? 0, now - bornMs), ageMs);
 }
 
 function lowestOf(messages: readonly Unfinished[]): number | undefined {

@@ -22,6 +22,7 @@ export function groupState(group: Omit<GroupSnapshot, 'state'>): GroupState {
   if (topics.some(({ queues }) => queues.some(({ keys }) => keys?.named.some(isKeyStuck)))) return 'stuck';
   if (topics.some(({ failures }) => failures?.isFailing)) return 'failing';
   if (!consumeEnable) return 'suspended';
+  if (group.hasUncountedJobs) return 'unknown';
   if (clients.length === 0) return 'offline';
   if (lagMs === undefined) return lag === 0 ? 'keeping-up' : 'unknown';
   return topics.some(isLate) ? 'falling-behind' : 'keeping-up';

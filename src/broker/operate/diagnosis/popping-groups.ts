@@ -9,11 +9,10 @@ import type { QueueAccount } from '../../consume/pop/account.ts';
 import { holdsBack } from '../../consume/pop/account.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { retentionMs } from '../../state/topic/topic-keeping.ts';
-import type { Job, PopLimit, QueueLag, TopicLag } from './types.ts';
+import type { PopLimit, QueueLag, TopicLag } from './types.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'offsets' | 'pop' | 'store' | 'topics' | 'watch'>;
 
-const MAX_JOBS = 5;
 /** A wait is reported if it takes its successors past this part of their retention time. */
 const EXPIRING_SHARE = 0.8;
 
@@ -50,23 +49,6 @@ export function popLimitOf(context: Context, group: string, lag: TopicLag): PopL
 function accountsOf({ pop, topics }: Context, group: string, topic: string): QueueAccount[] {
   const length = topics.select(topic)?.readQueueNums ?? 0;
   return Array.from({ length }, (_, queueId) => pop.account.of({ group, queueId, topic }) ?? []).flat();
-}
-
-export function jobsOf({ clock, pop }: Context, queue: GroupQueue): Job[] {
-  const now = clock.now();
-  const open =
-    pop.account.of(queue)?.unfinished.filter((one) => one.isHeld(now) || one.state === MessageState.FAILED) ?? [];
-  const jobs = open.map(({ count, dueMs, holder, isOut, lastError, name, offset, sinceMs }) => ({
-    offset,
-    messages: name === undefined ? count : 1,
-    isRunning: isOut,
-    atMs: isOut ? sinceMs : dueMs,
-    key: name,
-    consumer: isOut ? holder?.remoteAddress : undefined,
-    lastError,
-  }));
-  jobs.sort((a, b) => a.atMs - b.atMs);
-  return [true, false].flatMap((runs) => jobs.filter(({ isRunning }) => isRunning === runs).slice(0, MAX_JOBS));
 }
 
 /** A waiting message is kept, but its successors are not. They are no older than it is. */

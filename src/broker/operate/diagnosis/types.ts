@@ -234,6 +234,8 @@ export interface QueueLag extends Lag {
   readonly expiresAtMs?: number;
   /** The oldest popped messages that run or wait for a retry. Only the snapshot of a single group has them. @internal */
   readonly jobs?: readonly Job[];
+  /** It comes with `jobs`, and counts the messages that consumers have for a further attempt. @internal */
+  readonly runningRetries?: number;
 }
 
 export interface QueueKeys {
@@ -261,7 +263,6 @@ export interface BlockedKey {
 
 /** A message that a group does not finish. */
 export interface Standstill {
-  /** For an unordered pop it is the first message of that pop. */
   readonly offset: number;
   readonly msgId: string | undefined;
   readonly ms: number;
@@ -358,6 +359,8 @@ export interface GroupSnapshot extends Lag {
   readonly handlerMs?: number;
   /** True if the broker has not counted all waiting retries yet, so that `retrying` may be too low. */
   readonly hasUncountedRetries?: boolean;
+  /** True if the lag is unknown: its figures may lack popped messages that run or wait for a retry. @internal */
+  readonly hasUncountedJobs?: boolean;
   /** The topics whose messages it is owed, whether or not a consumer is connected. */
   readonly topics: readonly TopicLag[];
 }
@@ -427,8 +430,13 @@ export type PopLimit =
 
 /** Without order, the messages that were popped or changed in the same millisecond are one entry. @internal */
 export interface Job {
-  readonly offset: number;
+  /** It is undefined for a copy that has yet to reach the queue. */
+  readonly offset: number | undefined;
+  /** It is 1, except from release 0.7, which lists whole pops. */
   readonly messages: number;
+  readonly msgId: string | undefined;
+  /** The attempt that runs or is due. The first is 1. */
+  readonly attempt: number | undefined;
   readonly isRunning: boolean;
   /** When it began to run, or when its retry is due. */
   readonly atMs: number;

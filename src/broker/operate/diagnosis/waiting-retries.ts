@@ -1,4 +1,4 @@
-// Counts the messages whose copies wait in a delay level or in the timer for their retry. It reads
+// Counts the pulled messages whose copies wait in a delay level or in the timer for their retry. It reads
 // the delay levels only when a snapshot asks, and each record only once, so sends and pulls pay nothing for it.
 
 import { type Clock, innerList, nextTurn, SharedRun, within } from '../../../common/index.ts';

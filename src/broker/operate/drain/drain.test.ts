@@ -63,7 +63,7 @@ test('what holds a drain up is named, also a pop from before a restart', async (
   await broker.stop();
   broker = await group.start({}, {}, broker);
   const expected = [
-    'group G 1 true',
+    'group G 2 true',
     'topic Unread 1 true',
     'pops pops 1 false',
     'delayed delayed 1 false',

@@ -36,7 +36,7 @@ export async function remainsOf(source: RemainsSource): Promise<Remainder[]> {
   const remains = [
     ...groups.map(ofGroup),
     ...(await ofUnreadTopics(source, groups)),
-    await ofPops(source),
+    await ofPops(source, groups),
     await ofDelayLevels(source),
     await (source.timer.enabled ? ofTimers(source) : ofIdleTimer(source)),
     await ofTransactions(source),
@@ -77,10 +77,14 @@ async function ofUnreadTopics(source: RemainsSource, groups: readonly GroupSnaps
 }
 
 /**
- * Counts the check points of pops rather than the groups' messages in flight, because only the check points survive a
- * restart.
+ * The lag of the groups has this broker's unfinished jobs. The records of pops are awaited too, because another broker's
+ * slave may have stored some here.
  */
-async function ofPops({ pop, revive, timer }: RemainsSource): Promise<Remainder> {
+async function ofPops({ pop, revive, timer }: RemainsSource, groups: readonly GroupSnapshot[]): Promise<Remainder> {
+  if (groups.some(({ hasUncountedJobs }) => hasUncountedJobs)) {
+    const text = 'an unknown number of jobs, which the broker has not counted yet';
+    return { kind: 'pops', name: 'pops', count: 1, text, isStuck: false };
+  }
   let count = await pop.openInRows(MAX_POP_ROWS);
   for (const { behind } of revive.progress()) count += behind;
   for (const topic of timer.metrics.topics) {

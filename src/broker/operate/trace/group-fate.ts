@@ -23,7 +23,7 @@ import {
 } from '../../state/offset/group-history.ts';
 import { lastPull } from '../../state/offset/group-positions.ts';
 import type { Copy } from './copies.ts';
-import { findOpenPop, type PopContext, popsUpTo } from './open-pop.ts';
+import { findOpenPop, openPopOf, type PopContext } from './open-pop.ts';
 import { orderedVerdict } from './ordered-fate.ts';
 
 export type GroupContext = PopContext &
@@ -53,7 +53,8 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
   const { topic, queueId, queueOffset, sentTo, storeTimestamp } = copy;
   const config = groups.find(group);
   if (copy.group !== undefined && isDeadLetterTopic(topic)) {
-    const to = config?.consumeMessageOrderly || locks.hasLiveLock(group) ? ` --to ${sentTo}` : '';
+    const pops = context.subscriptions.find(group, sentTo)?.mode === 'ordered-pop' && !bindTopicOf(config);
+    const to = (config?.consumeMessageOrderly && !pops) || locks.hasLiveLock(group) ? ` --to ${sentTo}` : '';
     const retry = Math.max(0, copy.reconsumeTimes - 1);
     return { state: 'dead-letter', atMs: storeTimestamp, retry, replay: `gantry dead-letters replay ${group}${to}` };
   }
@@ -69,7 +70,7 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
 
   const committed = offsets.query(group, topic, queueId);
   const pulled = lastPull(context, group, topic, queueId);
-  const held = popsUpTo(context, group, copy);
+  const held = openPopOf(context, group, copy);
   const clientAt = (address: string | undefined): string | undefined =>
     [...(members?.channels.values() ?? [])].find(({ channel }) => channel.remoteAddress === address)?.clientId ??
     address;
@@ -98,14 +99,14 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
     return skip ?? { state: 'in-flight', client: clientAt(pulled.address) };
 
   // A pop that only memory has keeps the committed offset before its messages.
-  const unstored = queueOffset >= committed ? held.at(-1) : undefined;
+  const unstored = queueOffset >= committed ? held : undefined;
   const { open, isCertain } = await findOpenPop(context, copy, group);
   if (open === undefined && unstored)
     return { state: 'in-flight', atMs: unstored.dueMs, client: clientAt(unstored.holder?.remoteAddress) };
   if (!isCertain && pulled === undefined) return unknown('There are too many records of pops to read them all.');
   if (open === undefined) return skip ?? doubtOf(context, copy, group) ?? { state: 'passed' };
   const [atMs, sinceMs] = [reviveTimeOf(open), open.popTime];
-  const known = held.find(({ popTime }) => popTime === open.popTime);
+  const known = held?.popTime === open.popTime ? held : undefined;
   if (atMs > context.clock.now() && known?.state !== MessageState.FAILED && open.lastError === undefined)
     return { state: 'in-flight', atMs, sinceMs, client: clientAt(known?.holder?.remoteAddress) };
   return {

@@ -54,13 +54,13 @@ export async function findOpenPop(context: PopContext, copy: StoredMessage, grou
     const row = decodeRow(Buffer.from(value));
     addPop(row && checkPointOf(row, config.brokerName));
   });
-  const inMemory = popsUpTo(context, group, copy);
+  const inMemory = openPopOf(context, group, copy);
   // A master that lacks replicas confirms nothing, and its newest acknowledgements are in no queue.
-  const dispatching = inMemory.length > 0 ? store.whenDispatched(store.watermarks.wrote) : undefined;
+  const dispatching = pop.account.orderOf({ group, queueId, topic }) && store.whenDispatched(store.watermarks.wrote);
   const isDispatched = dispatching === undefined || (await endsWithin(context.peerClock, MAX_DISPATCH_MS, dispatching));
   // Memory has the open pops that this master has made. For a message that is older, all records since then matter.
   const isRecent = copy.physicalOffset >= transactions.masterSince;
-  const firstMs = isRecent && inMemory.length > 0 ? Math.min(...inMemory.map(({ popTime }) => popTime)) : 0;
+  const firstMs = isRecent ? (inMemory?.popTime ?? 0) : 0;
   const filter = withIdPrefix(`${topic}@${queueId}@`);
   let isWhole = true;
   for (const name of [TIMER_TOPIC, pop.revive.topic]) {
@@ -85,9 +85,9 @@ export async function findOpenPop(context: PopContext, copy: StoredMessage, grou
   const [open] = [...pops.values()].sort((a, b) => b.popTime - a.popTime);
   // A later pop of the message replaces the earlier ones. Records that were not read may have either, but only while a
   // pop is open in memory, or if the message is older than this master.
-  const isOver = !isWhole && isRecent && inMemory.length === 0;
+  const isOver = !isWhole && isRecent && inMemory === undefined;
   const isAcknowledged = open !== undefined && acknowledged.has(open.popTime);
-  const isHeld = inMemory.some(({ popTime }) => popTime === open?.popTime);
+  const isHeld = inMemory !== undefined && inMemory.popTime === open?.popTime;
   return {
     open: isOver || isAcknowledged ? undefined : open,
     isCertain: isAcknowledged || (isDispatched && (isWhole || isOver || isHeld)),
@@ -107,13 +107,12 @@ function withIdPrefix(prefix: string): TagFilter {
   });
 }
 
-/** Returns this master's open pops without order that begin at or before a message, by offset. */
-export function popsUpTo(
+/** Returns the newest open pop without order of a message, if the account has one. */
+export function openPopOf(
   { pop }: Pick<BrokerContext, 'pop'>,
   group: string,
   { queueId, queueOffset, topic }: StoredMessage,
-): Unfinished[] {
-  const account = pop.account.of({ group, queueId, topic });
-  const open = account?.order === 'none' ? account.unfinished : [];
-  return open.filter(({ offset }) => offset <= queueOffset).sort((a, b) => a.offset - b.offset);
+): Unfinished | undefined {
+  const { popped } = pop.account.outstanding({ group, queueId, topic }, queueOffset + 1);
+  return popped.find(({ offset }) => offset === queueOffset);
 }

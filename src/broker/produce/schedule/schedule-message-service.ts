@@ -117,8 +117,18 @@ export class ScheduleMessageService implements RetentionFloor {
     });
   }
 
+  /** When the first of the sleeping levels wakes, or Infinity. @internal */
+  get nextDueMs(): number {
+    return Math.min(...this.#levels.filter(({ timer }) => timer !== undefined).map(({ wakeMs }) => wakeMs));
+  }
+
   get maxDelayLevel(): number {
     return this.#delays.length;
+  }
+
+  /** Returns the offset of a level's first message that is not delivered, durably or not. @internal */
+  nextOffset(level: number): number {
+    return this.#levels[level - 1]?.offset ?? this.offsets.of(level);
   }
 
   /** Returns the delay of a level in ms, or 0 if the level doesn't exist. */

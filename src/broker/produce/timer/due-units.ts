@@ -88,29 +88,40 @@ export async function dueUnits(
   slice: TimeSlice,
   timeMs: number,
   broken: (position: number) => void,
+  isWanted: (unit: TimerUnit) => boolean = () => true,
 ): Promise<DueUnits> {
   const due = new DueUnits();
   const slot = new TimerSlot();
   if (!wheel.read(timeMs, slot)) return due;
   const unit = new TimerUnit();
   let position = slot.lastPos;
-  while (position >= log.first && position >= 0) {
+  for (let links = 1; position >= log.first && position >= 0; links++) {
     if (!log.read(position, unit) || unit.slotTime !== timeMs || unit.prevPos >= position) {
       broken(position);
-      return lookThrough(log, slice, Math.max(log.first, slot.firstPos), timeMs);
+      return lookThrough(
+        log,
+        slice,
+        Math.max(log.first, slot.firstPos),
+        (one) => one.slotTime === timeMs && isWanted(one),
+      );
     }
-    due.push(position, unit);
+    if (isWanted(unit)) due.push(position, unit);
     position = unit.prevPos;
-    if (due.count % STEP_UNITS === 0 && slice.step()) await slice.next();
+    if (links % STEP_UNITS === 0 && slice.step()) await slice.next();
   }
   due.reverse();
   return due;
 }
 
-async function lookThrough(log: TimerLog, slice: TimeSlice, from: number, timeMs: number): Promise<DueUnits> {
+async function lookThrough(
+  log: TimerLog,
+  slice: TimeSlice,
+  from: number,
+  isWanted: (unit: TimerUnit) => boolean,
+): Promise<DueUnits> {
   const due = new DueUnits();
   const visit = (position: number, unit: TimerUnit): boolean => {
-    if (unit.slotTime === timeMs) due.push(position, unit);
+    if (isWanted(unit)) due.push(position, unit);
     return true;
   };
   await log.scanInSlices(from, visit, slice, () => {});

@@ -66,11 +66,26 @@ export class RowRolling {
  */
 export async function* messagesOfRows(
   state: TimerState,
-  { rows }: Timeline,
+  timeline: Timeline,
   fromMs: number,
   offset: number = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<TimerRecord> {
   const [fetch, message] = [new RecordFetch(state.store, state.clock), new TimerRecord()];
+  for await (const page of pagesOfRows(state, timeline, fromMs, offset)) {
+    for (let i = 0; i < page.count && state.running; ) {
+      const batch = await fetch.read(page, i);
+      for (let k = 0; k < batch.length; k++, i++) if (batch.open(k, message) === undefined) yield message;
+    }
+  }
+}
+
+/** Yields the places of those messages. */
+export async function* pagesOfRows(
+  state: TimerState,
+  { rows }: Timeline,
+  fromMs: number,
+  offset: number = Number.POSITIVE_INFINITY,
+): AsyncGenerator<DueUnits> {
   await rows.timer.write();
   for (let next: number | Buffer | undefined = fromMs; next !== undefined && state.running; ) {
     const [page, from] = [new DueUnits(), next];
@@ -80,9 +95,6 @@ export async function* messagesOfRows(
       else if (place < offset) page.pushRow(place, size);
       return next === undefined;
     });
-    for (let i = 0; i < page.count && state.running; ) {
-      const batch = await fetch.read(page, i);
-      for (let k = 0; k < batch.length; k++, i++) if (batch.open(k, message) === undefined) yield message;
-    }
+    yield page;
   }
 }

@@ -26,13 +26,14 @@ import {
   type Timer,
   waitFor,
 } from '../../../common/index.ts';
-import { decodeMessages } from '../../../message/index.ts';
+import { decodeMessages, type StoredMessage } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type Removal, type RetentionFloor, readIdleTimer, recoverTimer } from '../../../store/index.ts';
 import type { Adoption, ConfigDependencies } from '../../base/config-manager.ts';
 import { OwnLog } from '../../base/own-log.ts';
 import { MetricsRevision } from './metrics-revision.ts';
 import { decodeProgress, encodeLiveProgress, encodeProgress } from './peer-progress.ts';
+import { pendingMessages } from './pending-messages.ts';
 import { RecallOrders } from './recall-orders.ts';
 import { RecordFetch } from './record-fetch.ts';
 import { RollCheck } from './roll-check.ts';
@@ -149,6 +150,18 @@ export class TimerMessageService implements RetentionFloor {
       from = Math.max(from, to);
       return count;
     });
+  }
+
+  /** Returns when the next slot with messages is over, or `limitMs` if that is earlier. @internal */
+  nextDueMs(limitMs: number): number {
+    const slotMs = this.#work?.state.next(this.#work.state.readMs, limitMs) ?? -1;
+    return slotMs < 0 ? limitMs : Math.min(limitMs, slotMs + this.precisionMs);
+  }
+
+  /** See `pendingMessages`. A timer that is switched off delivers nothing. @internal */
+  async *pending(topics: ReadonlySet<string>): AsyncGenerator<StoredMessage[]> {
+    if (this.#work !== undefined) yield* pendingMessages(this.#work, topics);
+    else if (this.#deps.config.timerWheelEnable) throw new GantryError('IO', 'the timer is not loaded');
   }
 
   /** Returns the checkpoint file's content, for a slave, or undefined if the timer is off. */

@@ -86,6 +86,11 @@ export class TimerQueue {
     return this.#state.queueOffset >= this.#knownOffset && !this.isRecovering;
   }
 
+  /** Whether a message that is read again was delivered before the last restart, or by another master. */
+  wasHandled(queueOffset: number, slotMs: number): boolean {
+    return queueOffset < this.#knownOffset && slotMs < this.#handledMs;
+  }
+
   /** Reads the queue after a delay of `ms`, unless a read is in progress or planned. */
   noted(ms: number = LOOK_MS): void {
     if (this.#state.running && this.#timer === undefined && !this.#looking) this.#lookSoon(ms);
@@ -259,7 +264,7 @@ export class TimerQueue {
     }
     const slotMs = state.tick(dueMs);
     const known = message.queueOffset < this.#knownOffset;
-    if (known && slotMs < this.#handledMs) return true;
+    if (this.wasHandled(message.queueOffset, slotMs)) return true;
     try {
       if (slotMs >= state.openFrom && state.timeline?.take(message, dueMs)) return true;
     } catch (error) {

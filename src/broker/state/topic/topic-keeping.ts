@@ -31,7 +31,7 @@ export interface TopicKeepingDependencies extends BaseDependencies {
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
   readonly config: { readonly gantryBucket: string };
-  /** Returns the first message in a range that must stay readable, or the end of the range. */
+  /** Returns the first message before the end of a range that must stay readable, or that end. */
   readonly firstNeeded?: (move: QueueMove) => number;
 }
 
@@ -64,6 +64,7 @@ export class TopicKeeping {
   readonly #seldom: SeldomWarning;
   #limits = new Map<string, TopicLimit>();
   #kept: TopicConfig[] = [];
+  #outdated = new Set<string>();
   #version = -1;
   #timer: Timer | undefined;
   #last: Promise<void> = Promise.resolve();
@@ -93,6 +94,12 @@ export class TopicKeeping {
     return this.#last;
   }
 
+  /** Works like `look`, but also works out the limits that are recent, because `firstNeeded` has changed. @internal */
+  lookAnew(): Promise<void> {
+    this.#outdated = new Set(this.#limits.keys());
+    return this.look();
+  }
+
   async #renewAll(): Promise<void> {
     const { failStop, topics } = this.#deps;
     if (this.#version !== topics.version) {
@@ -120,7 +127,7 @@ export class TopicKeeping {
     const { clock, store } = this.#deps;
     const { ms, appliesToLog } = keepOf(attributes)!;
     const since = Math.max(0, clock.now() - ms);
-    const old = this.#limits.get(topic);
+    const old = this.#outdated.delete(topic) ? undefined : this.#limits.get(topic);
     if (old?.appliesToLog === appliesToLog && Math.abs(since - old.since) < ms * RENEWED_PART) return;
     const deletedBelow = store.deletedBelow(topic);
     const offsets = new Map<number, number>();

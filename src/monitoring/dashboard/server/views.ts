@@ -50,9 +50,10 @@ export async function topic(call: SiteCall): Promise<TopicDetail> {
   const [{ answers, missing }, state] = await Promise.all([call.brokers.all(call, 'topic'), call.cluster.get()]);
   const queues = answers.flatMap(({ label: broker, value }) => value.rows.map((row) => ({ broker, ...row })));
   const groups = await visibleGroups(call, state);
-  const readers = groups.all.flatMap((reader) =>
-    reader.topics.filter((each) => each.topic === name).map(({ lag }) => ({ name: reader.group, lag })),
-  );
+  const readers = groups.all.flatMap((reader) => {
+    const parts = reader.topics.filter((each) => each.topic === name || each.retryOf === name);
+    return parts.length === 0 ? [] : { name: reader.group, lag: sumBy(parts, ({ lag }) => lag) };
+  });
   return {
     ...input.pageOf(queues),
     now,
@@ -91,8 +92,8 @@ export async function group(call: SiteCall): Promise<GroupDetail> {
     topics,
     running: sumBy(snapshot.topics, running),
     runningRetries: sumBy(
-      snapshot.topics.filter(({ isRetry }) => isRetry),
-      running,
+      brokers.flatMap(({ groups }) => groups[0]?.topics ?? []),
+      (part) => (part.isRetry ? running(part) : sumBy(part.queues, (queue) => queue.runningRetries ?? 0)),
     ),
     retrying: snapshot.retrying ?? 0,
     problems: (await call.cluster.get()).problems.map(({ problem }) => problem).filter(isAboutIt),
@@ -121,7 +122,7 @@ function queueRows(
   topic: string,
 ): GroupQueue[] {
   const broker = brokers.labelOf(brokerName);
-  const queues = groups[0]?.topics.find((part) => part.topic === topic)?.queues ?? [];
+  const { queues = [], retryOf } = groups[0]?.topics.find((part) => part.topic === topic) ?? {};
   return queues.map(({ queueId: queue, consumerOffset, maxOffset: max, lag, inFlight, lagMs, keys, jobs }) => {
     // A group without an offset is shown at the queue's first offset. For another broker, that offset is not known
     // here. But such a group's lag covers the whole queue, so the first offset is `max - lag`.
@@ -132,6 +133,7 @@ function queueRows(
     return {
       broker,
       topic,
+      retryOf,
       queue,
       offset,
       max,
@@ -170,6 +172,7 @@ export function groupRow(group: GroupSnapshot): GroupRow {
     state: group.state ?? 'unknown',
     silenced: group.isSilenced ?? false,
     lag,
+    uncounted: group.hasUncountedJobs,
     ageMs: lag > 0 ? lagMs : undefined,
     lagByMinute,
     deadLetters,

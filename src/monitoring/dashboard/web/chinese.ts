@@ -125,8 +125,13 @@ export const CHINESE = {
   'Order by key': '按 Key 保序',
   'This applies to consumers that pop. Restart them after a change.':
     '此设置适用于 Pop 模式的消费者。修改后请重启消费者。',
-  'Running jobs and waiting retries (up to five of each in a queue)':
-    '运行中的任务和等待中的重试（每个队列各最多五条）',
+  'Running jobs and waiting retries': '运行中的任务和等待中的重试',
+  Attempt: '第几次尝试',
+  'These are {0} of {1}.': '共 {1} 条，此处显示 {0} 条。',
+  'A broker has not counted its unfinished jobs.': '有 Broker 尚未统计其未完成的任务。',
+  'Blocking message': '造成阻塞的消息',
+  'The key continues after offset {0}, and you can replay that message later. No other message is repeated.':
+    '该 Key 将从位点 {0} 之后继续，之后可以重放这条消息。其他消息不会重复。',
   'No job is running.': '没有运行中的任务。',
   'runs since {0} at {1}': '自 {0} 起在 {1} 运行',
   'is retried at {0}': '将于 {0} 重试',

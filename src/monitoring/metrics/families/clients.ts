@@ -131,7 +131,7 @@ async function lagRows(reading: Reading): Promise<Array<[Labels, Partial<Lag>]>>
   if (isSlaveRole(broker.replication.role)) return [];
   const rows: Array<[Labels, Partial<Lag>]> = [];
   const slice = new TimeSlice(context.clock);
-  for (const { group, topics } of groups.filter(({ isSystem }) => !isSystem)) {
+  for (const { group, hasUncountedJobs, topics } of groups.filter(({ isSystem }) => !isSystem)) {
     for (const lag of topics) {
       if (slice.step()) await slice.next();
       // A retry topic is labelled with its original topic. If the original has retry topics in both naming versions,
@@ -139,7 +139,7 @@ async function lagRows(reading: Reading): Promise<Array<[Labels, Partial<Lag>]>>
       const isFirstRetry = lag.retryOf !== undefined && topics.find(({ retryOf }) => retryOf === lag.retryOf) === lag;
       const labels = retryLabels(reading, group, isFirstRetry ? lag.retryOf : lag.topic, lag.isRetry);
       const isLite = lag.queues.length === 0;
-      if (!isLite) rows.push([labels, lag]);
+      if (!isLite) rows.push([labels, hasUncountedJobs ? { ready: lag.ready, readyMs: lag.readyMs } : lag]);
       if (isLite && config.liteLagCountMetricsEnable) rows.push([labels, { lag: lag.lag, ready: lag.ready }]);
       if (isLite && config.liteLagLatencyMetricsEnable) rows.push([labels, { lagMs: lag.lagMs }]);
     }

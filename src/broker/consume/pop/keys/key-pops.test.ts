@@ -276,3 +276,49 @@ test('a slave saves the open keys that it has copied from its master', async () 
   assert.equal(Object.keys(table).length, 1);
   assert.deepEqual(JSON.parse(slave.context.orders.byKey.text()).table, JSON.parse(byKey.text()).table);
 });
+
+/** Pops and acknowledges until nothing comes. */
+async function workOff(world: PopWorld): Promise<string[]> {
+  const bodies: string[] = [];
+  for (let answer = await world.pop(BY_KEY); answer.popped.length > 0; answer = await world.pop(BY_KEY)) {
+    bodies.push(...bodiesOf(answer));
+    await world.ackTogether(answer.popped);
+  }
+  return bodies;
+}
+
+test('after a crash, a handle is adopted only if its key has no predecessor in another queue', async () => {
+  const world = await worldWith(['z0']);
+  await workOff(world);
+  save(world);
+  await send(world, 0, ['a1', 'b1', 'b2']);
+  await send(world, 1, ['a2']);
+  await world.ackTogether((await world.pop(BY_KEY)).popped);
+  const held = await world.pop(BY_KEY);
+  assert.deepEqual(bodiesOf(held).sort(), ['a2', 'b2']);
+  await crash(world);
+  for (const one of held.popped) {
+    assert.equal((await world.change(one, 30_000, RENEWAL)).ext['gantryLeaseLost'], String(one.body === 'a2'));
+    await world.ack(one);
+  }
+  await world.pass(6000, 1000);
+  assert.deepEqual(await workOff(world), ['a1', 'a2']);
+});
+
+for (const property of [PropertyName.SHARDING_KEY, 'SHARDING_KEY']) {
+  test(`a key in ${property} repeats its tail if a crash has kept only the later offsets`, async () => {
+    const world = await worldWith(['z0']);
+    await world.pop(BY_KEY);
+    save(world);
+    await send(world, 1, ['a0'], property);
+    await send(world, 0, ['a1'], property);
+    await send(world, 1, ['a2', 'b1', 'a3'], property);
+    await send(world, 2, ['a4'], property);
+    assert.equal((await workOff(world)).length, 6);
+    // z0 holds back the offset of queue 0, so only the keys could tell that a1 is finished.
+    world.context.offsets.persist();
+    await crash(world);
+    await world.pass(6000, 1000);
+    assert.deepEqual(await workOff(world), ['a1', 'a2', 'a3', 'a4']);
+  });
+}

@@ -44,6 +44,15 @@ export interface KeyedMessage {
   readonly storeTimestamp: number;
 }
 
+/** The messages of a key in one queue that must be repeated. `count` of them had counted as finished. */
+export interface KeyTail {
+  readonly first: number;
+  last: number;
+  count: number;
+  /** Whether one of them has its key in a property that release 0.6 does not know. */
+  hasNewName: boolean;
+}
+
 export class KeyQueue {
   readonly table: KeyTable;
   readonly topic: string;
@@ -218,6 +227,25 @@ export class KeyQueue {
     this.table.line(key);
   }
 
+  /** Makes a key begin again at an earlier message, and forgets its delivery. Returns false if there is no room for it. */
+  reopen(name: string, { count, first, hasNewName, last }: KeyTail): boolean {
+    const old = this.find(name);
+    if (old === undefined && this.isFull) return false;
+    const key = new OpenKey(this, name, first);
+    key.last = Math.max(last, old?.last ?? 0);
+    key.count = count + (old?.count ?? 0);
+    if (old !== undefined) {
+      if (this.#delivered.get(old.offset) === old) this.#delivered.delete(old.offset);
+      this.#cached -= (old.later?.length ?? 0) / 2;
+      this.#withGaps.delete(old);
+      this.open.remove(old);
+      this.table.unlink(old);
+    }
+    if (hasNewName && !this.#savedKeyless?.isOpen) this.newNamesFrom = Math.min(first, this.newNamesFrom ?? first);
+    this.restore(key);
+    return true;
+  }
+
   /** Takes the queue out of its table. */
   remove(): void {
     for (const key of this.open.items) this.table.unlink(key);
@@ -325,6 +353,11 @@ export class KeyQueue {
     if (key.gapFrom < 0) this.#withGaps.delete(key);
     else this.#withGaps.add(key);
   }
+}
+
+/** Returns the name of a message's sharding key, which is empty if it has none. */
+export function shardingKeyOf(properties: ReadonlyMap<string, string>): string {
+  return keyName(properties.get(PropertyName.SHARDING_KEY) ?? properties.get(GO_KEY_PROPERTY) ?? '');
 }
 
 /** No key has this name, because its first character separates properties. */

@@ -59,6 +59,7 @@ export class KeyVisit {
     if (queues === undefined) pop.hasWaited = true;
     if (!queues?.length) return true;
     const { table } = queues[0]!;
+    if (pop.isByKey) deps.context.pop.inherited.reopenOnce(table, pop);
     if (table.tryLock()) return new KeyVisit(deps, pop, queues).#run();
     pop.visit--;
     table.whenFree(() => deps.goOn(pop));

@@ -21,6 +21,8 @@ const BACK_OFF_S = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 120
 const TURN_ROWS = 128;
 
 export class KvRevive {
+  /** Every row that was due before this wall-clock time has been handled. It is undefined unless this is a master. */
+  doneMs: number | undefined;
   readonly #state: ReviveState;
   readonly #put: KvPut;
   readonly #retries: RetryPut;
@@ -46,6 +48,7 @@ export class KvRevive {
   }
 
   start(): void {
+    this.doneMs = this.#put.isMaster ? 0 : undefined;
     if (this.#put.isMaster) this.#sleep(Math.max(ROUND_MS, this.#state.deps.config.disappearTimeAfterStart));
   }
 
@@ -110,6 +113,7 @@ export class KvRevive {
       this.#state.seldom.warn('kvStore', `revive: kvStore is tried again: ${errorText(error)}`);
     }
     rows.earliestMs = Math.min(rows.earliestMs, leftFromMs);
+    this.doneMs = rows.earliestMs;
     this.#sleep(pauseMs);
   }
 
@@ -148,14 +152,14 @@ export class KvRevive {
     const ck = checkPointOf(row, deps.config.brokerName);
     const giveUp = (count: 'dropped' | 'gone', reason: string): number => {
       counts[count]++;
-      this.#state.landed(ck);
+      this.#state.landed(ck, row.offset);
       this.#state.logLostMessages(ck, [row.offset], reason);
       return GONE;
     };
     const dropped = this.#reviver.whyDropped(ck);
     if (dropped !== undefined) {
       counts.dropped++;
-      this.#state.landed(ck);
+      this.#state.landed(ck, row.offset);
       this.#state.logDropped(ck, [row.offset], dropped);
       return GONE;
     }
@@ -185,10 +189,12 @@ export class KvRevive {
 
   /** Stores the row again with a later deadline. */
   #backOff(row: PopRow): number {
-    const { clock } = this.#state.deps;
+    const { clock, config, queues } = this.#state.deps;
     const waitMs = 1000 * BACK_OFF_S[Math.min(row.attemptTimes, BACK_OFF_S.length - 1)]!;
     const invisibleTime = Math.max(clock.now(), dueOf(row)) + waitMs - row.popTime;
-    this.#put.rows.put({ ...row, invisibleTime, attemptTimes: row.attemptTimes + 1 }, [row.offset]);
+    const later = { ...row, invisibleTime, attemptTimes: row.attemptTimes + 1 };
+    this.#put.rows.put(later, [row.offset]);
+    queues.postponed(checkPointOf(later, config.brokerName), [row.offset]);
     this.#state.counts.rePut++;
     return GONE;
   }

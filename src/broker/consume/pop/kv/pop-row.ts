@@ -18,6 +18,7 @@ export interface PopRow {
   attemptId: string | undefined;
   suspend: boolean;
   gantryLease?: true | undefined;
+  gantryFailed?: true | undefined;
   gantryLastError?: string | undefined;
 }
 
@@ -78,6 +79,7 @@ export function rowOf(ck: PopCheckPoint, retryFlag: number, attemptId: string | 
     attemptId,
     suspend: ck.suspend,
     ...(ck.isLease && { gantryLease: true }),
+    ...(ck.isFailed && { gantryFailed: true }),
     ...(ck.lastError !== undefined && { gantryLastError: ck.lastError }),
   };
 }
@@ -99,6 +101,7 @@ export function checkPointOf(row: PopRow, brokerName: string): PopCheckPoint {
     // Rows of older versions lack the field.
     suspend: row.suspend === true,
     ...(row.gantryLease === true && { isLease: true }),
+    ...(row.gantryFailed === true && { isFailed: true }),
     ...(typeof row.gantryLastError === 'string' && { lastError: row.gantryLastError }),
   };
 }

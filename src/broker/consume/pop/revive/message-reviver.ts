@@ -6,6 +6,7 @@ import { normalTopicOf, type PopCheckPoint, type StoredMessage } from '../../../
 import { messageInQueue } from '../../account/message-in-queue.ts';
 import { remoteMessage } from './remote-message.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
+import type { ReviveDependencies } from './revive-dependencies.ts';
 import type { ReviveState } from './revive-state.ts';
 
 /** `revive` returns this instead of an offset if the message no longer exists. */
@@ -29,14 +30,7 @@ export class MessageReviver {
    * it is stored in the log.
    */
   whyDropped(ck: PopCheckPoint, physicalOffset: number = Number.POSITIVE_INFINITY): string | undefined {
-    const { config, offsets, store, topics } = this.#state.deps;
-    if (this.#isForeign(ck)) return undefined;
-    const normal = normalTopicOf(ck.topic, ck.group);
-    if (!topics.has(normal)) return `topic ${normal} is deleted`;
-    const isGroupGone = ck.popTime < offsets.starts.deletedMs(ck.group) || !this.#hasGroup(ck);
-    if (config.popReviveSkipIfGroupAbsent && isGroupGone) return 'the group is deleted';
-    if (physicalOffset < store.deletedBelow(ck.topic)) return 'its topic was deleted and made again since';
-    return undefined;
+    return whyDropped(this.#state.deps, ck, physicalOffset, this.#startMs);
   }
 
   /** Returns whether the first message of a check point got its retry before this broker began to lead. */
@@ -51,7 +45,7 @@ export class MessageReviver {
     let message: StoredMessage | undefined;
     let isDone: boolean;
     try {
-      message = await (this.#isForeign(ck)
+      message = await (isForeign(deps, ck)
         ? remoteMessage(deps.reach, ck, offset)
         : messageInQueue(deps.store, ck, offset));
       if (message === undefined) return GONE;
@@ -70,31 +64,51 @@ export class MessageReviver {
     if (isOld && message.storeTimestamp > ck.popTime) return GONE;
     if (isDone) {
       this.#state.counts.done++;
+      this.#state.landed(ck, offset);
       return DONE;
     }
     const end = this.#put.revive(ck, message);
+    if (end > 0) this.#state.landed(ck, offset, message);
     if (end > 0 && deps.config.enablePopLog) deps.logger.info(`revive: ${nameOf(ck, [offset])} comes back`);
     return end;
   }
+}
 
-  /**
-   * Returns whether the group exists. With configManagerVersion=v2, a Java broker doesn't save a group that a client
-   * has created. So for a pop from before this start, an offset of the group is taken as proof too.
-   */
-  #hasGroup({ group, popTime, queueId, topic }: PopCheckPoint): boolean {
-    const { config, groups, offsets } = this.#state.deps;
-    if (groups.has(group)) return true;
-    return config.configManagerVersion === 'v2' && popTime < this.#startMs && offsets.query(group, topic, queueId) >= 0;
-  }
+type Tables = Pick<ReviveDependencies, 'config' | 'groups' | 'offsets' | 'store' | 'topics'>;
 
-  /**
-   * Returns whether the popped messages are stored on another broker. Without enableSlaveActingMaster, no other broker
-   * sends check points here. So a different broker name can only be an earlier name of this broker.
-   */
-  #isForeign(ck: PopCheckPoint): boolean {
-    const { config } = this.#state.deps;
-    return config.enableSlaveActingMaster && ck.brokerName !== config.brokerName;
-  }
+/** See `MessageReviver.whyDropped`. `startMs` is when this broker began to lead. */
+export function whyDropped(
+  deps: Tables,
+  ck: PopCheckPoint,
+  physicalOffset: number,
+  startMs: number,
+): string | undefined {
+  const { config, offsets, store, topics } = deps;
+  if (isForeign(deps, ck)) return undefined;
+  const normal = normalTopicOf(ck.topic, ck.group);
+  if (!topics.has(normal)) return `topic ${normal} is deleted`;
+  const isGroupGone = ck.popTime < offsets.starts.deletedMs(ck.group) || !hasGroup(deps, ck, startMs);
+  if (config.popReviveSkipIfGroupAbsent && isGroupGone) return 'the group is deleted';
+  if (physicalOffset < store.deletedBelow(ck.topic)) return 'its topic was deleted and made again since';
+  return undefined;
+}
+
+/**
+ * Returns whether the group exists. With configManagerVersion=v2, a Java broker doesn't save a group that a client
+ * has created. So for a pop from before this start, an offset of the group is taken as proof too.
+ */
+function hasGroup({ config, groups, offsets }: Tables, ck: PopCheckPoint, startMs: number): boolean {
+  const { group, popTime, queueId, topic } = ck;
+  if (groups.has(group)) return true;
+  return config.configManagerVersion === 'v2' && popTime < startMs && offsets.query(group, topic, queueId) >= 0;
+}
+
+/**
+ * Returns whether the popped messages are stored on another broker. Without enableSlaveActingMaster, no other broker
+ * sends check points here. So a different broker name can only be an earlier name of this broker.
+ */
+export function isForeign({ config }: Tables, { brokerName }: Pick<PopCheckPoint, 'brokerName'>): boolean {
+  return config.enableSlaveActingMaster && (brokerName || config.brokerName) !== config.brokerName;
 }
 
 export function nameOf(ck: PopCheckPoint, offsets: readonly number[]): string {

@@ -35,6 +35,8 @@ export interface OpenEntry {
   earlyMs: number;
 }
 
+/** A check point has at most this many messages, because RocketMQ counts them in a Java byte. */
+const MAX_MESSAGES = 127;
 /** One queue has at most this many entries, which is about ten seconds of heavy traffic. */
 const MAX_OPEN = 100_000;
 /** At most this many acknowledged offsets wait for one check point. No check point has that many messages. */
@@ -158,4 +160,9 @@ function isSame(a: PopCheckPoint, b: PopCheckPoint): boolean {
   if (a.invisibleTimeMs !== b.invisibleTimeMs || a.num !== b.num || a.rePutTimes !== b.rePutTimes) return false;
   if (a.bitMap !== b.bitMap || a.offsetDiffs.length !== b.offsetDiffs.length) return false;
   return a.offsetDiffs.every((diff, i) => diff === b.offsetDiffs[i]);
+}
+
+export function makesSense(ck: PopCheckPoint): boolean {
+  if (ck.num > MAX_MESSAGES || ck.queueId < 0 || ck.startOffset < 0) return false;
+  return ck.offsetDiffs.every((diff) => diff >= 0 && Number.isSafeInteger(ck.startOffset + diff));
 }

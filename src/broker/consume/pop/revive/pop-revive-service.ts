@@ -177,6 +177,8 @@ export class PopReviveService implements RetentionFloor {
     const { storedMs } = this.#frontier;
     const worked = await Promise.all(this.#queues.map((queue) => this.#roundOf(queue, storedMs)));
     this.#save();
+    const times = this.#queues.map(({ doneMs }) => doneMs);
+    this.#state.deps.queues.revivedToMs = Math.min(this.kv?.doneMs ?? storedMs, ...times);
     this.#quiet = worked.includes(true) || this.#pending !== undefined ? 0 : this.#quiet + 1;
     this.#sleep();
   }

@@ -58,7 +58,6 @@ export class RetryPut {
       const isOwnRecord = checkPoints.log.sink === store && message.topic === ck.topic && one === message;
       if (ck.isLease && isOwnRecord) late.revived(ck, message.queueOffset, this.#result.wroteOffset);
     }
-    if (end > 0) this.#state.landed(ck, message);
     return end;
   }
 
@@ -170,7 +169,8 @@ export class RetryPut {
       rePutTimes: failed ? String(times + 1) : ck.rePutTimes,
       reviveOffset: 0,
     };
-    const { checkPoints } = this.#state.deps;
+    const { checkPoints, queues } = this.#state.deps;
+    queues.postponed(again, messages);
     if (checkPoints.checkPointInLog(again, reviveQueueId)) return checkPoints.recordEnd;
     const { status } = checkPoints.result;
     const isLater = status !== PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL && status !== PutMessageStatus.MESSAGE_ILLEGAL;

@@ -17,7 +17,7 @@ export interface ReviveDependencies extends BaseDependencies, PutDependencies, C
   readonly timer: TimerMessageService;
   readonly stats: BrokerStats;
   readonly checkPoints: RevivePut;
-  readonly queues: Pick<PopQueues, 'expired'>;
+  readonly queues: Pick<PopQueues, 'expired' | 'postponed' | 'revivedToMs'>;
   readonly late: LateResults;
   readonly leases: Pick<Leases, 'protectedAt'>;
   readonly reach: NameServers;

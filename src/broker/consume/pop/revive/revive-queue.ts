@@ -24,7 +24,7 @@ import { MATCH_ALL } from '../../../../protocol/filter/index.ts';
 import { GetMessageStatus, GetResult, getStatusName, PutMessageStatus } from '../../../../store/index.ts';
 import { repeated } from '../../../base/store-reads.ts';
 import { GONE, MessageReviver } from './message-reviver.ts';
-import { OpenCheckPoints, type OpenEntry, type OpenPoint } from './open-check-points.ts';
+import { makesSense, OpenCheckPoints, type OpenEntry, type OpenPoint } from './open-check-points.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
 
@@ -38,8 +38,6 @@ const READ_BYTES = 1024 * 1024;
 const FAR_MS = 5000;
 /** The body of a check point or acknowledgement has at most this many bytes. RocketMQ's have at most a few hundred. */
 const MAX_BODY_BYTES = 64 * 1024;
-/** A check point has at most this many messages, because RocketMQ counts them in a Java byte. */
-const MAX_MESSAGES = 127;
 /** A time slice revives at most this many messages, since writing and dispatching them follows in the same turn. */
 const SLICE_MESSAGES = 256;
 /** Larger read buffers are not kept for the next read. */
@@ -94,6 +92,11 @@ export class ReviveQueue {
       for (const { reviveMs } of points) if (reviveMs < oldest) oldest = reviveMs;
     }
     return oldest;
+  }
+
+  /** Every pop that was due before this wall-clock time has been handled. */
+  get doneMs(): number {
+    return this.open.resumeAt === undefined ? this.oldestMs(this.#knownMs) : 0;
   }
 
   /** Returns whether there is nothing to do until a new record arrives. */
@@ -286,7 +289,7 @@ export class ReviveQueue {
     this.#state.logDropped(point.ck, point.pending, reason);
     // If the topic was deleted and created again, its count of messages in flight doesn't include these.
     if (point.physicalOffset >= this.#state.deps.store.deletedBelow(point.ck.topic))
-      this.#landed(point.ck, point.pending.length);
+      this.#landed(point.ck, point.pending);
     point.pending.length = 0;
   }
 
@@ -294,8 +297,8 @@ export class ReviveQueue {
    * Stops counting messages as in flight when they are given up on. RocketMQ goes on counting them, until
    * popInflightMessageThreshold blocks their queue.
    */
-  #landed(ck: PopCheckPoint, count: number): void {
-    for (let i = 0; i < count; i++) this.#state.landed(ck);
+  #landed(ck: PopCheckPoint, offsets: readonly number[]): void {
+    for (const offset of offsets) this.#state.landed(ck, offset);
   }
 
   /** Returns false if the store accepts nothing at the moment. */
@@ -318,7 +321,7 @@ export class ReviveQueue {
     }
     if (gone.length > 0) {
       this.#state.counts.gone += gone.length;
-      this.#landed(ck, gone.length);
+      this.#landed(ck, gone);
       this.#state.logLostMessages(ck, gone, 'they are gone');
     }
     if (failed.length > 0 && taken) taken = this.#putLater(point, failed, true, puts);
@@ -336,7 +339,7 @@ export class ReviveQueue {
     for (const offset of messages) remove(point.pending, offset);
     if (end === NEVER) {
       counts.dropped++;
-      this.#landed(point.ck, messages.length);
+      this.#landed(point.ck, messages);
       const reason = isExhausted ? 'no try has succeeded' : 'their time is further ahead than the timer can see';
       this.#state.logLostMessages(point.ck, messages, reason);
       return true;
@@ -391,9 +394,4 @@ interface Put {
 function remove(list: number[], value: number): void {
   const at = list.indexOf(value);
   if (at >= 0) list.splice(at, 1);
-}
-
-function makesSense(ck: PopCheckPoint): boolean {
-  if (ck.num > MAX_MESSAGES || ck.queueId < 0 || ck.startOffset < 0) return false;
-  return ck.offsetDiffs.every((diff) => diff >= 0 && Number.isSafeInteger(ck.startOffset + diff));
 }

@@ -27,8 +27,8 @@ export class ReviveState {
   }
 
   /** Counts one message of a pop as no longer in flight, because it is revived or no longer exists. */
-  landed(ck: PopCheckPoint, message?: StoredMessage): void {
-    this.deps.queues.expired(ck, message);
+  landed(ck: PopCheckPoint, offset: number, message?: StoredMessage): void {
+    this.deps.queues.expired(ck, offset, message);
   }
 
   /** Logs that messages of a pop have been given up on, and records that as a loss of its group. */

@@ -1,15 +1,16 @@
 import { useContext, useState } from 'preact/hooks';
 import type { GroupDetail, GroupQueue, GroupRow } from '../../api.ts';
 import { Amount, BrokerBadge, Card, Figure, Heading, Name, Progress } from '../parts/basics.tsx';
-import { Change, Dialog, Form } from '../parts/forms.tsx';
+import { Change, Dialog } from '../parts/forms.tsx';
 import { BlockedKeys, OrderChange } from '../parts/group-order.tsx';
 import { GroupState, LagTrend, reasonOf } from '../parts/group-state.tsx';
 import { Jobs } from '../parts/jobs.tsx';
+import { MoveForm } from '../parts/move-form.tsx';
 import { Plot, remember } from '../parts/plot.tsx';
 import { Problems } from '../parts/problems.tsx';
 import { ResetForm } from '../parts/reset.tsx';
 import { type Column, Filter, Pager, Table } from '../parts/table.tsx';
-import { post, Shared, useRead } from '../requests.ts';
+import { Shared, useRead } from '../requests.ts';
 import { link, type Query } from '../route.ts';
 import { count, duration, type Phrase, t } from '../text.ts';
 
@@ -62,7 +63,12 @@ export function GroupTable(props: { rows: GroupRow[]; sortedBy?: string; empty: 
           class: 'number extra',
           cell: ({ ageMs }) => (ageMs === undefined ? '–' : duration(ageMs)),
         },
-        { title: 'Lag', sort: 'lag', class: 'number', cell: (row) => <Amount value={row.lag} among={lags} /> },
+        {
+          title: 'Lag',
+          sort: 'lag',
+          class: 'number',
+          cell: (row) => (row.uncounted ? '–' : <Amount value={row.lag} among={lags} />),
+        },
         ...(props.sortedBy === undefined ? [] : [trend]),
       ]}
     />
@@ -80,13 +86,14 @@ export function GroupPage({ query }: { query: Query }) {
   const { data } = loaded;
   if (data === undefined) return <Progress of={loaded} />;
   const { group, topics } = data;
+  const figure = (value: number) => (group.uncounted ? t('unknown') : count(value));
   return (
     <>
       <Heading
         title={group.name}
         note={
           <>
-            {t('Group')} · {t('Lag')}: {count(group.lag)} · <Presence group={group} /> <GroupState group={group} />{' '}
+            {t('Group')} · {t('Lag')}: {figure(group.lag)} · <Presence group={group} /> <GroupState group={group} />{' '}
             {reasonOf(group)}
           </>
         }
@@ -109,9 +116,9 @@ export function GroupPage({ query }: { query: Query }) {
       <Progress of={loaded} />
       <Problems problems={data.problems} />
       <div class="figures">
-        <Figure label={t('With consumers')}>{count(data.running)}</Figure>
-        <Figure label={t('Running retries')}>{count(data.runningRetries)}</Figure>
-        <Figure label={t('Waiting retries')}>{count(data.retrying)}</Figure>
+        <Figure label={t('With consumers')}>{figure(data.running)}</Figure>
+        <Figure label={t('Running retries')}>{figure(data.runningRetries)}</Figure>
+        <Figure label={t('Waiting retries')}>{figure(data.retrying)}</Figure>
       </div>
       <div class="columns">
         <Card title={t('Lag')}>
@@ -141,6 +148,8 @@ function Queues({ detail }: { detail: GroupDetail }) {
   const { asUser } = useContext(Shared);
   const [skip, setSkip] = useState<GroupQueue>();
   const [move, setMove] = useState<GroupQueue>();
+  // Skipping is a reset, which would repeat the finished messages of other keys.
+  const isByKey = detail.order === 'key';
   const lags = detail.rows.map((row) => row.lag);
   const next = (row: GroupQueue) =>
     row.ageMs !== undefined && (
@@ -151,9 +160,11 @@ function Queues({ detail }: { detail: GroupDetail }) {
         <button type="button" onClick={() => asUser(() => setMove(row))}>
           {t('Move to dead letters')}
         </button>
-        <button type="button" onClick={() => asUser(() => setSkip(row))}>
-          {t('Skip')}
-        </button>
+        {!isByKey && (
+          <button type="button" onClick={() => asUser(() => setSkip(row))}>
+            {t('Skip')}
+          </button>
+        )}
       </span>
     );
   return (
@@ -181,7 +192,7 @@ function Queues({ detail }: { detail: GroupDetail }) {
       <Pager of={detail} />
       {move && (
         <Dialog title={t('Move to dead letters')} onClose={() => setMove(undefined)}>
-          <MoveForm group={detail.group.name} row={move} />
+          <MoveForm group={detail.group.name} isByKey={isByKey} place={move} />
         </Dialog>
       )}
       {skip && (
@@ -190,27 +201,5 @@ function Queues({ detail }: { detail: GroupDetail }) {
         </Dialog>
       )}
     </Card>
-  );
-}
-
-function MoveForm({ group, row: { blockedKeys, ...row } }: { group: string; row: GroupQueue }) {
-  const [outcome, setOutcome] = useState<string>();
-  if (outcome !== undefined) {
-    return (
-      <p class="notice good" role="status">
-        {t('The message is a dead letter now.')}{' '}
-        {outcome === 'finished-meanwhile' && t('The group has also finished it meanwhile.')}
-      </p>
-    );
-  }
-  return (
-    <Form action={t('Apply')} onSubmit={async () => setOutcome((await post('move', { ...row, group })).outcome)}>
-      <p>
-        {t(
-          'The queue continues after offset {0}, and you can replay that message later. Later messages that a consumer has fetched may be repeated.',
-          row.offset,
-        )}
-      </p>
-    </Form>
   );
 }

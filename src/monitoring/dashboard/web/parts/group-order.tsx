@@ -1,10 +1,11 @@
-import { useState } from 'preact/hooks';
-import type { GroupDetail } from '../../api.ts';
-import { post } from '../requests.ts';
+import { useContext, useState } from 'preact/hooks';
+import type { GroupDetail, Place } from '../../api.ts';
+import { post, Shared } from '../requests.ts';
 import { link, type Query } from '../route.ts';
 import { count, t } from '../text.ts';
 import { Card, Name } from './basics.tsx';
-import { Change, Field, Form } from './forms.tsx';
+import { Change, Dialog, Field, Form } from './forms.tsx';
+import { MoveForm } from './move-form.tsx';
 import { Table } from './table.tsx';
 
 const ORDERS = { none: 'No order', queue: 'Order by queue', key: 'Order by key' } as const;
@@ -34,6 +35,8 @@ export function OrderChange({ detail: { group, order = 'none' } }: { detail: Gro
 }
 
 export function BlockedKeys({ detail }: { detail: GroupDetail }) {
+  const { asUser } = useContext(Shared);
+  const [move, setMove] = useState<Place>();
   if (detail.order !== 'key') return null;
   const rows = detail.rows.flatMap(({ blockedKeys = [], broker, queue, topic }) =>
     blockedKeys.map((one) => ({ ...one, place: { broker, topic, queue, offset: one.offset } })),
@@ -50,8 +53,22 @@ export function BlockedKeys({ detail }: { detail: GroupDetail }) {
           { title: 'Failed attempts', class: 'number', cell: (row) => count(row.failures) },
           { title: 'Waiting', class: 'number', cell: (row) => count(row.waiting) },
           { title: 'Last error', class: 'name', cell: (row) => row.lastError ?? '–' },
+          {
+            title: 'Blocking message',
+            class: 'number',
+            cell: (row) => (
+              <button type="button" onClick={() => asUser(() => setMove(row.place))}>
+                {t('Move to dead letters')}
+              </button>
+            ),
+          },
         ]}
       />
+      {move && (
+        <Dialog title={t('Move to dead letters')} onClose={() => setMove(undefined)}>
+          <MoveForm group={detail.group.name} isByKey place={move} />
+        </Dialog>
+      )}
     </Card>
   );
 }

@@ -26,6 +26,7 @@ const REASONS: Record<GroupRow['state'], Phrase> = {
 const givesUp = ({ manyNewDeadLetters, state }: GroupRow) => state === 'keeping-up' && manyNewDeadLetters;
 
 export function reasonOf(group: GroupRow): string {
+  if (group.uncounted) return t('A broker has not counted its unfinished jobs.');
   return t(
     givesUp(group) ? 'Ten or more messages have become dead letters in the last ten minutes.' : REASONS[group.state],
   );

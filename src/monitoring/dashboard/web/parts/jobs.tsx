@@ -5,24 +5,29 @@ import { Card, Name } from './basics.tsx';
 import { Table } from './table.tsx';
 
 export function Jobs({ detail }: { detail: GroupDetail }) {
-  const rows = detail.rows.flatMap(({ broker, jobs = [], queue, topic }) =>
-    jobs.map((job) => ({ ...job, place: { broker, topic, queue, offset: job.offset } })),
+  const rows = detail.rows.flatMap(({ broker, jobs = [], queue, retryOf, topic }) =>
+    jobs.map((job, at) => {
+      const { msgId: id, offset } = job;
+      const sentTo = retryOf ?? topic;
+      const href =
+        offset === undefined
+          ? link('messages', { by: 'id', id, topic: sentTo })
+          : link('message', { broker, topic, queue, offset });
+      return { ...job, href, sentTo, rowId: `${broker} ${topic} ${queue} ${at}` };
+    }),
   );
   if (rows.length === 0) return null;
+  const total = detail.running + detail.retrying;
   return (
-    <Card title={t('Running jobs and waiting retries (up to five of each in a queue)')}>
+    <Card title={t('Running jobs and waiting retries')}>
       <Table
         rows={rows.sort((a, b) => a.atMs - b.atMs)}
-        id={({ atMs, place }) => [...Object.values(place), atMs].join(' ')}
+        id={({ rowId }) => rowId}
         empty="No job is running."
         columns={[
-          { title: 'Topic', class: 'name', cell: (row) => <Name of="topic" name={row.place.topic} /> },
-          {
-            title: 'Offset',
-            class: 'number',
-            cell: (row) => <a href={link('message', row.place)}>{`${row.place.queue}:${row.offset}`}</a>,
-          },
-          { title: 'Messages', class: 'number', cell: (row) => count(row.messages) },
+          { title: 'Key', class: 'name', cell: (row) => <a href={row.href}>{row.key || row.msgId || '–'}</a> },
+          { title: 'Topic', class: 'extra', cell: (row) => <Name of="topic" name={row.sentTo} /> },
+          { title: 'Attempt', class: 'number', cell: ({ attempt }) => (attempt === undefined ? '–' : count(attempt)) },
           {
             title: 'State',
             cell: (row) =>
@@ -31,6 +36,7 @@ export function Jobs({ detail }: { detail: GroupDetail }) {
           { title: 'Last error', class: 'name', cell: (row) => row.lastError ?? '–' },
         ]}
       />
+      {rows.length < total && <p class="muted">{t('These are {0} of {1}.', count(rows.length), count(total))}</p>}
     </Card>
   );
 }

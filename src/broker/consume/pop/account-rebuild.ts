@@ -1,0 +1,227 @@
+// Derives the unfinished messages without order from what is stored, when a broker begins to lead. Pops go on
+// meanwhile, and the account is unknown. The places are read in the order in which records pass through them:
+//
+//   kvStore ─► timer ─► revive topic       check points, less their acknowledgements, go to OpenPops
+//   timer, delay levels                    copies go to WaitingCopies
+//
+// Only what these services have yet to handle is read, so the cost does not grow with the log. Whatever ends meanwhile
+// is noted like a stored acknowledgement.
+
+import { errorText, innerList, RETRY_MS, SeldomWarning, type Timer, TimeSlice } from '../../../common/index.ts';
+import {
+  BATCH_ACK_TAG,
+  CK_TAG,
+  decodeAckMsg,
+  decodeBatchAckMsg,
+  decodeCheckPoint,
+  type PopCheckPoint,
+  PropertyName,
+  type StoredMessage,
+} from '../../../message/index.ts';
+import { isRetryTopic, REVIVE_GROUP, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
+import { batchesFrom } from '../../base/queue-batches.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { OrderContext } from './adoption.ts';
+import { checkPointOf, decodeRow } from './kv/pop-row.ts';
+import { MAX_ACCOUNTED, OpenPop } from './open-pops.ts';
+import { isForeign, whyDropped } from './revive/message-reviver.ts';
+import { makesSense, messagesOf } from './revive/open-check-points.ts';
+
+const MAX_RETRY_MS = 60_000;
+/** One attempt holds at most this many pops and acknowledgements. */
+const MAX_NOTES = 4_000_000;
+const NO_ROOM = `a queue has more than ${MAX_ACCOUNTED} of them`;
+
+export class AccountRebuild {
+  readonly #deps: OrderContext;
+  readonly #warnings: SeldomWarning;
+  readonly #listeners = new Set<() => void>();
+  #state: 'stopped' | 'rebuilding' | 'done' = 'stopped';
+  #attempt: Attempt | undefined;
+  #retry: Timer | undefined;
+  #retryMs = RETRY_MS;
+
+  constructor(deps: OrderContext) {
+    this.#deps = deps;
+    this.#warnings = new SeldomWarning(deps.clock, deps.logger);
+    // A failed write may have taken acknowledgements with it.
+    deps.store.watchLog({ cut: () => this.repeat() });
+  }
+
+  /** A broker that does not lead keeps no account. It knows only if nothing was ever popped. */
+  get isKnown(): boolean {
+    return this.#state === 'stopped' ? !this.#mayHavePops() : this.#state === 'done';
+  }
+
+  get isUnderway(): boolean {
+    return this.#state === 'rebuilding';
+  }
+
+  start(): void {
+    this.#state = this.#mayHavePops() ? 'rebuilding' : 'done';
+    if (this.#state === 'rebuilding') void this.#run();
+  }
+
+  stop(): void {
+    this.#state = 'stopped';
+    this.#cancel();
+    this.#retry?.cancel();
+    this.#retry = undefined;
+  }
+
+  /** Makes the account unknown until it has been derived once more. */
+  repeat(): void {
+    if (this.#state === 'stopped' || this.#retry !== undefined || !this.#mayHavePops()) return;
+    this.#state = 'rebuilding';
+    this.#cancel();
+    this.#retry = this.#deps.clock.after(this.#retryMs, () => {
+      this.#retry = undefined;
+      void this.#run();
+    });
+  }
+
+  /** Calls `listener` after each rebuild, until the returned function is called. */
+  whenDone(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  /** Must be called for each delivery that is acknowledged, replaced or revived. */
+  ended(queue: GroupQueue, popTime: number, offsets: readonly number[]): void {
+    this.#attempt?.ended(queue, popTime, offsets);
+  }
+
+  #mayHavePops(): boolean {
+    const { pop, store } = this.#deps;
+    if (pop.rows !== undefined || store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > 0) return true;
+    return store.queueIdsOf(pop.revive.topic).length > 0;
+  }
+
+  #cancel(): void {
+    if (this.#attempt !== undefined) this.#attempt.isCancelled = true;
+    this.#attempt = undefined;
+  }
+
+  async #run(): Promise<void> {
+    const attempt = new Attempt(this.#deps);
+    this.#attempt = attempt;
+    const failure = await attempt.run().then(() => undefined, errorText);
+    if (attempt.isCancelled) return;
+    this.#attempt = undefined;
+    if (failure !== undefined) {
+      this.#warnings.warn(
+        'rebuild',
+        `unfinished jobs are not counted, so retention, moves and drains wait: ${failure}`,
+      );
+      this.repeat();
+      this.#retryMs = Math.min(MAX_RETRY_MS, 2 * this.#retryMs);
+      return;
+    }
+    this.#state = 'done';
+    this.#retryMs = RETRY_MS;
+    for (const listener of this.#listeners) listener();
+  }
+}
+
+class Attempt {
+  isCancelled = false;
+  readonly #deps: OrderContext;
+  readonly #slice: TimeSlice;
+  readonly #points: Array<{ readonly ck: PopCheckPoint; readonly physicalOffset: number }> = [];
+  /** The offsets that have ended, by `popKey`. */
+  readonly #ended = new Map<string, number[]>();
+  #notes = 0;
+
+  constructor(deps: OrderContext) {
+    this.#deps = deps;
+    this.#slice = new TimeSlice(deps.clock);
+  }
+
+  ended(queue: GroupQueue, popTime: number, offsets: readonly number[]): void {
+    if (++this.#notes > MAX_NOTES) return;
+    const ended = innerList(this.#ended, popKey(queue, popTime));
+    for (const offset of offsets) ended.push(offset);
+  }
+
+  /** @throws if something can't be read now, or after a cancellation */
+  async run(): Promise<void> {
+    const { config, offsets, pop, schedule, store, timer, topics } = this.#deps;
+    const { topic } = pop.revive;
+    // The revive service may pass an acknowledgement after its check point has been read here.
+    const positions = new Map(offsets.find(REVIVE_GROUP, topic)?.committed);
+    const { wrote } = store.watermarks;
+    // The name of a retry topic of pops has a separator between group and topic.
+    const retryTopics = Array.from(topics.all(), ({ topicName }) => topicName).filter(
+      (name) => isRetryTopic(name) && /[_+]/.test(name),
+    );
+    pop.copies.clear();
+    await pop.rows?.scanAll((_, value) => {
+      const row = decodeRow(Buffer.from(value));
+      this.#addPoint(row && checkPointOf(row, config.brokerName), wrote);
+    });
+    await this.#read(timer.pending(new Set([topic, ...retryTopics])));
+    for (const queueId of store.queueIdsOf(topic))
+      await this.#read(batchesFrom(store, topic, queueId, (positions.get(queueId) ?? -1) + 1));
+    for (const queueId of retryTopics.length === 0 ? [] : store.queueIdsOf(SCHEDULE_TOPIC))
+      await this.#read(batchesFrom(store, SCHEDULE_TOPIC, queueId, schedule.nextOffset(queueId + 1)));
+    await this.#enter();
+  }
+
+  async #read(batches: AsyncIterable<StoredMessage[]>): Promise<void> {
+    for await (const batch of batches) {
+      if (this.#slice.step(Math.max(1, batch.length))) await this.#slice.next();
+      this.#check();
+      for (const record of batch) this.#take(record);
+    }
+  }
+
+  #check(): void {
+    if (this.isCancelled) throw new Error('the rebuild is cancelled');
+    if (this.#notes > MAX_NOTES) throw new Error(`more than ${MAX_NOTES} pops and acknowledgements wait`);
+  }
+
+  #take(record: StoredMessage): void {
+    const { pop, store } = this.#deps;
+    const { physicalOffset, properties, topic } = record;
+    const realTopic = properties.get(PropertyName.REAL_TOPIC) ?? topic;
+    if (realTopic === pop.revive.topic) return this.#takeNote(record);
+    if (!isRetryTopic(realTopic) || physicalOffset < store.deletedBelow(realTopic)) return;
+    if (!pop.copies.add(record)) throw new Error(NO_ROOM);
+  }
+
+  /** The revive service names the records that are invalid. */
+  #takeNote({ body, physicalOffset, properties }: StoredMessage): void {
+    const tag = properties.get(PropertyName.TAGS);
+    const json = Buffer.from(body).toString();
+    if (tag === CK_TAG) return this.#addPoint(decodeCheckPoint(json), physicalOffset);
+    const batch = tag === BATCH_ACK_TAG ? decodeBatchAckMsg(json) : undefined;
+    const ack = batch ?? decodeAckMsg(json);
+    if (ack !== undefined && !isForeign(this.#deps, ack))
+      this.ended(ack, ack.popTime, batch?.ackOffsets ?? [ack.ackOffset]);
+  }
+
+  #addPoint(ck: PopCheckPoint | undefined, physicalOffset: number): void {
+    if (ck === undefined || !makesSense(ck) || isForeign(this.#deps, ck)) return;
+    if (++this.#notes <= MAX_NOTES) this.#points.push({ ck, physicalOffset });
+  }
+
+  async #enter(): Promise<void> {
+    const { clock, pop, store } = this.#deps;
+    for (const { ck, physicalOffset } of this.#points) {
+      if (this.#slice.step()) await this.#slice.next();
+      this.#check();
+      const ended = this.#ended.get(popKey(ck, ck.popTime));
+      const unfinished = messagesOf(ck).filter((offset) => !ended?.includes(offset));
+      if (unfinished.length === 0 || !store.hasQueue(ck.topic, ck.queueId)) continue;
+      if (whyDropped(this.#deps, ck, physicalOffset, clock.now()) !== undefined) continue;
+      const { open } = pop.queues.of(ck.topic, ck.group, ck.queueId);
+      const entry = OpenPop.of(ck);
+      if (!unfinished.every((offset) => open.add(offset, entry))) throw new Error(NO_ROOM);
+    }
+    this.#check();
+  }
+}
+
+function popKey({ group, queueId, topic }: GroupQueue, popTime: number): string {
+  return `${topic}@${group}@${queueId}@${popTime}`;
+}
