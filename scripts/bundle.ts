@@ -21,6 +21,7 @@ const THREADS = [
   'io/sync-lane-worker',
   'io/sync-many-worker',
   'io/copy-lane-worker',
+  'io/read-thread-worker',
   'store/index-file/scan-worker',
   'store/scan/share-worker',
   'offline/verify/crc-worker',

@@ -5,6 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { assert as assertInvariant, silentLogger, systemClock } from '../common/index.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../remoting/index.ts';
 import type { MessageStore } from '../store/index.ts';
+import { interceptReads } from '../store/read/cursor.test.support.ts';
 import { startBroker } from '../testing/index.ts';
 import { sendHeader } from './produce/send/sender.test.support.ts';
 
@@ -48,11 +49,11 @@ for (const [shift, broken] of [
 test('a pull that would leave its consumer where it was stops the broker', async (t) => {
   const { broker, store, ask } = await start(t);
   await store.whenDispatched(store.watermarks.wrote);
-  const select = store.select.bind(store);
-  t.mock.method(store, 'select', (...[request, result, ready]: Parameters<MessageStore['select']>) => {
-    const isDone = select(request, result, ready);
-    result.nextBeginOffset = result.minOffset;
-    return isDone;
+  interceptReads(store, {
+    async select(request, select, result) {
+      await select(request);
+      result.nextBeginOffset = result.minOffset;
+    },
   });
   assert.match((await ask(RequestCode.PULL_MESSAGE, PULL)).remark!, /moves its consumer forward/);
   assert.match((await broker.failed).message, /moves its consumer forward/);
@@ -62,12 +63,9 @@ for (const isAfterRead of [false, true]) {
   test(`a pull whose copy breaks an invariant ${isAfterRead ? 'after a read' : 'at once'} is answered`, async (t) => {
     const { broker, store, ask } = await start(t);
     await store.whenDispatched(store.watermarks.wrote);
-    let waits = isAfterRead;
-    t.mock.method(store, 'copyRecords', (...[, , , ready]: Parameters<MessageStore['copyRecords']>) => {
-      assertInvariant(waits, 'two and two are five');
-      waits = false;
-      setImmediate(ready);
-      return false;
+    t.mock.method(Object.getPrototypeOf(store.cursor()), 'copySteps', function* () {
+      if (isAfterRead) yield setImmediate;
+      assertInvariant(false, 'two and two are five');
     });
     assert.match((await ask(RequestCode.PULL_MESSAGE, PULL)).remark!, /two and two/);
     assert.equal((await broker.failed).code, 'INVARIANT');

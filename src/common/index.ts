@@ -105,6 +105,7 @@ export { withRunbook } from './runbooks.ts';
 export { SharedRun, WorkQueue } from './runs.ts';
 export { firstReached, firstReachedAsync } from './search.ts';
 export { SeldomWarning } from './seldom.ts';
+export { SlabPool } from './slab-pool.ts';
 export { ENCODING_BYTES, textEncoding } from './text-encoding.ts';
 export { InTurns, TimeSlice } from './time-slice.ts';
 export * from './units.ts';

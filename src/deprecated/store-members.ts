@@ -1,5 +1,6 @@
 // Gives the classes of the store the members that releases have declared, and that the store no longer needs.
 
+import './store-reads.ts';
 import { ConsumeQueue } from '../store/consume-queue/consume-queue.ts';
 import { DeletedTopics } from '../store/notes/deleted-topics.ts';
 

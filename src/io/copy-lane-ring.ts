@@ -4,17 +4,14 @@
 //   1 DONE       counts the jobs that the thread has finished
 //   2 NOTIFIED   1 while a message to the loop is under way. One message serves all jobs that end before it is read
 //
-// A job is a row of doubles: the fields of `JobField`, and then a position and a length for each range of the file.
+// A job is one write, as a row of doubles. One that FOLLOWS another is skipped if that one was short.
 
 export const RingWord = { ASKED: 0, DONE: 1, NOTIFIED: 2 } as const;
-export const JobField = { DESCRIPTOR: 0, ADDRESS: 1, RANGE_FIELDS: 2, RESULT: 3, KIND: 4, RANGES: 5 } as const;
-/** A NEXT_WRITE is skipped if the write before it was short. */
-export const JobKind = { GATHER: 0, FIRST_WRITE: 1, NEXT_WRITE: 2 } as const;
+export const JobField = { DESCRIPTOR: 0, ADDRESS: 1, POSITION: 2, LENGTH: 3, FOLLOWS: 4, RESULT: 5 } as const;
 
 /** A power of two, so that the counters can wrap around. */
 export const MAX_JOBS = 16;
-export const MAX_RANGES = 256;
-const JOB_FIELDS = JobField.RANGES + 2 * MAX_RANGES;
+const JOB_FIELDS = JobField.RESULT + 1;
 
 export interface Ring {
   readonly words: Int32Array;

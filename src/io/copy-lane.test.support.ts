@@ -1,4 +1,4 @@
-// A copy lane for any disk. Its ranges are read one after another, so any event can come between two of them.
+// A copy lane for any disk. Its writes run one after another, so any event can come between two of them.
 
 import type { CopyLane } from './file-system.ts';
 
@@ -12,7 +12,6 @@ export function simulatedCopyLane(
   /** The first one is under way. Each is told whether the one before it has failed. */
   const writes: Array<(isSkipped: boolean) => void> = [];
   return {
-    takesRead: takes,
     takesWrite: takes,
     get hasRoom() {
       return writes.length < MAX_WRITES;
@@ -31,17 +30,6 @@ export function simulatedCopyLane(
       if (writes.length === 1) writes[0]!(false);
     },
     collectWrites() {},
-    gather(file, ranges, target, at, done) {
-      const readFrom = (range: number, total: number): void => {
-        const length = ranges[range + 1]!;
-        // The real lane, too, reports a failed read only as a short one.
-        file.read(target, at + total, length, ranges[range]!, (_, got) => {
-          if (got < length || range + 2 === ranges.length) done(undefined, total + got);
-          else readFrom(range + 2, total + got);
-        });
-      };
-      readFrom(0, 0);
-    },
     close: () => Promise.resolve(),
   };
 }

@@ -64,16 +64,19 @@ export interface SyncLane {
   close(): Promise<void>;
 }
 
-/** @internal Copies between memory and the page cache on another core. Jobs end in their order. */
-export interface CopyLane {
-  /** Returns whether a read of this size should leave the event loop now. Only then may `gather` be called. */
-  takesRead(bytes: number, ranges: number): boolean;
+/** @internal Reads several ranges of a file (gather.ts) in one trip to a thread. */
+export interface ReadThread {
   /**
-   * Works like `FileHandle.readCached` for several ranges, which follow each other in `target`. `ranges` holds a position
-   * and a positive length for each. The first short read ends the job. The handle must stay open, and the target unused,
-   * until `done`, which gets an error only if the lane itself has failed.
+   * Returns whether it takes the job. If so, the handle must stay open until `done`, whose bytes are valid only during
+   * the call. After any failure they are fewer than were asked for.
    */
-  gather(file: FileHandle, ranges: readonly number[], target: Uint8Array, at: number, done: DoneBytes): void;
+  offer(file: FileHandle, ranges: readonly number[], done: (bytes: Uint8Array) => void): boolean;
+  /** Ends the thread once the pending jobs have finished. */
+  close(): Promise<void>;
+}
+
+/** @internal Copies from memory to the page cache on another core. Jobs end in their order. */
+export interface CopyLane {
   /** Returns whether a write of this size should leave the event loop now. Others may follow it while `hasRoom` holds. */
   takesWrite(bytes: number): boolean;
   readonly hasRoom: boolean;
@@ -159,6 +162,8 @@ export interface FileSystem {
   openSyncLane(logger: Logger): SyncLane;
   /** @internal Returns undefined if this process has no second core. A lane costs nothing until it takes a job. */
   openCopyLane?(logger: Logger): CopyLane | undefined;
+  /** @internal The thread costs nothing until it is offered a job. */
+  openReadThread?(logger: Logger): ReadThread | undefined;
   /**
    * @internal Syncs files and folders in their order, without the event loop. `onSynced` is told how many are durable so
    * far. It may end early. An error means that the sync of the next path has failed. If it returns false, it does nothing.

@@ -8,8 +8,10 @@ export type {
   FileHandle,
   FileStat,
   FileSystem,
+  ReadThread,
   SyncLane,
 } from './file-system.ts';
+export { gather, gatherCached, gatheredBytes } from './gather.ts';
 export { withHomeFolder } from './home-path.ts';
 export { findSaved, loadSaved } from './json-file.ts';
 export { lockStore } from './lock/store-lock.ts';

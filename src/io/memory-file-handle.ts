@@ -1,10 +1,14 @@
 // This is a file handle of the in-memory disk. It checks that an operation is allowed, and delegates it to the disk.
 
-import { GantryError } from '../common/index.ts';
+import { GantryError, setNewest } from '../common/index.ts';
 import type { Done, DoneBytes, FileHandle } from './file-system.ts';
 import type { MemoryFileSystem } from './memory-file-system.ts';
 import type { FileNode } from './memory-node.ts';
 import { ioError } from './memory-tree.ts';
+
+/** The simulated page cache of a handle holds the blocks that it has last read off the loop. */
+const CACHE_BLOCK_BYTES = 64 * 1024;
+const MAX_CACHED_BLOCKS = 256;
 
 export class MemoryFileHandle implements FileHandle {
   readonly path: string;
@@ -16,6 +20,7 @@ export class MemoryFileHandle implements FileHandle {
   readonly #epoch: number;
   readonly #writable: boolean;
   #open = true;
+  #cached: Map<number, true> | undefined;
 
   constructor(disk: MemoryFileSystem, path: string, node: FileNode, writable: boolean) {
     this.path = path;
@@ -32,12 +37,24 @@ export class MemoryFileHandle implements FileHandle {
   }
 
   read(target: Uint8Array, targetStart: number, length: number, position: number, done: DoneBytes): void {
+    const ended: DoneBytes = (error, got) => {
+      this.#cached ??= new Map();
+      if (got > 0) for (const block of blocksOf(position, got)) setNewest(this.#cached, block, true, MAX_CACHED_BLOCKS);
+      done(error, got);
+    };
     this.#later(
       'read',
       false,
-      () => this.#disk.readLater(this, target, targetStart, length, position, done),
+      () => this.#disk.readLater(this, target, targetStart, length, position, ended),
       (error) => done(error, 0),
     );
+  }
+
+  /** @internal */
+  readCached(target: Uint8Array, targetStart: number, length: number, position: number): number {
+    const isUsable = this.#open && this.#epoch === this.#disk.epoch && !this.#disk.isDown;
+    if (!isUsable || !blocksOf(position, length).every((block) => this.#cached?.has(block))) return 0;
+    return this.node.seen.read(target, targetStart, length, position);
   }
 
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void {
@@ -94,6 +111,13 @@ export class MemoryFileHandle implements FileHandle {
       this.#disk.failLater(fail, error);
     }
   }
+}
+
+function blocksOf(position: number, length: number): number[] {
+  const blocks: number[] = [];
+  for (let at = position - (position % CACHE_BLOCK_BYTES); at < position + length; at += CACHE_BLOCK_BYTES)
+    blocks.push(at);
+  return blocks;
 }
 
 export function powerError(action: string, path: string): GantryError {

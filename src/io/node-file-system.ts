@@ -12,6 +12,7 @@ import { loadFileMapper } from './mmap.ts';
 import { NodeCopyLane } from './node-copy-lane.ts';
 import { probeNameRules } from './node-name-rules.ts';
 import { openOrCreate, permissionsOf, setPermissions } from './node-permissions.ts';
+import { NodeReadThread } from './node-read-thread.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
 import { cachedPages } from './page-cache.ts';
 import { Advice, advise } from './read-advice.ts';
@@ -250,6 +251,10 @@ export const nodeFileSystem: FileSystem = {
 
   openCopyLane(logger) {
     return process.platform === 'linux' && coreLimit() >= 2 ? new NodeCopyLane(logger) : undefined;
+  },
+
+  openReadThread(logger) {
+    return new NodeReadThread(logger);
   },
 
   usedFraction(path) {

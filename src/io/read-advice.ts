@@ -5,6 +5,8 @@ import { attempt, lazy, loadKoffi } from '../common/index.ts';
 export const Advice = {
   /** Turns read-ahead off. It can be as large as 8 MiB, and a sync on the same disk waits until all of it is read. */
   RANDOM: 1,
+  /** Begins to read a range into the page cache. */
+  WILLNEED: 3,
   /** Drops the clean pages of a range from the page cache. */
   DONTNEED: 4,
 } as const;

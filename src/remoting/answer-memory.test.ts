@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock } from '../common/index.ts';
+import { CollectingLogger, FakeClock, SlabPool } from '../common/index.ts';
 import { AnswerBody, AnswerMemory } from './answer-memory.ts';
-import { SlabPool } from './slab-pool.ts';
 
 const MIB = 1024 * 1024;
 

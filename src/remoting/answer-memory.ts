@@ -7,9 +7,9 @@
 // - A short one gets room up to twice the limit, so that consumers of long messages don't hold up the others.
 // - While requests wait, a connection whose peer takes nothing is closed, since it would keep its share for minutes.
 
+import type { SlabPool } from '../common/index.ts';
 import { type Clock, type Logger, type Timer, TimeSlice } from '../common/index.ts';
 import { SharedSum } from './shared-sum.ts';
-import type { SlabPool } from './slab-pool.ts';
 
 /** An answer above this is long. With default settings, a pull gets such an answer only for a single long message. */
 export const LONG_ANSWER_BYTES: number = 256 * 1024;

@@ -3,6 +3,7 @@
 // collects the output, and outgoing-requests.ts sends our own requests.
 
 import type { Socket } from 'node:net';
+import type { SlabPool } from '../common/index.ts';
 import { attempt, errorText, GantryError, guarded, promised, reportBroken } from '../common/index.ts';
 import { addressText, hostBytes, plainIp } from './address.ts';
 import type { AnswerBody, AnswerMemory } from './answer-memory.ts';
@@ -20,7 +21,6 @@ import type { Claim, Claimant } from './memory-budget.ts';
 import { OutgoingRequests, type RequestChannel, type RequestOptions } from './outgoing-requests.ts';
 import { FIRST_OPAQUE, LAST_READ_FIELD } from './pending-calls.ts';
 import type { Preamble } from './preamble.ts';
-import type { SlabPool } from './slab-pool.ts';
 import { peerCertificateOf, TLS_HELLO, type Tls } from './tls.ts';
 import { earlyCloseText } from './tls-failures.ts';
 import { readTlsInto } from './tls-reads.ts';

@@ -14,6 +14,7 @@ import {
   NO_FAIL_STOP,
   reportBroken,
   SeldomWarning,
+  SlabPool,
   type Timer,
 } from '../common/index.ts';
 import { CallLimit } from './call-limit.ts';
@@ -21,7 +22,6 @@ import { HeaderLayouts } from './header-layouts.ts';
 import { HeaderView } from './header-view.ts';
 import { InputTurns } from './input-turns.ts';
 import type { MemoryBudget } from './memory-budget.ts';
-import { SlabPool } from './slab-pool.ts';
 
 /** Limits of a connection; the defaults are RocketMQ's where it has them. */
 export interface ConnectionLimits {

@@ -2,9 +2,9 @@
 // buffer of its final size, so it is copied only once. Large buffers are pooled to avoid garbage collections, and on a
 // server a long frame is read only when the memory budget has room for it.
 
+import type { SlabPool } from '../common/index.ts';
 import { GantryError } from '../common/index.ts';
 import type { Claim } from './memory-budget.ts';
-import type { SlabPool } from './slab-pool.ts';
 
 /** Gets the frame `buffer[start, end)`, without its length field. If it returns false, the reader stops after it. */
 export type FrameSink = (buffer: Buffer, start: number, end: number) => boolean;

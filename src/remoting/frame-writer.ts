@@ -2,9 +2,8 @@
 // Headers are always JSON, like those from RocketMQ's Java server. Field values are strings, which the C++ client
 // requires.
 
-import { assert, setBytes, writeDigits, writeI32 } from '../common/index.ts';
+import { assert, SlabPool, setBytes, writeDigits, writeI32 } from '../common/index.ts';
 import { FLAG_RESPONSE, MQ_VERSION } from './codes.ts';
-import { SlabPool } from './slab-pool.ts';
 import type { ExtFields } from './types.ts';
 
 const EMPTY = Buffer.alloc(0);

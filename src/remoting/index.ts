@@ -5,6 +5,7 @@ export {
   type JsonValue,
   type ParseJsonOptions,
   parseJson,
+  SlabPool,
   toJson,
   toJsonBytes,
 } from '../common/index.ts';
@@ -75,7 +76,6 @@ export { type HeldInput, RemotingServer, type RemotingServerOptions } from './se
 export { GROUP_PAGES, type PagedTable, ServerRequests, TOPIC_PAGES } from './server-requests.ts';
 export { type Credentials, signedFields } from './signing.ts';
 export { type Silence, silenceOf } from './silence.ts';
-export { SlabPool } from './slab-pool.ts';
 export { clientOptionsOf, serverOptionsOf } from './socket-settings.ts';
 export { peerCertificateOf, TLS_HELLO, Tls, type TlsConfig, type TlsDialer, type TlsMode } from './tls.ts';
 export { earlyCloseText, failureText } from './tls-failures.ts';

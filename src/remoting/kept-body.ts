@@ -1,6 +1,6 @@
 // Holds a request's body that is read after its handler has returned.
 
-import type { SlabPool } from './slab-pool.ts';
+import type { SlabPool } from '../common/index.ts';
 
 /** Holds the body that `Request.keepBody` returns, until `release` is called. */
 export class KeptBody {

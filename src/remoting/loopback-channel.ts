@@ -1,7 +1,7 @@
 // This is a connection without a socket, for a client in the same process, such as the proxy. Requests are passed as
 // fields and never encoded. They reach the same handlers as requests from the network, so no rule is implemented twice.
 
-import { bufferOf, IdTable, promised } from '../common/index.ts';
+import { bufferOf, IdTable, promised, SlabPool } from '../common/index.ts';
 import type { AnswerBody, AnswerMemory } from './answer-memory.ts';
 import { COPY_LIMIT } from './channel-output.ts';
 import { LANGUAGE_NAMES } from './codes.ts';
@@ -11,7 +11,6 @@ import { FrameWriter } from './frame-writer.ts';
 import type { HeaderView } from './header-view.ts';
 import { KeptBody } from './kept-body.ts';
 import { PendingCalls } from './pending-calls.ts';
-import { SlabPool } from './slab-pool.ts';
 import type { AnswerWriter, ExtFields, LocalFields, RemotingResponse, ResponseCallback, Traffic } from './types.ts';
 
 /** Describes the client at the other end. */

@@ -11,10 +11,9 @@
 // Answers have a share of the same size (answer-memory.ts). So have the first bytes of gRPC messages, which can't wait
 // for a claim.
 
-import { assert, type Clock, type Logger, silentLogger, type Timer } from '../common/index.ts';
+import { assert, type Clock, type Logger, SlabPool, silentLogger, type Timer } from '../common/index.ts';
 import { AnswerMemory, DEFAULT_STALL_MS } from './answer-memory.ts';
 import { SharedSum } from './shared-sum.ts';
-import { SlabPool } from './slab-pool.ts';
 
 const MIB = 1024 * 1024;
 /** The default limit for the claims, and also for each of the two sums. */

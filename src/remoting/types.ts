@@ -2,12 +2,11 @@
 // never a socket.
 
 import type { X509Certificate } from 'node:crypto';
-import type { FailStop, GantryError, Logger } from '../common/index.ts';
+import type { FailStop, GantryError, Logger, SlabPool } from '../common/index.ts';
 import type { AnswerBody, AnswerMemory } from './answer-memory.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import type { HeaderView } from './header-view.ts';
 import type { KeptBody } from './kept-body.ts';
-import type { SlabPool } from './slab-pool.ts';
 
 /**
  * Header fields of a response or of a request that we send; null and undefined fields are left out, all others become

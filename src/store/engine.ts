@@ -62,6 +62,7 @@ export interface StoreFigures {
   readonly troubles: Readonly<Record<'queues' | 'index', string | undefined>>;
   readonly neededReplicas: number;
   readonly diskLimits: { readonly forced: number; readonly full: number };
+  /** @deprecated The log is read through the page cache alone, so `bytes` is 0. */
   readonly readCache: { readonly bytes: number; readonly limitBytes: number };
   readonly keyReads: number;
   /** Counts the records that a query by key has read and that turned out to have another key. */
@@ -138,8 +139,7 @@ export class Engine {
     this.guard = new PutGuard(writing);
     this.turns = new Turns(writing);
     this.#survey = new TimeSurvey(dispatcher.times, log, deps);
-    this.reader = new MessageReader({ ...base, survey: this.#survey, copyLane: this.#copyLane });
-    deps.logCache.recentFrom = () => this.reader.hotFrom;
+    this.reader = new MessageReader({ ...base, survey: this.#survey });
     this.older = new OlderReads({ ...base, reader: this.reader });
     this.retention = new Retention({ ...writing, older: this.older });
     const all = { ...writing, guard: this.guard, turns: this.turns, reader: this.reader };
@@ -161,7 +161,7 @@ export class Engine {
     this.replication = new Replication(cutting);
     this.ledger = entries && new Ledger({ ...all, ...cutting, writer: entries, replication: this.replication });
     this.compaction = openCompaction(deps, log, this.reader);
-    this.#repair = deps.repairer && new SelfRepair(all, deps.repairer);
+    this.#repair = deps.repairer && new SelfRepair({ ...all, survey: this.#survey }, deps.repairer);
     if (this.#repair !== undefined) this.turns.onProgress(() => this.#repair?.logGrew());
     dispatcher.startAt(report.confirmed);
     checkpoint.mark?.follow(() => ({ flushed: log.flushed, newest: this.appender.lastStoreTimestamp }));
@@ -190,7 +190,7 @@ export class Engine {
       troubles: { queues: this.derived.trouble, index: this.#deps.index?.trouble },
       neededReplicas: this.replicas.needed,
       diskLimits: this.disk.limits(),
-      readCache: this.#deps.logCache.size,
+      readCache: { bytes: 0, limitBytes: this.#deps.config.gantryReadCacheBytes },
       keyReads: this.reader.keyReads,
       keyStrangers: this.reader.keyStrangers,
       repair: this.#repair?.figures,
@@ -206,7 +206,8 @@ export class Engine {
       fileSize: config.mappedFileSizeCommitLog,
       usesDrafts: config.enableDLegerCommitLog,
       end: deps.report.end,
-      cache: deps.logCache,
+      inMemoryBytes: () => (deps.memoryBytes * config.accessMessageInMemoryMaxRatio) / 100,
+      readsAhead: () => config.dataReadAheadEnable,
       memory: segmentMemory(segments, { ...deps, onDiskFull, onShortened: (error) => this.log.fileShortened(error) }),
       warm: warmFiles(config, fs, logger),
       keptBytes: config.gantryPageCacheKeptBytes,
@@ -325,6 +326,7 @@ export class Engine {
   async #closeFiles(): Promise<void> {
     this.#deps.checkpoint.close();
     await this.#deps.kinds.close();
+    await this.#deps.reads.close();
     await this.#lane?.close();
     await this.#writeLane?.close();
     await this.ledger?.close();

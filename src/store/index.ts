@@ -49,13 +49,13 @@ export type { LongBatch } from './put/index.ts';
 export { isLost, isStored, PutMessageStatus, PutRequest, PutResult, putStatusName } from './put/index.ts';
 export { trustedRequest } from './put/put.ts';
 export { isBytes } from './put/request-fault.ts';
+export { after, type Cursor } from './read/cursor.ts';
 export * from './read/get.ts';
 export { hasKey, MAX_QUERY_BYTES, type QueryResult } from './read/message-reader.ts';
 export type { KeyQuery, OlderMessages, OlderRecord, OlderRun } from './read/older-messages.ts';
 export type { TopicLimit } from './read/older-reads.ts';
 export { QueueUnits } from './read/queue-units.ts';
 export type { RawRead } from './read/raw-reader.ts';
-export { repeated } from './read/repeated.ts';
 export { checkAhead } from './recovery/check-ahead.ts';
 export { type Placeholder, placeholderBytes, placeholdersFor } from './recovery/placeholders.ts';
 export { GapFinder, type LostUnit } from './recovery/queue-gaps.ts';
@@ -74,7 +74,7 @@ export { openTimedInRows } from './rows/timed-in-rows.ts';
 export { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from './scan/log-reader.ts';
 export { isPlaceholder, PLACEHOLDER_HOST } from './scan/placeholder-bytes.ts';
 export type { DamagedRun } from './scan/resync.ts';
-export { basesIn, ReadCache, ReadLane, type Ready, SegmentFile, segmentName } from './segment/index.ts';
+export { basesIn, RangeReader, ReadLane, type Ready, SegmentFile, segmentName } from './segment/index.ts';
 export {
   type BrokerRole,
   checkStoreConfig,

@@ -18,7 +18,7 @@ import {
 import { type DiskDependencies, type FileSystem, nodeFileSystem } from '../io/index.ts';
 import type { StoreCheckpoint } from './checkpoint/index.ts';
 import { checkCompactionFiles } from './compaction/index.ts';
-import { CQ_UNIT_BYTES, type QueueKinds } from './consume-queue/index.ts';
+import type { QueueKinds } from './consume-queue/index.ts';
 import { parseDelayLevels } from './dispatch/delay-levels.ts';
 import { LogDispatcher } from './dispatch/dispatcher.ts';
 import type { FilterBits } from './dispatch/queue-dispatch.ts';
@@ -36,7 +36,7 @@ import { findQueues, readNotes, type SavedStore, type StartDependencies } from '
 import type { FindSources, Repairer } from './repair/index.ts';
 import { parseHours } from './retention/index.ts';
 import { ShareParser } from './scan/share-parser.ts';
-import { planSegments, ReadCache, ReadLane, type SegmentFile, type SegmentPlan } from './segment/index.ts';
+import { planSegments, RangeReader, ReadLane, type SegmentFile, type SegmentPlan } from './segment/index.ts';
 import type { MessageStoreConfig } from './store-config.ts';
 import { defaultStoreConfig } from './store-config.ts';
 import { TimeOrder } from './time-order/index.ts';
@@ -77,10 +77,6 @@ export interface StoreDependencies extends SharedReporters {
   repair?: { readonly sources?: FindSources | undefined } | undefined;
 }
 
-const LOG_BLOCK_BYTES = 256 * 1024;
-/** The block size of the queues' cache is a multiple of the unit's length, so that no unit spans two blocks. */
-const QUEUE_BLOCK_BYTES = 1638 * CQ_UNIT_BYTES;
-
 /** The parts of an open store. */
 export interface StoreParts extends DiskDependencies {
   readonly findings: Findings;
@@ -94,7 +90,8 @@ export interface StoreParts extends DiskDependencies {
   files: SegmentFile[];
   kinds: QueueKinds;
   segments: SegmentPlan;
-  logCache: ReadCache;
+  /** Reads all files other than the log's. */
+  ranges: RangeReader;
   /** All reads of old data from disk go through here. */
   reads: ReadLane;
   /** Undefined if the index is turned off. */
@@ -171,14 +168,15 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
   });
 
   watch.restart();
-  const { reads, logCache, queueCache } = makeCaches(start);
+  const reads = newReadLane(start);
+  const ranges = new RangeReader(reads, clock);
   const saved = readNotes(start, files, clean);
   const { checkpoint, deleted, bounds } = saved;
   const isIndexed = config.messageIndexEnable && config.indexFileWriteEnable;
   // The scan of the index files runs in a thread, in parallel with the next steps.
   const indexScan = isIndexed ? scanAhead(indexOptionsOf(saved, clean)) : undefined;
   onFailure(() => indexScan?.close());
-  const found = await findQueues(saved, queueCache, deps.isBatchTopic);
+  const found = await findQueues(saved, ranges, deps.isBatchTopic);
   const { kinds } = found;
   watch.end('queues');
 
@@ -189,7 +187,12 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
     openIndex: async () => {
       deps.onChecked?.();
       if (!isIndexed) return undefined;
-      const options = { ...indexOptionsOf(saved, clean), progress: bounds.index, scanned: await indexScan?.end() };
+      const options = {
+        ...indexOptionsOf(saved, clean),
+        ranges,
+        progress: bounds.index,
+        scanned: await indexScan?.end(),
+      };
       const index = IndexService.open(options);
       onFailure(() => index.release());
       return index;
@@ -226,7 +229,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
     files,
     kinds,
     segments,
-    logCache,
+    ranges,
     reads,
     index,
     checkpoint,
@@ -240,16 +243,12 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
   };
 }
 
-/** Makes the caches through which log and queues are read. */
-function makeCaches({ clock, config, failStop }: StartDependencies) {
+function newReadLane({ clock, config, failStop, fs, logger }: StartDependencies): ReadLane {
   const { gantryColdReadBytesInFlight: maxBytes, gantryColdReadBytesPerSecond: bytesPerSecond } = config;
   // A program's configuration doesn't say which values were set, so one that differs from the default counts as set.
   const isSet = bytesPerSecond !== defaultStoreConfig('').gantryColdReadBytesPerSecond;
   const adapts = config.gantryColdReadRateAdapts && !isSet;
-  const reads = new ReadLane({ clock, failStop, maxBytes, bytesPerSecond, adapts });
-  const cacheBytes = config.gantryReadCacheBytes;
-  const logCache = new ReadCache(reads, LOG_BLOCK_BYTES, cacheBytes * 0.75, () => config.dataReadAheadEnable);
-  return { reads, logCache, queueCache: new ReadCache(reads, QUEUE_BLOCK_BYTES, cacheBytes * 0.25) };
+  return new ReadLane({ clock, failStop, maxBytes, bytesPerSecond, adapts, thread: fs.openReadThread?.(logger) });
 }
 
 function indexOptionsOf(saved: SavedStore, lastExitClean: boolean): IndexOptions {

@@ -3,6 +3,7 @@
 
 import {
   GantryError,
+  guarded,
   guardedClock,
   nextTurn,
   ownerReporters,
@@ -38,18 +39,20 @@ import {
   RawAppender,
   type StageTimes,
 } from './put/index.ts';
-import type { GetRequest, GetResult } from './read/get.ts';
+import { Cursor, type CursorParts } from './read/cursor.ts';
+import { type GetRequest, GetResult } from './read/get.ts';
 import type { MessageReader, QueryResult } from './read/message-reader.ts';
 import type { OlderReads } from './read/older-reads.ts';
-import type { QueueUnits } from './read/queue-units.ts';
+import { QueueUnits } from './read/queue-units.ts';
 import { type RawRead, RawReader } from './read/raw-reader.ts';
+import { repeatableCopy, repeatableSelect, repeatableUnits } from './read/repeated-calls.ts';
 import type { RecoveryReport } from './recovery/report.ts';
 import type { ScanLimit } from './recovery/scan-since.ts';
 import { scanSince } from './recovery/scan-since.ts';
 import type { Replication } from './replica/replication.ts';
 import type { Retention } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';
-import type { Ready } from './segment/index.ts';
+import { type Ready, runAtOnce } from './segment/index.ts';
 import { checkStoreConfig, defaultStoreConfig, type MessageStoreConfig } from './store-config.ts';
 import { offsetAtPosition } from './truncation/offset-at-position.ts';
 
@@ -106,6 +109,12 @@ export class MessageStore {
   readonly #rawAppender: RawAppender;
   readonly #reader: MessageReader;
   readonly #raw: RawReader;
+  readonly #cursorParts: CursorParts;
+  readonly #steps = {
+    copySteps: (result: GetResult, target: Uint8Array, at: number) => this.cursor(result).copySteps(target, at),
+    selectSteps: (request: GetRequest, result: GetResult) => this.cursor(result).selectSteps(request),
+  };
+  readonly #units = new QueueUnits();
   readonly #guard: PutGuard;
   readonly #turns: Turns;
   readonly #observer: DispatchObserver = { onRead: () => this.#turns.ask() };
@@ -134,6 +143,8 @@ export class MessageStore {
     this.#rawAppender = new RawAppender(engine.log, deps.kinds, engine.appender);
     this.#reader = engine.reader;
     this.#raw = new RawReader(engine.log);
+    const { log, reader, older, compaction } = engine;
+    this.#cursorParts = { failStop: deps.failStop, log, reader, older, compaction };
     this.#guard = engine.guard;
     this.#turns = engine.turns;
     deps.dispatcher.observe(this.#observer);
@@ -475,14 +486,25 @@ export class MessageStore {
     return this.messageStoreTimestamp(topic, queueId, this.minOffsetInQueue(topic, queueId));
   }
 
+  /** @internal Begins a read of a queue. A caller that reads often passes a result object that it reuses. */
+  cursor(result: GetResult = new GetResult()): Cursor {
+    return new Cursor(this.#cursorParts, result);
+  }
+
+  /** @internal Returns the physical offset in a unit of a plain queue, unless there is none or it needs a wait. */
+  positionAtOnce(topic: string, queueId: number, offset: number): number | undefined {
+    const units = this.#units;
+    const isRead = runAtOnce(this.#reader.fetchUnits(topic, queueId, offset, 1, units));
+    return isRead && units.count === 1 ? units.positions[0] : undefined;
+  }
+
   /**
    * Chooses the records of one pull. Returns false if bytes must be read from disk first: ignore `result` then, and
    * repeat the call when `ready` runs. `ready` runs once, with an error if the read failed.
    */
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
-    const { compaction } = this;
-    if (compaction?.has(request.topic)) return compaction.select(request, result, ready);
-    return this.#readers.select(request, result, ready);
+    const version = this.older.versionOf(request.topic, request.queueId);
+    return repeatableSelect(this.#steps, version, [request, result, guarded(this.#deps.failStop, ready)]);
   }
 
   /**
@@ -493,14 +515,23 @@ export class MessageStore {
    */
   copyRecords(result: GetResult, target: Uint8Array, at: number, ready: Ready): boolean {
     if (result.elsewhere !== undefined) return result.elsewhere.copyRecords(result, target, at, ready);
-    return this.#reader.copyRecords(result, target, at, ready);
+    const version = this.#reader.logVersion();
+    return repeatableCopy(this.#steps, version, [result, target, at, guarded(this.#deps.failStop, ready)]);
   }
 
   /**
    * Reads up to `count` units of a plain queue, from `offset` on. It returns false and calls `ready` as `select` does.
    */
   unitsOf(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean {
-    return this.#readers.units(topic, queueId, offset, count, units, ready);
+    const version = this.older.versionOf(topic, queueId);
+    return repeatableUnits(this.older, version, [
+      topic,
+      queueId,
+      offset,
+      count,
+      units,
+      guarded(this.#deps.failStop, ready),
+    ]);
   }
 
   /** Tells whether a physical offset counts as cold (`accessMessageInMemoryHotRatio`, `coldDataScanEnable`). */

@@ -15,6 +15,7 @@ import {
   PutResult,
 } from '../../src/store/index.ts';
 import { IndexLayout, IndexService, type IndexType } from '../../src/store/index-file/index.ts';
+import { unitsOf } from '../../src/store/index-file/key-search.ts';
 import { type GoldenManifest, type GoldenQueue, type GoldenRead, goldenFiles, packed, unpack } from './golden.ts';
 
 export const ROOT = '/golden/store';
@@ -103,7 +104,7 @@ export async function candidates(
   type: IndexType,
 ): Promise<number[]> {
   const offsets: number[] = [];
-  for await (const unit of index.candidates(topic, key, begin, end, type)) offsets.push(unit.physicalOffset);
+  for await (const unit of unitsOf(index.search(topic, key, begin, end, type))) offsets.push(unit.physicalOffset);
   return offsets;
 }
 

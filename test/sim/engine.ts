@@ -99,7 +99,6 @@ export async function pull(
     store.select({ topic, queueId, offset, maxMessages, maxBytes, filter }, result, ready),
   );
   const bytes = Buffer.alloc(result.totalBytes);
-  result.lendsTarget = true;
   if (result.status === GetMessageStatus.FOUND) {
     await whenReady(world, (ready) => store.copyRecords(result, bytes, 0, ready));
   }

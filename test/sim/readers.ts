@@ -117,7 +117,6 @@ export class Readers {
     );
     if (result.status !== GetMessageStatus.FOUND) return [];
     const bytes = Buffer.alloc(result.totalBytes);
-    result.lendsTarget = true;
     await whenReady((ready) => store.copyRecords(result, bytes, 0, ready));
     const records: Buffer[] = [];
     let at = 0;

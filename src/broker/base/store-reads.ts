@@ -1,10 +1,8 @@
-// The store's read functions as promises, for rare requests. Pulls use the callbacks, which are faster.
+// Short forms of the store's reads, for rare requests.
 
 import { decodeMessages, type StoredMessage } from '../../message/index.ts';
 import { MATCH_ALL } from '../../protocol/filter/index.ts';
-import { GetMessageStatus, GetResult, type MessageStore, repeated, type TagFilter } from '../../store/index.ts';
-
-export { repeated };
+import { GetMessageStatus, GetResult, type MessageStore, type TagFilter } from '../../store/index.ts';
 
 /** Returns the message at a physical offset, or undefined if no record starts there. */
 export async function messageAt(store: MessageStore, offset: number): Promise<StoredMessage | undefined> {
@@ -24,7 +22,7 @@ export async function selectLater(
 ): Promise<GetResult> {
   const result = new GetResult();
   const request = { topic, queueId, offset, maxMessages, maxBytes, filter };
-  await repeated((ready) => store.select(request, result, ready));
+  await store.cursor(result).select(request);
   return result;
 }
 
@@ -38,13 +36,13 @@ export async function isYoungQueue(store: MessageStore, topic: string, queueId: 
  * Copies selected records like `MessageStore.copyRecords`, loading data from disk if necessary. Rejects if that fails.
  */
 export async function copyLater(store: MessageStore, result: GetResult, target: Uint8Array): Promise<void> {
-  await repeated((ready) => store.copyRecords(result, target, 0, ready));
+  await store.cursor(result).copy(target, 0);
 }
 
 /** Returns the selected records, without damaged ones. Rejects if they can't be read. */
 export async function recordsOf(store: MessageStore, result: GetResult): Promise<Uint8Array> {
   const bytes = new Uint8Array(result.totalBytes);
-  await repeated((ready) => store.copyRecords(result, bytes, 0, ready));
+  await store.cursor(result).copy(bytes, 0);
   return bytes.subarray(0, result.totalBytes);
 }
 

@@ -120,7 +120,10 @@ async function search(
   const answer = await cluster.ask(address, 'QUERY_MESSAGE', query, {
     allowed: [ResponseCode.QUERY_NOT_FOUND, ResponseCode.TOPIC_NOT_EXIST],
   });
-  const found = matching(answer.body).sort((a, b) => a.physicalOffset - b.physicalOffset);
+  // Brokers compare times to the second.
+  const found = matching(answer.body)
+    .filter(({ storeTimestamp }) => storeTimestamp >= beginTimestamp && storeTimestamp <= endTimestamp)
+    .sort((a, b) => a.physicalOffset - b.physicalOffset);
   const limit = Number(answer.ext['gantryLimit'] ?? DEFAULT_LIMIT);
   if (found.length > count) {
     warn(`${brokerName} has more messages with this key than the ${count} shown; raise --count`);

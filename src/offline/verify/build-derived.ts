@@ -16,7 +16,6 @@ import {
   type AnyQueue,
   CombinedQueues,
   ConsumeQueueStore,
-  CQ_UNIT_BYTES,
   canBeFolder,
   continueExpiredQueues,
   FILES,
@@ -33,7 +32,7 @@ import {
   type QueueBeginning,
   type QueueBounds,
   type QueueKinds,
-  ReadCache,
+  RangeReader,
   ReadLane,
   RocksDbQueues,
   withTopicFolders,
@@ -181,8 +180,8 @@ async function openQueues(
 ): Promise<QueueKinds> {
   const { kinds = ['file'] } = choice;
   const config = { ...given, storePathRootDir: target };
-  const cache = new ReadCache(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), CQ_UNIT_BYTES, CQ_UNIT_BYTES);
-  const common = { fs, clock, logger: silentLogger, failStop: NO_FAIL_STOP, cache };
+  const ranges = new RangeReader(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), clock);
+  const common = { fs, clock, logger: silentLogger, failStop: NO_FAIL_STOP, ranges };
   const plain = new ConsumeQueueStore({
     ...common,
     root: `${target}/consumequeue`,

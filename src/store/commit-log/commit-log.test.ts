@@ -7,7 +7,7 @@ import { until } from '../../common/until.test.support.ts';
 import { simulatedCopyLane } from '../../io/copy-lane.test.support.ts';
 import { MemoryFileSystem, type SyncLane } from '../../io/index.ts';
 import { oneFolder } from '../folders/one-folder.test.support.ts';
-import { ReadCache, ReadLane } from '../segment/index.ts';
+import { ReadLane } from '../segment/index.ts';
 import { CommitLog, type CommitLogDependencies } from './commit-log.ts';
 
 const MIB = 1024 * 1024;
@@ -29,7 +29,6 @@ async function openLog(
     fileSize: 512 * MIB,
     files: [],
     end: 0,
-    cache: new ReadCache(reads, 256 * 1024, 0),
     reads,
     lane,
     mayCommitInto: () => true,

@@ -20,14 +20,12 @@ import {
   BufferedMemory,
   type Chunk,
   cutSegments,
-  type ReadCache,
-  type ReadLane,
   SegmentFile,
   type SegmentMemory,
   segmentAt,
   zeroBytes,
 } from '../segment/index.ts';
-import { LogReads } from './log-reads.ts';
+import { LogReads, type LogReadsDependencies } from './log-reads.ts';
 import { LogSync } from './log-sync.ts';
 import { NewFiles, type NewFilesDependencies, succeeds } from './new-files.ts';
 import { PageRecycler } from './page-recycler.ts';
@@ -38,13 +36,11 @@ import { Tail } from './tail.ts';
 const SLOW_WRITE_MS = 25;
 const ASYNC_AFTER_SLOW_MS = 10_000;
 
-export interface CommitLogDependencies extends NewFilesDependencies {
+export interface CommitLogDependencies extends NewFilesDependencies, LogReadsDependencies {
   readonly failStop: FailStop;
   files: SegmentFile[];
   /** The end of the log after recovery. */
   end: number;
-  cache: ReadCache;
-  reads: ReadLane;
   /** Runs the syncs. Without it, they share the thread pool with all other disk work. */
   lane?: SyncLane | undefined;
   /** Returns the lane for writes to a slow disk. Without it, they share that pool too. */
@@ -424,7 +420,6 @@ export class CommitLog {
   truncateTo(offset: number): void {
     const isQuiet = !this.isWriting && !this.#sync.isUnderWay && this.committed === this.wrote;
     this.#assert(isQuiet, 'the log is truncated while it is being written');
-    for (const file of this.files) if (file.end > offset) this.#deps.cache.forget(file);
     this.#tail.cutTo(offset);
     for (const file of this.files) if (file.end > offset) this.#memory.forget(file);
     this.#newFiles.drop();
@@ -452,7 +447,7 @@ export class CommitLog {
   /** Moves the start of an empty log to `base`. Its file is renamed, so that no crash leaves the store without one. */
   moveTo(base: number): void {
     this.#assert(this.wrote === this.minimum && !this.makesFiles, 'a log is moved that is in use');
-    const { fs, folders, cache } = this.#deps;
+    const { fs, folders } = this.#deps;
     this.#newFiles.drop();
     folders.forget(0);
     cutSegments(this.#deps.fs, this.files, this.wrote, true);
@@ -463,7 +458,6 @@ export class CommitLog {
     const file = new SegmentFile(fs, folder, base, this.fileSize, true);
     this.#tail.cutTo(0);
     this.#memory.forget(old);
-    cache.forget(old);
     old.close();
     if (folder === old.folder) fs.rename(old.path, file.path);
     else if (succeeds(() => fs.rename(old.path, file.path))) fs.syncDirectory(old.folder);
@@ -515,7 +509,6 @@ export class CommitLog {
       this.files.length > 1 && file.end <= this.flushed,
       'a file of the log is dropped that is still needed',
     );
-    this.#deps.cache.forget(file);
     // A mapped chunk would keep the file's blocks on disk.
     this.#tail.dropFile(file);
     this.#memory.forget(file);
@@ -646,7 +639,6 @@ export class CommitLog {
     }
     this.#asyncUntil = 0;
     const file = segmentAt(this.files, this.committed)!;
-    this.#deps.cache.forget(file);
     // Later files need no zeros. Nothing has reached them, since mapped chunks never follow unwritten ones (see
     // Tail.isInFiles).
     const erased = this.#erase(file, Math.min(this.wrote, file.end) - this.committed);

@@ -1,30 +1,46 @@
-// Reads committed bytes of the log: from its chunks in memory, from the read cache, or from its files.
+// Reads committed bytes of the log: from its chunks in memory, or from its files.
 
-import { assert, type Clock, type GantryError } from '../../common/index.ts';
+import { assert, type Clock, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
 import {
-  type Block,
   type Chunk,
-  type Piece,
-  type ReadCache,
-  ReadLane,
+  type RangeRead,
+  RangeReader,
+  type ReadLane,
   type Ready,
   type SegmentFile,
+  type Steps,
   segmentAt,
-  shortRead,
 } from '../segment/index.ts';
+import { BlockLoads } from './block-loads.ts';
 
-/** Reads without the rate limit ("unpaced" reads) may have this many bytes in flight. */
-const UNPACED_BYTES = 2 * 1024 * 1024;
+/** Records are dense if on average fewer other bytes separate them, or if they are longer than this themselves. */
+const DENSE_GAP_BYTES = 32 * 1024;
+/** Verifying the blocks of hot records from this length on would double the cost of their read. */
+const LONG_RECORD_BYTES = 2048;
 
-interface ReadLog {
+export interface ReadLog {
   readonly committed: number;
+  readonly cuts: number;
+  readonly ownFrom: number;
+  readonly pages: { readonly droppedTo: number };
   readonly files: SegmentFile[];
   chunkAt(offset: number): Chunk | undefined;
 }
 
+export interface LogReadsDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly reads: ReadLane;
+  /** Returns how many of the newest bytes the page cache is expected to hold. By default it holds all. */
+  readonly inMemoryBytes?: () => number;
+  readonly readsAhead?: () => boolean;
+}
+
 /** Lets self-repair check and repair what is read from the disk (../repair/read-guard.ts). */
 export interface ReadGuard {
+  /** @internal Verifies whole blocks. If one is corrupt, it returns a promise of the end of its repair. */
+  loaded?(start: number, bytes: Uint8Array): Promise<unknown> | undefined;
   /** Tries to repair a record that has failed its check. Resolves with whether it is worth reading again. */
   repairRecord(offset: number, size: number): Promise<boolean>;
   /**
@@ -44,71 +60,87 @@ export interface ReadGuard {
 export class LogReads {
   /** The self-repair sets this when it is constructed. It stays undefined if self-repair is off. */
   guard: ReadGuard | undefined;
-  /** The read cache's block that the last copy came from, and its offset in the log. */
-  lastBlock: Block | undefined;
-  lastStart = 0;
   readonly #log: ReadLog;
-  readonly #cache: ReadCache;
   readonly #paced: ReadLane;
-  readonly #unpaced: ReadLane;
+  readonly #reader: RangeReader;
+  readonly #blocks: BlockLoads;
+  readonly #inMemoryBytes: () => number;
+  readonly #warnings: SeldomWarning;
 
-  constructor({ cache, clock, reads }: { cache: ReadCache; clock: Clock; reads: ReadLane }, log: ReadLog) {
+  constructor(deps: LogReadsDependencies, log: ReadLog) {
+    const { clock, logger, reads, inMemoryBytes = () => Number.POSITIVE_INFINITY, readsAhead = () => true } = deps;
     this.#log = log;
-    this.#cache = cache;
     this.#paced = reads;
-    this.#unpaced = new ReadLane({ clock, maxBytes: UNPACED_BYTES, bytesPerSecond: 0 });
+    this.#inMemoryBytes = inMemoryBytes;
+    this.#warnings = new SeldomWarning(clock, logger);
+    this.#reader = new RangeReader(reads, clock);
+    this.#blocks = new BlockLoads({ clock, lane: reads, reader: this.#reader, log, reads: this, readsAhead });
+  }
+
+  /** @internal Bytes from here on are hot: this process wrote them recently, so they have not come from the disk. */
+  get hotFrom(): number {
+    const log = this.#log;
+    return Math.max(log.ownFrom, log.committed - this.#inMemoryBytes(), log.pages.droppedTo);
+  }
+
+  /** @internal */
+  fileAt(offset: number): SegmentFile {
+    const file = segmentAt(this.#log.files, offset);
+    if (file === undefined) throw removed(offset);
+    return file;
+  }
+
+  /** @internal */
+  chunkAt(offset: number): Chunk | undefined {
+    return this.#log.chunkAt(offset);
   }
 
   /**
-   * Copies [offset, offset + length), which must be below `committed`, to `target[at...]`. The return value is that of
-   * ReadCache.copy.
+   * @internal Works like `RangeReader.read`, for a consumer's records. If they are dense, their blocks are loaded and
+   * verified first. Returns whether any bytes may have come from the disk.
    */
-  copy(offset: number, length: number, target: Uint8Array, at: number, ready: Ready): number {
+  *records(read: RangeRead): Steps<boolean> {
+    const reader = this.#reader;
+    const loads = this.#blocks;
+    if (reader.isTurnSpent) yield* reader.nextTurn();
+    const { meanSize, meanGap } = spacingOf(read);
+    const isDense = meanGap < DENSE_GAP_BYTES || meanSize > DENSE_GAP_BYTES;
+    let blocks = isDense ? loads.blocksOf(read) : [];
+    if (blocks.length === 0 || loads.areReady(blocks, this.hotFrom, meanSize < LONG_RECORD_BYTES)) {
+      if (reader.readCached(this, read)) return false;
+      if (isDense) blocks = loads.blocksOf(read);
+      if (reader.seesPageCache) for (const block of blocks) loads.forget(block);
+    }
+    const isLoaded = isDense && (yield* this.#load(blocks));
+    // Loaded blocks have been charged to the disk's budget already.
+    yield* reader.read(this, read, isLoaded ? this.#paced.unpaced : this.#paced);
+    return true;
+  }
+
+  /** Returns false if a block can't be read. The records may still be readable, since the fault can lie beside them. */
+  *#load(blocks: readonly number[]): Steps<boolean> {
+    try {
+      for (const block of blocks) yield* this.#blocks.load(block, blocks.length > 2);
+      return true;
+    } catch (error) {
+      if (!(error instanceof GantryError) || error.code === 'REMOVED') throw error;
+      this.#warnings.warn(
+        'load',
+        `a block of the log cannot be verified (${error.message}); its records are read singly`,
+      );
+      return false;
+    }
+  }
+
+  /** @internal Reads one range for a look-up. It must be within a chunk, or else committed and within one file. */
+  *range(offset: number, length: number, target: Uint8Array): Steps {
     const chunk = this.#log.chunkAt(offset);
-    if (chunk !== undefined) {
+    if (chunk !== undefined && offset + length <= chunk.start + chunk.used) {
       const from = offset - chunk.start;
-      assert(from + length <= chunk.used, 'a record runs over its chunk');
-      target.set(chunk.bytes.subarray(from, from + length), at);
-      return length;
+      return target.set(chunk.bytes.subarray(from, from + length));
     }
-    return this.copyStored(offset, length, target, at, ready);
-  }
-
-  /** Works like `copy`, for bytes that are not in memory. */
-  copyStored(offset: number, length: number, target: Uint8Array, at: number, ready: Ready, isDense = true): number {
-    const file = this.#fileOf(offset, length);
-    const limit = Math.min(this.#log.committed, file.end) - file.base;
-    const cache = this.#cache;
-    const copied = cache.copy(file, offset - file.base, length, limit, target, at, ready, isDense);
-    if (copied === length) {
-      this.lastBlock = cache.lastBlock;
-      this.lastStart = file.base + cache.lastStart;
-    }
-    return copied;
-  }
-
-  /** Works like ReadCache.piece, for committed bytes of one file. */
-  piece(offset: number, length: number, isEarly: boolean): Piece | undefined {
-    const file = this.#fileOf(offset, length);
-    return this.#cache.piece(file, offset - file.base, length, isEarly);
-  }
-
-  /** Copies committed bytes of one file straight from the system's page cache. Returns how many of them were cached. */
-  copyFromSystem(offset: number, length: number, target: Uint8Array, at: number): number {
-    const file = this.#fileOf(offset, length);
-    // If the file is closed, copy nothing. The other read paths open it, and report any error in doing so.
-    return file.openHandle?.readCached?.(target, at, length, offset - file.base) ?? 0;
-  }
-
-  /** Reads [offset, offset + length), which must be below `committed`, without the cache. It serves single look-ups. */
-  read(offset: number, length: number, target: Uint8Array, done: (error: GantryError | undefined) => void): void {
-    const chunk = this.#log.chunkAt(offset);
-    if (chunk !== undefined) {
-      const from = offset - chunk.start;
-      target.set(chunk.bytes.subarray(from, Math.min(chunk.used, from + length)));
-      return done(undefined);
-    }
-    this.#readFile(this.#paced, offset, length, target, done);
+    const file = this.fileAt(offset);
+    yield* this.#reader.readOne(file, offset - file.base, length, target);
   }
 
   /**
@@ -116,25 +148,29 @@ export class LogReads {
    * the senders.
    */
   readUnpaced(offset: number, length: number, target: Uint8Array, done: Done): void {
-    this.#readFile(this.#unpaced, offset, length, target, done);
+    this.readStored(offset, target.subarray(0, length), false, done);
   }
 
-  /** Fills `target` from the file, even if the bytes are in memory too. */
+  /** Fills `target` from the file in a thread, even if the bytes are in memory too. */
   readStored(offset: number, target: Uint8Array, isPaced: boolean, done: Done): void {
-    this.#readFile(isPaced ? this.#paced : this.#unpaced, offset, target.length, target, done);
-  }
-
-  #readFile(lane: ReadLane, offset: number, length: number, target: Uint8Array, done: Done): void {
-    const file = this.#fileOf(offset, length);
-    const position = offset - file.base;
-    lane.read(file, target, length, position, (error, got) => {
-      done(error ?? (got < length ? shortRead(file, position, length, got) : undefined));
-    });
-  }
-
-  #fileOf(offset: number, length: number): SegmentFile {
     const file = segmentAt(this.#log.files, offset);
-    assert(file !== undefined && offset + length <= file.end, 'a read of the log runs over a file');
-    return file;
+    assert(file !== undefined && offset + target.length <= file.end, 'a read of the log runs over a file');
+    const lane = isPaced ? this.#paced : this.#paced.unpaced;
+    lane.gather(file, [offset - file.base, target.length], target, (error) => done(error));
   }
+}
+
+/** Returns the error for a record that retention or a truncation has removed since it was selected. */
+export function removed(position: number): GantryError {
+  return new GantryError('REMOVED', `the message at ${position} was removed while it was read; pull again`);
+}
+
+function spacingOf({ ranges: { positions, sizes }, next, end }: RangeRead): { meanSize: number; meanGap: number } {
+  let bytes = 0;
+  let gaps = 0;
+  for (let i = next; i < end; i++) {
+    bytes += sizes[i]!;
+    if (i > next) gaps += Math.abs(positions[i]! - positions[i - 1]! - sizes[i - 1]!);
+  }
+  return { meanSize: bytes / (end - next), meanGap: gaps / Math.max(1, end - next - 1) };
 }

@@ -21,8 +21,7 @@ import {
 import { RecordView, readRecord, Verify } from '../../message/index.ts';
 import type { GetRequest, GetResult } from '../read/get.ts';
 import { QueueUnits } from '../read/queue-units.ts';
-import { NOBODY_WAITS, settled } from '../read/select-rules.ts';
-import type { ReadCache, ReadLane, Ready } from '../segment/index.ts';
+import { type RangeReader, type ReadLane, type Ready, run, runAtOnce, type Steps } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { CompactionPositions } from './compaction-positions.ts';
 import { CompactionReads } from './compaction-reads.ts';
@@ -41,6 +40,8 @@ export interface CompactionSource {
   /** Returns the bounds of a queue, or undefined if it doesn't exist. */
   bounds(topic: string, queueId: number): { readonly minOffset: number; readonly maxOffset: number } | undefined;
   units(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean;
+  /** @internal */
+  fetchUnits(topic: string, queueId: number, offset: number, count: number, units: QueueUnits): Steps;
   recordInMemory(offset: number, out: RecordView): Uint8Array | undefined;
   recordAt(offset: number): Promise<Uint8Array | undefined>;
   /** The first offset of the CommitLog. */
@@ -57,10 +58,11 @@ export interface CompactionSource {
 }
 
 /** What all compaction logs of a store share. */
-export interface CompactionHost extends BaseDependencies {
+export interface CompactionParts extends BaseDependencies {
   readonly root: string;
   readonly config: MessageStoreConfig;
-  readonly cache: ReadCache;
+  /** @internal */
+  readonly ranges: RangeReader;
   readonly reads: ReadLane;
   readonly source: CompactionSource;
   readonly positions: CompactionPositions;
@@ -94,7 +96,8 @@ export class CompactionLog {
   cuts = 0;
   /** The number of records skipped since the start: without a key, damaged in the CommitLog, or too long for a file. */
   readonly left = { noKey: 0, damaged: 0, tooLong: 0 };
-  readonly host: CompactionHost;
+  /** @internal */
+  readonly parts: CompactionParts;
   readonly #seldom: SeldomWarning;
   readonly #units = new QueueUnits();
   readonly #record = new RecordView();
@@ -117,17 +120,17 @@ export class CompactionLog {
    */
   pendingCut: number | undefined;
 
-  constructor(topic: string, queueId: number, list: PairList, host: CompactionHost, owner: LogOwner) {
+  constructor(topic: string, queueId: number, list: PairList, parts: CompactionParts, owner: LogOwner) {
     this.#owner = owner;
     this.topic = topic;
     this.queueId = queueId;
     this.name = `${topic}_${queueId}`;
     this.list = list;
-    this.host = host;
+    this.parts = parts;
     this.#topicBytes = Buffer.from(topic, 'utf8');
-    this.#seldom = new SeldomWarning(host.clock, host.logger);
+    this.#seldom = new SeldomWarning(parts.clock, parts.logger);
     this.reads = new CompactionReads({
-      ...host,
+      ...parts,
       list,
       onDamage: (pair, position, reason) => this.reportDamage(pair, position, reason),
     });
@@ -138,27 +141,27 @@ export class CompactionLog {
 
   /** Returns the number of dispatched messages that are not copied yet. */
   get behind(): number {
-    const bounds = this.host.source.bounds(this.topic, this.queueId);
+    const bounds = this.parts.source.bounds(this.topic, this.queueId);
     return bounds === undefined ? 0 : Math.max(0, bounds.maxOffset - this.taken);
   }
 
-  /** Works like `MessageStore.select`. `result` must be empty. */
-  select(request: GetRequest, result: GetResult, ready: Ready): boolean {
-    const upToDate = this.takeFromMemory();
-    if (!upToDate && request.offset >= this.reads.maxOffset) {
-      if (this.#stalled) return this.reads.nothingYet(request, result);
-      this.#waiters.push(ready);
-      this.takeLater();
-      return false;
+  /** Works like `MessageStore.select`. `result` must be empty. @internal */
+  *selectSteps(request: GetRequest, result: GetResult): Steps {
+    while (!this.takeFromMemory() && request.offset >= this.reads.maxOffset) {
+      if (this.#stalled) return void this.reads.nothingYet(request, result);
+      yield (ready) => {
+        this.#waiters.push(ready);
+        this.takeLater();
+      };
     }
-    return this.reads.select(request, result, ready);
+    yield* this.reads.selectSteps(request, result);
   }
 
   // --- Copying from the CommitLog
 
   /** Copies dispatched records that are still in memory, up to SLICE_BYTES. Returns whether none are left. */
   takeFromMemory(): boolean {
-    const { source } = this.host;
+    const { source } = this.parts;
     const bounds = source.bounds(this.topic, this.queueId);
     if (this.#closed || bounds === undefined) return true;
     if (bounds.maxOffset <= this.taken && !this.#hasUnwritten) return true;
@@ -171,7 +174,7 @@ export class CompactionLog {
     try {
       while (this.taken < bounds.maxOffset && bytes < SLICE_BYTES) {
         const units = this.#units;
-        const known = source.units(this.topic, this.queueId, this.taken, STEP_UNITS, units, NOBODY_WAITS);
+        const known = runAtOnce(source.fetchUnits(this.topic, this.queueId, this.taken, STEP_UNITS, units));
         if (!known || units.count === 0) break;
         let i = 0;
         for (; i < units.count && bytes < SLICE_BYTES; i++) {
@@ -200,7 +203,7 @@ export class CompactionLog {
   }
 
   async #takeRest(): Promise<void> {
-    const { clock } = this.host;
+    const { clock } = this.parts;
     this.#stalled = false;
     while (!this.#closed && !this.#stalled && !this.takeFromMemory()) {
       if (this.#stalled || this.pendingCut !== undefined) return;
@@ -215,11 +218,11 @@ export class CompactionLog {
 
   /** Copies a few records, reading them from disk if needed. */
   async #takeFromDisk(): Promise<void> {
-    const { source } = this.host;
+    const { source } = this.parts;
     const units = new QueueUnits();
     const { cuts } = this;
     const from = this.taken;
-    while (!(await settled((ready) => source.units(this.topic, this.queueId, from, STEP_UNITS, units, ready))));
+    await run(source.fetchUnits(this.topic, this.queueId, from, STEP_UNITS, units));
     if (units.count === 0 && cuts === this.cuts) {
       // Skip the message: an unreadable unit doesn't say where its record is.
       this.#leave('damaged', from, 'its unit in the ConsumeQueue cannot be read');
@@ -277,8 +280,8 @@ export class CompactionLog {
   #skipRemoved(minOffset: number): void {
     if (this.taken >= minOffset) return;
     // On a new replica the queue begins where the copied log does, and the older messages come with the snapshot.
-    const isNewCopy = this.taken === 0 && isSlaveRole(this.host.config.brokerRole);
-    this.host.logger[isNewCopy ? 'info' : 'warn'](
+    const isNewCopy = this.taken === 0 && isSlaveRole(this.parts.config.brokerRole);
+    this.parts.logger[isNewCopy ? 'info' : 'warn'](
       `${this.topic} queue ${this.queueId}: the messages from ${this.taken} to ${minOffset - 1} were deleted from the CommitLog before they were copied to the compaction log`,
     );
     this.taken = minOffset;
@@ -324,13 +327,13 @@ export class CompactionLog {
     if (this.pendingCut !== undefined) this.#owner.retryCut(this);
     const target = this.taken + this.behind;
     // The wait is limited, because building a log from scratch must not hold up other flushes.
-    if (!this.takeFromMemory()) await within(this.host.clock, FLUSH_WAIT_MS, this.takeLater(), undefined);
+    if (!this.takeFromMemory()) await within(this.parts.clock, FLUSH_WAIT_MS, this.takeLater(), undefined);
     if (this.durable >= target && this.list.isDurable) return true;
     const { cuts, taken } = this;
     try {
       this.#writeOut();
       // The CommitLog is synced first: after a crash, no record may exist here that the CommitLog lacks.
-      await this.host.source.syncLog(this.takenEnd);
+      await this.parts.source.syncLog(this.takenEnd);
     } catch (error) {
       this.#tell(error);
       return false;
@@ -351,7 +354,7 @@ export class CompactionLog {
     if (this.#reported.has(position) || this.#reported.size >= 1000) return;
     this.#reported.add(position);
     const byte = position - pair.base;
-    this.host.logger.warn(
+    this.parts.logger.warn(
       `${pair.log.path}: byte ${byte} (${this.topic} queue ${this.queueId}): ${reason}; pulls skip this record`,
     );
     this.#owner.damaged(this, pair, position);

@@ -4,21 +4,30 @@
 
 import { type QueueOffset, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
+import { removed } from '../commit-log/log-reads.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere } from '../read/get.ts';
-import { removed, removeRecord } from '../read/result-records.ts';
-import { answer, isFull, NOBODY_WAITS, settled } from '../read/select-rules.ts';
-import type { ReadCache, Ready } from '../segment/index.ts';
+import { repeatableCopy } from '../read/repeated-calls.ts';
+import { addRecord, emptyResult, removeRecord } from '../read/result-records.ts';
+import { type Estimates, firstReaching } from '../read/search.ts';
+import { answer, isFull } from '../read/select-rules.ts';
+import {
+  consistently,
+  RangeRead,
+  type RangeReader,
+  ReadWindow,
+  type Ready,
+  run,
+  type Steps,
+} from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { FilePair, PairList } from './pair-list.ts';
-
-const STEP_UNITS = 64;
 
 type UnitField = 'queueOffset' | 'storeTimestamp';
 
 export interface CompactionReadsOptions {
   readonly list: PairList;
-  readonly cache: ReadCache;
+  readonly ranges: RangeReader;
   readonly config: MessageStoreConfig;
   readonly inMemoryBytes: () => number;
   /** Called for each damaged record. */
@@ -26,22 +35,25 @@ export interface CompactionReadsOptions {
 }
 
 export class CompactionReads implements RecordsElsewhere {
-  /** Incremented when a compaction replaces files, because positions in older results are then wrong. */
+  /** Incremented when a compaction replaces or a truncation changes files, because positions in older results are then wrong. */
   generation = 0;
   /** The queue offset after the last readable record. */
   maxOffset = 0;
   readonly #options: CompactionReadsOptions;
-  readonly #unit = new CompactionUnit();
-  readonly #bytes = new Uint8Array(STEP_UNITS * UNIT_BYTES);
-  readonly #view = viewOf(this.#bytes);
+  readonly #version = (): number => this.generation;
   readonly #record = new RecordView();
 
   constructor(options: CompactionReadsOptions) {
     this.#options = options;
   }
 
-  /** Works like `MessageStore.select`. `result` must be empty. */
-  select(request: GetRequest, result: GetResult, ready: Ready): boolean {
+  /** @internal See `Cursor.select`. */
+  selectSteps(request: GetRequest, result: GetResult): Steps {
+    return consistently(this.#version, () => this.#select(request, result));
+  }
+
+  *#select(request: GetRequest, result: GetResult): Steps {
+    emptyResult(result);
     const { list } = this.#options;
     const { offset } = request;
     const max = this.maxOffset;
@@ -52,35 +64,34 @@ export class CompactionReads implements RecordsElsewhere {
     if (offset > max) return answer(result, GetMessageStatus.OFFSET_OVERFLOW_BADLY, min === 0 ? 0 : max);
     const pair = list.pairs.find(({ unitsWritten, lastOffset }) => unitsWritten > 0 && lastOffset >= offset);
     if (pair === undefined) return answer(result, GetMessageStatus.OFFSET_FOUND_NULL, max);
-    const first = this.#find(pair, 'queueOffset', offset, ready);
-    return first >= 0 && this.#scan(pair, first, request, result, ready);
+    const units = new PairUnits(pair, this.#options.ranges);
+    const first = yield* units.find('queueOffset', offset, {
+      before: pair.firstOffset - 1,
+      after: pair.lastOffset + 1,
+    });
+    yield* this.#scan(units, first, request, result);
+    result.maxOffset = Math.max(result.maxOffset, this.maxOffset) as QueueOffset;
   }
 
   /** The requested message exists but isn't copied yet: answer so that the client keeps its offset and waits. */
   nothingYet({ offset }: GetRequest, result: GetResult): boolean {
     this.#describe(result);
     result.maxOffset = Math.max(offset, this.maxOffset) as QueueOffset;
-    return answer(result, GetMessageStatus.OFFSET_OVERFLOW_ONE, offset);
+    answer(result, GetMessageStatus.OFFSET_OVERFLOW_ONE, offset);
+    return true;
   }
 
   /** Returns the unit of the first message whose `field` is `least` or more. @throws GantryError IO */
   async firstWith(field: UnitField, least: number): Promise<CompactionUnit | undefined> {
-    const { pairs } = this.#options.list;
-    const { generation } = this;
-    const unit = new CompactionUnit();
-    for (const pair of [...pairs]) {
-      let isFound = false;
-      const look = (ready: Ready): boolean => {
-        if (generation !== this.generation) return true;
-        const index = this.#find(pair, field, least, ready);
-        if (index === pair.unitsWritten) return true;
-        if (index < 0 || this.#readUnits(pair, index, 1, ready) < 1) return false;
-        isFound = unit.read(this.#view, 0);
-        return true;
-      };
-      while (!(await settled(look)));
-      if (generation !== this.generation) return await this.firstWith(field, least);
-      if (isFound) return unit;
+    return run(consistently(this.#version, () => this.#firstWith(field, least)));
+  }
+
+  *#firstWith(field: UnitField, least: number): Steps<CompactionUnit | undefined> {
+    for (const pair of this.#options.list.pairs) {
+      const units = new PairUnits(pair, this.#options.ranges);
+      const end = pair.unitsWritten;
+      const index = yield* units.find(field, least);
+      if (index < end && (yield* units.read(index))) return units.unit;
     }
     return undefined;
   }
@@ -93,30 +104,9 @@ export class CompactionReads implements RecordsElsewhere {
     result.maxOffset = this.maxOffset as QueueOffset;
   }
 
-  /**
-   * Returns the index of the first unit whose `field` is `least` or more, or -1 if units must be read from disk first.
-   */
-  #find(pair: FilePair, field: UnitField, least: number, ready: Ready): number {
-    let low = 0;
-    let high = pair.unitsWritten;
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2);
-      if (this.#readUnits(pair, middle, 1, ready) < 1) return -1;
-      if (this.#unit.read(this.#view, 0) && this.#unit[field] < least) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  }
-
-  #readUnits(pair: FilePair, index: number, count: number, ready: Ready): number {
-    const { cache } = this.#options;
-    const limit = pair.unitsWritten * UNIT_BYTES;
-    const got = cache.copy(pair.queue, index * UNIT_BYTES, count * UNIT_BYTES, limit, this.#bytes, 0, ready);
-    return Math.floor(got / UNIT_BYTES);
-  }
-
   /** Collects records from one pair of files, as RocketMQ's pulls never read more than one queue file. */
-  #scan(pair: FilePair, first: number, request: GetRequest, result: GetResult, ready: Ready): boolean {
+  *#scan(units: PairUnits, first: number, request: GetRequest, result: GetResult): Steps {
+    const { pair, unit } = units;
     const { config, list, onDamage } = this.#options;
     const inMemoryBytes = this.#options.inMemoryBytes();
     const { maxMessages, maxBytes } = request;
@@ -124,88 +114,77 @@ export class CompactionReads implements RecordsElsewhere {
     const end = list.endPosition;
     // After a failed truncation, units from `maxOffset` on are invalid and may be zeros.
     const isCut = this.maxOffset < list.maxOffset;
-    const unit = this.#unit;
     let status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;
     let next = request.offset;
     let newest = 0;
     let index = first;
-    scan: while (index < pair.unitsWritten) {
-      const begun = index > first;
-      const wanted = Math.min(STEP_UNITS, pair.unitsWritten - index);
-      const got = this.#readUnits(pair, index, wanted, begun ? NOBODY_WAITS : ready);
-      if (got < wanted && !begun) return false;
-      if (got === 0) break;
-      for (let i = 0; i < got; i++) {
-        if (!unit.read(this.#view, i * UNIT_BYTES)) {
-          if (isCut) break scan;
-          onDamage(pair, pair.base, `unit ${index + i} of ${pair.queue.path} is invalid`);
-          continue;
-        }
-        const { position, size, queueOffset } = unit;
-        // An invalid unit may have misled the binary search.
-        if (queueOffset < request.offset) continue;
-        if (queueOffset >= this.maxOffset) break scan;
-        const inMemory = end - position <= inMemoryBytes;
-        if (isFull(config, result, size, 1, maxCount, maxBytes, inMemory)) break scan;
-        next = queueOffset + 1;
-        newest = position;
-        if (position < pair.base || position + size > pair.base + pair.logWritten) {
-          if (result.count === 0) status = GetMessageStatus.MESSAGE_WAS_REMOVING;
-          onDamage(pair, position, `unit ${index + i} names ${size} bytes outside the log file`);
-          continue;
-        }
-        result.positions[result.count] = position;
-        result.queueOffsets[result.count] = queueOffset;
-        result.sizes[result.count] = size;
-        result.count++;
-        result.totalBytes += size;
-        status = GetMessageStatus.FOUND;
+    for (; index < pair.unitsWritten; index++) {
+      if (!(yield* units.read(index))) {
+        if (isCut) break;
+        onDamage(pair, pair.base, `unit ${index} of ${pair.queue.path} is invalid`);
+        continue;
       }
-      index += got;
+      const { position, size, queueOffset } = unit;
+      // An invalid unit may have misled the binary search.
+      if (queueOffset < request.offset) continue;
+      if (queueOffset >= this.maxOffset) break;
+      const inMemory = end - position <= inMemoryBytes;
+      if (isFull(config, result, size, 1, maxCount, maxBytes, inMemory)) break;
+      next = queueOffset + 1;
+      newest = position;
+      if (position < pair.base || position + size > pair.base + pair.logWritten) {
+        if (result.count === 0) status = GetMessageStatus.MESSAGE_WAS_REMOVING;
+        onDamage(pair, position, `unit ${index} names ${size} bytes outside the log file`);
+        continue;
+      }
+      addRecord(result, position, size, queueOffset);
+      status = GetMessageStatus.FOUND;
     }
-    if (isCut && next === request.offset) return this.nothingYet(request, result);
+    if (isCut && next === request.offset) return void this.nothingYet(request, result);
     // The rest of the file is unreadable: let the client continue after it.
     if (status === GetMessageStatus.NO_MATCHED_MESSAGE && next === request.offset && index === pair.unitsWritten) {
       next = Math.min(pair.lastOffset + 1, this.maxOffset);
       status = GetMessageStatus.MESSAGE_WAS_REMOVING;
     }
     result.suggestPullingFromSlave = end - newest > inMemoryBytes;
-    return answer(result, status, next);
+    answer(result, status, next);
   }
 
   /** Works like `MessageStore.copyRecords`, but checks the CRC of each body, since this may be the only copy. */
   copyRecords(result: GetResult, target: Uint8Array, at: number, ready: Ready): boolean {
-    const { cache, list, onDamage } = this.#options;
+    return repeatableCopy(this, `${this.generation} ${result.generation}`, [result, target, at, ready]);
+  }
+
+  /** @internal See `Cursor.copy`. */
+  copySteps(result: GetResult, target: Uint8Array, at: number): Steps {
+    return consistently(this.#version, () => this.#copy(result, target, at));
+  }
+
+  *#copy(result: GetResult, target: Uint8Array, at: number): Steps {
+    const { ranges, list, onDamage } = this.#options;
     const { positions, sizes } = result;
-    const view = viewOf(target);
-    let to = at;
-    for (let i = 0; i < result.copied; i++) to += sizes[i]!;
-    while (result.copied < result.count) {
-      const i = result.copied;
-      const position = positions[i]!;
-      if (result.generation !== this.generation) return removed(position, ready);
-      const pair = pairAt(list.pairs, position);
-      if (pair === undefined || position + sizes[i]! > pair.base + pair.logWritten) return removed(position, ready);
-      const part = result.copiedPart;
-      const length = sizes[i]! - part;
-      const from = position - pair.base + part;
-      const got = cache.copy(pair.log, from, length, pair.logWritten, target, to + part, ready);
-      if (got < length) {
-        result.copiedPart = part + got;
-        return false;
-      }
-      result.copiedPart = 0;
-      const reason = this.#fault(target, view, to, sizes[i]!, position);
-      if (reason === undefined) {
-        to += sizes[i]!;
-        result.copied++;
-      } else {
-        onDamage(pair, position, reason);
-        removeRecord(result, i);
-      }
+    if (result.count === 0) return;
+    const pair = pairAt(list.pairs, positions[0]!);
+    if (pair === undefined || result.generation !== this.generation) throw removed(positions[0]!);
+    const read = new RangeRead(result, target, at);
+    try {
+      yield* ranges.read({ fileAt: () => pair.log }, read);
+    } catch (error) {
+      result.copied = read.next;
+      throw error;
     }
-    if (result.count === 0) result.status = GetMessageStatus.MESSAGE_WAS_REMOVING;
-    return true;
+    const view = viewOf(target);
+    for (let i = 0, to = at; i < result.count; ) {
+      const reason = this.#fault(target, view, to, sizes[i]!, positions[i]!);
+      if (reason === undefined) {
+        to += sizes[i++]!;
+        continue;
+      }
+      onDamage(pair, positions[i]!, reason);
+      target.copyWithin(to, to + sizes[i]!, read.at);
+      removeRecord(result, i);
+    }
+    result.copied = result.count;
   }
 
   #fault(bytes: Uint8Array, view: DataView, at: number, size: number, position: number): string | undefined {
@@ -213,6 +192,42 @@ export class CompactionReads implements RecordsElsewhere {
     const outcome = readRecord(bytes, view, at, at + size, Verify.BODY_CRC, record);
     if (outcome === RecordOutcome.RECORD && record.totalSize === size && record.physicalOffset === position) return;
     return outcome === RecordOutcome.BAD ? record.reason : 'the record is not the one that its unit names';
+  }
+}
+
+/** The units of a pair of files, for one read. */
+class PairUnits {
+  readonly pair: FilePair;
+  /** The unit that was read last. */
+  readonly unit = new CompactionUnit();
+  readonly #ranges: RangeReader;
+  readonly #window = new ReadWindow();
+
+  constructor(pair: FilePair, ranges: RangeReader) {
+    this.pair = pair;
+    this.#ranges = ranges;
+  }
+
+  /** Returns whether the unit is valid. */
+  *read(index: number): Steps<boolean> {
+    const { queue, unitsWritten } = this.pair;
+    const at = yield* this.#window.moveTo(
+      this.#ranges,
+      queue,
+      index * UNIT_BYTES,
+      UNIT_BYTES,
+      unitsWritten * UNIT_BYTES,
+    );
+    return this.unit.read(this.#window.view, at);
+  }
+
+  /** Returns the index of the first unit whose `field` is `least` or more. An invalid unit counts as such a one. */
+  find(field: UnitField, least: number, estimates?: Estimates): Steps<number> {
+    return firstReaching((index) => this.#valueAt(index, field), 0, this.pair.unitsWritten, least, estimates);
+  }
+
+  *#valueAt(index: number, field: UnitField): Steps<number> {
+    return (yield* this.read(index)) ? this.unit[field] : Number.NaN;
   }
 }
 

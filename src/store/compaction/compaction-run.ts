@@ -84,13 +84,13 @@ export class CompactionRun {
   async #run(): Promise<CompactionOutcome | undefined> {
     if (this.#begun !== undefined) await this.#finish();
     const log = this.#log;
-    const { list, host, name } = log;
+    const { list, parts, name } = log;
     if (!log.takeFromMemory()) await log.takeLater();
     const old = list.pairs.slice(0, -1);
-    const position = host.positions.get(name);
+    const position = parts.positions.get(name);
     const fresh = old.filter((pair) => pair.lastOffset > position);
     if (fresh.length === 0) return undefined;
-    const started = host.clock.monotonic();
+    const started = parts.clock.monotonic();
     const progress = new Progress(log, 2 * sumBy(old, (pair) => pair.units));
     // Flush first: a record that a crash could still remove must not replace older records of its key.
     const { cuts } = log;
@@ -99,7 +99,7 @@ export class CompactionRun {
       return undefined;
     for (const pair of old) {
       repairUnits(log, pair);
-      await nextTurn(host.clock);
+      await nextTurn(parts.clock);
     }
     const check = (): void => {
       if (cuts !== log.cuts) throw new Overtaken();
@@ -124,9 +124,9 @@ export class CompactionRun {
       for (const pair of old) pair.isClosed = true;
       this.#begun = { plan, old, made };
       await this.#finish();
-      const ms = Math.round(host.clock.monotonic() - started);
+      const ms = Math.round(parts.clock.monotonic() - started);
       const records = sumBy(old, (pair) => pair.units);
-      host.logger.info(
+      parts.logger.info(
         `${log.topic} queue ${log.queueId} is compacted up to ${map.lastOffset}: ${kept} of ${records} records in ${files} of ${old.length} files, ${ms} ms`,
       );
       return { records, kept, files, filesBefore: old.length };
@@ -142,7 +142,7 @@ export class CompactionRun {
 
   /** Finds the newest message of each key after `position`, for as many keys as the map can hold. */
   async #newest(fresh: FilePair[], position: number, check: () => void, progress: Progress): Promise<OffsetMap> {
-    const { clock, reads, logger } = this.#log.host;
+    const { clock, reads, logger } = this.#log.parts;
     const map = new OffsetMap(
       this.#maxKeys,
       sumBy(fresh, (pair) => pair.units),
@@ -192,7 +192,7 @@ export class CompactionRun {
    * `gantry/compaction-damaged`.
    */
   async #keep(old: FilePair[], map: OffsetMap, made: PairList, check: () => void, progress: Progress): Promise<number> {
-    const { clock, reads } = this.#log.host;
+    const { clock, reads } = this.#log.parts;
     const key = new KeyLook();
     let kept = 0;
     const take = (bytes: Uint8Array, start: number, record: RecordView, queueOffset: number): void => {
@@ -230,7 +230,7 @@ export class CompactionRun {
   async #finish(): Promise<void> {
     await this.#alone(async () => {
       const log = this.#log;
-      const { list, host, reads } = log;
+      const { list, parts, reads } = log;
       const { fs, logFolder, queueFolder, sizes } = list;
       const { plan, old, made } = this.#begun!;
       // Open the old files now: readers keep using them after the names change. If an earlier try has replaced
@@ -239,7 +239,7 @@ export class CompactionRun {
         file.handle();
         queue.handle();
       }
-      await savePlan(fs, host.root, plan);
+      await savePlan(fs, parts.root, plan);
       await moveUp(fs, logFolder, plan);
       await moveUp(fs, queueFolder, plan);
       const fresh = made.pairs.map((from) => {
@@ -259,17 +259,15 @@ export class CompactionRun {
       }
       made.close();
       for (const pair of old) {
-        host.cache.forget(pair.log);
-        host.cache.forget(pair.queue);
         pair.close();
       }
       // The position is saved before the old files are removed. After a crash, a start carries out the plan, and sets
       // the position, only if it still finds `.delete` files or the `compacting` folder.
-      host.positions.set(log.name, plan.position);
-      await host.positions.save();
+      parts.positions.set(log.name, plan.position);
+      await parts.positions.save();
       await removeOld(fs, logFolder);
       await removeOld(fs, queueFolder);
-      await dropPlan(fs, host.root);
+      await dropPlan(fs, parts.root);
       this.#begun = undefined;
     });
   }
@@ -285,14 +283,14 @@ class Progress {
   constructor(log: CompactionLog, all: number) {
     this.#log = log;
     this.#all = all;
-    this.#loggedAt = log.host.clock.monotonic();
+    this.#loggedAt = log.parts.clock.monotonic();
   }
 
   tell(): void {
-    const { topic, queueId, host } = this.#log;
-    const now = host.clock.monotonic();
+    const { topic, queueId, parts } = this.#log;
+    const now = parts.clock.monotonic();
     if (now - this.#loggedAt < LOG_EVERY_MS) return;
     this.#loggedAt = now;
-    host.logger.info(`${topic} queue ${queueId} is being compacted: ${Math.round((100 * this.done) / this.#all)} %`);
+    parts.logger.info(`${topic} queue ${queueId} is being compacted: ${Math.round((100 * this.done) / this.#all)} %`);
   }
 }

@@ -27,9 +27,9 @@ import { GetMessageStatus, type GetRequest, type GetResult } from '../read/get.t
 import { emptyResult } from '../read/result-records.ts';
 import { answer } from '../read/select-rules.ts';
 import type { Removal, RetentionFloor } from '../retention/removal.ts';
-import type { Ready } from '../segment/index.ts';
+import type { Steps } from '../segment/index.ts';
 import { COMPACTION_FOLDER, type CompactionSizes, compactionSizes, UNSYNCED_BYTES } from './compaction-format.ts';
-import { type CompactionHost, CompactionLog, type LogOwner } from './compaction-log.ts';
+import { CompactionLog, type CompactionParts, type LogOwner } from './compaction-log.ts';
 import { type CompactionOutcome, CompactionRun } from './compaction-run.ts';
 import { compactionFolders, loadPairs, logFolderOf, queueFolderOf, settleFolders } from './load-pairs.ts';
 import { mapEntries } from './offset-map.ts';
@@ -51,7 +51,7 @@ const MAX_PERIOD_MS = 2 ** 31 - 1;
 /** At most this many queues are checked in one time slice. */
 const QUEUES_PER_TURN = 512;
 
-export interface CompactionStoreOptions extends CompactionHost {
+export interface CompactionStoreOptions extends CompactionParts {
   readonly findings: Findings;
   readonly fs: FileSystem;
   readonly random: Random;
@@ -340,20 +340,20 @@ export class CompactionStore implements RetentionFloor {
     entry.timer = clock.every(period, () => void this.#compact(entry));
   }
 
-  /** Works like `MessageStore.select`, for a topic for which `has` is true. */
-  select(request: GetRequest, result: GetResult, ready: Ready): boolean {
+  /** @internal Works like `Cursor.select`, for a topic for which `has` is true. */
+  *selectSteps(request: GetRequest, result: GetResult): Steps {
     emptyResult(result);
     const { topic, queueId } = request;
     const log = this.find(topic, queueId) ?? this.#findOrCreate(topic, queueId);
-    if (log !== undefined) return log.select(request, result, ready);
+    if (log !== undefined) return yield* log.selectSteps(request, result);
     const busy = this.#busyWith.get(`${topic}_${queueId}`);
     if (busy !== undefined) {
-      void busy.then(ready);
-      return false;
+      yield (ready) => void busy.then(ready);
+      return yield* this.selectSteps(request, result);
     }
     result.minOffset = -1 as GetResult['minOffset'];
     result.maxOffset = 0 as GetResult['maxOffset'];
-    return answer(result, GetMessageStatus.NO_MESSAGE_IN_QUEUE, 0);
+    answer(result, GetMessageStatus.NO_MESSAGE_IN_QUEUE, 0);
   }
 
   /**
@@ -417,7 +417,7 @@ export class CompactionStore implements RetentionFloor {
   /** Repairs a record that a pull found damaged. */
   async #repair(log: CompactionLog, pair: FilePair, position: number): Promise<void> {
     // Let the pull finish first.
-    await nextTurn(log.host.clock);
+    await nextTurn(log.parts.clock);
     try {
       await repairAt(log, pair, position);
     } catch (error) {

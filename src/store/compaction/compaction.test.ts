@@ -618,9 +618,15 @@ test('a truncation while the copy waits for the disk does not skip the next mess
   await b.drain();
   const { wroteOffset } = await b.put('cut', 'body');
   const log = b.store.compaction!.find(TOPIC, 0)!;
-  const slow = t.mock.method(log.host.source, 'units', () => false);
+  const { source } = log.parts;
+  let ready = (): void => assert.fail('the copy does not wait');
+  const slow = t.mock.method(source, 'fetchUnits', function* (...call: Parameters<typeof source.fetchUnits>) {
+    yield (goOn: () => void) => {
+      ready = goOn;
+    };
+    yield* source.fetchUnits(...call);
+  });
   const copying = log.takeLater();
-  const ready = slow.mock.calls.at(-1)!.arguments[5]!;
   slow.mock.restore();
   assert.equal(await b.store.truncateTo(wroteOffset), true);
   ready();

@@ -3,7 +3,7 @@
 
 import { firstReached, unlessFailing, viewOf } from '../../common/index.ts';
 import { MIN_RECORD_BYTES, RecordOutcome, type RecordView, readRecord, Verify } from '../../message/index.ts';
-import { type ReadCache, type SegmentFile, zeroTail } from '../segment/index.ts';
+import { type SegmentFile, zeroTail } from '../segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { FilePair, PairList } from './pair-list.ts';
 
@@ -13,7 +13,7 @@ const STEP_UNITS = 1424;
  * Removes all records with a queue offset of `keepBelow` or more, durably. Returns their number.
  * @throws GantryError IO, DISK_FULL.
  */
-export function cutPairs(list: PairList, cache: ReadCache, keepBelow: number): number {
+export function cutPairs(list: PairList, keepBelow: number): number {
   if (list.maxOffset <= keepBelow) return 0;
   list.dropUnwritten((pair) => {
     const unit = new CompactionUnit();
@@ -25,11 +25,11 @@ export function cutPairs(list: PairList, cache: ReadCache, keepBelow: number): n
     if (pair.units > 0 && pair.firstOffset < keepBelow) {
       const keep = unitsBelow(pair, 'queueOffset', keepBelow);
       cut += pair.units - keep;
-      endAt(pair, keep, cache);
+      endAt(pair, keep);
       break;
     }
     cut += pair.units;
-    removePair(list, pair, cache);
+    removePair(list, pair);
   }
   return cut;
 }
@@ -38,9 +38,8 @@ export function cutPairs(list: PairList, cache: ReadCache, keepBelow: number): n
  * Deletes the last pair of files. The queue file goes first, so that no unit is left without its record.
  * @throws GantryError IO.
  */
-export function removePair(list: PairList, pair: FilePair, cache: ReadCache): void {
+export function removePair(list: PairList, pair: FilePair): void {
   for (const file of [pair.queue, pair.log]) {
-    cache.forget(file);
     file.close();
     list.fs.remove(file.path);
   }
@@ -56,7 +55,7 @@ export function removePair(list: PairList, pair: FilePair, cache: ReadCache): vo
  * Ends a pair after its first `units` units, and invalidates the rest on disk.
  * @throws GantryError IO, DISK_FULL: repeat it then.
  */
-export function endAt(pair: FilePair, units: number, cache: ReadCache): void {
+export function endAt(pair: FilePair, units: number): void {
   const unit = new CompactionUnit();
   const found = units > 0 && readUnit(pair, units - 1, unit);
   const logEnd = found ? unit.position + unit.size - pair.base : 0;
@@ -67,8 +66,6 @@ export function endAt(pair: FilePair, units: number, cache: ReadCache): void {
   pair.lastOffset = found ? unit.queueOffset : -1;
   if (!found) pair.firstOffset = -1;
   pair.isClosed = false;
-  cache.forget(pair.queue);
-  cache.forget(pair.log);
 }
 
 function zeroBehind(file: SegmentFile, from: number): void {

@@ -6,6 +6,7 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import { canBeFolder, type QueueKinds } from '../consume-queue/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { MessageReader } from '../read/message-reader.ts';
+import { repeatableUnits } from '../read/repeated-calls.ts';
 import { COMPACTION_FOLDER } from './compaction-format.ts';
 import type { CompactionSource } from './compaction-log.ts';
 import { CompactionPositions } from './compaction-positions.ts';
@@ -17,7 +18,7 @@ export interface CompactionDependencies extends PassedOn {
   readonly findings: Findings;
   kinds: QueueKinds;
   deleted: DeletedTopics;
-  logCache: CompactionStoreOptions['cache'];
+  ranges: CompactionStoreOptions['ranges'];
   memoryBytes: number;
   isCompactionTopic: (topic: string) => boolean;
 }
@@ -31,13 +32,12 @@ export function openCompaction(
   log: CommitLog,
   reader: MessageReader,
 ): CompactionStore | undefined {
-  const { config, fs, kinds, logCache, memoryBytes, deleted, isCompactionTopic } = deps;
+  const { config, fs, kinds, memoryBytes, deleted, isCompactionTopic } = deps;
   if (!config.enableCompaction) return undefined;
   const root = config.storePathRootDir;
   const store = new CompactionStore({
     ...deps,
     root,
-    cache: logCache,
     source: sourceOf(log, kinds, reader, deleted),
     positions: new CompactionPositions(fs, `${root}/${COMPACTION_FOLDER}`),
     inMemoryBytes: () => (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100,
@@ -72,7 +72,8 @@ export function dropCompactionLogs({ fs, logger, config }: CompactionDependencie
 function sourceOf(log: CommitLog, kinds: QueueKinds, reader: MessageReader, deleted: DeletedTopics): CompactionSource {
   return {
     bounds: (topic, queueId) => kinds.queues.find(topic, queueId),
-    units: (topic, queueId, offset, count, units, ready) => reader.units(topic, queueId, offset, count, units, ready),
+    units: (...call) => repeatableUnits(reader, reader.versionOf(call[0], call[1]), call),
+    fetchUnits: (...call) => reader.fetchUnits(...call),
     recordInMemory: (offset, out) => reader.recordInMemory(offset, out),
     recordAt: (offset) => reader.recordAt(offset),
     get logMinimum() {

@@ -5,7 +5,7 @@ import { GantryError, viewOf } from '../../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { QueueUnits } from '../read/queue-units.ts';
-import { settled } from '../read/select-rules.ts';
+import { run } from '../segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
 import { readUnit, recordBytesAt, scanUnits, unitsBelow } from './cutting.ts';
@@ -23,11 +23,11 @@ export interface Mended {
  * @throws GantryError IO.
  */
 export async function originalOf(log: CompactionLog, queueOffset: number): Promise<Uint8Array | undefined> {
-  const { source } = log.host;
+  const { source } = log.parts;
   const bounds = source.bounds(log.topic, log.queueId);
   if (bounds === undefined || queueOffset < bounds.minOffset || queueOffset >= bounds.maxOffset) return undefined;
   const units = new QueueUnits();
-  while (!(await settled((ready) => source.units(log.topic, log.queueId, queueOffset, 1, units, ready))));
+  await run(source.fetchUnits(log.topic, log.queueId, queueOffset, 1, units));
   if (units.count === 0) return undefined;
   const bytes = await source.recordAt(units.positions[0]!);
   if (bytes === undefined) return undefined;
@@ -52,7 +52,7 @@ export async function repairRecord(
   aside = false,
 ): Promise<Mended | undefined> {
   const { position, size, queueOffset } = unit;
-  const { logger, cache } = log.host;
+  const { logger } = log.parts;
   const original = size > 0 && queueOffset >= 0 ? await originalOf(log, queueOffset) : undefined;
   const at = position - pair.base;
   if (original === undefined || original.length !== size || at < 0 || at + size > pair.log.size) {
@@ -68,7 +68,6 @@ export async function repairRecord(
   copyWithPosition(original, 0, size, bytes, 0, position);
   pair.log.handle().writeSync(bytes, 0, size, at);
   pair.dirty = true;
-  cache.forget(pair.log);
   log.mended(position);
   logger.warn(
     `${pair.log.path}: byte ${at}: the record of message ${queueOffset} was corrupt (${reason}); restored from the CommitLog`,
@@ -93,7 +92,7 @@ export async function repairAt(log: CompactionLog, pair: FilePair, position: num
 
 /** Rewrites invalid units from their records, and returns how many. @throws GantryError IO, DISK_FULL. */
 export function repairUnits(log: CompactionLog, pair: FilePair): number {
-  const { cache, logger } = log.host;
+  const { logger } = log.parts;
   const record = new RecordView();
   const key = new KeyLook();
   let mended = 0;
@@ -124,26 +123,25 @@ export function repairUnits(log: CompactionLog, pair: FilePair): number {
     before = -1;
     logger.warn(`${pair.queue.path}: byte ${index * UNIT_BYTES}: the unit was invalid; restored from its record`);
   }
-  if (mended > 0) cache.forget(pair.queue);
   return mended;
 }
 
 /** Saves the bytes of a damaged record. */
 function setAside(log: CompactionLog, pair: FilePair, { position, size, queueOffset }: CompactionUnit): void {
-  const { host, list, topic, queueId } = log;
+  const { parts, list, topic, queueId } = log;
   const at = position - pair.base;
   const length = Math.min(size, pair.log.size - at);
   if (at < 0 || length <= 0) return;
-  const folder = `${host.root}/gantry/compaction-damaged`;
+  const folder = `${parts.root}/gantry/compaction-damaged`;
   const path = `${folder}/${topic}-${queueId}-${queueOffset}`;
   try {
     const bytes = new Uint8Array(length);
     pair.log.handle().readSync(bytes, 0, length, at);
     makeDirectoryDurably(list.fs, folder);
     writeWhole(list.fs, path, bytes, true);
-    host.logger.warn(`the corrupt bytes of message ${queueOffset} of ${topic} queue ${queueId} were saved in ${path}`);
+    parts.logger.warn(`the corrupt bytes of message ${queueOffset} of ${topic} queue ${queueId} were saved in ${path}`);
   } catch (error) {
     if (!(error instanceof GantryError)) throw error;
-    host.logger.error(`${path} cannot be written (${error.message})`);
+    parts.logger.error(`${path} cannot be written (${error.message})`);
   }
 }

@@ -19,22 +19,23 @@ const DOUBT_BYTES = 2 * UNSYNCED_BYTES;
 
 /** Deletes all files of a log, so that it is copied from the CommitLog again. @throws GantryError IO. */
 export function clearLog(log: CompactionLog): void {
-  const { list, host } = log;
-  for (let pair = list.last; pair !== undefined; pair = list.last) removePair(list, pair, host.cache);
-  host.positions.set(log.name, -1);
+  const { list, parts } = log;
+  log.reads.generation++;
+  for (let pair = list.last; pair !== undefined; pair = list.last) removePair(list, pair);
+  parts.positions.set(log.name, -1);
 }
 
 /** Makes a newly opened log consistent with the CommitLog. @throws GantryError IO, DISK_FULL. */
 export async function verifyLog(log: CompactionLog, hollow: readonly FilePair[], clean: boolean): Promise<void> {
-  const { list, host } = log;
+  const { list, parts } = log;
   for (const pair of hollow) await repairPair(log, pair);
-  const bounds = host.source.bounds(log.topic, log.queueId);
+  const bounds = parts.source.bounds(log.topic, log.queueId);
   const queueMax = bounds?.maxOffset ?? 0;
   if (list.maxOffset > queueMax) {
-    if (queueMax === 0 && host.source.logMinimum > 0 && !host.source.mayBeOfDeleted(log.topic)) {
+    if (queueMax === 0 && parts.source.logMinimum > 0 && !parts.source.mayBeOfDeleted(log.topic)) {
       // Retention removed all messages and the queue. This log is the only copy, so new messages must continue after
       // it.
-      host.source.continueAt(log.topic, log.queueId, list.maxOffset);
+      parts.source.continueAt(log.topic, log.queueId, list.maxOffset);
     } else cut(log, queueMax, `the ConsumeQueue ends at ${queueMax}`);
   }
   await cutForeignRecords(log);
@@ -43,10 +44,10 @@ export async function verifyLog(log: CompactionLog, hollow: readonly FilePair[],
   if (!clean) list.doubt();
   const max = list.maxOffset;
   // A position after the end was left by a deleted topic of the same name.
-  if (host.positions.get(log.name) >= max) host.positions.set(log.name, -1);
+  if (parts.positions.get(log.name) >= max) parts.positions.set(log.name, -1);
   const min = bounds?.minOffset ?? 0;
   if (max > 0 && max < min) {
-    host.logger.error(
+    parts.logger.error(
       `${log.topic} queue ${log.queueId}: the messages from ${max} to ${min - 1} are neither in the compaction log nor in the CommitLog`,
     );
   }
@@ -57,11 +58,12 @@ export async function verifyLog(log: CompactionLog, hollow: readonly FilePair[],
 
 /** Cuts a log, and lowers its compacted position if needed. @throws GantryError IO, DISK_FULL. */
 export function cut(log: CompactionLog, keepBelow: number, reason: string): void {
-  const { list, host } = log;
-  if (host.positions.get(log.name) >= keepBelow) host.positions.set(log.name, keepBelow - 1);
-  const count = cutPairs(list, host.cache, keepBelow);
+  const { list, parts } = log;
+  if (parts.positions.get(log.name) >= keepBelow) parts.positions.set(log.name, keepBelow - 1);
+  log.reads.generation++;
+  const count = cutPairs(list, keepBelow);
   if (count === 0) return;
-  host.logger.warn(
+  parts.logger.warn(
     `${log.topic} queue ${log.queueId}: removed ${count} records from message ${keepBelow} on from the compaction log: ${reason}`,
   );
 }
@@ -91,11 +93,11 @@ async function cutForeignRecords(log: CompactionLog): Promise<void> {
  * between two files, is not yet compacted, and is still in the CommitLog.
  */
 async function cutHoles(log: CompactionLog): Promise<void> {
-  const { list, host, topic, queueId } = log;
-  const queueMin = host.source.bounds(topic, queueId)?.minOffset ?? Number.POSITIVE_INFINITY;
+  const { list, parts, topic, queueId } = log;
+  const queueMin = parts.source.bounds(topic, queueId)?.minOffset ?? Number.POSITIVE_INFINITY;
   const record = new RecordView();
   const key = new KeyLook();
-  let next = Math.max(queueMin, host.positions.get(log.name) + 1);
+  let next = Math.max(queueMin, parts.positions.get(log.name) + 1);
   for (const { firstOffset, lastOffset } of list.pairs) {
     for (; next < firstOffset; next++) {
       const original = await originalOf(log, next);
@@ -132,11 +134,11 @@ function isCopy(bytes: Uint8Array, start: number, original: Uint8Array): boolean
  * copied again.
  */
 async function checkTail(log: CompactionLog): Promise<void> {
-  const { list, host, topic, queueId } = log;
+  const { list, parts, topic, queueId } = log;
   const end = list.endPosition;
   const unit = new CompactionUnit();
   const record = new RecordView();
-  const queueMin = host.source.bounds(topic, queueId)?.minOffset ?? Number.POSITIVE_INFINITY;
+  const queueMin = parts.source.bounds(topic, queueId)?.minOffset ?? Number.POSITIVE_INFINITY;
   for (const pair of [...list.pairs]) {
     const first = unitsBelow(pair, 'position', end - DOUBT_BYTES);
     if (first === pair.units || !readUnit(pair, first, unit)) continue;
@@ -155,7 +157,7 @@ async function checkTail(log: CompactionLog): Promise<void> {
         reason = 'it differs from the record in the CommitLog';
       }
       if (unit.queueOffset >= queueMin) {
-        host.logger.warn(`${pair.log.path}: byte ${from + start}: ${reason}`);
+        parts.logger.warn(`${pair.log.path}: byte ${from + start}: ${reason}`);
         return cut(log, unit.queueOffset, 'they are copied from the CommitLog again');
       }
       await repairRecord(log, pair, unit, reason);

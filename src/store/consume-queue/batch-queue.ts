@@ -10,7 +10,7 @@
 // to unit, so a binary search finds the unit of a queue offset: the last one whose base is not higher.
 
 import { firstReached, innerList, type Logger, peekI64, viewOf, writeI64 } from '../../common/index.ts';
-import type { Ready } from '../segment/index.ts';
+import type { ReadWindow, Steps } from '../segment/index.ts';
 import { existing, walkable } from './by-queue-id.ts';
 import { UnitPut } from './consume-queue.ts';
 import { type Stream, StreamStore, type StreamStoreOptions } from './stream-store.ts';
@@ -46,6 +46,10 @@ export class BatchQueue {
   /** Returns true if the queue has no units. */
   get isFresh(): boolean {
     return this.stream.end === this.stream.start && this.maxPhysicalEnd === -1;
+  }
+
+  get cuts(): number {
+    return this.stream.cuts;
   }
 
   /** Returns the index of the first unit. */
@@ -176,14 +180,10 @@ export class BatchQueueStore {
     queue.minOffset = queueOffset;
   }
 
-  /**
-   * Reads the unit with this index into `unit`. Returns false if its bytes must be fetched first. `ready` works as in
-   * ReadCache.copy.
-   */
-  read(queue: BatchQueue, index: number, unit: BatchUnit, ready: Ready): boolean {
-    if (!this.#streams.read(queue.stream, index * BATCH_UNIT_BYTES, BATCH_UNIT_BYTES, unit.bytes, ready)) return false;
+  /** Reads the unit with this index into `unit`. */
+  *read(queue: BatchQueue, index: number, unit: BatchUnit, window: ReadWindow): Steps {
+    yield* this.#streams.read(queue.stream, index * BATCH_UNIT_BYTES, BATCH_UNIT_BYTES, unit.bytes, window);
     unit.isSound = unit.parse();
-    return true;
   }
 
   /** Reads whole units from `index` on into `target`, without waiting. Returns their number. */
@@ -367,14 +367,13 @@ export class BatchQueueStore {
  * majority decides; if only one neighbour can answer, the unit itself decides. The result may be the damaged unit or
  * the one after it.
  */
-export function vote(first: number, end: number, isBefore: (index: number) => boolean | undefined): number {
-  return firstReached(first, end, (middle) => {
-    const own = isBefore(middle);
-    let votes = own === true ? 1.5 : own === false ? -1.5 : 0;
-    for (const index of [middle - 1, middle + 1]) {
-      const before = index < first || index >= end ? undefined : isBefore(index);
-      if (before !== undefined) votes += before ? 1 : -1;
-    }
-    return votes <= 0;
-  });
+function vote(first: number, end: number, isBefore: (index: number) => boolean | undefined): number {
+  const ask = (index: number): boolean | undefined => (index < first || index >= end ? undefined : isBefore(index));
+  return firstReached(first, end, (middle) => !isBeforeByVote(ask(middle), ask(middle - 1), ask(middle + 1)));
+}
+
+/** Decides one step of `vote`. */
+export function isBeforeByVote(own?: boolean, previous?: boolean, next?: boolean): boolean {
+  const weight = (isBefore?: boolean): number => (isBefore === undefined ? 0 : isBefore ? 1 : -1);
+  return 1.5 * weight(own) + weight(previous) + weight(next) > 0;
 }

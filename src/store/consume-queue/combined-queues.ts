@@ -6,7 +6,7 @@
 
 import type { Done } from '../../io/index.ts';
 import { isLightQueue } from '../../protocol/index.ts';
-import type { Ready } from '../segment/index.ts';
+import type { Steps } from '../segment/index.ts';
 import { BackFill, type FillProgress } from './back-fill.ts';
 import { type ConsumeQueue, UnitPut } from './consume-queue.ts';
 import type { ConsumeQueueStore } from './consume-queue-store.ts';
@@ -168,11 +168,12 @@ export class CombinedQueues implements QueueStore {
     return this.#leading.storedBytes + this.#following.storedBytes;
   }
 
-  readUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array, ready: Ready): number {
+  /** @internal */
+  fetchUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Steps<number> {
     const { copy } = queue;
     return this.reader === this.follower && copy?.maxOffset === queue.maxOffset
-      ? this.#following.readUnits(copy, queueOffset, count, target, ready)
-      : this.#owner(queue).readUnits(queue, queueOffset, count, target, ready);
+      ? this.#following.fetchUnits(copy, queueOffset, count, target)
+      : this.#owner(queue).fetchUnits(queue, queueOffset, count, target);
   }
 
   readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number {

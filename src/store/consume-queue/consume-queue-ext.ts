@@ -13,7 +13,7 @@
 // Filter bits (src/protocol/filter/bloom-filter.ts) are optional. For a unit without them, the filter reads the message itself.
 
 import { type Clock, type Logger, peekI64, SeldomWarning, viewOf, writeI64 } from '../../common/index.ts';
-import type { Ready } from '../segment/index.ts';
+import { ReadWindow, type Steps } from '../segment/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import type { QueueStore } from './queue-store.ts';
 import { type Stream, StreamStore, type StreamStoreOptions } from './stream-store.ts';
@@ -37,20 +37,21 @@ const WALK_BYTES = 256 * 1024;
  * sector of zeros.
  */
 const LOOK_BEHIND_BYTES = 4096;
-const HEAD_BYTES = 10;
 /** The size of a unit must fit into an i16. */
 const MAX_UNIT_BYTES = 32_767;
 const NO_BITS = new Uint8Array(0);
 
-/** The result of a lookup of an ext unit. */
-export const ExtRead = {
-  FOUND: 0,
-  /** There is no such unit, or it is damaged. */
-  MISSING: 1,
-  /** Its bytes must be fetched first. */
-  WAIT: 2,
-} as const;
-export type ExtRead = (typeof ExtRead)[keyof typeof ExtRead];
+/** An ext unit that was read. Each reader has one such object and reuses it. */
+export class ExtUnit {
+  /** The low 32 bits of the tagsCode. Tag filters use only those bits. */
+  tag = 0;
+  storeTimestamp = 0;
+  /** The filter bits are `bytes[0, bitBytes)`. */
+  bitBytes = 0;
+  bytes: Uint8Array = new Uint8Array(64);
+  view: DataView = viewOf(this.bytes);
+  readonly window: ReadWindow = new ReadWindow();
+}
 
 /** Returns whether the unit at `at` has an ext address as its tagsCode. */
 export function isExtAddress(view: DataView, at: number): boolean {
@@ -64,17 +65,9 @@ export function extPosition(view: DataView, at: number): number {
 }
 
 export class ConsumeQueueExt {
-  /** After FOUND, this holds the low 32 bits of the tagsCode. Tag filters use only those bits. */
-  tag = 0;
-  /** After FOUND from `readBits`, these hold the store time, and the filter bits at `bits[0, bitBytes)`. */
-  storeTimestamp = 0;
-  bits: Uint8Array = new Uint8Array(64);
-  bitBytes = 0;
   readonly #streams: StreamStore;
   readonly #seldom: SeldomWarning;
   readonly #logger: Logger;
-  readonly #head = new Uint8Array(EXT_UNIT_BYTES);
-  readonly #headView = viewOf(this.#head);
   readonly #orphans: Stream[] = [];
 
   constructor(options: StreamStoreOptions & { clock: Clock }) {
@@ -127,52 +120,34 @@ export class ConsumeQueueExt {
     queue.retag((high + TWO_31) | 0, (position - high * TWO_32) | 0);
   }
 
-  /** Reads the tag of the ext unit at `position`. WAIT and `ready` work as in ReadCache.copy. */
-  read(queue: ConsumeQueue, position: number, ready: Ready): ExtRead {
-    const found = this.#readHead(queue, position, HEAD_BYTES, ready);
-    if (found === ExtRead.FOUND) this.tag = this.#headView.getInt32(6);
-    return found;
-  }
-
-  /** Reads the store time and filter bits of the ext unit at `position`. WAIT and `ready` work as in ReadCache.copy. */
-  readBits(queue: ConsumeQueue, position: number, ready: Ready): ExtRead {
-    const found = this.#readHead(queue, position, EXT_UNIT_BYTES, ready);
-    if (found !== ExtRead.FOUND) return found;
-    const head = this.#headView;
-    const bitBytes = head.getInt16(0) - EXT_UNIT_BYTES;
-    const from = position + EXT_UNIT_BYTES;
-    this.storeTimestamp = peekI64(head, 10);
-    this.bitBytes = 0;
-    if (bitBytes === 0 || head.getInt16(18) !== bitBytes) return ExtRead.FOUND;
-    if (from + bitBytes > queue.ext!.end) return this.#missing(queue, position);
-    if (bitBytes > this.bits.length) this.bits = new Uint8Array(2 * bitBytes);
-    if (!this.#streams.read(queue.ext!, from, bitBytes, this.bits, ready)) return ExtRead.WAIT;
-    this.bitBytes = bitBytes;
-    return ExtRead.FOUND;
-  }
-
-  /** Reads the first bytes of an ext unit into `#head`. */
-  #readHead(queue: ConsumeQueue, position: number, bytes: number, ready: Ready): ExtRead {
+  /** @internal Reads the ext unit at `position`. Returns false if there is none, or it is damaged. */
+  *fetch(queue: ConsumeQueue, position: number, unit: ExtUnit): Steps<boolean> {
     const stream = queue.ext;
-    const inFile = position % this.#streams.fileSize;
-    if (
-      stream === undefined ||
-      position < stream.start ||
-      position + EXT_UNIT_BYTES > stream.end ||
-      inFile + EXT_UNIT_BYTES > this.#streams.fileSize
-    ) {
-      return this.#missing(queue, position);
+    if (stream === undefined || position < stream.start) return this.#missing(queue, position);
+    const { fileSize } = this.#streams;
+    const room = Math.min(stream.end - position, fileSize - (position % fileSize));
+    if (room < EXT_UNIT_BYTES) return this.#missing(queue, position);
+    yield* this.#streams.read(stream, position, EXT_UNIT_BYTES, unit.bytes, unit.window);
+    const bitBytes = unit.view.getInt16(0) - EXT_UNIT_BYTES;
+    unit.tag = unit.view.getInt32(6);
+    unit.storeTimestamp = peekI64(unit.view, 10);
+    unit.bitBytes = unit.view.getInt16(18) === bitBytes ? bitBytes : 0;
+    if (bitBytes < 0 || EXT_UNIT_BYTES + unit.bitBytes > room) return this.#missing(queue, position);
+    if (unit.bitBytes === 0) return true;
+    if (bitBytes > unit.bytes.length) {
+      unit.bytes = new Uint8Array(bitBytes);
+      unit.view = viewOf(unit.bytes);
     }
-    if (!this.#streams.read(stream, position, bytes, this.#head, ready)) return ExtRead.WAIT;
-    return this.#headView.getInt16(0) < EXT_UNIT_BYTES ? this.#missing(queue, position) : ExtRead.FOUND;
+    yield* this.#streams.read(stream, position + EXT_UNIT_BYTES, bitBytes, unit.bytes, unit.window);
+    return true;
   }
 
-  #missing(queue: ConsumeQueue, position: number): ExtRead {
+  #missing(queue: ConsumeQueue, position: number): false {
     this.#seldom.warn(
       `${queue.topic} ${queue.queueId}`,
       `${queue.topic} queue ${queue.queueId}: there is no ext unit at ${position}; tag filters let its message pass`,
     );
-    return ExtRead.MISSING;
+    return false;
   }
 
   sweep(): boolean {

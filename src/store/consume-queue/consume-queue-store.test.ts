@@ -3,18 +3,18 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { FakeClock, NO_FAIL_STOP, promised, silentLogger } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
-import { ReadCache, ReadLane } from '../segment/index.ts';
+import { RangeReader, ReadLane } from '../segment/index.ts';
 import { ConsumeQueueStore } from './consume-queue-store.ts';
 
 test('a sync does not count for a queue that has begun again meanwhile', async () => {
   const [fs, clock] = [new MemoryFileSystem({ directories: ['/s'] }), new FakeClock(0)];
-  const cache = new ReadCache(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), 20, 20);
+  const ranges = new RangeReader(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), clock);
   const store = new ConsumeQueueStore({
     fs,
     clock,
     logger: silentLogger,
     failStop: NO_FAIL_STOP,
-    cache,
+    ranges,
     root: '/s/queues',
     fileSize: 200,
   });

@@ -11,10 +11,10 @@ import { assert, type FailStop, Fifo, type GantryError, promised, sumBy, TimeSli
 import type { DiskDependencies } from '../../io/index.ts';
 import {
   endOfBytes,
-  type ReadCache,
-  type Ready,
+  type RangeReader,
   removeSegmentsFrom,
   SegmentFile,
+  type Steps,
   segmentAt,
   zeroBytes,
 } from '../segment/index.ts';
@@ -58,7 +58,7 @@ export interface ConsumeQueueStoreOptions extends DiskDependencies {
   root: string;
   /** The length of one file, which is rounded up to a multiple of 20. */
   fileSize: number;
-  cache: ReadCache;
+  ranges: RangeReader;
   /** @internal With this path for a note, truncations are durable only after `syncCuts`. */
   cutsNote?: string | undefined;
 }
@@ -212,7 +212,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     else this.#unsynced.sync(files, this.syncLanes, done);
   }
 
-  readUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array, ready: Ready): number {
+  /** @internal */
+  *fetchUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Steps<number> {
     const end = Math.min(queue.maxOffset, queueOffset + count);
     if (queue.inTail(queueOffset)) {
       queue.copyTail(queueOffset, end, target);
@@ -221,17 +222,10 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     const byte = queueOffset * CQ_UNIT_BYTES;
     const file = segmentAt(queue.files, byte);
     if (file === undefined) return 0;
-    const position = byte - file.base;
-    const blockEnd = (Math.floor(position / this.#options.cache.blockBytes) + 1) * this.#options.cache.blockBytes;
-    const stop = Math.min(end, queue.tailStart, (file.base + Math.min(blockEnd, file.size)) / CQ_UNIT_BYTES);
-    const length = (stop - queueOffset) * CQ_UNIT_BYTES;
-    const handle = this.#folders.handle(file);
-    // If more queues are read than the cache has blocks, each block would be evicted before its second use.
-    if (this.#options.cache.wouldEvict(file, position) && handle.readCached?.(target, 0, length, position) === length)
-      return stop - queueOffset;
-    const limit = Math.min(queue.written * CQ_UNIT_BYTES, file.end) - file.base;
-    const copied = this.#options.cache.copy(file, position, length, limit, target, 0, ready);
-    return copied === length ? stop - queueOffset : -1;
+    const units = Math.min(end, queue.tailStart, file.end / CQ_UNIT_BYTES) - queueOffset;
+    this.#folders.handle(file);
+    yield* this.#options.ranges.readOne(file, byte - file.base, units * CQ_UNIT_BYTES, target);
+    return units;
   }
 
   readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number {
@@ -254,7 +248,6 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     if (file === undefined || queue.inTail(queueOffset)) return false;
     const handle = this.#folders.handle(file);
     handle.writeSync(unit, 0, CQ_UNIT_BYTES, queueOffset * CQ_UNIT_BYTES - file.base);
-    this.#options.cache.forget(file);
     return true;
   }
 
@@ -330,7 +323,6 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     const byte = queueOffset * CQ_UNIT_BYTES;
     for (const file of queue.files) {
       if (file.end <= byte) continue;
-      this.#options.cache.forget(file);
       if (file.base >= byte) this.#forget(file);
     }
     const oldEnd = this.#oldEnds.get(queue) ?? 0;
@@ -389,7 +381,6 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     this.#waitingUnits -= queue.waiting;
     queue.cutTo(queueOffset, maxPhysicalEnd);
     this.#waitingUnits += queue.waiting;
-    for (const file of queue.files) if (file.end > queueOffset * CQ_UNIT_BYTES) this.#options.cache.forget(file);
   }
 
   /**

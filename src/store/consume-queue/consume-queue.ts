@@ -79,6 +79,8 @@ export class ConsumeQueue {
   minPhysicalOffset = -1;
   /** Units below this queue offset are durable. */
   synced = 0;
+  /** @internal Counts the times that units were removed from the end. */
+  cuts = 0;
 
   constructor(topic: string, queueId: number, shared: SharedByQueues) {
     this.#shared = shared;
@@ -115,6 +117,7 @@ export class ConsumeQueue {
    * queue offset.
    */
   resetTo(offset: number, maxPhysicalEnd: number): void {
+    this.cuts++;
     this.#freeAll();
     this.maxOffset = offset;
     this.nextOffset = offset;
@@ -251,6 +254,7 @@ export class ConsumeQueue {
       this.minOffset = queueOffset;
       this.minPhysicalOffset = -1;
     }
+    this.cuts++;
     this.#cutTail(queueOffset);
     this.maxOffset = queueOffset;
     this.nextOffset = queueOffset;

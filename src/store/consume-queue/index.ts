@@ -4,7 +4,7 @@ export {
   type BatchQueue,
   BatchQueueStore,
   BatchUnit,
-  vote,
+  isBeforeByVote,
 } from './batch-queue.ts';
 export { isPossibleQueueId } from './by-queue-id.ts';
 export { CombinedQueues } from './combined-queues.ts';
@@ -14,7 +14,7 @@ export {
   ConsumeQueueExt,
   EXT_FILE_MIN_BYTES,
   EXT_UNIT_BYTES,
-  ExtRead,
+  ExtUnit,
   extPosition,
   isExtAddress,
 } from './consume-queue-ext.ts';

@@ -4,7 +4,7 @@
 
 import { GantryError, type Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
-import { loadSegments, type ReadCache, SegmentFile } from '../segment/index.ts';
+import { loadSegments, SegmentFile } from '../segment/index.ts';
 
 export interface QueueFoldersOptions {
   fs: FileSystem;
@@ -15,7 +15,6 @@ export interface QueueFoldersOptions {
   setting: string;
   /** The length of one unit. A file whose length is not a multiple of it is damaged, whatever the setting says. */
   unitBytes?: number;
-  cache: ReadCache;
   /** At most this many files are kept open, and fewer if the process may not open many. */
   maxOpen: number;
 }
@@ -163,9 +162,8 @@ export class QueueFolders {
     oldest!.close();
   }
 
-  /** Closes a file that is about to be removed, and drops its cached blocks. */
+  /** Closes a file that is about to be removed. */
   forget(file: SegmentFile): void {
-    this.#options.cache.forget(file);
     this.#open.delete(file);
     file.close();
   }

@@ -3,7 +3,7 @@
 // minimum, maximum and next offset, and holds its newest units. RocketMQ calls this ConsumeQueueStoreInterface.
 
 import type { Done } from '../../io/index.ts';
-import type { Ready } from '../segment/index.ts';
+import type { Steps } from '../segment/index.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
 
 /** The queues of one topic. */
@@ -80,14 +80,11 @@ export interface QueueStore {
 
   // --- Reading. Each copies up to `count` units of CQ_UNIT_BYTES to `target`, and returns their number.
 
-  /**
-   * Returns -1 if a block must be fetched first, and then calls `ready` as ReadCache.copy does. Repeated calls always
-   * make progress.
-   */
-  readUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array, ready: Ready): number;
+  /** @internal This is the read for consumers. @throws GantryError IO, STORE_DAMAGED. */
+  fetchUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Steps<number>;
   /** May block on the disk. */
   readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number;
-  /** Bypasses the cache, for lookups that are not repeated. @throws GantryError IO, STORE_DAMAGED. */
+  /** Reads in a thread, outside the disk's budget, for background work. @throws GantryError IO, STORE_DAMAGED. */
   readUnitsOnce(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Promise<number>;
 
   // --- Cutting and removing

@@ -17,7 +17,7 @@ import {
 } from '../../common/index.ts';
 import type { DiskDependencies, Done } from '../../io/index.ts';
 import { type Database, isDamage } from '../../io/rocksdb/index.ts';
-import type { Ready } from '../segment/index.ts';
+import type { Steps } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
 import { loadRows } from './load-rows.ts';
@@ -105,12 +105,10 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 
   #open(readOnly: boolean, use: (database: Database) => void): void {
-    const { config, failStop } = this.#options;
+    const { config } = this.#options;
     try {
       this.#database = openQueueDatabase(this.#options, config, readOnly);
-      this.#reader = new RowReader(this.#database, config.gantryReadCacheBytes / 4, failStop, (error) =>
-        this.#note(error),
-      );
+      this.#reader = new RowReader(this.#database, config.gantryReadCacheBytes / 4, (error) => this.#note(error));
       use(this.#database);
     } catch (error) {
       this.#note(error);
@@ -242,10 +240,11 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
 
   // --- Reading
 
-  readUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array, ready: Ready): number {
+  /** @internal */
+  *fetchUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Steps<number> {
     const rows = rowsAt(queue, queueOffset, count);
     if (rows === 0) return readTail(queue, queueOffset, count, target);
-    return this.#reader.readCached(queue, queueOffset, queueOffset + rows, target, ready);
+    return yield* this.#reader.readCached(queue, queueOffset, queueOffset + rows, target);
   }
 
   readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number {

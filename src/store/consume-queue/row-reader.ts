@@ -1,9 +1,9 @@
-// Reads units from RocksDB once they are no longer in their queue's tail. Pulls go through a cache of blocks of units.
-// A missing row reads as zeros, like a damaged unit in a file.
+// Reads units from RocksDB once they are no longer in their queue's tail. Each read takes a trip to a thread, so pulls
+// go through a cache of blocks of units. A missing row reads as zeros, like a damaged unit in a file.
 
-import { type FailStop, GantryError, guarded, setNewest } from '../../common/index.ts';
+import { GantryError, setNewest } from '../../common/index.ts';
 import type { Database, Family, RowVisitor } from '../../io/rocksdb/index.ts';
-import type { Ready } from '../segment/index.ts';
+import { type Steps, waitFor } from '../segment/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import { queueOffsetOfKey, ROW_UNIT_BYTES, UNIT_FAMILY, unitRange } from './queue-rows.ts';
 import { CQ_UNIT_BYTES } from './unit.ts';
@@ -15,14 +15,13 @@ interface Block {
   readonly from: number;
   readonly end: number;
   readonly bytes: Uint8Array;
-  /** The callbacks that wait for the block. The field is undefined once the block has been read. */
-  waiters: Ready[] | undefined;
+  /** It is undefined once the block has been read. */
+  loading: Promise<void> | undefined;
 }
 
 export class RowReader {
   readonly #database: Database;
   readonly #family: Family;
-  readonly #failStop: FailStop;
   readonly #onError: (error: unknown) => void;
   readonly #maxBlocks: number;
   /** The key is made of the numbers of queue and block. The least recently used block comes first. */
@@ -34,10 +33,9 @@ export class RowReader {
   readonly #numbers = new WeakMap<ConsumeQueue, number>();
   #nextNumber = 0;
 
-  constructor(database: Database, cacheBytes: number, failStop: FailStop, onError: (error: unknown) => void) {
+  constructor(database: Database, cacheBytes: number, onError: (error: unknown) => void) {
     this.#database = database;
     this.#family = database.family(UNIT_FAMILY);
-    this.#failStop = failStop;
     this.#onError = onError;
     this.#maxBlocks = Math.max(MIN_BLOCKS, cacheBytes / BLOCK_UNITS / CQ_UNIT_BYTES);
   }
@@ -47,19 +45,18 @@ export class RowReader {
     this.#numbers.delete(queue);
   }
 
-  /** See QueueStore.readUnits. */
-  readCached(queue: ConsumeQueue, queueOffset: number, end: number, target: Uint8Array, ready: Ready): number {
+  /** See QueueStore.fetchUnits. */
+  *readCached(queue: ConsumeQueue, queueOffset: number, end: number, target: Uint8Array): Steps<number> {
     const start = queueOffset - (queueOffset % BLOCK_UNITS);
     const key = `${this.#numberOf(queue)} ${start}`;
     let block = this.#blocks.get(key);
     if (block === undefined || queueOffset < block.from || queueOffset >= block.end) {
       block = this.#fetch(queue, key, queueOffset, Math.min(start + BLOCK_UNITS, queue.tailStart));
     }
-    this.#keep(key, block);
-    if (block.waiters !== undefined) {
-      block.waiters.push(ready);
-      return -1;
-    }
+    setNewest(this.#blocks, key, block, this.#maxBlocks);
+    // The reader holds on to its block, so an eviction during the wait does it no harm.
+    const { loading } = block;
+    if (loading !== undefined) yield* waitFor(() => loading);
     const count = Math.min(end, block.end) - queueOffset;
     const at = (queueOffset - block.from) * CQ_UNIT_BYTES;
     target.set(block.bytes.subarray(at, at + count * CQ_UNIT_BYTES));
@@ -110,20 +107,16 @@ export class RowReader {
   }
 
   #fetch(queue: ConsumeQueue, key: string, from: number, end: number): Block {
-    const waiters: Ready[] = [];
-    const block: Block = { from, end, bytes: new Uint8Array((end - from) * CQ_UNIT_BYTES), waiters };
-    const wake = (error?: GantryError): void => {
-      block.waiters = undefined;
-      if (error === undefined) this.#keep(key, block);
-      else this.#blocks.delete(key);
-      for (const ready of waiters) guarded(this.#failStop, ready)(error);
-    };
-    this.read(queue, from, end, block.bytes).then(() => wake(), wake);
+    const bytes = new Uint8Array((end - from) * CQ_UNIT_BYTES);
+    const loading = this.read(queue, from, end, bytes);
+    const block: Block = { from, end, bytes, loading };
+    loading.then(
+      () => {
+        block.loading = undefined;
+      },
+      () => this.#blocks.delete(key),
+    );
     return block;
-  }
-
-  #keep(key: string, block: Block): void {
-    setNewest(this.#blocks, key, block, this.#maxBlocks);
   }
 
   #numberOf(queue: ConsumeQueue): number {

@@ -14,7 +14,14 @@
 // Invariants: written <= end; tailStart <= written; the files have no gaps and hold [start, written).
 
 import { type Clock, GantryError, innerList } from '../../common/index.ts';
-import { cutSegments, type Ready, type SegmentFile, segmentAt } from '../segment/index.ts';
+import {
+  cutSegments,
+  type RangeReader,
+  type ReadWindow,
+  type SegmentFile,
+  type Steps,
+  segmentAt,
+} from '../segment/index.ts';
 import { existing } from './by-queue-id.ts';
 import { QueueFolders, type QueueFoldersOptions } from './queue-folders.ts';
 import { UnsyncedFiles } from './unsynced-files.ts';
@@ -31,6 +38,7 @@ const MAX_OPEN = 64;
 
 export interface StreamStoreOptions extends Omit<QueueFoldersOptions, 'maxOpen'> {
   clock: Clock;
+  ranges: RangeReader;
   /** The number of bytes of one file, and the name of the setting that gives them. */
   fileSize: number;
   /** The length of one unit, if all units have the same length. */
@@ -51,6 +59,8 @@ export class Stream {
   tailView: DataView = EMPTY_VIEW;
   /** Whether the store's list of streams to write has this one. */
   listed = false;
+  /** @internal Counts the times that bytes were removed from the end. */
+  cuts = 0;
 
   constructor(topic: string, queueId: number, folder: string) {
     this.topic = topic;
@@ -65,6 +75,7 @@ export class Stream {
 
   /** Ends the stream at `position`, with nothing in memory. Everything below counts as written. */
   resetTo(position: number): void {
+    this.cuts++;
     this.end = position;
     this.written = position;
     this.tailStart = position;
@@ -176,21 +187,17 @@ export class StreamStore {
     this.#unsynced.sync([...this.#unsynced.all()], 1, done);
   }
 
-  /**
-   * Copies bytes that are all in one file or in memory to `target`. Returns false if they must be fetched first.
-   * `ready` works as in ReadCache.copy.
-   */
-  read(stream: Stream, position: number, length: number, target: Uint8Array, ready: Ready): boolean {
-    if (this.#copyTail(stream, position, length, target)) return true;
+  /** Copies bytes that are all in one file or in memory to `target`. @throws GantryError IO, REMOVED. */
+  *read(stream: Stream, position: number, length: number, target: Uint8Array, window: ReadWindow): Steps {
+    if (this.#copyTail(stream, position, length, target)) return;
     const file = segmentAt(stream.files, position);
     if (file === undefined || position + length > file.end) {
-      const error = new GantryError('REMOVED', `${stream.folder} has no bytes at ${position} any more; ask again`);
-      this.#options.clock.soon(() => ready(error));
-      return false;
+      throw new GantryError('REMOVED', `${stream.folder} has no bytes at ${position} any more; ask again`);
     }
     this.#folders.handle(file);
-    const limit = Math.min(stream.written, file.end) - file.base;
-    return this.#options.cache.copy(file, position - file.base, length, limit, target, 0, ready) === length;
+    const written = Math.min(stream.written, file.end) - file.base;
+    const at = yield* window.moveTo(this.#options.ranges, file, position - file.base, length, written);
+    target.set(window.bytes.subarray(at, at + length));
   }
 
   /** Works as `read`, without waiting. It is meant for the start. Returns the number of bytes that are there. */
@@ -213,7 +220,6 @@ export class StreamStore {
   cut(stream: Stream, position: number): void {
     for (const file of stream.files) {
       if (file.end <= position) continue;
-      this.#options.cache.forget(file);
       if (file.base >= position) this.#forget(file);
     }
     if (stream.files.length > 0 && stream.files.at(-1)!.end > position) {
@@ -227,11 +233,11 @@ export class StreamStore {
   /** Removes bytes from `position` on from memory. Those in the files stay until they are overwritten or cut. */
   dropTail(stream: Stream, position: number): void {
     this.#waitingBytes -= stream.end - stream.written;
+    stream.cuts++;
     stream.end = position;
     stream.written = Math.min(stream.written, position);
     stream.tailStart = Math.min(stream.tailStart, position);
     this.#waitingBytes += stream.end - stream.written;
-    for (const file of stream.files) if (file.end > position) this.#options.cache.forget(file);
   }
 
   /** Removes the files that end at or below `position`, oldest first. The newest file always stays. */

@@ -37,7 +37,6 @@ import {
   PLACEHOLDER_HOST,
   queryHash,
   refuseHalfChangedStore,
-  repeated,
   type StoreDependencies,
   UNCONFIGURED_FREE_BYTES,
 } from '../index.ts';
@@ -340,7 +339,8 @@ export class Store {
 
   /** Returns messages by the offsets of their queue units. No checksum covers the offset in the record itself. */
   async #page(topic: string, queueId: number, offset: number, result: GetResult): Promise<Map<number, StoredMessage>> {
-    await repeated((ready) => this.#store.select({ ...PAGE, topic, queueId, offset }, result, ready));
+    const cursor = this.#store.cursor(result);
+    await cursor.select({ ...PAGE, topic, queueId, offset });
     if (result.nextBeginOffset <= offset) {
       const place = `queue ${queueId} of ${topic} at offset ${offset}`;
       throw new GantryError('STORE_DAMAGED', `cannot read ${place}: ${getStatusName(result.status)}`);
@@ -348,7 +348,7 @@ export class Store {
     const page = new Map<number, StoredMessage>();
     if (result.status !== GetMessageStatus.FOUND) return page;
     const bytes = new Uint8Array(result.totalBytes);
-    await repeated((ready) => this.#store.copyRecords(result, bytes, 0, ready));
+    await cursor.copy(bytes, 0);
     for (let i = 0, at = 0; i < result.count; at += result.sizes[i++]!) {
       const [message] = this.#decode(bytes.subarray(at, at + result.sizes[i]!));
       if (message !== undefined) page.set(result.queueOffsets[i]!, message);

@@ -2,8 +2,9 @@
 // the newest from its writer's memory. A chain must lead to ever smaller unit numbers; otherwise the walk stops and
 // reports damage.
 
-import { peekI64, promised, viewOf } from '../../common/index.ts';
-import type { FileHandle, FileSystem } from '../../io/index.ts';
+import { peekI64, viewOf } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import { type RangeReader, SegmentFile, type Steps } from '../segment/index.ts';
 import { type IndexHeader, type IndexLayout, SLOT_BYTES, UNIT_BYTES } from './index-format.ts';
 import type { IndexWriter } from './index-writer.ts';
 
@@ -52,106 +53,125 @@ export interface IndexUnit {
   storeTimestamp: number;
 }
 
-/**
- * Yields the units of a key hash with times in [begin, end], newest first.
- * @param onDamage called with the reason if the walk ends early.
- * @param allowed limits the units that are visited, and is counted down. If it is below 0 afterwards, the limit has
- * ended the walk.
- * @throws GantryError IO when the file cannot be read.
- */
-export async function* walkChain(
-  fs: FileSystem,
-  file: IndexFile,
-  keyHash: number,
-  begin: number,
-  end: number,
-  onDamage: (what: string) => void,
-  allowed: { units: number } = { units: Number.POSITIVE_INFINITY },
-): AsyncGenerator<IndexUnit, void, void> {
-  const { layout, header } = file;
-  const bound = file.damaged ? layout.units : header.indexCount;
-  if (bound <= 1) return;
-  const slot = keyHash % layout.slots;
-  const reader = new ChainReader(fs, file);
-  try {
-    let unit = await reader.slot(slot);
-    if (unit <= 0) return;
-    if (unit >= bound) return onDamage(`slot ${slot} points to unit ${unit} of ${bound - 1}`);
-    while (allowed.units-- > 0) {
-      if (!reader.has(unit)) await reader.read(unit);
-      const at = reader.position(unit);
-      const hash = reader.view.getInt32(at);
-      const timeDiff = reader.view.getInt32(at + 12);
-      const previous = reader.view.getInt32(at + 16);
-      if (hash < 0 || timeDiff < 0 || hash % layout.slots !== slot) {
-        return onDamage(`unit ${unit} does not belong to slot ${slot}, whose chain leads there`);
-      }
-      // The first unit's timeDiff counts from the end of the previous file, so its time is taken from the header.
-      const storeTimestamp = header.beginTimestamp + (unit === 1 ? 0 : timeDiff * 1000);
-      if (hash === keyHash && storeTimestamp >= begin && storeTimestamp <= end) {
-        yield { physicalOffset: peekI64(reader.view, at + 4), storeTimestamp };
-      }
-      if (previous === 0 || storeTimestamp < begin) return;
-      if (previous < 0 || previous >= unit) return onDamage(`unit ${unit} names unit ${previous} as the one before it`);
-      unit = previous;
-    }
-  } finally {
-    reader.close();
+/** The units of a key hash whose times are in [begin, end]. */
+export interface ChainQuery {
+  readonly hash: number;
+  readonly begin: number;
+  readonly end: number;
+}
+
+export interface ChainDependencies {
+  readonly fs: FileSystem;
+  readonly ranges: RangeReader;
+}
+
+/** An index file as a RangeReader needs it. */
+class OpenIndexFile extends SegmentFile {
+  readonly #path: string;
+
+  constructor(fs: FileSystem, { path, layout }: IndexFile) {
+    super(fs, '', 0, layout.fileBytes, true);
+    this.#path = path;
+    this.adopt(fs.open(path, 'read'));
+  }
+
+  override get path(): string {
+    return this.#path;
   }
 }
 
-/** Loads units into `view`, either from the writer's memory or by reading a block that ends with the unit asked for. */
-class ChainReader {
-  readonly view: DataView;
-  readonly #fs: FileSystem;
-  readonly #file: IndexFile;
-  readonly #bytes = new Uint8Array(BLOCK_UNITS * UNIT_BYTES);
+/** A walk that ends leaves its buffer to the next one. */
+let spareBlock: { readonly bytes: Uint8Array; readonly view: DataView } | undefined;
+
+/** Finds the units of a query in one file, newest first. It must be closed. */
+export class ChainWalk {
+  /** Why the walk has ended early, if it has. */
+  damage: string | undefined;
+  /** Limits the units that are visited, and is counted down. If it is below 0, the limit has ended the walk. */
+  allowedUnits: number = Number.POSITIVE_INFINITY;
+  readonly file: IndexFile;
+  readonly #deps: ChainDependencies;
+  readonly #query: ChainQuery;
+  readonly #bytes: Uint8Array;
+  readonly #view: DataView;
+  /** `#bytes` holds the units [first, end). */
   #first = 0;
-  #count = 0;
-  #handle: FileHandle | undefined;
+  #end = 0;
+  /** The next unit of the chain. It is 0 at the end, and undefined before the slot is read. */
+  #unit: number | undefined;
+  #opened: SegmentFile | undefined;
 
-  constructor(fs: FileSystem, file: IndexFile) {
-    this.#fs = fs;
-    this.#file = file;
-    this.view = viewOf(this.#bytes);
+  constructor(deps: ChainDependencies, file: IndexFile, query: ChainQuery) {
+    this.#deps = deps;
+    this.file = file;
+    this.#query = query;
+    this.#bytes = spareBlock?.bytes ?? new Uint8Array(BLOCK_UNITS * UNIT_BYTES);
+    this.#view = spareBlock?.view ?? viewOf(this.#bytes);
+    spareBlock = undefined;
   }
 
-  async slot(slot: number): Promise<number> {
-    const slots = this.#file.writer?.slots ?? this.#file.slots;
-    if (slots !== undefined) return slots[slot]!;
-    await this.#read(this.#file.layout.slotPosition(slot), SLOT_BYTES);
-    return this.view.getInt32(0);
-  }
-
-  /** Returns whether a unit is available in `view`. A unit in the writer's memory is copied there first. */
-  has(unit: number): boolean {
-    if (unit >= this.#first && unit < this.#first + this.#count) return true;
-    if (this.#file.writer?.unitInMemory(unit, this.#bytes) !== true) return false;
-    this.#first = unit;
-    this.#count = 1;
-    return true;
-  }
-
-  position(unit: number): number {
-    return (unit - this.#first) * UNIT_BYTES;
-  }
-
-  async read(unit: number): Promise<void> {
-    const first = Math.max(1, unit - BLOCK_UNITS + 1);
-    this.#count = 0;
-    await this.#read(this.#file.layout.unitPosition(first), (unit - first + 1) * UNIT_BYTES);
-    this.#first = first;
-    this.#count = unit - first + 1;
+  /** Returns undefined at the end. @throws GantryError IO when the file cannot be read. */
+  *next(): Steps<IndexUnit | undefined> {
+    const { layout, header } = this.file;
+    const { hash: keyHash, begin, end } = this.#query;
+    const view = this.#view;
+    const slot = keyHash % layout.slots;
+    this.#unit ??= yield* this.#headOf(slot);
+    while (this.#unit > 0 && this.allowedUnits-- > 0) {
+      const unit: number = this.#unit;
+      if (unit < this.#first || unit >= this.#end) yield* this.#load(unit);
+      const at = (unit - this.#first) * UNIT_BYTES;
+      const hash = view.getInt32(at);
+      const timeDiff = view.getInt32(at + 12);
+      const previous = view.getInt32(at + 16);
+      if (hash < 0 || timeDiff < 0 || hash % layout.slots !== slot) {
+        this.#unit = this.#stop(`unit ${unit} does not belong to slot ${slot}, whose chain leads there`);
+        break;
+      }
+      // The first unit's timeDiff counts from the end of the previous file, so its time is taken from the header.
+      const storeTimestamp = header.beginTimestamp + (unit === 1 ? 0 : timeDiff * 1000);
+      if (storeTimestamp < begin) break;
+      const isOlder = previous >= 0 && previous < unit;
+      this.#unit = isOlder ? previous : this.#stop(`unit ${unit} names unit ${previous} as the one before it`);
+      if (hash === keyHash && storeTimestamp <= end) return { physicalOffset: peekI64(view, at + 4), storeTimestamp };
+    }
+    return undefined;
   }
 
   close(): void {
-    this.#handle?.close();
+    this.#opened?.close();
+    spareBlock = { bytes: this.#bytes, view: this.#view };
   }
 
-  async #read(position: number, length: number): Promise<void> {
-    this.#handle ??= this.#fs.open(this.#file.path, 'read');
-    const handle = this.#handle;
-    const got = await promised<number>((done) => handle.read(this.#bytes, 0, length, position, done));
-    this.#bytes.fill(0, got, length);
+  #stop(damage: string): 0 {
+    this.damage = damage;
+    return 0;
+  }
+
+  *#headOf(slot: number): Steps<number> {
+    const { file } = this;
+    if (!file.damaged && file.header.indexCount <= 1) return 0;
+    const slots = file.writer?.slots ?? file.slots;
+    if (slots === undefined) yield* this.#read(file.layout.slotPosition(slot), SLOT_BYTES);
+    const unit = slots?.[slot] ?? this.#view.getInt32(0);
+    const bound = file.damaged ? file.layout.units : file.header.indexCount;
+    return unit < bound ? unit : this.#stop(`slot ${slot} points to unit ${unit} of ${bound - 1}`);
+  }
+
+  /** Takes a unit from the writer's memory, or reads a block that ends with it. Most chains have a single unit. */
+  *#load(unit: number): Steps {
+    const isInMemory = this.file.writer?.unitInMemory(unit, this.#bytes) === true;
+    this.#first = isInMemory || this.#end === 0 ? unit : Math.max(1, unit - BLOCK_UNITS + 1);
+    this.#end = unit + 1;
+    if (!isInMemory)
+      yield* this.#read(this.file.layout.unitPosition(this.#first), (this.#end - this.#first) * UNIT_BYTES);
+  }
+
+  *#read(position: number, length: number): Steps {
+    // The writer's handle saves opening the file, but may be closed during a wait.
+    const handle = this.#opened === undefined ? this.file.writer?.handle : undefined;
+    if (length === UNIT_BYTES && handle?.readCached?.(this.#bytes, 0, length, position) === length) return;
+    this.#opened ??= new OpenIndexFile(this.#deps.fs, this.file);
+    yield* this.#deps.ranges.readOne(this.#opened, position, length, this.#bytes);
   }
 }

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { CollectingLogger, FakeClock, NO_FAIL_STOP, viewOf, writeI64 } from '../../common/index.ts';
 import { type FileSystem, MemoryFileSystem, readWhole } from '../../io/index.ts';
 import { IndexLayout, type IndexOptions, IndexService, type IndexType, keyHash, topicSeeds } from './index.ts';
+import { unitsOf } from './key-search.ts';
 
 export const ROOT = '/store';
 export const T0 = 1_700_000_000_000;
@@ -60,7 +61,7 @@ export async function find(
   type: IndexType = 'K',
 ): Promise<number[]> {
   const offsets: number[] = [];
-  for await (const unit of index.candidates(topic, key, begin, end, type)) offsets.push(unit.physicalOffset);
+  for await (const unit of unitsOf(index.search(topic, key, begin, end, type))) offsets.push(unit.physicalOffset);
   return offsets;
 }
 

@@ -7,6 +7,7 @@
 
 import { type FailStop, GantryError, NO_FAIL_STOP, silentLogger } from '../../common/index.ts';
 import { type DiskDependencies, type Done, type FileHandle, withFile } from '../../io/index.ts';
+import type { RangeReader } from '../segment/index.ts';
 import { IndexFile } from './index-file.ts';
 import type { IndexHeader, IndexLayout } from './index-format.ts';
 import {
@@ -26,6 +27,8 @@ import { indexSum } from './index-sum.ts';
 import type { ScannedAhead } from './scan-ahead.ts';
 
 export interface IndexOptions extends DiskDependencies {
+  /** Look-ups read through this. Without it, they have no share in the disk's budget. */
+  ranges?: RangeReader;
   readonly failStop: FailStop;
   /** The index folder, which need not exist. */
   path: string;

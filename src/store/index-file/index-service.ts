@@ -6,13 +6,15 @@
 
 import { attempt, errorText, GantryError, promised, unlessFailing } from '../../common/index.ts';
 import { type Done, withFile } from '../../io/index.ts';
-import { IndexFile, type IndexUnit, walkChain } from './index-file.ts';
+import { RangeReader, ReadLane } from '../segment/index.ts';
+import { type ChainQuery, IndexFile } from './index-file.ts';
 import { IndexHeader, indexFileName } from './index-format.ts';
 import { type IndexType, queryHash } from './index-key.ts';
 import { type IndexOptions, type IndexProgress, type LoadedIndex, loadIndex } from './index-load.ts';
 import { cutFile, loadSlots, popUnits, removeNewestFirst } from './index-scan.ts';
 import { indexSum } from './index-sum.ts';
 import { IndexWriter } from './index-writer.ts';
+import { KeySearch, type KeySearchDependencies, unitsOf } from './key-search.ts';
 import { type ExpectedKey, keysNotIn, LostKeys } from './lost-keys.ts';
 
 /** The limit for units that wait while disk writes fail. Above it, indexing stops until the next start. */
@@ -23,6 +25,7 @@ const MIN_SLOTS_AHEAD = 1_000_000;
 
 export class IndexService {
   readonly #options: IndexOptions;
+  readonly #ranges: RangeReader;
 
   /** The files, oldest first. */
   #files: IndexFile[];
@@ -44,6 +47,8 @@ export class IndexService {
   private constructor(options: IndexOptions, loaded: LoadedIndex) {
     // The scan's slot table must not stay in memory after its file is sealed.
     this.#options = { ...options, scanned: undefined };
+    const { clock } = options;
+    this.#ranges = options.ranges ?? new RangeReader(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 0 }), clock);
     this.#files = loaded.files;
     this.#durableOffset = loaded.durableOffset;
     this.#durable = this.#progressTo(loaded.durableOffset);
@@ -156,70 +161,49 @@ export class IndexService {
   // --- Queries
 
   /**
-   * Yields all offsets with this key's hash, newest first. The caller compares the real key, and decides when to stop.
+   * Begins a search for all offsets with this key's hash.
    * @param begin, end store times in ms, both inclusive. They are compared with the units' times, which are rounded
    * down to seconds.
    */
-  candidates(
-    topic: string,
-    key: string,
-    begin: number,
-    end: number,
-    type: IndexType = 'K',
-  ): AsyncGenerator<IndexUnit, void, void> {
-    return this.#candidates(queryHash(topic, key, type), begin, end, false);
+  search(topic: string, key: string, begin: number, end: number, type: IndexType = 'K'): KeySearch {
+    return this.#search({ hash: queryHash(topic, key, type), begin, end }, false);
   }
 
   /** @internal Yields the offsets of all times. @throws GantryError IO, STORE_DAMAGED if some may be missing. */
   async *allCandidates(topic: string, key: string): AsyncGenerator<number, void, void> {
-    for await (const unit of this.#candidates(queryHash(topic, key, 'K'), 0, Number.MAX_SAFE_INTEGER, true))
-      yield unit.physicalOffset;
+    const query = { hash: queryHash(topic, key, 'K'), begin: 0, end: Number.MAX_SAFE_INTEGER };
+    for await (const unit of unitsOf(this.#search(query, true))) yield unit.physicalOffset;
     const damaged = this.#files.find((file) => file.damaged);
     if (damaged !== undefined || this.#lost.isFull)
       throw new GantryError('STORE_DAMAGED', `${damaged?.path ?? 'the index'} is corrupt; run gantry store rebuild`);
   }
 
-  async *#candidates(hash: number, begin: number, end: number, throws: boolean): AsyncGenerator<IndexUnit, void, void> {
+  #search(query: ChainQuery, throws: boolean): KeySearch {
     const { fs, logger } = this.#options;
-    const seen = new Set<number>();
-    const files = this.#files.slice();
-    for (const unit of this.#lost.of(hash).toReversed()) {
-      if (unit.storeTimestamp < begin || unit.storeTimestamp > end) continue;
-      seen.add(unit.physicalOffset);
-      yield unit;
-    }
-    for (let i = files.length - 1; i >= 0; i--) {
-      const file = files[i]!;
-      if (file.damaged || file.matches(begin, end)) {
-        // The times of a damaged file may be guessed, and then are up to 999 ms too late.
-        const until = file.damaged ? end + 999 : end;
-        try {
-          for await (const unit of walkChain(fs, file, hash, begin, until, (what) => this.#damaged(file, what))) {
-            if (seen.has(unit.physicalOffset)) continue;
-            seen.add(unit.physicalOffset);
-            yield unit;
-          }
-        } catch (error) {
-          if (!(error instanceof GantryError)) throw error;
-          // A file that retention removed meanwhile holds nothing that is still in the log.
-          if (!this.#files.includes(file)) continue;
-          if (throws) throw error;
-          logger.error(`index file ${file.path}: ${errorText(error)}`);
-        }
-      }
-      if (!file.damaged && file.header.beginTimestamp < begin) return;
-    }
+    const deps: KeySearchDependencies = {
+      fs,
+      ranges: this.#ranges,
+      onDamage: (file, what) => this.#damaged(file, what),
+      onUnreadable: (file, error) => {
+        // A file that retention removed meanwhile holds nothing that is still in the log.
+        if (!this.#files.includes(file)) return;
+        if (throws) throw error;
+        logger.error(`index file ${file.path}: ${errorText(error)}`);
+      },
+    };
+    return new KeySearch(deps, this.#files, this.#lost.of(query.hash), query);
   }
 
   /** Returns those of `keys`, which are in log order, that a look-up would miss. @throws GantryError IO. */
   async findLost(keys: readonly ExpectedKey[]): Promise<ExpectedKey[]> {
+    const deps = { fs: this.#options.fs, ranges: this.#ranges };
     const lost: ExpectedKey[] = [];
     for (const file of this.#files.slice()) {
       // The keys of a file's first and last record may be stored in the neighbouring files.
       const [from, to] = [file.header.beginPhyOffset, Math.min(file.header.endPhyOffset, this.#durableOffset)];
       if (to <= keys[0]!.physicalOffset || from >= keys.at(-1)!.physicalOffset || !this.#files.includes(file)) continue;
       const own = keys.filter((key) => key.physicalOffset > from && key.physicalOffset < to && !this.#lost.has(key));
-      if (own.length > 0) for (const key of await keysNotIn(this.#options.fs, file, own)) lost.push(key);
+      if (own.length > 0) for (const key of await keysNotIn(deps, file, own)) lost.push(key);
     }
     return lost;
   }

@@ -221,6 +221,11 @@ export class IndexWriter {
     this.#dirtyPages[(HEADER_BYTES + slot * SLOT_BYTES) >>> PAGE_SHIFT] = 1;
   }
 
+  /** The file, while it is open. */
+  get handle(): FileHandle | undefined {
+    return this.#file;
+  }
+
   /** Copies a unit to `target[0, 20)` if it is still in memory. */
   unitInMemory(unit: number, target: Uint8Array): boolean {
     this.#link();

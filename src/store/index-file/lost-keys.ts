@@ -6,9 +6,10 @@
 // also looked up through its slot. If the sample is not found, all keys are looked up.
 
 import { firstReachedAsync, innerList, peekI64, promised, viewOf } from '../../common/index.ts';
-import type { FileHandle, FileSystem } from '../../io/index.ts';
-import { type IndexFile, type IndexUnit, walkChain } from './index-file.ts';
+import type { FileHandle } from '../../io/index.ts';
+import { type ChainDependencies, ChainWalk, type IndexFile, type IndexUnit } from './index-file.ts';
 import { UNIT_BYTES } from './index-format.ts';
+import { unitsOf } from './key-search.ts';
 
 /** At most this many lost keys are kept, which takes about 10 MB. */
 export const MAX_LOST_KEYS = 100_000;
@@ -51,21 +52,26 @@ export class LostKeys {
 }
 
 /** `keys` are in the order of the log, and their units must have been written. @throws GantryError IO. */
-export async function keysNotIn(fs: FileSystem, file: IndexFile, keys: readonly ExpectedKey[]): Promise<ExpectedKey[]> {
+export async function keysNotIn(
+  deps: ChainDependencies,
+  file: IndexFile,
+  keys: readonly ExpectedKey[],
+): Promise<ExpectedKey[]> {
   let left = MAX_WALKED_UNITS;
   const isFound = async ({ hash, physicalOffset }: ExpectedKey): Promise<boolean> => {
-    const allowed = { units: Math.min(MAX_CHAIN_UNITS, left) };
-    if (allowed.units <= 0) return true;
-    left -= allowed.units;
+    if (left <= 0) return true;
+    const walk = new ChainWalk(deps, file, { hash, begin: 0, end: Number.MAX_SAFE_INTEGER });
+    walk.allowedUnits = Math.min(MAX_CHAIN_UNITS, left);
+    left -= walk.allowedUnits;
     let isThere = false;
-    for await (const unit of walkChain(fs, file, hash, 0, Number.MAX_SAFE_INTEGER, () => {}, allowed)) {
+    for await (const unit of unitsOf(walk)) {
       isThere = unit.physicalOffset === physicalOffset;
       if (isThere) break;
     }
-    left += allowed.units - 1;
-    return isThere || allowed.units < 0;
+    left += walk.allowedUnits - 1;
+    return isThere || walk.allowedUnits < 0;
   };
-  const handle = fs.open(file.path, 'read');
+  const handle = deps.fs.open(file.path, 'read');
   const doubtful = await withoutUnit(handle, file, keys).finally(() => handle.close());
   const sample = keys[keys.length >> 1]!;
   const lost: ExpectedKey[] = [];

@@ -6,7 +6,6 @@ import { FakeClock, silentLogger } from '../../common/index.ts';
 import { type FileHandle, type FileSystem, MemoryFileSystem, nodeFileSystem } from '../../io/index.ts';
 import { GetResult, MessageStore, PutResult } from '../index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
-import { settled } from './select-rules.ts';
 
 const PAGE = 4096;
 const ALL = { all: true, codes: new Set<number>() };
@@ -42,7 +41,7 @@ test('what the page cache lacks is cold, however young, and stays so while a con
   assert.deepEqual(cold(), [false, true, true, false]);
   const result = new GetResult();
   const request = { topic: 'T', queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1 << 20, filter: ALL };
-  while (!(await settled((ready) => store.select(request, result, ready))));
+  await store.cursor(result).select(request);
   assert.equal(result.coldBytes, result.totalBytes / 2);
 
   cached.add(1);

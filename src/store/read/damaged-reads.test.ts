@@ -133,6 +133,8 @@ async function damagedInOneRun(memoryBytes: number, then?: 'reopen' | 'fail a sy
     const status = await new Promise<number>((resolve) => store.whenDurable(last + 1, true, resolve));
     assert.notEqual(status, PutMessageStatus.PUT_OK);
   }
+  // This brings the record into the simulated page cache.
+  await pull(store, 2);
   const log = fs.open(FILE, 'write');
   log.writeSync(Uint8Array.of(0x7f), 0, 1, at[2]! + 88 + BODY_BYTES / 2);
   log.writeSync(Uint8Array.of(0xff), 0, 1, at[5]! + 35);

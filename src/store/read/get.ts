@@ -1,6 +1,7 @@
 // This is the request and the result of a read.
 
 import type { GantryError, QueueOffset } from '../../common/index.ts';
+import type { Steps } from '../segment/index.ts';
 
 /** How a read has ended. The names are those of RocketMQ's GetMessageStatus. */
 export const GetMessageStatus = {
@@ -60,10 +61,12 @@ export interface RecordsElsewhere {
   readonly isOlder?: boolean;
   /** See `MessageStore.copyRecords`. */
   copyRecords(result: GetResult, target: Uint8Array, at: number, ready: (error?: GantryError) => void): boolean;
+  /** @internal See `Cursor.copy`. */
+  copySteps(result: GetResult, target: Uint8Array, at: number): Steps;
 }
 
 /** A pull returns at most this many records. */
-const MAX_SELECTED = 256;
+export const MAX_SELECTED = 256;
 
 /**
  * The records of one pull. `MessageStore.select` notes where they are, and `MessageStore.copyRecords` copies them into
@@ -79,12 +82,12 @@ export class GetResult {
   /** The number of messages beyond one for each record. Records of batch queues hold several. */
   batched = 0;
   /** The physical offsets of the records. */
-  readonly positions: Float64Array = new Float64Array(MAX_SELECTED);
+  readonly positions: Float64Array;
   /** The queue offsets of the records. A batch record has that of its first message. */
-  readonly queueOffsets: Float64Array = new Float64Array(MAX_SELECTED);
+  readonly queueOffsets: Float64Array;
   /** @deprecated This is the former name of `queueOffsets`. */
-  readonly ordinals: Float64Array = this.queueOffsets;
-  readonly sizes: Int32Array = new Int32Array(MAX_SELECTED);
+  readonly ordinals: Float64Array;
+  readonly sizes: Int32Array;
   /** The sum of the sizes. */
   totalBytes = 0;
   suggestPullingFromSlave = false;
@@ -92,14 +95,10 @@ export class GetResult {
   firstPosition = -1;
   /** With `coldDataFlowControlEnable`, this says how many of `totalBytes` are old. RocketMQ calls this coldDataSum. */
   coldBytes = 0;
-  /** The progress of `copyRecords`, which may be called again: copied records, and copied bytes of the next one. */
+  /** The number of records that `copyRecords` has read. */
   copied = 0;
+  /** @deprecated It is always 0. */
   copiedPart = 0;
-  /**
-   * @internal Set after `select`, this lets a thread write to the target of the next `copyRecords`. The caller must then
-   * not move or reuse the target before `ready`.
-   */
-  lendsTarget = false;
   /** The plain queue that was read, or undefined for a batch queue. */
   topic: string | undefined = undefined;
   queueId = 0;
@@ -107,4 +106,13 @@ export class GetResult {
   elsewhere: RecordsElsewhere | undefined = undefined;
   /** The generation of the files of `elsewhere` that `positions` refer to. */
   generation = 0;
+
+  /** `capacity` limits the number of records. It is at most 256, which is the default. */
+  constructor(capacity: number = MAX_SELECTED) {
+    const length = capacity >= 1 ? Math.min(capacity, MAX_SELECTED) : MAX_SELECTED;
+    this.positions = new Float64Array(length);
+    this.queueOffsets = new Float64Array(length);
+    this.ordinals = this.queueOffsets;
+    this.sizes = new Int32Array(length);
+  }
 }

@@ -1,14 +1,10 @@
-// Reads messages by queue offset (the pull), physical offset, time and key. RocketMQ does this in
-// DefaultMessageStore#getMessage.
-//
-// A pull copies its bytes once: `select` notes positions and sizes (queue-scan.ts), and `copyRecords` copies them into
-// the response (record-copy.ts). If a step needs the disk, it returns false and the caller repeats it later.
+// Finds the messages of the CommitLog: by queue offset for a cursor (cursor.ts), and by physical offset, time and key.
 
-import { type FailStop, peekI64, promised, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
-import type { CopyLane } from '../../io/index.ts';
+import { type FailStop, peekI64, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
 import {
   BLANK_BYTES,
   MAGIC_BLANK,
+  PHYSICAL_OFFSET_AT,
   parsePropertyBytes,
   RecordOutcome,
   RecordView,
@@ -18,36 +14,33 @@ import {
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import {
   type AnyQueue,
-  type ConsumeQueue,
   CQ_UNIT_BYTES,
-  FILLER_SIZE,
   isExtAddress,
   type QueueKinds,
   type QueueStore,
-  STORE_TIME_HEAD_BYTES,
   storeTimeIn,
   unitOffset,
-  unitSize,
 } from '../consume-queue/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
-import type { IndexService, IndexType } from '../index-file/index.ts';
-import type { Ready } from '../segment/index.ts';
+import type { IndexService, IndexType, KeySearch } from '../index-file/index.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import { consistently, run, type Steps, waitFor } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import type { TimeSurvey } from '../time-order/index.ts';
+import type { TimeOrder, TimeSurvey } from '../time-order/index.ts';
 import { BatchReader } from './batch-reader.ts';
 import { ColdPages } from './cold-pages.ts';
 import { DamageNotes } from './damage-notes.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
-import { QueueScan } from './queue-scan.ts';
+import type { KeyQuery } from './older-messages.ts';
+import { QueueScan, type QueueScanOptions } from './queue-scan.ts';
 import type { QueueUnits } from './queue-units.ts';
 import { RecordCopy } from './record-copy.ts';
-import { RecordLook } from './record-look.ts';
 import { emptyResult } from './result-records.ts';
-import { answer, settled } from './select-rules.ts';
-import { firstSince, lastUntil, type TimedQueue } from './time-search.ts';
+import { answer } from './select-rules.ts';
+import { firstSince, lastUntil, type TimedQueue, TimeProbe } from './time-search.ts';
 
-/** The number of units looked at in one step. */
-const STEP_UNITS = 256;
+/** A look-up reads this much before it knows the size of its record, which saves most records a second read. */
+const GUESSED_BYTES = 2048;
 /** These bytes of a record include its size and physical offset, and no record is shorter. */
 const HEAD_BYTES = 68;
 /** The index keeps store times to the second, so the time of a unit can be this much too early. */
@@ -68,31 +61,32 @@ export interface MessageReaderOptions extends LogParts {
   index: IndexService | undefined;
   memoryBytes: number;
   survey: TimeSurvey;
-  /** @internal */
-  copyLane?: CopyLane | undefined;
+  deleted: DeletedTopics;
 }
 
 export class MessageReader {
   /** These count the records that look-ups by key have read, and those of them that had another key. */
   keyReads = 0;
   keyStrangers = 0;
+  readonly records: RecordCopy;
   readonly #log: CommitLog;
   readonly #kinds: QueueKinds;
   readonly #queues: QueueStore;
-  readonly #scan: QueueScan;
-  readonly #batch: BatchReader;
-  readonly #copy: RecordCopy;
+  readonly #parts: QueueScanOptions & MessageReaderOptions;
+  /** A read takes these, and gives them back at its end. So only a read that finds another one waiting allocates. */
+  #spareScan: QueueScan | undefined;
+  #spareProbe: TimeProbe | undefined;
+  #spareBytes: Buffer | undefined;
   readonly #index: IndexService | undefined;
   readonly #config: MessageStoreConfig;
   readonly #memoryBytes: number;
-  readonly #units = new Uint8Array(STEP_UNITS * CQ_UNIT_BYTES);
-  readonly #unitView = viewOf(this.#units);
+  readonly #record = new RecordView();
   readonly #notes: DamageNotes;
   readonly #survey: TimeSurvey;
   readonly #coldPages: ColdPages | undefined;
 
   constructor(options: MessageReaderOptions) {
-    const { logger, failStop, clock, log, kinds, index, config, memoryBytes, survey, copyLane } = options;
+    const { logger, clock, log, kinds, index, config, memoryBytes, survey } = options;
     this.#survey = survey;
     this.#coldPages = config.coldDataScanEnable ? new ColdPages({ log, clock, logger }) : undefined;
     this.#log = log;
@@ -103,24 +97,22 @@ export class MessageReader {
     this.#memoryBytes = memoryBytes;
     const notes = new DamageNotes(logger);
     const inMemoryBytes = (): number => (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100;
-    const parts = {
-      clock,
-      logger,
-      failStop,
-      log,
-      kinds,
-      config,
-      recordLook: new RecordLook(log),
-      notes,
-      inMemoryBytes,
-    };
     this.#notes = notes;
-    this.#scan = new QueueScan(parts);
-    this.#copy = new RecordCopy({ ...parts, copyLane });
-    this.#batch = new BatchReader(parts);
+    this.#parts = { ...options, notes, inMemoryBytes };
+    this.records = new RecordCopy(this.#parts);
   }
 
-  select(request: GetRequest, result: GetResult, ready: Ready): boolean {
+  /** The result changes whenever the log loses records, but not when it grows. */
+  readonly logVersion = (): string => `${this.#log.cuts} ${this.#log.minimum}`;
+
+  /** Works like `logVersion`, and also changes when a queue loses units. */
+  versionOf(topic: string, queueId: number): string {
+    const queue = this.#kinds.find(topic, queueId);
+    return `${this.logVersion()} ${this.#parts.deleted.endOf(topic)} ${queue?.minOffset} ${queue?.cuts}`;
+  }
+
+  /** See `Cursor.select`. */
+  *selectSteps(request: GetRequest, result: GetResult): Steps {
     const { topic, queueId, offset } = request;
     emptyResult(result);
     const queue = this.#kinds.find(topic, queueId);
@@ -140,34 +132,52 @@ export class MessageReader {
     const isPlain = !queue.isBatch;
     result.topic = isPlain ? topic : undefined;
     result.queueId = queueId;
-    if (!isPlain) return this.#batch.scan(queue, request, result, ready);
-    const coldBelow = this.#config.coldDataFlowControlEnable ? this.#coldBelow : -1;
-    const isDone = this.#scan.run(queue, request, result, coldBelow, ready);
-    if (isDone && this.#coldPages !== undefined && this.#config.coldDataFlowControlEnable) {
+    if (isPlain) {
+      const scan = this.#spareScan ?? new QueueScan(this.#parts);
+      this.#spareScan = undefined;
+      yield* scan.run(queue, request, result, this.#config.coldDataFlowControlEnable ? this.#coldBelow : -1);
+      this.#spareScan = scan;
+    } else {
+      yield* new BatchReader(this.#parts, queue).scan(request, result);
+    }
+    // The queue may have grown during a wait.
+    result.maxOffset = queueOffset(queue.maxOffset);
+    if (isPlain && this.#coldPages !== undefined && this.#config.coldDataFlowControlEnable) {
       result.coldBytes = 0;
       for (let i = 0; i < result.count; i++)
         if (this.isCold(result.positions[i]!)) result.coldBytes += result.sizes[i]!;
     }
-    return isDone;
   }
 
-  units(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean {
+  /** See `Cursor.units`. */
+  fetchUnits(topic: string, queueId: number, offset: number, count: number, units: QueueUnits): Steps {
+    return this.#inQueue(topic, queueId, (queue) => this.#unitsOf(queue, offset, count, units));
+  }
+
+  #inQueue<T>(topic: string, queueId: number, read: (queue: AnyQueue | undefined) => Steps<T>): Steps<T> {
+    const version = (): string => this.versionOf(topic, queueId);
+    return consistently(version, () => read(this.#kinds.find(topic, queueId)));
+  }
+
+  *#unitsOf(queue: AnyQueue | undefined, offset: number, count: number, units: QueueUnits): Steps {
     units.count = 0;
-    const queue = this.#kinds.find(topic, queueId);
-    if (queue === undefined || queue.isBatch || offset < queue.minOffset) return true;
+    if (queue === undefined || queue.isBatch || offset < queue.minOffset) return;
     const end = Math.min(queue.maxOffset, offset + Math.min(count, units.positions.length));
-    const view = this.#unitView;
+    const { bytes, view } = units;
     while (offset + units.count < end) {
       const next = offset + units.count;
-      const got = this.#queues.readUnits(queue, next, Math.min(STEP_UNITS, end - next), this.#units, ready);
-      if (got < 0) return false;
-      if (got === 0) return true;
+      const got = yield* this.#queues.fetchUnits(
+        queue,
+        next,
+        Math.min(bytes.length / CQ_UNIT_BYTES, end - next),
+        bytes,
+      );
+      if (got === 0) return;
       for (let at = 0; at < got * CQ_UNIT_BYTES; at += CQ_UNIT_BYTES) {
         units.positions[units.count] = unitOffset(view, at);
         units.tags[units.count++] = isExtAddress(view, at) ? Number.NaN : peekI64(view, at + 12);
       }
     }
-    return true;
   }
 
   /** See `MessageStore.isCold`. RocketMQ calls this checkInColdAreaByCommitOffset. */
@@ -179,37 +189,48 @@ export class MessageReader {
     return this.#log.committed - (this.#memoryBytes * this.#config.accessMessageInMemoryHotRatio) / 100;
   }
 
-  /** @internal See `RecordCopy.hotFrom`. */
-  get hotFrom(): number {
-    return this.#copy.hotFrom;
+  async recordAt(offset: number): Promise<Uint8Array | undefined> {
+    return run(consistently(this.logVersion, () => this.#recordAt(offset)));
   }
 
-  copyRecords(result: GetResult, target: Uint8Array, at: number, ready: Ready): boolean {
-    return this.#copy.run(result, target, at, ready);
-  }
-
-  async recordAt(offset: number, mayMend = true): Promise<Uint8Array | undefined> {
-    const head = await this.#bytes(offset, HEAD_BYTES);
-    if (head === undefined) return undefined;
-    // The caller may name any offset, so the bytes are read only if they begin with a record that has this offset.
-    const view = viewOf(head);
-    const size = view.getInt32(0);
-    if (size < HEAD_BYTES || size > this.#log.fileSize || peekI64(view, 28) !== offset) return undefined;
-    const bytes = await this.#bytes(offset, size);
-    if (bytes === undefined) return undefined;
-    const record = new RecordView();
-    const outcome = readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.BODY_CRC, record);
-    if (outcome === RecordOutcome.RECORD && record.physicalOffset === offset) return bytes;
-    if (mayMend && (await this.#log.reads.guard?.repairRecord(offset, size))) return await this.recordAt(offset, false);
-    this.#notes.record(offset, record.reason);
+  *#recordAt(offset: number, mayRepair = true): Steps<Uint8Array | undefined> {
+    const { reads } = this.#log;
+    const readable = this.#readableFrom(offset);
+    if (readable < HEAD_BYTES) return undefined;
+    const head = this.#spareBytes ?? Buffer.alloc(GUESSED_BYTES);
+    this.#spareBytes = undefined;
+    let length = Math.min(readable, GUESSED_BYTES);
+    try {
+      yield* reads.range(offset, length, head);
+    } catch {
+      // The fault may lie behind the record.
+      length = HEAD_BYTES;
+      yield* reads.range(offset, length, head);
+    }
+    this.#spareBytes = head;
+    // The caller may name any offset, so the bytes are used only if they begin with a record that has this offset.
+    const size = head.readInt32BE(0);
+    if (size < HEAD_BYTES || size > readable || peekI64(viewOf(head), PHYSICAL_OFFSET_AT) !== offset) return undefined;
+    const bytes = new Uint8Array(size);
+    if (size <= length) head.copy(bytes, 0, 0, size);
+    else yield* reads.range(offset, size, bytes);
+    const record = this.#record;
+    if (readRecord(bytes, viewOf(bytes), 0, size, Verify.BODY_CRC, record) === RecordOutcome.RECORD) return bytes;
+    const { reason } = record;
+    const { guard } = reads;
+    if (mayRepair && guard !== undefined && (yield* waitFor(() => guard.repairRecord(offset, size)))) {
+      return yield* this.#recordAt(offset, false);
+    }
+    this.#notes.record(offset, reason);
     return undefined;
   }
 
   /** Returns whether a record or a filler starts at `offset`. */
   async isBoundary(offset: number): Promise<boolean> {
     if ((await this.recordAt(offset)) !== undefined) return true;
-    const head = await this.#bytes(offset, BLANK_BYTES);
-    if (head === undefined) return false;
+    if (this.#readableFrom(offset) < BLANK_BYTES) return false;
+    const head = new Uint8Array(BLANK_BYTES);
+    await run(this.#log.reads.range(offset, BLANK_BYTES, head));
     const { fileSize } = this.#log;
     const view = viewOf(head);
     return view.getInt32(4) === MAGIC_BLANK && view.getInt32(0) === fileSize - (offset % fileSize);
@@ -224,47 +245,40 @@ export class MessageReader {
     return outcome === RecordOutcome.RECORD && out.physicalOffset === offset ? chunk.bytes : undefined;
   }
 
-  /** Reads bytes of the log. Returns undefined unless all of them are appended and are in one file. */
-  #bytes(offset: number, length: number): Promise<Uint8Array | undefined> {
-    const { minimum, committed } = this.#log;
-    if (!Number.isSafeInteger(offset) || offset < minimum || !this.#log.isInOneFile(offset, length))
-      return Promise.resolve(undefined);
+  /** Returns the length that a record at `offset` can have at most. */
+  #readableFrom(offset: number): number {
+    const { minimum, committed, fileSize } = this.#log;
+    if (!Number.isSafeInteger(offset) || offset < minimum) return 0;
     // A sender can have its answer before the record is in the file. Until then the record is in a chunk of memory.
     const chunk = this.#log.chunkAt(offset);
-    const end = Math.max(committed, chunk === undefined ? 0 : chunk.start + chunk.used);
-    if (offset + length > end) return Promise.resolve(undefined);
-    const target = new Uint8Array(length);
-    return promised((done) => this.#log.reads.read(offset, length, target, (error) => done(error, target)));
+    if (chunk !== undefined) return chunk.start + chunk.used - offset;
+    return Math.min(committed - offset, fileSize - (offset % fileSize));
   }
 
   async storeTimestamp(topic: string, queueId: number, offset: number): Promise<number> {
-    const queue = this.#kinds.find(topic, queueId);
+    return run(this.#inQueue(topic, queueId, (queue) => this.#timeAt(queue, offset)));
+  }
+
+  *#timeAt(queue: AnyQueue | undefined, offset: number): Steps<number> {
     if (queue === undefined || offset < queue.minOffset || offset >= queue.maxOffset) return -1;
-    return this.#timed(queue).timeAt(offset);
+    return yield* this.#searchIn(queue, (timed) => timed.timeAt(offset));
   }
 
-  #timed(queue: AnyQueue): TimedQueue {
-    const { minOffset, maxOffset } = queue;
+  *#searchIn(queue: AnyQueue, search: (queue: TimedQueue) => Steps<number>): Steps<number> {
     if (queue.isBatch) {
-      const placeAt = async (offset: number) => (await this.#batch.recordOf(queue, offset))?.physicalOffset ?? -1;
-      const timeAt = async (offset: number) => (await this.#batch.recordOf(queue, offset))?.storeTimestamp ?? -1;
-      return { minOffset, maxOffset, placeAt, timeAt };
+      const batch = new BatchReader(this.#parts, queue);
+      return yield* search({
+        minOffset: queue.minOffset,
+        maxOffset: queue.maxOffset,
+        placeAt: (offset) => batch.fieldAt(offset, 'physicalOffset'),
+        timeAt: (offset) => batch.fieldAt(offset, 'storeTimestamp'),
+      });
     }
-    const placeAt = (offset: number): Promise<number> => this.#placeAt(queue, offset);
-    const timeAt = async (offset: number): Promise<number> => {
-      const head = await this.#bytes(await placeAt(offset), STORE_TIME_HEAD_BYTES);
-      return head === undefined ? -1 : storeTimeIn(viewOf(head), 0);
-    };
-    return { minOffset, maxOffset, placeAt, timeAt };
-  }
-
-  /** Returns the physical offset in a unit, or -1 if it has no message. */
-  async #placeAt(queue: ConsumeQueue, offset: number): Promise<number> {
-    const unit = new Uint8Array(CQ_UNIT_BYTES);
-    const read = (ready: Ready): boolean => this.#queues.readUnits(queue, offset, 1, unit, ready) >= 0;
-    while (!(await settled(read)));
-    const view = viewOf(unit);
-    return unitSize(view, 0) <= 0 || unitSize(view, 0) === FILLER_SIZE ? -1 : unitOffset(view, 0);
+    const probe = this.#spareProbe ?? new TimeProbe(this.#parts);
+    this.#spareProbe = undefined;
+    const found = yield* search(probe.open(queue));
+    this.#spareProbe = probe;
+    return found;
   }
 
   /** See `MessageStore.offsetInQueueByTime`. */
@@ -276,14 +290,28 @@ export class MessageReader {
   ): Promise<QueueOffset> {
     const queue = this.#kinds.find(topic, queueId);
     if (queue === undefined) return queueOffset(0);
-    const stretches = (await this.#survey.order(queue.minOffset < queue.maxOffset)).stretches(this.#log.minimum);
-    if (queue.isBatch && stretches.length === 1 && stretches[0]!.slack === 0) {
-      return queueOffset(await this.#batch.offsetByTime(queue, timestamp, boundary));
+    const order = await this.#survey.order(queue.minOffset < queue.maxOffset);
+    const search = this.#inQueue(topic, queueId, (current) => this.#offsetByTime(current, order, timestamp, boundary));
+    return queueOffset(await run(search));
+  }
+
+  *#offsetByTime(
+    queue: AnyQueue | undefined,
+    order: TimeOrder,
+    time: number,
+    boundary: 'LOWER' | 'UPPER',
+  ): Steps<number> {
+    if (queue === undefined) return 0;
+    const stretches = order.stretches(this.#log.minimum);
+    const batch = queue.isBatch ? new BatchReader(this.#parts, queue) : undefined;
+    if (batch !== undefined && stretches.length === 1 && stretches[0]!.slack === 0) {
+      return yield* batch.offsetByTime(time, boundary);
     }
-    const offset = await (boundary === 'LOWER' ? firstSince : lastUntil)(this.#timed(queue), stretches, timestamp);
+    const search = boundary === 'LOWER' ? firstSince : lastUntil;
+    const offset = yield* this.#searchIn(queue, (timed) => search(timed, stretches, time));
     // The messages in one record of a batch queue are read together, from the first one on.
-    const base = queue.isBatch && boundary === 'UPPER' ? (await this.#batch.recordOf(queue, offset))?.base : undefined;
-    return queueOffset(base ?? offset);
+    const base = batch !== undefined && boundary === 'UPPER' ? yield* batch.fieldAt(offset, 'base') : -1;
+    return base < 0 ? offset : base;
   }
 
   async query(
@@ -305,21 +333,42 @@ export class MessageReader {
     const type: IndexType = indexType === 'T' ? 'T' : indexType === 'U' ? 'U' : 'K';
     // The index relies on rising times. So it is asked for a wider range, and the records' own times decide.
     const step = (await this.#survey.order(begin > 0)).longestStep;
-    const isWanted = (time: number): boolean => time >= begin && time <= end;
-    let bytes = 0;
-    for await (const unit of index.candidates(topic, key, begin - step - INDEX_ROUNDING_MS, end + step, type)) {
-      if (result.records.length >= maxCount || bytes > MAX_QUERY_BYTES) break;
-      const record = await this.recordAt(unit.physicalOffset);
-      if (record === undefined) continue;
-      if (!isWanted(unit.storeTimestamp) && !isWanted(storeTimeIn(viewOf(record), 0))) continue;
-      this.keyReads++;
-      if (hasKey(record, topic, key, type)) {
-        result.records.push(record);
-        bytes += record.length;
-      } else this.keyStrangers++;
-    }
-    result.records.reverse();
+    const search = () => index.search(topic, key, begin - step - INDEX_ROUNDING_MS, end + step, type);
+    const query = { topic, key, type, begin, end, maxCount };
+    result.records = await run(consistently(this.logVersion, () => this.#recordsWithKey(search(), query)));
     return result;
+  }
+
+  *#recordsWithKey(
+    search: KeySearch,
+    { topic, key, type, begin, end, maxCount }: Omit<KeyQuery, 'below'>,
+  ): Steps<Uint8Array[]> {
+    const isWanted = (time: number): boolean => time >= begin && time <= end;
+    const records: Uint8Array[] = [];
+    // RocketMQ goes by the index's rounded times. Messages that only those admit get the room that the others leave.
+    const rounded: Uint8Array[] = [];
+    try {
+      for (let bytes = 0; records.length < maxCount && bytes <= MAX_QUERY_BYTES; ) {
+        const unit = yield* search.next();
+        if (unit === undefined) break;
+        const record = yield* this.#recordAt(unit.physicalOffset);
+        if (record === undefined) continue;
+        const isExact = isWanted(storeTimeIn(viewOf(record), 0));
+        if (!isExact && (!isWanted(unit.storeTimestamp) || rounded.length >= maxCount)) continue;
+        this.keyReads++;
+        if (hasKey(record, topic, key, type)) {
+          (isExact ? records : rounded).push(record);
+          bytes += record.length;
+        } else {
+          this.keyStrangers++;
+        }
+      }
+    } finally {
+      search.close();
+    }
+    if (rounded.length === 0) return records.reverse();
+    const offsetOf = (record: Uint8Array): number => peekI64(viewOf(record), PHYSICAL_OFFSET_AT);
+    return [...records, ...rounded].slice(0, maxCount).sort((a, b) => offsetOf(a) - offsetOf(b));
   }
 }
 

@@ -4,31 +4,19 @@
 //
 //   queue offsets   ··· gone ···│··· a source ···│··· the log ···│
 //                               ^ minOffset      ^ the queue's own minimum
-//
-// A source answers with a promise, but `select` must answer synchronously or be repeated. So the answer is kept until
-// the end of the turn in which it arrives, and the repeated call finds it there.
 
-import {
-  errorText,
-  type FailStop,
-  GantryError,
-  guarded,
-  javaHashUtf8,
-  pause,
-  queueOffset,
-  viewOf,
-} from '../../common/index.ts';
+import { errorText, GantryError, javaHashUtf8, pause, queueOffset, viewOf } from '../../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { storeTimeIn } from '../consume-queue/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
-import type { ReadLane, Ready } from '../segment/index.ts';
+import { type ReadLane, type Steps, waitFor } from '../segment/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere, type TagFilter } from './get.ts';
 import type { MessageReader } from './message-reader.ts';
 import type { KeyQuery, OlderMessages, OlderRun } from './older-messages.ts';
 import type { QueueUnits } from './queue-units.ts';
-import { emptyResult } from './result-records.ts';
+import { addRecord, emptyResult } from './result-records.ts';
 import { answer, isFull } from './select-rules.ts';
 
 const EVERY_TAG: TagFilter = { all: true, codes: new Set() };
@@ -44,15 +32,9 @@ export interface TopicLimit {
 }
 
 export interface OlderReadsDependencies extends LogParts {
-  readonly failStop: FailStop;
   deleted: DeletedTopics;
   reads: ReadLane;
   reader: MessageReader;
-}
-
-interface Arrived {
-  readonly request: GetRequest;
-  readonly run: OlderRun;
 }
 
 /** The records of one pull, which are in memory already. */
@@ -69,6 +51,11 @@ class HeldRecords implements RecordsElsewhere {
     result.copied = result.count;
     return true;
   }
+
+  // biome-ignore lint/correctness/useYield: these records need no wait.
+  *copySteps(result: GetResult, target: Uint8Array, at: number): Steps {
+    this.copyRecords(result, target, at);
+  }
 }
 
 export class OlderReads {
@@ -77,7 +64,6 @@ export class OlderReads {
   readonly #deps: OlderReadsDependencies;
   readonly #sources: OlderMessages[] = [];
   #limits: ReadonlyMap<string, TopicLimit> = new Map();
-  #arrived: Arrived[] = [];
   readonly #record = new RecordView();
   readonly #properties = new RecordProperties();
 
@@ -131,31 +117,35 @@ export class OlderReads {
     return first;
   }
 
+  /** @internal Works like `MessageReader.versionOf`, and also changes when a source or a limit drops messages. */
+  versionOf(topic: string, queueId: number): string {
+    return `${this.#deps.reader.versionOf(topic, queueId)} ${this.minOffset(topic, queueId)}`;
+  }
+
   /** Returns the first offset of a queue that the log has. */
   localMin(topic: string, queueId: number): number {
     return this.#deps.kinds.find(topic, queueId)?.minOffset ?? 0;
   }
 
-  /** See `MessageStore.select`. */
-  select(request: GetRequest, result: GetResult, ready: Ready): boolean {
+  /** @internal See `Cursor.select`. */
+  *selectSteps(request: GetRequest, result: GetResult): Steps {
     const { topic, queueId, offset } = request;
     const queue = this.#deps.kinds.find(topic, queueId);
     const min = this.minOffset(topic, queueId);
     if (queue === undefined || (offset >= min && offset >= queue.minOffset)) {
-      const isDone = this.#deps.reader.select(request, result, ready);
+      yield* this.#deps.reader.selectSteps(request, result);
       result.minOffset = queueOffset(min);
-      return isDone;
+      return;
     }
     emptyResult(result);
     result.minOffset = queueOffset(min);
     result.maxOffset = queueOffset(queue.maxOffset);
     if (offset < min || !Number.isInteger(offset)) return answer(result, GetMessageStatus.OFFSET_TOO_SMALL, min);
-    const run = this.#runOf(request, ready);
-    if (run === undefined) return false;
+    const run = yield* this.#runOf(request);
     result.topic = queue.isBatch ? undefined : topic;
     result.queueId = queueId;
     const next = this.#take(run, request, result);
-    return answer(result, result.count > 0 ? GetMessageStatus.FOUND : GetMessageStatus.NO_MATCHED_MESSAGE, next);
+    answer(result, result.count > 0 ? GetMessageStatus.FOUND : GetMessageStatus.NO_MATCHED_MESSAGE, next);
   }
 
   /** Adds the matching records to the result, as many as fit. Returns where the reader continues. */
@@ -172,11 +162,8 @@ export class OlderReads {
       if (result.firstPosition < 0) result.firstPosition = position;
       if (!this.#matches(filter, bytes)) continue;
       held.records.push(bytes);
-      result.positions[result.count] = position;
-      result.queueOffsets[result.count] = offset;
-      result.sizes[result.count++] = bytes.length;
+      addRecord(result, position, bytes.length, offset);
       result.batched += count - 1;
-      result.totalBytes += bytes.length;
       result.suggestPullingFromSlave = true;
       if (config.coldDataFlowControlEnable) result.coldBytes += bytes.length;
     }
@@ -194,42 +181,25 @@ export class OlderReads {
   }
 
   /**
-   * See `MessageStore.unitsOf`. A source has no tagsCode, so it is NaN. An offset without a message has the place -1.
+   * @internal See `Cursor.units`. A source has no tagsCode, so it is NaN. An offset without a message has the place -1.
    */
-  units(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean {
+  *fetchUnits(topic: string, queueId: number, offset: number, count: number, units: QueueUnits): Steps {
     if (offset >= this.localMin(topic, queueId) || offset < this.minOffset(topic, queueId)) {
-      return this.#deps.reader.units(topic, queueId, offset, count, units, ready);
+      return yield* this.#deps.reader.fetchUnits(topic, queueId, offset, count, units);
     }
-    const run = this.#runOf({ topic, queueId, offset, maxMessages: count, maxBytes: 1, filter: EVERY_TAG }, ready);
-    if (run === undefined) return false;
+    const run = yield* this.#runOf({ topic, queueId, offset, maxMessages: count, maxBytes: 1, filter: EVERY_TAG });
     units.count = Math.min(count, units.positions.length, run.next - offset);
     units.positions.fill(-1, 0, units.count);
     units.tags.fill(Number.NaN, 0, units.count);
     for (const record of run.records) units.positions[record.queueOffset - offset] = positionOf(record.bytes);
-    return true;
   }
 
-  /** Returns the answer to a request if it has just arrived. Otherwise it asks the source and calls `ready` later. */
-  #runOf(wanted: GetRequest, ready: Ready): OlderRun | undefined {
-    const found = this.#arrived.find(({ request }) => isSameRead(request, wanted));
-    if (found !== undefined) return found.run;
-    const { clock, failStop } = this.#deps;
-    const { topic, queueId, offset, maxMessages, maxBytes, filter } = wanted;
-    // Copy the request, because the caller reuses its object.
-    const request = { topic, queueId, offset, maxMessages, maxBytes, filter };
-    const tell = guarded(failStop, ready);
-    this.#read(request).then(
-      (run) => {
-        if (this.#arrived.push({ request, run }) === 1) clock.soon(() => this.#forgetArrived());
-        tell();
-      },
-      (error: unknown) => tell(error instanceof GantryError ? error : new GantryError('IO', errorText(error))),
-    );
-    return undefined;
-  }
-
-  #forgetArrived(): void {
-    this.#arrived = [];
+  *#runOf(request: GetRequest): Steps<OlderRun> {
+    try {
+      return yield* waitFor(() => this.#read(request));
+    } catch (error) {
+      throw error instanceof GantryError ? error : new GantryError('IO', errorText(error));
+    }
   }
 
   /** Reads from the source of an offset, up to where the next source or the log begins. */
@@ -326,9 +296,4 @@ function positionOf(record: Uint8Array): number {
   let position = 0;
   for (let at = PHYSICAL_OFFSET_AT; at < PHYSICAL_OFFSET_AT + 8; at++) position = position * 256 + record[at]!;
   return position;
-}
-
-function isSameRead(a: GetRequest, b: GetRequest): boolean {
-  if (a.offset !== b.offset || a.queueId !== b.queueId || a.topic !== b.topic) return false;
-  return a.filter.all || (!b.filter.all && [...b.filter.codes].every((code) => a.filter.codes.has(code)));
 }

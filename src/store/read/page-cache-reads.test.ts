@@ -1,4 +1,4 @@
-// Recent long records are read straight from the system's page cache, which only a real disk has.
+// Records are read straight from the system's page cache, which only a real disk has.
 
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -6,13 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { assert as assertInvariant, promised, systemClock } from '../../common/index.ts';
-import { until } from '../../common/until.test.support.ts';
-import { simulatedCopyLane } from '../../io/copy-lane.test.support.ts';
 import { type FileHandle, type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { GetResult, MessageStore, PutResult } from '../index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
-import { settled } from './select-rules.ts';
 
 const BODIES = Array.from({ length: 12 }, (_, i) => `${i}`.padEnd(i % 4 === 0 ? 100 : 3000 + i, '.'));
 const ALL = { all: true, codes: new Set<number>() };
@@ -29,19 +26,6 @@ async function open(t: TestContext, limit: (length: number) => number, recycles 
   let ms = 0;
   const clock = recycles ? { ...systemClock, monotonic: () => ms } : systemClock;
   const fs: FileSystem = Object.create(nodeFileSystem);
-  /** The copy lane tells of its results once `gate` has resolved. */
-  const lane = { jobs: 0, gate: Promise.resolve() as Promise<unknown> };
-  const copies = simulatedCopyLane(() => ++lane.jobs > 0);
-  fs.openCopyLane = () => ({
-    ...copies,
-    takesWrite: () => false,
-    gather(file, ranges, target, at, done) {
-      copies.gather(file, ranges, target, at, (error, got) => {
-        target.fill(0, at + limit(got), at + got);
-        void lane.gate.then(() => done(error, limit(got)));
-      });
-    },
-  });
   fs.open = (path, mode): FileHandle => {
     const handle = nodeFileSystem.open(path, mode);
     handle.readCached = (target, at, length, position) => {
@@ -87,25 +71,24 @@ async function open(t: TestContext, limit: (length: number) => number, recycles 
     await store.whenDispatched(put.wroteOffset + put.wroteBytes);
     assert.deepEqual(dropped, [0]);
   }
-  return { store, lane, reads, places, file: join(folder, 'commitlog', '0'.repeat(20)) };
+  return { store, reads, places, file: join(folder, 'commitlog', '0'.repeat(20)) };
 }
 
-async function pull(store: MessageStore, topic = 'T', lendsTarget = false): Promise<string[]> {
+async function pull(store: MessageStore, topic = 'T'): Promise<string[]> {
   const result = new GetResult();
-  while (!(await settled((ready) => store.select({ ...REQUEST, topic }, result, ready))));
+  await store.cursor(result).select({ ...REQUEST, topic });
   const bytes = new Uint8Array(7 + result.totalBytes);
-  result.lendsTarget = lendsTarget;
-  while (!(await settled((ready) => store.copyRecords(result, bytes, 7, ready))));
+  await store.cursor(result).copy(bytes, 7);
   return decodeMessages(bytes.subarray(7, 7 + result.totalBytes)).map(({ body }) => Buffer.from(body).toString());
 }
 
 test('neighbours in the log are read with one call', async (t) => {
   const { store, reads } = await open(t, (length) => length);
   assert.deepEqual(await pull(store), BODIES);
-  assert.equal(reads.length, 4);
+  assert.equal(reads.length, 1);
 });
 
-test('with more queues than the cache has blocks, units come from the page cache, or else from the disk', async (t) => {
+test('units come from the page cache, or else from the disk', async (t) => {
   for (const isCached of [true, false]) {
     const { store } = await open(t, (length) => (isCached ? length : length - 1));
     const topics = Array.from({ length: 12 }, (_, i) => `Many${i}`);
@@ -152,20 +135,17 @@ test('a record whose page was recycled has its CRC checked, since it may come fr
 test('records that are cut after a pull has chosen them are reported as removed', async (t) => {
   const { store, places } = await open(t, (length) => length);
   const result = new GetResult();
-  while (!(await settled((ready) => store.select(REQUEST, result, ready))));
+  await store.cursor(result).select(REQUEST);
   assert.equal(await store.truncateTo(places[0]!), true);
   const bytes = new Uint8Array(result.totalBytes);
-  await assert.rejects(
-    settled((ready) => store.copyRecords(result, bytes, 0, ready)),
-    { code: 'REMOVED' },
-  );
+  await assert.rejects(store.cursor(result).copy(bytes, 0)!, { code: 'REMOVED' });
 });
 
 test('an offset that is no whole number leads to the start of the queue, and the store goes on', async (t) => {
   const { store } = await open(t, (length) => length);
   const result = new GetResult();
   for (const offset of [Number.NaN, BODIES.length - 0.5]) {
-    while (!(await settled((ready) => store.select({ ...REQUEST, offset }, result, ready))));
+    await store.cursor(result).select({ ...REQUEST, offset });
     assert.deepEqual([result.count, result.nextBeginOffset], [0, 0]);
   }
   assert.deepEqual(await pull(store), BODIES);
@@ -174,40 +154,8 @@ test('an offset that is no whole number leads to the start of the queue, and the
 test('an invariant that breaks when bytes arrive from the disk fails the store, and nothing is thrown', async (t) => {
   const { store } = await open(t, () => 0);
   const result = new GetResult();
-  while (!(await settled((ready) => store.select(REQUEST, result, ready))));
+  await store.cursor(result).select(REQUEST);
   const ready = (): void => assertInvariant(false, 'two and two are five');
   assert.equal(store.copyRecords(result, new Uint8Array(result.totalBytes), 0, ready), false);
   assert.match((await store.failed).message, /two and two/);
-});
-
-test('the copy lane gathers a pull in one job, but only into a target that was lent', async (t) => {
-  const { store, lane, reads } = await open(t, (length) => length);
-  assert.deepEqual(await pull(store, 'T', true), BODIES);
-  assert.deepEqual([lane.jobs, reads], [1, []]);
-  assert.deepEqual(await pull(store), BODIES);
-  assert.equal(lane.jobs, 1);
-});
-
-test('what the copy lane does not find in the page cache comes from the disk', async (t) => {
-  for (const limit of [() => 0, (length: number) => length >> 1]) {
-    const { store, lane } = await open(t, limit);
-    assert.deepEqual(await pull(store, 'T', true), BODIES);
-    assert.equal(lane.jobs, 1);
-  }
-});
-
-test('no corrupt record gets past the checks through the copy lane', async (t) => {
-  for (const isRecycled of [false, true]) {
-    const { store, places, file } = await open(t, (length) => length, isRecycled);
-    const handle = nodeFileSystem.open(file, 'write');
-    handle.writeSync(new Uint8Array(4), 0, 4, places[5]! + (isRecycled ? 1000 : 0));
-    handle.close();
-    assert.deepEqual(await pull(store, 'T', true), BODIES.toSpliced(5, 1));
-  }
-});
-
-test('records that are truncated while the copy lane has them are not delivered', async (t) => {
-  const { store, lane, places } = await open(t, (length) => length);
-  lane.gate = until(() => lane.jobs > 0).then(() => store.truncateTo(places[3]!));
-  await assert.rejects(pull(store, 'T', true), { code: 'REMOVED' });
 });

@@ -1,12 +1,13 @@
-// Chooses the records of one pull from a plain queue: walks its units, and notes where the matching records are.
+// Selects the records of one pull from a plain queue. Each step reads some units, judges them all, and then takes those
+// that match. So a filter fetches the records of its candidates together.
 
-import { assert, type FailStop, viewOf } from '../../common/index.ts';
+import { assert, type FailStop, GantryError, viewOf } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import {
   type ConsumeQueue,
   type ConsumeQueueExt,
   CQ_UNIT_BYTES,
-  ExtRead,
+  ExtUnit,
   extPosition,
   FILLER_SIZE,
   isExtAddress,
@@ -16,46 +17,41 @@ import {
   unitTag,
 } from '../consume-queue/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
-import type { Ready } from '../segment/index.ts';
+import type { Steps } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { DamageNotes } from './damage-notes.ts';
-import { GetMessageStatus, type GetRequest, type GetResult, type TagFilter } from './get.ts';
-import { Look, type RecordLook } from './record-look.ts';
-import { answer, isFull, MAX_SLACK, NOBODY_WAITS } from './select-rules.ts';
+import { GetMessageStatus, type GetRequest, type GetResult, type RecordFilter, type TagFilter } from './get.ts';
+import { canBeRecord, isRecordAt, MAX_WHOLE_BYTES, rejectedBy } from './record-look.ts';
+import { addRecord } from './result-records.ts';
+import { answer, isFull, MAX_SLACK } from './select-rules.ts';
 
-/** The number of units read in one step. */
-const STEP_UNITS = 256;
+/** At most this many units are read in one step. */
+const STEP_UNITS = 400;
+/** A scan that has found messages ends once its filter has fetched this much, so that they are not held up. */
+const FILTER_BYTES = 256 * 1024;
 
-/** How a step of the scan ended. */
-const Step = {
-  /** All its units were looked at. */
-  GO_ON: 0,
-  /** The scan ends, and the records found so far are the answer. */
-  END: 1,
-  /** Nothing was looked at yet, and bytes must be read from disk first. */
-  WAIT: 2,
-} as const;
-type Step = (typeof Step)[keyof typeof Step];
+const Verdict = { MATCHES: 0, REJECTED: 1, CORRUPT: 2 } as const;
 
 export interface QueueScanOptions extends LogParts {
   readonly failStop: FailStop;
-  recordLook: RecordLook;
   notes: DamageNotes;
   /** The distance from the log's end within which a record counts as "in memory". */
   inMemoryBytes: () => number;
 }
 
+/** An object runs one scan at a time. */
 export class QueueScan {
   readonly #failStop: FailStop;
   readonly #log: CommitLog;
   readonly #queues: QueueStore;
   readonly #ext: ConsumeQueueExt | undefined;
   readonly #config: MessageStoreConfig;
-  readonly #recordLook: RecordLook;
   readonly #notes: DamageNotes;
   readonly #inMemoryBytes: () => number;
-  readonly #units = new Uint8Array(STEP_UNITS * CQ_UNIT_BYTES);
-  readonly #unitView = viewOf(this.#units);
+  /** The units of this step, and a verdict for each. They grow with the steps, since many scans may wait at once. */
+  #units = new Uint8Array(0);
+  #unitView = viewOf(this.#units);
+  #verdicts = new Uint8Array(0);
 
   // These hold the state of the current scan. Values are queue offsets unless noted.
   #next = 0;
@@ -70,6 +66,8 @@ export class QueueScan {
   /** The physical offset of the last unit. */
   #newest = 0;
   #coldBelow = -1;
+  /** The bytes of records that the filter has fetched from files. */
+  #filteredBytes = 0;
   #status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;
 
   constructor(options: QueueScanOptions) {
@@ -78,37 +76,39 @@ export class QueueScan {
     this.#queues = options.kinds.queues;
     this.#ext = options.kinds.ext;
     this.#config = options.config;
-    this.#recordLook = options.recordLook;
     this.#notes = options.notes;
     this.#inMemoryBytes = options.inMemoryBytes;
   }
 
-  /** See `MessageStore.select`. The offset must be inside the queue. Records below `coldBelow` count as cold. */
-  run(queue: ConsumeQueue, request: GetRequest, result: GetResult, coldBelow: number, ready: Ready): boolean {
-    const { offset } = request;
+  /** The offset must be inside the queue. Records below `coldBelow` count as cold. */
+  *run(queue: ConsumeQueue, request: GetRequest, result: GetResult, coldBelow: number): Steps {
+    const { offset, filter, maxMessages } = request;
     this.#begin(queue, request, coldBelow);
-    // Without a filter, one unit more than was asked for is enough to fill the answer.
-    const firstStep = Math.min(STEP_UNITS, Math.max(1, request.maxMessages) + 1);
-    while (this.#hasUnits(queue, result)) {
-      const begun = this.#next > offset;
-      const wanted = Math.min(begun ? STEP_UNITS : firstStep, this.#end - this.#next);
-      const got = this.#queues.readUnits(queue, this.#next, wanted, this.#units, begun ? NOBODY_WAITS : ready);
-      if (got < 0 && !begun) return false;
-      if (got === 0 && result.count === 0) {
-        return answer(result, GetMessageStatus.OFFSET_FOUND_NULL, Math.min(this.#fileEnd, queue.maxOffset));
+    // Steps begin small and double, so a scan reads at most about twice what it needs. Tags cost too little for that.
+    const isByTag = !filter.all && filter.record === undefined;
+    try {
+      for (let step = isByTag ? STEP_UNITS : Math.ceil(maxMessages); this.#hasUnits(queue, result); step *= 2) {
+        const wanted = Math.min(Math.max(1, step), STEP_UNITS, this.#end - this.#next);
+        this.#makeRoom(wanted);
+        let count = yield* this.#queues.fetchUnits(queue, this.#next, wanted, this.#units);
+        if (count === 0 && result.count === 0) {
+          return answer(result, GetMessageStatus.OFFSET_FOUND_NULL, Math.min(this.#fileEnd, queue.maxOffset));
+        }
+        if (!this.#judgeUnits(filter, count)) yield* this.#judgeSpecialUnits(queue, filter, count);
+        if (filter.record !== undefined) count = yield* this.#judgeRecords(filter.record, count, result.count > 0);
+        if (count === 0 || !this.#takeMatches(queue, request, result, count)) break;
       }
-      if (got <= 0) break;
-      const step = this.#look(queue, request, result, got, ready);
-      if (step === Step.WAIT) return false;
-      if (step === Step.END) break;
+    } catch (error) {
+      // What precedes an unreadable place is answered. The next pull gets the error.
+      if (!(error instanceof GantryError) || result.count === 0) throw error;
     }
-    // Damaged units cannot trip these assertions, because `#look` leaves them out.
+    // Damaged units cannot trip these assertions, because `#takeMatches` leaves them out.
     const end = result.count === 0 ? 0 : result.positions[result.count - 1]! + result.sizes[result.count - 1]!;
     assert(end <= this.#log.committed, 'a pull returns a record that is not written (I1)', this.#failStop);
     const isInOrder = offset + result.count <= this.#next && this.#next <= queue.maxOffset;
     assert(isInOrder, 'a pull ends before its messages or behind its queue (I2)', this.#failStop);
     result.suggestPullingFromSlave = this.#log.committed - this.#newest > this.#inMemoryBytes();
-    return answer(result, this.#status, this.#next);
+    answer(result, this.#status, this.#next);
   }
 
   #begin(queue: ConsumeQueue, { offset, maxMessages }: GetRequest, coldBelow: number): void {
@@ -122,6 +122,7 @@ export class QueueScan {
     this.#skipBelow = 0;
     this.#newest = 0;
     this.#coldBelow = coldBelow;
+    this.#filteredBytes = 0;
     this.#status = GetMessageStatus.NO_MATCHED_MESSAGE;
   }
 
@@ -136,76 +137,98 @@ export class QueueScan {
     return this.#next < this.#end;
   }
 
-  /** Looks at the `count` units that were read, and takes those that match. */
-  #look(queue: ConsumeQueue, request: GetRequest, result: GetResult, count: number, ready: Ready): Step {
-    const { offset, maxMessages, maxBytes, filter } = request;
+  #makeRoom(count: number): void {
+    if (count <= this.#verdicts.length) return;
+    this.#units = new Uint8Array(count * CQ_UNIT_BYTES);
+    this.#unitView = viewOf(this.#units);
+    this.#verdicts = new Uint8Array(count);
+  }
+
+  /** Judges the units by their tags. Returns false if some need `#judgeSpecialUnits`. */
+  #judgeUnits({ all, codes, record }: TagFilter, count: number): boolean {
+    const view = this.#unitView;
+    const verdicts = this.#verdicts;
+    const largest = this.#config.maxMessageSize + MAX_SLACK;
+    const filters = !all || record !== undefined;
+    let isSettled = true;
+    for (let i = 0, at = 0; i < count; i++, at += CQ_UNIT_BYTES) {
+      const hasExt = filters && isExtAddress(view, at);
+      verdicts[i] = all || hasExt || codes.has(unitTag(view, at)) ? Verdict.MATCHES : Verdict.REJECTED;
+      if (hasExt || unitSize(view, at) > largest) isSettled = false;
+    }
+    return isSettled;
+  }
+
+  /** Judges units by the tags and filter bits in their ext units, and compares implausible sizes with the records'. */
+  *#judgeSpecialUnits(queue: ConsumeQueue, { all, codes, record }: TagFilter, count: number): Steps {
+    const view = this.#unitView;
+    const largest = this.#config.maxMessageSize + MAX_SLACK;
+    const exts = all && record === undefined ? undefined : this.#ext;
+    const ext = new ExtUnit();
+    for (let i = 0, at = 0; i < count; i++, at += CQ_UNIT_BYTES) {
+      const position = unitOffset(view, at);
+      const size = unitSize(view, at);
+      if (position < this.#log.minimum) continue;
+      // If the ext unit cannot be read, the message passes. The client compares the real tag anyway.
+      if (exts !== undefined && isExtAddress(view, at) && (yield* exts.fetch(queue, extPosition(view, at), ext))) {
+        const lacksBits =
+          ext.bitBytes > 0 && record?.mayMatch(ext.storeTimestamp, ext.bytes, 0, ext.bitBytes) === false;
+        if (lacksBits || !(all || codes.has(ext.tag))) this.#verdicts[i] = Verdict.REJECTED;
+      }
+      if (size <= largest || this.#verdicts[i] !== Verdict.MATCHES) continue;
+      if (!(yield* isRecordAt(this.#log, position, size))) this.#verdicts[i] = Verdict.CORRUPT;
+    }
+  }
+
+  /** Judges the remaining candidates by their properties. Returns how many of the units are judged. */
+  *#judgeRecords(filter: RecordFilter, count: number, hasFound: boolean): Steps<number> {
+    const log = this.#log;
+    const view = this.#unitView;
+    const candidates: number[] = [];
+    const positions: number[] = [];
+    const sizes: number[] = [];
+    let unit = 0;
+    for (; unit < count && !(hasFound && this.#filteredBytes >= FILTER_BYTES); unit++) {
+      const position = unitOffset(view, unit * CQ_UNIT_BYTES);
+      const size = unitSize(view, unit * CQ_UNIT_BYTES);
+      if (this.#verdicts[unit] !== Verdict.MATCHES || !canBeRecord(log, position, size)) continue;
+      candidates.push(unit);
+      positions.push(position);
+      sizes.push(size);
+      if (log.chunkAt(position) === undefined) this.#filteredBytes += Math.min(size, MAX_WHOLE_BYTES);
+    }
+    for (const index of yield* rejectedBy(filter, log, positions, sizes)) {
+      this.#verdicts[candidates[index]!] = Verdict.REJECTED;
+    }
+    return unit;
+  }
+
+  /** Passes `count` judged units, and takes those that match. Returns false if the result is full. */
+  #takeMatches(queue: ConsumeQueue, request: GetRequest, result: GetResult, count: number): boolean {
+    const { offset, maxMessages, maxBytes } = request;
     const { committed: logEnd, minimum: logMinimum } = this.#log;
     const inMemoryBytes = this.#inMemoryBytes();
     const config = this.#config;
     const view = this.#unitView;
+    const verdicts = this.#verdicts;
     const maxCount = Math.min(maxMessages, result.positions.length);
-    const largest = config.maxMessageSize + MAX_SLACK;
-    const filters = !filter.all || filter.record !== undefined;
-    for (let at = 0; at < count * CQ_UNIT_BYTES; at += CQ_UNIT_BYTES) {
+    if (this.#next === offset) result.firstPosition = unitOffset(view, 0);
+    for (let i = 0, at = 0; i < count; i++, at += CQ_UNIT_BYTES) {
       const position = unitOffset(view, at);
       const size = unitSize(view, at);
-      const inMemory = logEnd - position <= inMemoryBytes;
-      if (isFull(config, result, size, 1, maxCount, maxBytes, inMemory)) return Step.END;
-      const isFirst = this.#next === offset;
-      const mayWait = isFirst ? ready : NOBODY_WAITS;
-      const match = filters && position >= this.#skipBelow ? this.#matches(filter, queue, at, mayWait) : Look.PASSES;
-      if (match === Look.WAIT) return isFirst ? Step.WAIT : Step.END;
-      let isDamaged = size <= 0 || position < logMinimum || position + size > logEnd;
-      // An implausibly large size is checked against the record's size field.
-      if (size > largest && match === Look.PASSES && !isDamaged && size !== FILLER_SIZE) {
-        const look = this.#recordLook.sizeAt(position, size, mayWait);
-        if (look === Look.WAIT) return isFirst ? Step.WAIT : Step.END;
-        isDamaged = look === Look.FAILS;
-      }
-      if (isFirst) result.firstPosition = position;
+      if (isFull(config, result, size, 1, maxCount, maxBytes, logEnd - position <= inMemoryBytes)) return false;
       this.#next++;
       this.#newest = position;
-      if (match === Look.FAILS || (position < this.#skipBelow && position >= 0)) continue;
-      if (isDamaged || size === FILLER_SIZE) this.#leaveOut(queue, result, position, size);
-      else this.#take(result, position, size);
+      if (verdicts[i] === Verdict.REJECTED || (position < this.#skipBelow && position >= 0)) continue;
+      const isInLog = size > 0 && size !== FILLER_SIZE && position >= logMinimum && position + size <= logEnd;
+      if (isInLog && verdicts[i] === Verdict.MATCHES) this.#take(result, position, size);
+      else this.#leaveOut(queue, result, position, size);
     }
-    return Step.GO_ON;
-  }
-
-  /**
-   * Returns whether a unit passes the filter: by its tag, then by the bits of its ext unit, then by the record's
-   * properties.
-   */
-  #matches(filter: TagFilter, queue: ConsumeQueue, at: number, ready: Ready): Look {
-    const view = this.#unitView;
-    const ext = isExtAddress(view, at) ? extPosition(view, at) : -1;
-    if (!filter.all) {
-      if (ext < 0) {
-        if (!filter.codes.has(unitTag(view, at))) return Look.FAILS;
-      } else {
-        const outcome = this.#ext?.read(queue, ext, ready);
-        if (outcome === ExtRead.WAIT) return Look.WAIT;
-        // If the tag cannot be read, the message passes. The client compares the real tag anyway.
-        if (outcome === ExtRead.FOUND && !filter.codes.has(this.#ext!.tag)) return Look.FAILS;
-      }
-    }
-    if (filter.record === undefined) return Look.PASSES;
-    if (ext >= 0 && this.#ext !== undefined) {
-      const outcome = this.#ext.readBits(queue, ext, ready);
-      if (outcome === ExtRead.WAIT) return Look.WAIT;
-      const { storeTimestamp, bits, bitBytes } = this.#ext;
-      const hasBits = outcome === ExtRead.FOUND && bitBytes > 0;
-      if (hasBits && !filter.record.mayMatch(storeTimestamp, bits, 0, bitBytes)) return Look.FAILS;
-    }
-    return this.#recordLook.at(filter.record, unitOffset(view, at), unitSize(view, at), ready);
+    return result.count === 0 || result.count < maxCount;
   }
 
   #take(result: GetResult, position: number, size: number): void {
-    result.positions[result.count] = position;
-    result.queueOffsets[result.count] = this.#next - 1;
-    result.sizes[result.count] = size;
-    result.count++;
-    result.totalBytes += size;
+    addRecord(result, position, size, this.#next - 1);
     if (position < this.#coldBelow) result.coldBytes += size;
     this.#status = GetMessageStatus.FOUND;
     this.#skipBelow = 0;

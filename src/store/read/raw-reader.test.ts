@@ -15,7 +15,7 @@ test('a replica gets nothing that was cut while it was read', () => {
       chunkAt: () => undefined,
       pages: { noteRead() {} },
       reads: {
-        read: (_offset: number, _length: number, _target: Uint8Array, done: typeof end) => {
+        readStored: (_offset: number, _target: Uint8Array, _isPaced: boolean, done: typeof end) => {
           end = done;
         },
       },

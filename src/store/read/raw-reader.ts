@@ -55,7 +55,6 @@ export class RawReader {
     };
     const { guard } = log.reads;
     if (guard !== undefined) guard.read(offset, target.subarray(0, length), isPaced, ended);
-    else if (isPaced) log.reads.read(offset, length, target, ended);
-    else log.reads.readUnpaced(offset, length, target, ended);
+    else log.reads.readStored(offset, target.subarray(0, length), isPaced, ended);
   }
 }

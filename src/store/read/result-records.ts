@@ -1,16 +1,12 @@
 // These functions make small changes to the result of a pull.
 
-import { GantryError } from '../../common/index.ts';
-import type { Ready } from '../segment/index.ts';
-import type { GetResult } from './get.ts';
+import { GetMessageStatus, type GetResult } from './get.ts';
 
 export function emptyResult(result: GetResult): void {
   result.count = 0;
   result.batched = 0;
   result.totalBytes = 0;
   result.copied = 0;
-  result.copiedPart = 0;
-  result.lendsTarget = false;
   result.suggestPullingFromSlave = false;
   result.firstPosition = -1;
   result.coldBytes = 0;
@@ -19,6 +15,7 @@ export function emptyResult(result: GetResult): void {
 
 /** Takes a record out of the result. */
 export function removeRecord(result: GetResult, index: number): void {
+  if (result.count === 1) result.status = GetMessageStatus.MESSAGE_WAS_REMOVING;
   result.totalBytes -= result.sizes[index]!;
   result.count--;
   result.positions.copyWithin(index, index + 1, result.count + 1);
@@ -26,9 +23,10 @@ export function removeRecord(result: GetResult, index: number): void {
   result.sizes.copyWithin(index, index + 1, result.count + 1);
 }
 
-/** Reports that retention or a truncation of the log has removed a record since it was chosen. */
-export function removed(position: number, ready: Ready): false {
-  const error = new GantryError('REMOVED', `the message at ${position} was removed while it was read; pull again`);
-  void Promise.resolve().then(() => ready(error));
-  return false;
+export function addRecord(result: GetResult, position: number, size: number, queueOffset: number): void {
+  result.positions[result.count] = position;
+  result.queueOffsets[result.count] = queueOffset;
+  result.sizes[result.count] = size;
+  result.count++;
+  result.totalBytes += size;
 }

@@ -1,12 +1,8 @@
 // The scans of all kinds of queues share these rules.
 
-import { type GantryError, queueOffset } from '../../common/index.ts';
-import type { Ready } from '../segment/index.ts';
+import { queueOffset } from '../../common/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { GetMessageStatus, GetResult } from './get.ts';
-
-/** The callback for a read that the pull does not wait for, because it can answer with what it has found so far. */
-export const NOBODY_WAITS: Ready = () => {};
 
 /**
  * A unit whose size exceeds maxMessageSize by more than this may be damaged. Its size is compared with the record's
@@ -37,19 +33,7 @@ export function isFull(
     : bytes > config.maxTransferBytesOnMessageInDisk || have >= config.maxTransferCountOnMessageInDisk;
 }
 
-export function answer(result: GetResult, status: GetMessageStatus, next: number): true {
+export function answer(result: GetResult, status: GetMessageStatus, next: number): void {
   result.status = status;
   result.nextBeginOffset = queueOffset(next);
-  return true;
-}
-
-/**
- * Runs a step that may wait for a read. Resolves to true if it is done, and to false if it must be repeated.
- * @throws GantryError if the read failed.
- */
-export function settled(step: (ready: Ready) => boolean): Promise<boolean> {
-  return new Promise((resolve, reject) => {
-    const done = step((error?: GantryError) => (error === undefined ? resolve(false) : reject(error)));
-    if (done) resolve(true);
-  });
 }

@@ -31,7 +31,7 @@ import { nameRulesOf, TopicFolders } from '../names/index.ts';
 import { isSameBoot } from '../notes/boot.ts';
 import { noBounds, type QueueBounds } from '../notes/queue-bounds.ts';
 import { damageNote, type QueueSides, readQueueSides, saveQueueSides } from '../notes/queue-sides.ts';
-import type { ReadCache } from '../segment/index.ts';
+import type { RangeReader } from '../segment/index.ts';
 import { planSides } from './plan-sides.ts';
 import { QueueEnds } from './recover-queues.ts';
 import { findShortCopies, trimSecondSide } from './recover-second-side.ts';
@@ -40,7 +40,7 @@ import type { SavedStore } from './survey.ts';
 import { SurveyedSide } from './survey-sides.ts';
 
 interface QueueLoaderOptions extends SavedStore {
-  cache: ReadCache;
+  ranges: RangeReader;
   /** Whether Gantry wrote the checkpoint last. */
   isOurs: boolean;
   logMinimum: number;

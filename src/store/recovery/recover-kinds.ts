@@ -14,11 +14,11 @@ import {
 } from '../consume-queue/index.ts';
 import type { QueueBounds } from '../notes/queue-bounds.ts';
 import { lastFileOf, unitsSum } from '../notes/queue-sums.ts';
-import type { ReadCache } from '../segment/index.ts';
+import type { RangeReader } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { changedUnitsText } from './recover-queues.ts';
 
-type QueueDependencies = DiskDependencies & { cache: ReadCache };
+type QueueDependencies = DiskDependencies & { ranges: RangeReader };
 
 /**
  * Finds the files of batch queues and extended units. Changes nothing on disk.

@@ -4,7 +4,7 @@ import { FakeClock, NO_FAIL_STOP, silentLogger } from '../../common/index.ts';
 import { readWhole } from '../../io/index.ts';
 import { MemoryFileSystem } from '../../io/memory-file-system.ts';
 import { type ConsumeQueue, ConsumeQueueStore, type QueueKinds } from '../consume-queue/index.ts';
-import { ReadCache, ReadLane } from '../segment/index.ts';
+import { RangeReader, ReadLane } from '../segment/index.ts';
 import { cutToLog, rebuildFrom } from '../truncation/truncate-queues.ts';
 import { belongsToDeletedTopic, QueueEnds } from './recover-queues.ts';
 
@@ -12,7 +12,7 @@ function queues(): { clock: FakeClock; fs: MemoryFileSystem; store: ConsumeQueue
   const clock = new FakeClock(0);
   const fs = new MemoryFileSystem({ clock, directories: ['/q'] });
   const lane = new ReadLane({ clock, maxBytes: 65_536, bytesPerSecond: 65_536 });
-  const cache = new ReadCache(lane, 4096, 65_536);
+  const ranges = new RangeReader(lane, clock);
   return {
     clock,
     fs,
@@ -23,7 +23,7 @@ function queues(): { clock: FakeClock; fs: MemoryFileSystem; store: ConsumeQueue
       failStop: NO_FAIL_STOP,
       root: '/q',
       fileSize: 200,
-      cache,
+      ranges,
     }),
   };
 }

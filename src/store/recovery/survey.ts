@@ -7,7 +7,7 @@ import { DeletedTopics } from '../notes/deleted-topics.ts';
 import { eachBound, loadQueueBounds, type QueueBound, type QueueBounds } from '../notes/queue-bounds.ts';
 import { type FindSources, Repairer, SumTable, sumsFolder, trustedEnd } from '../repair/index.ts';
 import type { ShareParser } from '../scan/share-parser.ts';
-import type { ReadCache, SegmentFile } from '../segment/index.ts';
+import type { RangeReader, SegmentFile } from '../segment/index.ts';
 import { isConfirmedByOthers, type MessageStoreConfig } from '../store-config.ts';
 import { claimOf } from './claims.ts';
 import { checkLogIsNotMissing } from './missing-log.ts';
@@ -104,15 +104,15 @@ function repairerOf(deps: StartDependencies, files: SegmentFile[], wereKept: boo
 /** @throws GantryError CONFIG_VALUE, CONFIG_UNSUPPORTED, STORE_FILE_SIZE, STORE_DAMAGED, IO. */
 export async function findQueues(
   saved: SavedStore,
-  cache: ReadCache,
+  ranges: RangeReader,
   isBatchTopic: ((topic: string) => boolean | undefined) | undefined,
 ): Promise<FoundStore> {
   const { fs, clock, logger, config, files, deleted } = saved;
   const isOurs = saved.durable !== undefined;
-  const loader = new QueueLoader({ ...saved, cache, isOurs, logMinimum: files[0]?.base ?? 0 });
+  const loader = new QueueLoader({ ...saved, ranges, isOurs, logMinimum: files[0]?.base ?? 0 });
   saved.onFailure(() => loader.close());
   const plain = await loader.load();
-  const kinds = openQueueKinds(plain.queues, config, { fs, clock, logger, cache }, isBatchTopic, loader.isBlocked);
+  const kinds = openQueueKinds(plain.queues, config, { fs, clock, logger, ranges }, isBatchTopic, loader.isBlocked);
   saved.onFailure(() => kinds.close());
   // A replica may have built queues of the wrong kind before it had their topic's config. They can be removed only if
   // Gantry ran last, because the saved bounds are what makes the start build them again.

@@ -27,6 +27,8 @@ export interface LogCheckDependencies {
   readonly index: IndexCheck | undefined;
 }
 
+type TimeListener = (physicalOffset: number, storeTimestamp: number) => void;
+
 export class LogCheck {
   /** Counts the bytes that were read. */
   checkedBytes = 0;
@@ -47,7 +49,7 @@ export class LogCheck {
    * Checks about STEP_BYTES from `from` on. A frame or filler must begin at `from`, and everything below `limit` must be
    * durable and dispatched. Returns where the next step begins. @throws GantryError IO, DISK_FULL.
    */
-  async step(from: number, limit: number, wanted: number = STEP_BYTES): Promise<number> {
+  async step(from: number, limit: number, wanted: number = STEP_BYTES, onTime?: TimeListener): Promise<number> {
     const { log, repairer, queues, index } = this.#deps;
     const { sums } = repairer;
     const { cuts } = log;
@@ -67,7 +69,7 @@ export class LogCheck {
     if (this.hasRepaired && holds()) bytes = await repairer.read(file, start, readEnd);
     if (!holds()) return from;
 
-    const found = this.#walk(bytes.subarray(from - start, end - start), from, file.end, unrepaired);
+    const found = this.#walk(bytes.subarray(from - start, end - start), from, file.end, unrepaired, onTime);
     const reached = this.#reader.position;
     const { wantedBytes, reason } = this.#reader;
     const soundEnd = found === Found.FILE_END ? this.#fillerAt + BLANK_BYTES : reached;
@@ -82,7 +84,7 @@ export class LogCheck {
       // The limit may fall inside a record, since a Java master confirms any offset.
       if (from + wantedBytes > limit && from + wantedBytes <= log.committed && limit < file.end) return from;
       const isLong = wantedBytes > wanted && from + wantedBytes <= Math.min(limit, file.end);
-      if (isLong && wantedBytes <= MAX_RECORD_BYTES) return await this.step(from, limit, wantedBytes);
+      if (isLong && wantedBytes <= MAX_RECORD_BYTES) return await this.step(from, limit, wantedBytes, onTime);
     }
     const why = found === Found.DAMAGE ? reason : `a record claims ${wantedBytes} bytes`;
     const place = await this.damagedFrom(file, from, why);
@@ -116,7 +118,7 @@ export class LogCheck {
   }
 
   /** Passes the intact records at the front of `bytes` to the checks of queues and index. */
-  #walk(bytes: Uint8Array, from: number, fileEnd: number, unrepaired: readonly Place[]): Found {
+  #walk(bytes: Uint8Array, from: number, fileEnd: number, unrepaired: readonly Place[], onTime?: TimeListener): Found {
     const { queues, index } = this.#deps;
     const [reader, record, properties] = [this.#reader, this.#record, this.#properties];
     const topics = new ByteTable<{ name: string; seed: number }>();
@@ -128,6 +130,7 @@ export class LogCheck {
       if (found !== Found.RECORD) return found;
       // A record in a damaged block may have a wrong topic or queue offset, which must not reach an intact queue.
       if (unrepaired.length > 0 && unrepaired.some(({ start, end }) => start < reader.position && at < end)) continue;
+      onTime?.(record.physicalOffset, record.storeTimestamp);
       let topic = topics.find(bytes, record.topicStart, record.topicEnd);
       if (topic === undefined) {
         const own = copyBytes(bytes, record.topicStart, record.topicEnd);

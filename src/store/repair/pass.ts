@@ -7,8 +7,9 @@ import { type DiskDependencies, readWhole, writeWhole } from '../../io/index.ts'
 import type { LogParts } from '../dispatch/log-parts.ts';
 import { segmentAt } from '../segment/index.ts';
 import { defaultStoreConfig } from '../store-config.ts';
+import type { TimeSurvey } from '../time-order/index.ts';
 import type { Place } from './damage-book.ts';
-import type { LogCheck } from './log-check.ts';
+import { type LogCheck, STEP_BYTES } from './log-check.ts';
 import { sumsFolder } from './sum-table.ts';
 
 /**
@@ -30,6 +31,7 @@ type Range = Pick<Place, 'start' | 'end'>;
 
 export interface PassDependencies extends DiskDependencies, LogParts {
   readonly check: LogCheck;
+  readonly survey: TimeSurvey;
   /** Returns the offset below which the log is durable and dispatched. */
   readonly limit: () => number;
   /** Whether something was found that is not repaired on disk. A restart forgets that, and only a pass finds it again. */
@@ -149,14 +151,16 @@ export class Pass {
 
   /** Returns false at the end of the pass. */
   async #advance(): Promise<boolean> {
-    const { log, check } = this.#deps;
+    const { log, check, survey } = this.#deps;
     const limit = this.#deps.limit();
     const { cuts } = log;
     this.#goal ??= limit;
     let from = Math.max(this.#position, log.minimum);
+    survey.passReaches(from);
     if (from >= Math.min(limit, this.#goal)) return false;
     if (!this.#isAtFrame) from = await this.#frameFrom(from, limit);
-    const next = from < limit && log.cuts === cuts && from >= log.minimum ? await check.step(from, limit) : from;
+    const isInLog = from < limit && log.cuts === cuts && from >= log.minimum;
+    const next = isInLog ? await check.step(from, limit, STEP_BYTES, survey.noteRecord) : from;
     if (log.cuts !== cuts) return true;
     [this.#position, this.#isAtFrame] = [next, true];
     return next > from || check.hasRepaired || from < log.minimum;

@@ -11,7 +11,6 @@ import { MessageStore } from '../message-store.ts';
 import { PutResult } from '../put/index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
 import { GetResult } from '../read/get.ts';
-import { settled } from '../read/select-rules.ts';
 import { loadSegments, segmentName } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { trustedEnd } from './at-start.ts';
@@ -117,9 +116,9 @@ class World {
     const result = new GetResult();
     const filter = { all: true, codes: new Set<number>() };
     const request = { topic: 'T', queueId: 0, offset, maxMessages: 1, maxBytes: FILE, filter };
-    while (!(await settled((ready) => this.store.select(request, result, ready))));
+    await this.store.cursor(result).select(request);
     const bytes = new Uint8Array(result.totalBytes);
-    while (!(await settled((ready) => this.store.copyRecords(result, bytes, 0, ready))));
+    await this.store.cursor(result).copy(bytes, 0);
     return decodeMessages(bytes.subarray(0, result.totalBytes))[0];
   }
 

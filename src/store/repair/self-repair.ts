@@ -26,7 +26,8 @@ import type { IndexService } from '../index-file/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { MessageReader } from '../read/message-reader.ts';
 import { bytesAt } from '../scan/resync.ts';
-import { type ReadCache, type SegmentFile, segmentAt } from '../segment/index.ts';
+import { type SegmentFile, segmentAt } from '../segment/index.ts';
+import type { TimeSurvey } from '../time-order/index.ts';
 import type { RepairFigures } from './damage-book.ts';
 import { DamageDiscard } from './discard.ts';
 import { IndexCheck } from './index-check.ts';
@@ -44,11 +45,11 @@ export interface SelfRepairDependencies extends DiskDependencies, LogParts {
   readonly findings: Findings;
   readonly failStop: FailStop;
   readonly recordEvent: RecordEvent;
-  readonly logCache: ReadCache;
   readonly index: IndexService | undefined;
   readonly deleted: DeletedTopics;
   readonly dispatcher: LogDispatcher;
   readonly reader: MessageReader;
+  readonly survey: TimeSurvey;
 }
 
 export class SelfRepair {
@@ -93,15 +94,10 @@ export class SelfRepair {
       get cuts() {
         return log.cuts;
       },
-      changed: (file, place) => {
-        deps.logCache.forget(file);
-        this.#pass.revisit(place);
-      },
+      changed: (_file, place) => this.#pass.revisit(place),
       syncFailed: (error) => log.fail(error),
     });
-    const guard = new RepairingGuard(log, repairer, this.#check, deps);
-    log.reads.guard = guard;
-    deps.logCache.onLoaded = (file, position, bytes) => guard.loaded(file.base + position, bytes);
+    log.reads.guard = new RepairingGuard(log, repairer, this.#check, deps);
   }
 
   get figures(): RepairFigures {

@@ -1,6 +1,6 @@
-export type { Piece } from './piece-cache.ts';
-export { type Block, ReadCache, type Ready } from './read-cache.ts';
+export { RangeRead, RangeReader, type RangeVisitor } from './range-reader.ts';
 export { ReadLane } from './read-lane.ts';
+export { ReadWindow } from './read-window.ts';
 export {
   basesIn,
   cutSegments,
@@ -12,10 +12,10 @@ export {
   segmentAt,
   segmentName,
   segmentNames,
-  shortRead,
   zeroBytes,
   zeroTail,
 } from './segment-directory.ts';
 export { BufferedMemory, type Chunk, type SegmentMemory } from './segment-memory.ts';
 export { planSegments, type SegmentPlan, segmentMemory, warmFiles } from './segment-settings.ts';
+export { consistently, type Ready, resume, run, runAtOnce, type Steps, waitFor } from './steps.ts';
 export { WarmFiles } from './warm-files.ts';

@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { FakeClock, GantryError } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
-import { ReadCache } from './read-cache.ts';
 import { ReadLane } from './read-lane.ts';
 import { SegmentFile } from './segment-directory.ts';
 
@@ -119,37 +118,6 @@ test('a file that is closed while a read of it waits is closed after that read',
   assert.equal(file.openHandle, undefined);
 });
 
-test('who wants a block of a file that cannot be opened is told so', async () => {
-  const { fs, lane } = rig();
-  const cache = new ReadCache(lane, 100, 0);
-  const gone = new SegmentFile(fs, '/d', 5000, SIZE, true);
-  const told: string[] = [];
-  assert.equal(
-    cache.copy(gone, 0, 10, SIZE, new Uint8Array(10), 0, (error) => told.push(String(error?.code))),
-    0,
-  );
-  assert.deepEqual(told, [], 'not before the call has returned');
-  await turn();
-  assert.deepEqual(told, ['IO']);
-});
-
-test('the next block is fetched early from a slow disk only: its wait keeps those who march together together', () => {
-  const { clock, file, lane, release } = rig();
-  const cache = new ReadCache(lane, 100, 0);
-  const target = new Uint8Array(10);
-  const look = (position: number): number => cache.copy(file, position, 10, SIZE, target, 0, () => {});
-  assert.equal(look(0), 0);
-  release();
-  assert.equal(look(0), 10);
-  assert.equal(lane.inFlight, 0, 'a quick read, and nothing more');
-  assert.equal(look(100), 0);
-  clock.advance(20);
-  release();
-  assert.equal(look(100), 10);
-  assert.equal(lane.inFlight, 100);
-  assert.equal(lane.count, 3);
-});
-
 test('a read from the disk is one of a file whose system does not read ahead by itself', () => {
   const { file, read, release } = rig();
   const handle = file.handle();
@@ -163,25 +131,4 @@ test('a read from the disk is one of a file whose system does not read ahead by 
   read('a', 100);
   release();
   assert.deepEqual(asked, ['no more', 'read']);
-});
-
-test('a block is read ahead for a reader in order, unless another reader can still catch up', async () => {
-  const { file, lane, release } = rig();
-  const cache = new ReadCache(lane, 10, SIZE);
-  /** Reads a byte of a block. Returns whether it was cached. */
-  const visit = async (block: number): Promise<boolean> => {
-    const copy = (): boolean => cache.copy(file, 10 * block, 1, SIZE, new Uint8Array(1), 0, () => {}) === 1;
-    const wasCached = copy();
-    do {
-      release();
-      await turn();
-    } while (!copy() || lane.inFlight > 0);
-    return wasCached;
-  };
-  const cached: boolean[] = [];
-  for (let block = 0; block < 8; block++) cached.push(await visit(block));
-  assert.deepEqual(cached, [false, false, true, true, true, true, true, true]);
-  await visit(1);
-  assert.deepEqual([await visit(8), await visit(9), await visit(10)], [true, false, true]);
-  assert.deepEqual([await visit(50), await visit(51)], [false, false], 'one read is no order');
 });

@@ -4,18 +4,21 @@
 //   asked ─► waiting ··· ─► in flight (at most `maxBytes`; one read while a sync is under way) ─► done
 //
 // A read above the limit runs alone. While messages are written, reads are also rate-limited (docs/design/load.md).
+// A read that needs a buffer gets it only when its turn has come, so the same limit bounds that memory.
 
-import { type Clock, type FailStop, Fifo, guarded } from '../../common/index.ts';
-import type { DoneBytes } from '../../io/index.ts';
+import { type Clock, type FailStop, Fifo, type GantryError, guarded, SlabPool } from '../../common/index.ts';
+import { type DoneBytes, gather, gatherCached, gatheredBytes, type ReadThread } from '../../io/index.ts';
 import { ReadRate } from './read-rate.ts';
-import type { SegmentFile } from './segment-directory.ts';
+import { type SegmentFile, shortRead } from './segment-directory.ts';
 
 /** Reads stay rate-limited for this long after the last write to the log. */
 const WRITING_MS = 200;
 /** After a pause, the rate limit allows a burst that is worth this much time. */
 const BURST_MS = 20;
-/** A read that takes longer than this comes from a disk, not from the system's memory. */
-const SLOW_MS = 1;
+/** A disk reads whole pages, so a shorter range counts as one. */
+const PAGE_BYTES = 4096;
+const UNPACED_BYTES = 2 * 1024 * 1024;
+const KEPT_BUFFER_BYTES = 2 * 1024 * 1024;
 
 export interface ReadLaneDependencies {
   clock: Clock;
@@ -27,14 +30,17 @@ export interface ReadLaneDependencies {
   bytesPerSecond: number;
   /** Makes `bytesPerSecond` the least rate, which rises while that does not delay sends. */
   adapts?: boolean;
+  thread?: ReadThread | undefined;
 }
+
+/** The first `length` of `bytes` were read. There is an error if that is not all. */
+type Gathered = (error: GantryError | undefined, bytes: Uint8Array, length: number) => void;
 
 interface WaitingRead {
   file: SegmentFile;
-  target: Uint8Array;
-  length: number;
-  position: number;
-  done: DoneBytes;
+  ranges: readonly number[];
+  target: Uint8Array | undefined;
+  done: Gathered;
   cost: number;
 }
 
@@ -42,6 +48,10 @@ export class ReadLane {
   readonly #clock: Clock;
   readonly #failStop: FailStop | undefined;
   readonly #maxBytes: number;
+  readonly #deps: ReadLaneDependencies;
+  readonly #buffers = new SlabPool(KEPT_BUFFER_BYTES);
+  #unpaced: ReadLane | undefined;
+  #isClosed = false;
   readonly rate: ReadRate;
   /** This many bytes may be read now. It is negative after a read that was longer. */
   #allowed = 0;
@@ -54,13 +64,12 @@ export class ReadLane {
   inFlight = 0;
   /** Counts the reads since the start, for metrics. */
   count = 0;
-  /** The moving mean of the time that a read takes. */
-  #meanMs = 0;
 
   /** The log sets this to the time of its last write. */
   wroteAt: number = Number.NEGATIVE_INFINITY;
 
   constructor(deps: ReadLaneDependencies) {
+    this.#deps = deps;
     this.#clock = deps.clock;
     this.#failStop = deps.failStop;
     this.#maxBytes = deps.maxBytes;
@@ -77,15 +86,25 @@ export class ReadLane {
     return this.waiting === 0 && !this.#yielding && !this.#resting && this.inFlight < this.#maxBytes;
   }
 
-  /** Tells whether recent reads were slow enough to make read-ahead worthwhile. */
-  get isSlow(): boolean {
-    return this.#meanMs > SLOW_MS;
+  /** @internal A second lane without a rate limit, for readers that must keep up with the senders. */
+  get unpaced(): ReadLane {
+    this.#unpaced ??= new ReadLane({ ...this.#deps, maxBytes: UNPACED_BYTES, bytesPerSecond: 0 });
+    return this.#unpaced;
   }
 
   /**
-   * Reads bytes of a file; it is kept open until `done`, which never runs before this returns. The read counts as
-   * `cost` bytes against both limits.
+   * @internal Reads ranges of a file (io/gather.ts), which is kept open until `done`. That never runs before this
+   * returns. Without a target, the bytes are valid only during `done`.
    */
+  gather(file: SegmentFile, ranges: readonly number[], target: Uint8Array | undefined, done: Gathered): void {
+    let cost = 0;
+    for (let i = 1; i < ranges.length; i += 2) cost += Math.max(PAGE_BYTES, ranges[i]!);
+    this.#enqueue({ file, ranges, target, cost }, (error, bytes, length) => {
+      done(error ?? shortfall(file, ranges, length), bytes, length);
+    });
+  }
+
+  /** Works like `gather` for one range, but a short read is no error. It counts as `cost` bytes against both limits. */
   read(
     file: SegmentFile,
     target: Uint8Array,
@@ -94,29 +113,20 @@ export class ReadLane {
     done: DoneBytes,
     cost: number = length,
   ): void {
+    this.#enqueue({ file, ranges: [position, length], target, cost }, (error, _bytes, got) => done(error, got));
+  }
+
+  #enqueue({ file, ranges, target, cost }: Omit<WaitingRead, 'done'>, done: Gathered): void {
     file.pin();
-    this.#waiting.push({ file, target, length, position, done: this.#guarded(done), cost });
+    this.#waiting.push({ file, ranges, target, done: this.#guarded(done), cost });
     this.#pump();
   }
 
-  /**
-   * Works like `read`, for bytes that the page cache probably has. If it does, they are copied on the loop and outside
-   * the budget, since the disk is not involved. Waking a thread would cost more than the copy.
-   * @internal
-   */
-  readRecent(
-    file: SegmentFile,
-    target: Uint8Array,
-    length: number,
-    position: number,
-    done: DoneBytes,
-    cost?: number,
-  ): void {
-    if (file.openHandle?.readCached?.(target, 0, length, position) !== length) {
-      return this.read(file, target, length, position, done, cost);
-    }
-    const ended = this.#guarded(done);
-    this.#clock.soon(() => ended(undefined, length));
+  /** @internal Ends the thread. Reads that are still under way go on without it, and leave no file open. */
+  close(): Promise<void> | undefined {
+    this.#isClosed = true;
+    this.unpaced.#isClosed = true;
+    return this.#deps.thread?.close();
   }
 
   /** Calls `done` when `work`, which must not reject, has ended. It is guarded like the callback of a read. */
@@ -138,10 +148,23 @@ export class ReadLane {
     while (this.#waiting.length > 0 && !this.#resting) {
       const next = this.#waiting.peek()!;
       if (this.#reads > 0 && (this.#yielding || this.inFlight + next.cost > this.#maxBytes)) return;
+      if (this.#waiting.length > 1 && this.#endsFromPageCache(next)) continue;
       if (this.#mustRest(next.cost)) return;
       this.#waiting.shift();
       this.#start(next);
     }
+  }
+
+  /** Many readers can wait for the same page, such as one of a queue. Only the first of them needs the disk. */
+  #endsFromPageCache({ file, ranges, target, done, cost }: WaitingRead): boolean {
+    const handle = file.openHandle;
+    if (cost !== PAGE_BYTES || target === undefined || handle === undefined) return false;
+    const got = gatherCached(handle, ranges, target, 0);
+    if (got < gatheredBytes(ranges)) return false;
+    this.#waiting.shift();
+    file.unpin();
+    this.#clock.soon(() => done(undefined, target, got));
+    return true;
   }
 
   /** Charges bytes that are read elsewhere to the rate limit. Returns the milliseconds that their read must wait. */
@@ -180,17 +203,19 @@ export class ReadLane {
     return true;
   }
 
-  #start({ file, target, length, position, done, cost }: WaitingRead): void {
+  #start({ file, ranges, target, done, cost }: WaitingRead): void {
     this.#reads++;
     this.inFlight += cost;
     this.count++;
-    const begun = this.#clock.monotonic();
-    const ended: DoneBytes = (error, bytes) => {
-      this.#meanMs += (this.#clock.monotonic() - begun - this.#meanMs) / 4;
+    const length = gatheredBytes(ranges);
+    const bytes = target ?? this.#buffers.take(length);
+    const ended: DoneBytes = (error, got) => {
+      if (this.#isClosed) file.close();
       file.unpin();
       this.#reads--;
       this.inFlight -= cost;
-      done(error, bytes);
+      done(error, bytes, got);
+      if (target === undefined) this.#buffers.give(bytes as Buffer);
       this.#pump();
     };
     try {
@@ -198,10 +223,24 @@ export class ReadLane {
       // takes disk space for as long as it is open.
       const handle = file.handle(false);
       handle.readNoMore();
-      handle.read(target, 0, length, position, ended);
+      const isTaken = this.#deps.thread?.offer(handle, ranges, (read) => {
+        // The thread does not say why it has stopped early. The pool does.
+        if (read.length < length) return gather(handle, ranges, bytes, ended);
+        bytes.set(read);
+        ended(undefined, length);
+      });
+      if (!isTaken) gather(handle, ranges, bytes, ended);
     } catch (error) {
       // The file can't be opened. The error is reported asynchronously, like every other result.
-      this.#clock.soon(() => ended(error as Parameters<DoneBytes>[0], 0));
+      this.#clock.soon(() => ended(error as GantryError, 0));
     }
   }
+}
+
+/** Returns the error for a read of ranges that has ended after `got` bytes, unless those are all. */
+function shortfall(file: SegmentFile, ranges: readonly number[], got: number): GantryError | undefined {
+  for (let i = 0, left = got; i < ranges.length; left -= ranges[i + 1]!, i += 2) {
+    if (left < ranges[i + 1]!) return shortRead(file, ranges[i]!, ranges[i + 1]!, left);
+  }
+  return undefined;
 }

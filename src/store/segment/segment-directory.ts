@@ -263,7 +263,7 @@ const ZERO_RUN_BYTES = 4 * 1024 * 1024;
 /**
  * Durably erases everything from `offset` on: removes later files, and zeroes the rest of this one. The file never
  * changes its length, because brokers refuse to start on a short file. With `keepsFirst`, the last remaining file is
- * kept even if it becomes empty, because its name records where the data begins. The caller must drop its caches first.
+ * kept even if it becomes empty, because its name records where the data begins.
  */
 export function cutSegments(
   fs: FileSystem,

@@ -1,6 +1,6 @@
 // Finds where store times step back in the part of the log that Gantry has not dispatched itself, such as the log of a
-// Java broker. That means reading it once, so it is done only when somebody searches by time. It goes from the newest
-// file to the oldest, and what it has found is saved with the queues' bounds.
+// Java broker. The background pass of self-repair reads all of the log anyway, and reports the times here. Only a short
+// part is read for the first search that needs it. What was found is saved with the queues' bounds.
 
 import { bytesText, type Clock, GantryError, type Logger, promised, viewOf } from '../../common/index.ts';
 import { ENTRY_HEAD_BYTES, frameSizeAt, headBytesAt, isFillerAt, MIN_RECORD_BYTES } from '../../message/index.ts';
@@ -9,6 +9,8 @@ import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../consume-queue/index.ts';
 import { TimeOrder } from './time-order.ts';
 
 const WINDOW_BYTES = 1024 * 1024;
+/** A longer unknown part is left to the background pass. */
+const MAX_SURVEY_BYTES = 32 * 1024 * 1024;
 /** Searches wait for a survey until this many ms after it began. Clients give up after 3 s. */
 const MAX_WAIT_MS = 1500;
 
@@ -21,6 +23,9 @@ export class TimeSurvey {
   #waited: Promise<void> | undefined;
   #running: Promise<void> | undefined;
   #isStopped = false;
+  #hasWarned = false;
+  /** What the pass has seen of the unknown part, and the log's number of truncations when it began. */
+  #passed: { readonly order: TimeOrder; readonly cuts: number } | undefined;
 
   constructor(order: TimeOrder, log: CommitLog, { clock, logger }: { clock: Clock; logger: Logger }) {
     this.#order = order;
@@ -30,14 +35,43 @@ export class TimeSurvey {
   }
 
   /**
-   * Returns the order of store times. With `isNeeded`, the unknown part of the log is read first. If that takes longer
+   * Returns the order of store times. With `isNeeded`, a short unknown part of the log is read first. If that takes longer
    * than MAX_WAIT_MS, it continues in the background, and the result covers only a part of the log.
    */
   async order(isNeeded: boolean): Promise<TimeOrder> {
-    if (!isNeeded) return this.#order;
-    if (this.#hasWork) this.#waited ??= new Promise((resolve) => this.#start(resolve));
+    if (!isNeeded || !this.#hasWork) return this.#order;
+    if (this.#order.from - this.#log.minimum > MAX_SURVEY_BYTES) this.#warnOfUnknownPart();
+    else this.#waited ??= new Promise((resolve) => this.#start(resolve));
     await this.#waited;
     return this.#order;
+  }
+
+  /** The pass calls this before each step, and at its end. It has reported all records since its previous call. */
+  passReaches(position: number): void {
+    const { cuts } = this.#log;
+    const passed = this.#passed?.cuts === cuts && this.#waited === undefined ? this.#passed.order : undefined;
+    if (position >= this.#order.from) {
+      if (passed !== undefined && passed.from < this.#order.from) this.#order.prepend(passed);
+      this.#passed = undefined;
+    } else if (passed === undefined) {
+      // A pass that a restart has interrupted adds what follows its position. The next pass adds the rest.
+      this.#passed = { order: new TimeOrder(), cuts };
+      this.#passed.order.beginAt(position);
+    }
+  }
+
+  /** The pass calls this for each record, in the order of the log. */
+  readonly noteRecord = (physicalOffset: number, time: number): void => {
+    if (physicalOffset < this.#order.from) this.#passed?.order.note(physicalOffset, time);
+  };
+
+  #warnOfUnknownPart(): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    this.#logger.warn(
+      `${bytesText(this.#order.from - this.#log.minimum)} of the log are not checked yet for store times that step back; ` +
+        'until the background pass (gantrySelfRepair) has read them, a search by time can skip messages at such a step',
+    );
   }
 
   /** Resolves when nothing is being read any more. */
@@ -52,10 +86,7 @@ export class TimeSurvey {
 
   #start(endWait: () => void): void {
     const timer = this.#clock.after(MAX_WAIT_MS, () => {
-      this.#logger.warn(
-        `${bytesText(this.#order.from - this.#log.minimum)} of the log are being checked for store times that step back; ` +
-          'until that is done, a search by time can skip messages at such a step',
-      );
+      this.#warnOfUnknownPart();
       endWait();
     });
     this.#running = this.#run().finally(() => {
@@ -86,7 +117,7 @@ export class TimeSurvey {
     const isCurrent = (): boolean => this.#hasWork && this.#order.from === end && base >= log.minimum;
     for (let position = base; end - position >= MIN_RECORD_BYTES; ) {
       const bytes = window.subarray(0, Math.min(window.length, end - position));
-      await promised((done) => log.reads.readUnpaced(position, bytes.length, bytes, done));
+      await promised((done) => log.reads.readStored(position, bytes, true, done));
       if (!isCurrent()) return;
       position += noteHeads(older, viewOf(bytes), position);
     }

@@ -235,7 +235,7 @@ export class ColdBroker {
       kinds: { find: (topic: string, queueId: number) => this.#queue(topic, queueId) },
       deleted: { endOf: (topic: string) => disk.deletedBelow(topic) },
       reads: { charge: () => 0 },
-      reader: { select: () => true, recordAt: async () => undefined, offsetByTime },
+      reader: { selectSteps: () => [], recordAt: async () => undefined, offsetByTime },
     };
     return new OlderReads(deps as unknown as OlderReadsDependencies);
   }

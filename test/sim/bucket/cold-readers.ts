@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { javaHashUtf8 } from '../../../src/common/index.ts';
 import { GetResult } from '../../../src/store/index.ts';
+import { run } from '../../../src/store/segment/index.ts';
 import type { ColdBroker } from './cold-broker.ts';
 import type { Message, Model } from './cold-model.ts';
 
@@ -32,13 +33,7 @@ export class Reader {
     const codes = new Set(tag === undefined ? [] : [javaHashUtf8(Buffer.from(tag), 0, tag.length)]);
     const request = { topic, queueId, offset, maxMessages, maxBytes, filter: { all: tag === undefined, codes } };
     const result = new GetResult();
-    await new Promise<void>((resolve, reject) => {
-      const select = (error?: Error): void => {
-        if (error !== undefined) reject(error);
-        else if (older.select(request, result, select)) resolve();
-      };
-      select();
-    });
+    await run(older.selectSteps(request, result));
     const bytes = Buffer.alloc(result.totalBytes);
     result.elsewhere?.copyRecords(result, bytes, 0, () => {});
     let at = 0;

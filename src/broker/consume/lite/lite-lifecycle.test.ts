@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestCode } from '../../../remoting/index.ts';
+import { interceptReads } from '../../../store/read/cursor.test.support.ts';
 import { LiteWorld } from './lite-world.test.support.ts';
 
 const MINUTE = 60_000;
@@ -156,14 +157,12 @@ test('a lite topic that is deleted while a pop reads it: the pop has nothing of 
   const { lite, store } = context;
   await world.subscribe('c1', ['a']);
   await world.sends('a', 'a0');
-  const copy = store.copyRecords.bind(store);
-  let gone: Promise<void> | undefined;
-  store.copyRecords = (result, target, at, later) => {
-    if (gone !== undefined) return copy(result, target, at, later);
-    gone = lite.lifecycle.deleteAll('P');
-    gone.then(() => later(undefined), later);
-    return false;
-  };
+  const restore = interceptReads(store, {
+    copy(copy) {
+      restore();
+      return lite.lifecycle.deleteAll('P').then(copy);
+    },
+  });
   const popped = await world.pop('c1');
   for (const got of popped.got) await world.ack(got);
   assert.deepEqual([popped.code, lite.order.table.size, world.offsetOf('a')], [210, 0, -1]);

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GantryError } from '../../../common/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
+import { interceptReads } from '../../../store/read/cursor.test.support.ts';
 import { FakeChannel } from '../../broker-fixture.test.support.ts';
 import { LiteWorld } from './lite-world.test.support.ts';
 
@@ -246,12 +247,11 @@ for (const kind of ['single lite topics', 'a wildcard'] as const) {
       assert.equal((await world.ctl('COMPLETE_ADD', 'c1', [])).code, 0);
     } else await world.subscribe('c1', ['a']);
     await world.sends('a', 'a0');
-    const { select } = store;
-    store.select = () => {
-      throw new GantryError('IO', 'the disk does not answer');
-    };
+    const restore = interceptReads(store, {
+      select: () => Promise.reject(new GantryError('IO', 'the disk does not answer')),
+    });
     assert.equal((await world.pop('c1')).code, 210);
-    store.select = select;
+    restore();
     assert.equal(lite.events.hasNext('c1'), false);
     const waiting = world.pop('c1', { pollTime: 15_000 });
     await world.pass(10_100);

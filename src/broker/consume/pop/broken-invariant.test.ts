@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { assert as assertInvariant, silentLogger, systemClock } from '../../../common/index.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
 import { startBroker } from '../../../testing/index.ts';
 import { sendHeader } from '../../produce/send/sender.test.support.ts';
 
@@ -35,12 +34,9 @@ const bug = (): void => assertInvariant(false, 'two and two are five');
 for (const isAfterRead of [false, true]) {
   test(`a pop whose copy breaks an invariant ${isAfterRead ? 'after a read' : 'at once'} gets an error`, async (t) => {
     const { store, expectFailure } = await start(t);
-    let waits = isAfterRead;
-    t.mock.method(store, 'copyRecords', (...[, , , ready]: Parameters<MessageStore['copyRecords']>) => {
-      if (!waits) bug();
-      waits = false;
-      setImmediate(ready);
-      return false;
+    t.mock.method(Object.getPrototypeOf(store.cursor()), 'copySteps', function* () {
+      if (isAfterRead) yield setImmediate;
+      bug();
     });
     await expectFailure(RequestCode.POP_MESSAGE, POP);
   });

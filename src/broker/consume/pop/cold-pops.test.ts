@@ -107,8 +107,9 @@ test('a damaged record is left out, of the answer and of the check point', async
 
 test('a log that cannot be read is told, harms no other pop, and the queue is open again', async () => {
   const w = await open();
-  w.fs.fail({ operation: 'read', path: LOG });
+  const fault = w.fs.fail({ operation: 'read', path: LOG, times: Infinity });
   const failed = await w.pop();
+  fault.clear();
   assert.equal(failed.code, 210);
   assert.match(w.broker.logger.texts('error').join(), /a pop of G from T queue 0 failed/);
   assert.deepEqual(bodies((await w.pop()).popped), numbered(10));

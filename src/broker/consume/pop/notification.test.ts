@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setImmediate as setImmediateLater } from 'node:timers';
 import { setImmediate } from 'node:timers/promises';
 import { RequestCode } from '../../../remoting/index.ts';
+import { interceptReads } from '../../../store/read/cursor.test.support.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
 import { NotificationProcessor } from './notification.ts';
@@ -158,13 +158,13 @@ test('a notification whose bytes must be fetched each time it looks waits in the
   const { broker, context, waits, put } = await world();
   await put('a');
   const { store } = context;
-  const select = store.select.bind(store);
   let looks = 0;
-  store.select = (request, result, ready) => {
-    if (looks++ % 2 === 1) return select(request, result, ready);
-    setImmediateLater(() => ready());
-    return false;
-  };
+  interceptReads(store, {
+    select(request, select) {
+      looks++;
+      return setImmediate().then(() => select(request));
+    },
+  });
   const wants = { consumerGroup: 'G', topic: 'T', queueId: -1, bornTime: 0, expType: 'TAG', exp: 'b' };
   void broker.ask(RequestCode.NOTIFICATION, { ...wants, pollTime: 10_000 }, '', new FakeChannel());
   for (let turn = 0; turn < 50; turn++) await setImmediate();

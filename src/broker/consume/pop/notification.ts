@@ -52,7 +52,6 @@ const POLLING_INFO: ReadWay = { ...NOTIFICATION, code: RequestCode.POLLING_INFO,
 export class NotificationProcessor {
   readonly #context: Context;
   readonly #filters: PopFilters;
-  readonly #result = new GetResult();
 
   constructor(context: Context) {
     this.#context = context;
@@ -209,15 +208,23 @@ export class NotificationProcessor {
     if (rest <= 0) return false;
     const matchesAll = filter.all && filter.record === undefined;
     if (matchesAll || rest >= config.maxMessageFilterNumForNotification) return true;
-    const again = (error?: GantryError): void => {
-      if (error === undefined) this.#lookOn(notification);
-      else notification.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
-    };
-    const result = this.#result;
-    // A selection ends early, and without a message, at the first unit or record that is not cached.
+    // A pop may have passed the selected messages during the wait.
+    if (place.selectedFrom !== offset) place.selected = undefined;
+    place.selectedFrom = offset;
+    // One selection looks at a limited number of units.
     for (let from = Math.max(offset, place.scannedTo ?? 0); from < place.seenEnd; from = place.scannedTo) {
+      const result = place.selected ?? new GetResult(1);
       const wants = { topic, queueId, offset: from, maxMessages: 1, maxBytes: 1, filter };
-      if (!store.select(wants, result, again)) return undefined;
+      const selecting = place.selected === undefined ? store.cursor(result).select(wants) : undefined;
+      place.selected = selecting && result;
+      if (selecting !== undefined) {
+        selecting.then(
+          () => this.#lookOn(notification),
+          (error: GantryError) =>
+            notification.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`),
+        );
+        return undefined;
+      }
       if (result.count > 0) return true;
       if (result.nextBeginOffset <= from) break;
       place.scannedTo = result.nextBeginOffset;
@@ -234,6 +241,9 @@ interface Place {
   seenEnd: number;
   /** No message before this offset matches. */
   scannedTo?: number;
+  /** The result of a selection that had to wait for the disk, and the group's offset at its beginning. */
+  selected?: GetResult | undefined;
+  selectedFrom?: number;
 }
 
 type Wants = Omit<PopWants, 'maxMessages' | 'invisibleTimeMs' | 'initMode' | 'isLease' | 'order'>;

@@ -204,7 +204,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
 
   /**
    * Chooses the queue at which a pop begins, and returns it as a value for `Pop.turn`. Normally the choice is random,
-   * as in RocketMQ. That is costly for a backlog that is larger than the read cache. The messages of all queues are
+   * as in RocketMQ. That is costly for a backlog that is larger than the page cache. The messages of all queues are
    * mixed in the log, so if the queues drift apart, each of them reads the same blocks from disk again. So with such a
    * backlog, two queues are compared, and the pop begins at the one whose last popped message comes earlier in the log.
    */

@@ -2,15 +2,12 @@
 // then by the time at which it became ready, which is its place in the log. While retries and new messages both wait,
 // each get a share of the pops. An explicit setting has the meaning that it has in RocketMQ.
 
-import { attempt } from '../../../common/index.ts';
-import { MATCH_ALL } from '../../../protocol/filter/index.ts';
-import { GetResult } from '../../../store/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { TopicConfig } from '../../state/topic/topic-config.ts';
 import type { Pop, PopStage } from './pop.ts';
 import { hasSeparateRetryQueues, retryTopicsToRead } from './retry-topics.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'delivery' | 'isGiven' | 'store' | 'topics'>;
+type Context = Pick<BrokerContext, 'config' | 'delivery' | 'pop' | 'isGiven' | 'store' | 'topics'>;
 
 /** In this percentage of pops, the kind that has waited less goes first. It is the default of popFromRetryProbability. */
 const SHARE = 20;
@@ -75,12 +72,14 @@ function isOlder(context: Context, group: string, retries: PopStage, topic: stri
   return position !== undefined && position < (nextPosition(context, group, topic, queueId) ?? 0);
 }
 
-/** Returns undefined if the queue has no next message, or the answer would need the disk. */
-function nextPosition({ delivery, store }: Context, group: string, topic: string, queueId: number): number | undefined {
+/** Returns undefined if the queue has no next message. If its unit needs a wait, the last popped message stands for it. */
+function nextPosition(
+  { delivery, pop, store }: Context,
+  group: string,
+  topic: string,
+  queueId: number,
+): number | undefined {
   const offset = delivery.offsets.ofLook(group, topic, queueId);
   if (offset >= store.maxOffsetInQueue(topic, queueId)) return undefined;
-  const result = new GetResult();
-  const request = { topic, queueId, offset, maxMessages: 1, maxBytes: 1, filter: MATCH_ALL };
-  // The visit of the queue meets the same error, and reports it.
-  return attempt(() => store.select(request, result, () => {})) && result.count > 0 ? result.positions[0] : undefined;
+  return store.positionAtOnce(topic, queueId, offset) ?? pop.queues.of(topic, group, queueId).lastPosition;
 }

@@ -6,7 +6,7 @@
 // A visit waits only for data from disk. If it has to wait, the queue stays locked until the data arrives and the pop
 // continues.
 
-import type { GantryError } from '../../../common/index.ts';
+import { type GantryError, guarded } from '../../../common/index.ts';
 import {
   addItem,
   messageOffsetsItem,
@@ -16,7 +16,7 @@ import {
 } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { MAX_ANSWER_BYTES } from '../../../remoting/index.ts';
-import { GetMessageStatus, type GetRequest, type GetResult } from '../../../store/index.ts';
+import { type Cursor, GetMessageStatus, type GetRequest, type GetResult } from '../../../store/index.ts';
 import type { GuardedRead } from '../../state/filter/guarded-read.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import { countToTake, MessageState } from '../account/open-message.ts';
@@ -35,7 +35,7 @@ export class QueueVisit implements PoppedMessages {
   readonly #stage: PopStage;
   readonly #queue: PopQueue;
   readonly #request: GetRequest;
-  #result: GetResult | undefined;
+  #cursor: Cursor | undefined;
   /** It is set while the members of the group differ in their filters. */
   #guard: GuardedRead | undefined = undefined;
   #step: () => boolean;
@@ -88,8 +88,8 @@ export class QueueVisit implements PoppedMessages {
   }
 
   #end(): void {
-    if (this.#result !== undefined) this.#deps.giveResult(this.#result);
-    this.#result = undefined;
+    if (this.#cursor !== undefined) this.#deps.giveResult(this.#cursor.result);
+    this.#cursor = undefined;
     this.#queue.unlock();
   }
 
@@ -159,7 +159,6 @@ export class QueueVisit implements PoppedMessages {
     const difference = this.#isAgain ? undefined : context.consumers.differences.of(group, pop.topic);
     this.#guard = difference?.guardOf(pop.filter, (filter) => ownRetries(context, topic, group, filter));
     this.#generation = queue.generation;
-    this.#step = this.#select;
     return this.#select();
   }
 
@@ -198,21 +197,29 @@ export class QueueVisit implements PoppedMessages {
 
   // --- Read
 
-  #resultOf(): GetResult {
-    this.#result ??= this.#deps.takeResult();
-    return this.#result;
+  /** Takes the next step when a call of the cursor has finished. Returns as `run` does. */
+  #continueAfter(call: Promise<void> | undefined, step: () => boolean): boolean {
+    this.#step = step;
+    if (call === undefined) return this.#step();
+    const ready = guarded(this.#deps.context.failStop, this.#ready);
+    call.then(() => ready(), ready);
+    return false;
   }
 
   #select(): boolean {
+    this.#cursor ??= this.#deps.context.store.cursor(this.#deps.takeResult());
+    const cursor = this.#cursor;
+    const request = this.#request;
+    const selecting = this.#guard === undefined ? cursor.select(request) : this.#guard.select(cursor, request);
+    return this.#continueAfter(selecting, this.#selected);
+  }
+
+  #selected(): boolean {
     const { context } = this.#deps;
     const queue = this.#queue;
     const request = this.#request;
-    const result = this.#resultOf();
-    const { store } = context;
-    const guard = this.#guard;
-    if (!(guard?.select(store, request, result, this.#ready) ?? store.select(request, result, this.#ready)))
-      return false;
-    if (guard?.isBlocked) return this.#leaveToOthers();
+    const { result } = this.#cursor!;
+    if (this.#guard?.isBlocked) return this.#leaveToOthers();
     const { status, nextBeginOffset } = result;
     const isLost =
       status === GetMessageStatus.OFFSET_TOO_SMALL ||
@@ -238,9 +245,8 @@ export class QueueVisit implements PoppedMessages {
       this.#pop.rest += result.maxOffset - request.offset;
       return true;
     }
-    this.#step = this.#copy;
     this.#pop.reserve(result.totalBytes);
-    return this.#copy();
+    return this.#continueAfter(this.#cursor!.copy(this.#pop.body, this.#pop.bodyBytes), this.#copied);
   }
 
   /**
@@ -255,10 +261,9 @@ export class QueueVisit implements PoppedMessages {
     return true;
   }
 
-  #copy(): boolean {
+  #copied(): boolean {
     const pop = this.#pop;
-    const result = this.#result!;
-    if (!this.#deps.context.store.copyRecords(result, pop.body, pop.bodyBytes, this.#ready)) return false;
+    const { result } = this.#cursor!;
     // All records were damaged.
     if (result.count === 0) return this.#nothing(result);
     // The client is gone; the messages would be hidden although nobody receives them.

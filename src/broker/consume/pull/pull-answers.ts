@@ -10,7 +10,7 @@ import {
   MASTER_ID,
   ResponseCode,
 } from '../../../remoting/index.ts';
-import { GetResult, getStatusName } from '../../../store/index.ts';
+import { type Cursor, GetResult, getStatusName, MAX_SELECTED } from '../../../store/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { GroupOffsets } from '../../state/offset/consumer-offset-manager.ts';
 import { LongCopies } from './long-copies.ts';
@@ -23,6 +23,8 @@ export type AnswerContext = Pick<
 >;
 
 const SPARE_RESULTS = 64;
+/** Thousands of pulls can wait at once, so a result has room for more records only if its pull asks for them. */
+const USUAL_RECORDS = 32;
 /** Enough for a response header, plus the spare room that its writer reserves. */
 const HEADER_ROOM = 1024;
 /** Longer answers get a buffer of their own: making room in the connection's output would copy what it holds. */
@@ -41,7 +43,7 @@ export class PullAnswers {
    * The store selects the records of the next pull into this object. It is reused, unless a pull has to wait for the
    * disk and so keeps it.
    */
-  result: GetResult = new GetResult();
+  result: GetResult = new GetResult(USUAL_RECORDS);
   /** Pulls that had to wait for the disk have left these result objects for reuse. */
   readonly #spareResults: GetResult[] = [];
   readonly #context: AnswerContext;
@@ -50,6 +52,11 @@ export class PullAnswers {
   constructor(context: AnswerContext) {
     this.#context = context;
     this.#copies = new LongCopies(context.store);
+  }
+
+  cursorFor({ wants }: Pull): Cursor {
+    if (this.result.sizes.length < Math.min(wants.maxMessages, MAX_SELECTED)) this.result = new GetResult();
+    return this.#context.store.cursor(this.result);
   }
 
   /**
@@ -81,68 +88,75 @@ export class PullAnswers {
   }
 
   /**
-   * Answers with the selected records. A short answer is written straight into the connection's output. If a record
-   * must first be read from disk, what was copied so far moves to a buffer of its own, because other answers use the
-   * output during the wait. A long answer has its own buffer from the start.
+   * Answers with the selected records. A short answer is written straight into the connection's output. If that needs a
+   * wait, the answer gets a buffer of its own instead, because other answers use the output meanwhile.
    */
-  answerFound(pull: Pull, result: GetResult, entry: GroupOffsets): void {
+  answerFound(pull: Pull, cursor: Cursor, entry: GroupOffsets): void {
     const { channel } = pull;
-    if (result.totalBytes > LONG_ANSWER_BYTES && channel.memory !== undefined) {
-      this.#answerLong(pull, result, entry, channel.memory);
+    const { result } = cursor;
+    const { totalBytes } = result;
+    if (totalBytes > LONG_ANSWER_BYTES && channel.memory !== undefined) {
+      this.#answerLong(pull, cursor, entry, channel.memory);
       return;
     }
-    const output = pull.oneway || result.totalBytes > OUTPUT_BYTES ? undefined : channel.output;
-    let writer = output ?? new FrameWriter(channel.slabs);
-    let at = this.#begin(writer, pull, result);
-    let reserved = 0;
-    result.lendsTarget = output === undefined;
-    const copy = (error?: GantryError): void => {
-      if (reserved > 0) channel.reserveOutput?.(-reserved);
-      if (error !== undefined) {
-        this.#endEarly(pull, result, error);
-      } else if (this.#context.store.copyRecords(result, writer.bytes, at, copyAfterRead)) {
-        this.#keepResult(result);
-        if (result.count === 0) {
-          // All records are damaged. The client continues after them.
-          if (writer === output) output.abandon();
-          this.#context.stats.getMissed++;
-          this.answerEmpty(pull, pullCode(result.status, 0), result);
-          return;
-        }
-        this.#count(result, entry);
-        pull.settle(result.count + result.batched, writer.bytes, at, at + result.totalBytes);
-        writer.length = at + result.totalBytes;
-        writer.endFrame();
-        if (writer === output) {
-          channel.drop(1);
-          return;
-        }
-        const { bytes, slab } = writer.take();
-        pull.send(bytes, slab);
-      } else {
-        if (writer === output) {
-          const copied = output.bytes.subarray(at, at + result.totalBytes);
-          writer = new FrameWriter(channel.slabs);
-          at = this.#begin(writer, pull, result);
-          writer.bytes.set(copied, at);
-          output.abandon();
-        }
-        reserved = result.totalBytes;
-        channel.reserveOutput?.(reserved);
-        this.#leaveResult(result);
+    const output = pull.oneway || totalBytes > OUTPUT_BYTES ? undefined : channel.output;
+    if (output !== undefined) {
+      const at = this.#begin(output, pull, result);
+      if (cursor.copyAtOnce(output.bytes, at) && result.count > 0) {
+        this.#endFrame(pull, result, entry, output, at);
+        channel.drop(1);
+        return;
       }
-    };
-    const copyAfterRead = (error?: GantryError): void => {
+      output.abandon();
+    }
+    const writer = new FrameWriter(channel.slabs);
+    const at = this.#begin(writer, pull, result);
+    const copying = cursor.copy(writer.bytes, at);
+    if (copying !== undefined) channel.reserveOutput?.(totalBytes);
+    this.#afterCopy(pull, result, copying, (error) => {
+      if (copying !== undefined) channel.reserveOutput?.(-totalBytes);
+      if (error !== undefined) return this.#endEarly(pull, result, error);
+      if (result.count === 0) return this.#answerCorrupt(pull, result);
+      this.#endFrame(pull, result, entry, writer, at);
+      const { bytes, slab } = writer.take();
+      pull.send(bytes, slab);
+    });
+  }
+
+  #afterCopy(
+    pull: Pull,
+    result: GetResult,
+    copying: Promise<void> | undefined,
+    finish: (error?: GantryError) => void,
+  ): void {
+    if (copying === undefined) return finish();
+    this.leaveResult(result);
+    const ended = (error?: GantryError): void => {
       try {
-        copy(error);
+        finish(error);
       } catch (thrown) {
         this.answerBroken(pull, thrown);
       }
+      if (this.#spareResults.length < SPARE_RESULTS) this.#spareResults.push(result);
     };
-    copy();
+    copying.then(() => ended(), ended);
   }
 
-  #answerLong(pull: Pull, result: GetResult, entry: GroupOffsets, memory: AnswerMemory): void {
+  #endFrame(pull: Pull, result: GetResult, entry: GroupOffsets, writer: FrameWriter, at: number): void {
+    this.#count(result, entry);
+    pull.settle(result.count + result.batched, writer.bytes, at, at + result.totalBytes);
+    writer.length = at + result.totalBytes;
+    writer.endFrame();
+  }
+
+  /** Answers a pull whose records are all corrupt. The client continues after them. */
+  #answerCorrupt(pull: Pull, result: GetResult): void {
+    this.#context.stats.getMissed++;
+    this.answerEmpty(pull, pullCode(result.status, 0), result);
+  }
+
+  #answerLong(pull: Pull, cursor: Cursor, entry: GroupOffsets, memory: AnswerMemory): void {
+    const { result } = cursor;
     const shared = this.#copies.find(result);
     if (shared !== undefined) {
       this.#sendLong(pull, result, entry, shared.body);
@@ -150,39 +164,24 @@ export class PullAnswers {
     }
     const copy = this.#copies.begin(memory, result);
     const { body } = copy;
-    result.lendsTarget = true;
-    const read = (error?: GantryError): void => {
-      let isWhole = false;
+    this.#afterCopy(pull, result, cursor.copy(body.bytes, 0), (error) => {
+      const isWhole = error === undefined && result.totalBytes === body.bytes.length;
       try {
-        if (error === undefined && !this.#context.store.copyRecords(result, body.bytes, 0, read)) {
-          this.#leaveResult(result);
-          return;
-        }
-        isWhole = error === undefined && result.totalBytes === body.bytes.length;
         if (error !== undefined) {
           this.#copies.withdraw(copy);
           this.#endEarly(pull, result, error);
         } else {
           body.bytes = body.bytes.subarray(0, result.totalBytes);
           this.#sendLong(pull, result, entry, body);
-          this.#keepResult(result);
         }
-      } catch (thrown) {
-        this.#copies.end(copy, false);
-        this.answerBroken(pull, thrown);
-        return;
+      } finally {
+        this.#copies.end(copy, isWhole);
       }
-      this.#copies.end(copy, isWhole);
-    };
-    read();
+    });
   }
 
   #sendLong(pull: Pull, result: GetResult, entry: GroupOffsets, body: AnswerBody): void {
-    if (result.count === 0) {
-      this.#context.stats.getMissed++;
-      this.answerEmpty(pull, pullCode(result.status, 0), result);
-      return;
-    }
+    if (result.count === 0) return this.#answerCorrupt(pull, result);
     this.#count(result, entry);
     pull.settle(result.count + result.batched, body.bytes, 0, body.bytes.length);
     const writer = new FrameWriter();
@@ -192,8 +191,8 @@ export class PullAnswers {
   }
 
   /** Leaves the result object to a pull that waits for the disk, so other pulls need another one. */
-  #leaveResult(result: GetResult): void {
-    if (this.result === result) this.result = this.#spareResults.pop() ?? new GetResult();
+  leaveResult(result: GetResult): void {
+    if (this.result === result) this.result = this.#spareResults.pop() ?? new GetResult(USUAL_RECORDS);
   }
 
   /** Writes the header of a response with messages. Returns the position for the messages. */
@@ -206,7 +205,6 @@ export class PullAnswers {
   /** Handles a pull whose selected records could not all be read. */
   #endEarly(pull: Pull, result: GetResult, error: GantryError): void {
     const { copied } = result;
-    this.#keepResult(result);
     if (error.code === 'REMOVED') {
       // Retention removed the records meanwhile. The response gives the queue's new start.
       pull.run(false);
@@ -223,10 +221,6 @@ export class PullAnswers {
     delivery.count(entry, result);
     stats.getFound++;
     if (result.coldBytes > 0) coldData.add(entry.group, result.coldBytes);
-  }
-
-  #keepResult(result: GetResult): void {
-    if (result !== this.result && this.#spareResults.length < SPARE_RESULTS) this.#spareResults.push(result);
   }
 
   #suggestedBroker({ guard, wants }: Pull, result: GetResult): number {

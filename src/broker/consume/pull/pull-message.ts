@@ -9,7 +9,7 @@
 import { assert, type GantryError } from '../../../common/index.ts';
 import { lightQueueOf, retryTopic } from '../../../protocol/index.ts';
 import { type Channel, MAX_ANSWER_BYTES, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { GetMessageStatus, type GetResult } from '../../../store/index.ts';
+import { type Cursor, GetMessageStatus, type GetResult } from '../../../store/index.ts';
 import type { PullRequestHold } from '../../base/longpolling/pull-request-hold.ts';
 import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { isYoungQueue } from '../../base/store-reads.ts';
@@ -272,23 +272,20 @@ export class PullMessageProcessor {
     return undefined;
   }
 
-  /** Runs one step of a pull: answers it, holds it, or retries after a disk read. */
-  step(pull: Pull, mayHold: boolean): void {
+  /** Runs one step of a pull: answers it, holds it, or waits for the disk. After that wait, `selected` has its records. */
+  step(pull: Pull, mayHold: boolean, selected?: Cursor): void {
     try {
-      this.#step(pull, mayHold);
+      this.#step(pull, mayHold, selected);
     } catch (error) {
       this.#answers.answerBroken(pull, error);
     }
   }
 
-  #step(pull: Pull, mayHold: boolean): void {
+  #step(pull: Pull, mayHold: boolean, selected: Cursor | undefined): void {
     const { wants } = pull;
-    const { config, delivery, failStop, store, offsets, stats } = this.#context;
-    const result = this.#answers.result;
-    const again = (error?: GantryError): void => {
-      if (error === undefined) this.step(pull, mayHold);
-      else pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
-    };
+    const { config, delivery, failStop, offsets, stats } = this.#context;
+    const cursor = selected ?? this.#answers.cursorFor(pull);
+    const { result } = cursor;
     if (!pull.isWanted) {
       pull.forget();
       return;
@@ -323,7 +320,7 @@ export class PullMessageProcessor {
       // The answer is the same as at the end of the queue.
       this.#moveTo(pull, result, wants.offset);
       result.status = GetMessageStatus.OFFSET_OVERFLOW_ONE;
-    } else if (!(pull.guard?.select(store, wants, result, again) ?? store.select(wants, result, again))) return;
+    } else if (selected === undefined && this.#waitsToSelect(pull, cursor, mayHold)) return;
     else if (this.#isHeldUp(pull, result) || this.#isPutOff(pull, result)) return;
     else if (this.#answers.holdsBack(pull, result)) return;
     if (wants.broadcaster !== undefined) this.#noteBroadcastOffset(wants, result);
@@ -335,7 +332,7 @@ export class PullMessageProcessor {
       const entry = this.#notePulled(pull, result);
       if (config.disableConsumeIfConsumerReadSlowly && pull.ration === undefined) this.#noteBehind(wants, result);
       delivery.awaitsCommit(pull, entry, wants.queueId, result);
-      this.#answers.answerFound(pull, result, entry);
+      this.#answers.answerFound(pull, cursor, entry);
       return;
     }
     pull.settle();
@@ -350,6 +347,19 @@ export class PullMessageProcessor {
       return;
     }
     this.#answers.answerEmpty(pull, code, result);
+  }
+
+  /** Selects the pull's records. If that has to wait, the pull is checked again afterwards, since much may change. */
+  #waitsToSelect(pull: Pull, cursor: Cursor, mayHold: boolean): boolean {
+    const { guard, wants } = pull;
+    const selecting = guard === undefined ? cursor.select(wants) : guard.select(cursor, wants);
+    if (selecting === undefined) return false;
+    this.#answers.leaveResult(cursor.result);
+    selecting.then(
+      () => this.step(pull, mayHold, cursor),
+      (error: GantryError) => pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`),
+    );
+    return true;
   }
 
   /** Returns false if the pull waits for its turn. A pull at the end of its queue needs none. */

@@ -8,7 +8,7 @@
 // The delivered offset passes the runs in their order. If the store loses a run, `offset` goes back to its start.
 
 import type { Timer } from '../../../common/index.ts';
-import { GetResult } from '../../../store/index.ts';
+import { GetResult, QueueUnits } from '../../../store/index.ts';
 import type { DelayOffsets } from './delay-offsets.ts';
 
 /** One run reads at most this many messages. */
@@ -46,6 +46,7 @@ export class DelayLevel {
   /** The number of messages to read in the next run: many while the level lags, one while it is on time. */
   readCount: number = RUN_MESSAGES;
   readonly result: GetResult = new GetResult();
+  readonly units: QueueUnits = new QueueUnits();
   readonly #offsets: DelayOffsets;
 
   constructor(level: number, delayMs: number, offsets: DelayOffsets) {

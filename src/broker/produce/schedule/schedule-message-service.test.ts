@@ -505,7 +505,7 @@ test('a stop waits for a save of the offsets that is still under way', async (t)
 test('a level that cannot be read warns once a minute, and delivers when it can be read again', async (t) => {
   const w = await new World().start();
   await w.send(1, 'late');
-  const select = t.mock.method(w.broker.context.store, 'select', () => {
+  const select = t.mock.method(w.broker.context.store, 'cursor', () => {
     throw new Error('the disk fails');
   });
   await w.pass(2000);

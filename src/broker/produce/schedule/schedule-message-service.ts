@@ -17,25 +17,17 @@
 // timed out, lets messages overtake a refused one in asynchronous mode, and retries undeliverable messages for ever.
 // Here undeliverable messages are set aside, logged and counted.
 
-import {
-  BackOffs,
-  errorText,
-  type GantryError,
-  SeldomWarning,
-  type Timer,
-  TimeSlice,
-  viewOf,
-} from '../../../common/index.ts';
+import { BackOffs, errorText, SeldomWarning, type Timer, TimeSlice, viewOf } from '../../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, toMessage, Verify } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { SCHEDULE_TOPIC } from '../../../protocol/index.ts';
 import {
+  after,
   GetMessageStatus,
   getStatusName,
   isLost,
   PutMessageStatus,
   parseDelayLevels,
-  QueueUnits,
   type Removal,
   type RetentionFloor,
 } from '../../../store/index.ts';
@@ -59,16 +51,6 @@ const MAX_WAIT_MS = 86_400_000;
 /** One run reads at most this many bytes. */
 const RUN_BYTES = 1024 * 1024;
 
-/**
- * A read whose records are selected, and partly copied. It continues after each wait for the disk: if it started over,
- * it would never end once its records span more blocks than the read cache holds.
- */
-interface BegunRead {
-  readonly offset: number;
-  readonly bytes: Uint8Array;
-  isCopied: boolean;
-}
-
 export class ScheduleMessageService implements RetentionFloor {
   readonly name = 'the delay levels';
   readonly offsets: DelayOffsets;
@@ -85,7 +67,6 @@ export class ScheduleMessageService implements RetentionFloor {
   readonly #waiting: DelayLevel[] = [];
   readonly #delivery: DelayDelivery;
   readonly #seldom: SeldomWarning;
-  readonly #units = new QueueUnits();
 
   constructor(configDeps: ConfigDependencies, deps: ScheduleDependencies) {
     this.offsets = new DelayOffsets(configDeps, deps);
@@ -280,51 +261,34 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   /** Reads the next messages of a level and delivers those that are due. */
-  #run(level: DelayLevel, begun?: BegunRead): void {
+  #run(level: DelayLevel): void {
     if (!this.#running || level.busy || this.#levels[level.level - 1] !== level) return;
     level.busy = true;
     try {
-      this.#step(level, begun);
+      this.#step(level)?.catch((error: unknown) => this.#fail(level, error));
     } catch (error) {
       this.#fail(level, error);
     }
   }
 
-  #step(level: DelayLevel, begun: BegunRead | undefined): void {
-    const { store } = this.#deps;
-    const { result } = level;
-    // A lost delivery may have rewound the level meanwhile.
-    let read = begun?.offset === level.offset ? begun : undefined;
-    const again = (error?: GantryError): void => {
-      if (error !== undefined) {
-        this.#fail(level, error);
-        return;
-      }
-      level.busy = false;
-      this.#run(level, read);
-    };
+  #step(level: DelayLevel): Promise<void> | undefined {
+    const { offset, readCount: maxMessages, result, units } = level;
     const queueId = level.level - 1;
-    const request = {
-      topic: SCHEDULE_TOPIC,
-      queueId,
-      offset: level.offset,
-      maxMessages: level.readCount,
-      maxBytes: RUN_BYTES,
-      filter: MATCH_ALL,
-    };
-    if (read === undefined) {
-      if (!store.select(request, result, again)) return;
-      if (result.status !== GetMessageStatus.FOUND) {
-        this.#nothingFound(level);
-        return;
-      }
-      read = { offset: level.offset, bytes: new Uint8Array(result.totalBytes), isCopied: false };
-    }
-    read.isCopied ||= store.copyRecords(result, read.bytes, 0, again);
-    if (!read.isCopied) return;
-    const next = result.nextBeginOffset;
-    if (!store.unitsOf(SCHEDULE_TOPIC, queueId, level.offset, next - level.offset, this.#units, again)) return;
-    this.#deliver(level, read.bytes, next);
+    const cursor = this.#deps.store.cursor(result);
+    const request = { topic: SCHEDULE_TOPIC, queueId, offset, maxMessages, maxBytes: RUN_BYTES, filter: MATCH_ALL };
+    return after(cursor.select(request), () => {
+      const next = result.nextBeginOffset;
+      const isFound = result.status === GetMessageStatus.FOUND;
+      const bytes = new Uint8Array(result.totalBytes);
+      const listing = isFound ? cursor.units(SCHEDULE_TOPIC, queueId, offset, next - offset, units) : undefined;
+      const copying = after(listing, () => cursor.copy(bytes, 0));
+      return after(copying, (): undefined => {
+        // During a wait, the service may have stopped, or a lost delivery may have rewound the level.
+        if (!this.#running || this.#levels[queueId] !== level || level.offset !== offset) this.#nextTurn(level);
+        else if (isFound) this.#deliver(level, bytes, next);
+        else this.#nothingFound(level);
+      });
+    });
   }
 
   #nothingFound(level: DelayLevel): void {
@@ -353,8 +317,7 @@ export class ScheduleMessageService implements RetentionFloor {
    * after them.
    */
   #deliver(level: DelayLevel, bytes: Uint8Array, next: number): void {
-    const { result, offset: first } = level;
-    const units = this.#units;
+    const { result, units, offset: first } = level;
     const now = this.#configDeps.clock.now();
     const view = viewOf(bytes);
     const record = new RecordView();

@@ -170,8 +170,6 @@ export class RecordFetch {
     const result = this.#result;
     result.count = wanted.length;
     result.totalBytes = bytes;
-    result.copied = 0;
-    result.copiedPart = 0;
     for (let k = 0; k < wanted.length; k++) {
       const i = wanted[k]!;
       result.positions[k] = due.offsets[i]!;

@@ -4,7 +4,7 @@ import { assert, errorText, RETRY_MS, type Timer } from '../../../common/index.t
 import { PropertyBytes } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
-import { GetMessageStatus, GetResult, type RecoveredTimer } from '../../../store/index.ts';
+import { after, GetMessageStatus, GetResult, type RecoveredTimer } from '../../../store/index.ts';
 import { RolledCopies } from './rolled-copies.ts';
 import { RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { NO_TOPIC, TimerRecord } from './timer-record.ts';
@@ -45,8 +45,8 @@ export class TimerQueue {
   #isRecovering: boolean;
   #isSearching = false;
   #looking = false;
-  /** The queue offset at which the current read ends, or -1 if a truncation or a stop has invalidated it. */
-  #copyingTo = -1;
+  /** The queue offset at which the current read ends at most, or -1 if a truncation or a stop has invalidated it. */
+  #readingTo = -1;
   #blocked = false;
   #timer: Timer | undefined;
   readonly #record = new TimerRecord();
@@ -102,13 +102,13 @@ export class TimerQueue {
   adopt(offset: number, readMs: number): void {
     // What was found beyond that offset may have been truncated.
     if (offset < Math.max(this.#knownOffset, this.#copies.to)) this.#copies = new RolledCopies(this.#state);
-    if (offset < this.#copyingTo) this.#copyingTo = -1;
+    if (offset < this.#readingTo) this.#readingTo = -1;
     this.#knownOffset = offset;
     this.#handledMs = readMs;
   }
 
   stop(): void {
-    this.#copyingTo = -1;
+    this.#readingTo = -1;
     this.#timer?.cancel();
     this.#timer = undefined;
   }
@@ -165,13 +165,25 @@ export class TimerQueue {
       maxBytes: LOOK_BYTES,
       filter: MATCH_ALL,
     };
-    if (!store.select(request, result, again)) return;
-    const next = result.nextBeginOffset;
-    if (result.status === GetMessageStatus.FOUND) {
-      assert(next > request.offset, "the timer's queue is read in the order of its offsets", state.failStop);
+    const cursor = store.cursor(result);
+    this.#readingTo = request.offset + request.maxMessages;
+    const reading = after(cursor.select(request), () => {
       if (this.#bytes.length < result.totalBytes) this.#bytes = Buffer.allocUnsafe(result.totalBytes);
-      this.#copyingTo = next;
-      this.#copyAndTake(again);
+      return cursor.copy(this.#bytes, 0);
+    });
+    after(reading, (): undefined => {
+      if (this.#readingTo < 0 || state.queueOffset !== request.offset) again();
+      else this.#handleRead();
+    })?.catch(again);
+  }
+
+  #handleRead(): void {
+    const state = this.#state;
+    const { store } = state;
+    const { status, nextBeginOffset: next } = this.#result;
+    if (status === GetMessageStatus.FOUND) {
+      assert(next > state.queueOffset, "the timer's queue is read in the order of its offsets", state.failStop);
+      this.#takeAll(next);
     } else if (next > state.queueOffset) {
       state.logger.warn(`timer: messages ${state.queueOffset} to ${next - 1} of its queue are gone or corrupt`);
       this.#taken(next, true);
@@ -186,21 +198,7 @@ export class TimerQueue {
     }
   }
 
-  /**
-   * Continues the same copy after each wait for the disk. A read that started over would never end if its records span
-   * more blocks than the read cache holds.
-   */
-  #copyAndTake(again: (error?: unknown) => void): void {
-    const resume = (error?: unknown): void => {
-      if (error !== undefined || this.#copyingTo < 0) return again(error);
-      try {
-        this.#copyAndTake(again);
-      } catch (thrown) {
-        again(thrown);
-      }
-    };
-    if (!this.#state.store.copyRecords(this.#result, this.#bytes, 0, resume)) return;
-    const next = this.#copyingTo;
+  #takeAll(next: number): void {
     const reached = this.#take(this.#bytes, next);
     if (this.#bytes.length > KEPT_BYTES) this.#bytes = NO_BYTES;
     const goesOn = reached === next || this.#isSearching;

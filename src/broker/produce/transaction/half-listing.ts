@@ -4,7 +4,6 @@
 
 import { TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { type MessageStore, QueueUnits } from '../../../store/index.ts';
-import { repeated } from '../../base/store-reads.ts';
 
 interface Place {
   /** The default is RMQ_SYS_TRANS_HALF_TOPIC. */
@@ -14,25 +13,16 @@ interface Place {
   readonly physicalOffset: number;
 }
 
-const units = new QueueUnits();
-const ignore = (): void => {};
-
-/**
- * Returns whether the half message has a unit in its queue. Returns undefined if the queue must be read from disk
- * first; `ready` runs after that.
- */
-export function isListed(store: MessageStore, half: Place, ready: () => void = ignore): boolean | undefined {
-  if (!store.unitsOf(half.topic ?? TRANS_HALF_TOPIC, half.queueId, half.queueOffset, 1, units, ready)) return undefined;
-  return units.count === 1 && units.positions[0] === half.physicalOffset;
+/** Returns whether the half message is known to have a unit in its queue, without a wait for the disk. */
+export function isListed(store: MessageStore, half: Place): boolean {
+  return store.positionAtOnce(half.topic ?? TRANS_HALF_TOPIC, half.queueId, half.queueOffset) === half.physicalOffset;
 }
 
 /** Works like `isListed`, but waits until the record is dispatched and its queue is read. */
 export async function isListedLater(store: MessageStore, half: Place): Promise<boolean> {
   await store.whenDispatched(half.physicalOffset + 1);
-  let listed: boolean | undefined;
-  await repeated((ready) => {
-    listed = isListed(store, half, ready);
-    return listed !== undefined;
-  });
-  return listed === true;
+  if (isListed(store, half)) return true;
+  const units = new QueueUnits();
+  await store.cursor().units(half.topic ?? TRANS_HALF_TOPIC, half.queueId, half.queueOffset, 1, units);
+  return units.count === 1 && units.positions[0] === half.physicalOffset;
 }

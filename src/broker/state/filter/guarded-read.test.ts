@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { buildSubscription, MATCH_ALL, tagFilterOf } from '../../../protocol/filter/index.ts';
 import { GetResult } from '../../../store/index.ts';
-import { messagesOf, repeated } from '../../base/store-reads.ts';
+import { messagesOf } from '../../base/store-reads.ts';
 import { ColdWorld } from '../../cluster/replication/backup/cold-world.test.support.ts';
 import { GuardedRead } from './guarded-read.ts';
 
@@ -18,7 +18,7 @@ test('a guarded read of the cold tier ends, although each of its two selects wai
     const guard = new GuardedRead({ isProtecting, skipped: (_, __, list) => skipped.push(...list) }, MATCH_ALL, even);
     const request = { topic: 'T', queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter: even };
     const result = new GetResult();
-    await repeated((ready) => guard.select(store, request, result, ready));
+    await guard.select(store.cursor(result), request);
     assert.ok(result.elsewhere?.isOlder);
     return [(await messagesOf(store, result)).map(({ queueOffset }) => queueOffset), result.nextBeginOffset];
   };

@@ -8,12 +8,12 @@
 //
 // Once the protection has ended, the answer has 10 and 13, and 12 is counted as skipped.
 
-import type { GantryError } from '../../../common/index.ts';
 import {
+  after,
+  type Cursor,
   GetMessageStatus,
   type GetRequest,
   type GetResult,
-  type MessageStore,
   type TagFilter,
 } from '../../../store/index.ts';
 
@@ -25,21 +25,12 @@ export interface ReadGuard {
   skipped(topic: string, queueId: number, offsets: readonly number[]): void;
 }
 
-/** The outcome of the first select, which covers the offsets from `from` up to, but not including, `to`. */
-interface Wanted {
-  readonly from: number;
-  readonly to: number;
-  readonly offsets: readonly number[];
-}
-
 export class GuardedRead {
   /** True if the last select has found nothing because the first message is for another member. */
   isBlocked = false;
   readonly #guard: ReadGuard;
   readonly #ofGroup: TagFilter;
   readonly #own: TagFilter;
-  /** It is kept while the second select waits. The cold tier holds a result for only one turn. */
-  #wanted: Wanted | undefined;
 
   /** @param ofGroup matches at least those messages that other members want and `own` rejects */
   constructor(guard: ReadGuard, ofGroup: TagFilter, own: TagFilter) {
@@ -48,26 +39,21 @@ export class GuardedRead {
     this.#own = own;
   }
 
-  /** Works like `MessageStore.select`, with this member's filter in place of the request's. */
-  select(
-    store: Pick<MessageStore, 'select'>,
-    request: GetRequest,
-    result: GetResult,
-    ready: (error?: GantryError) => void,
-  ): boolean {
-    const { topic, queueId, offset, maxMessages, maxBytes } = request;
-    const read = (filter: TagFilter): boolean =>
-      store.select({ topic, queueId, offset, maxMessages, maxBytes, filter }, result, ready);
+  /** Works like `Cursor.select`, with this member's filter in place of the request's. */
+  select(cursor: Pick<Cursor, 'result' | 'select'>, request: GetRequest): Promise<void> | undefined {
+    const { result } = cursor;
     this.isBlocked = false;
-    if (this.#wanted?.from !== offset) {
-      if (!read(this.#ofGroup)) return false;
-      if (!hasScanned(result)) return true;
-      this.#wanted = { from: offset, to: result.nextBeginOffset, offsets: offsetsOf(result) };
-    }
-    if (!read(this.#own)) return false;
-    const { to, offsets } = this.#wanted;
-    this.#wanted = undefined;
-    if (!hasScanned(result)) return true;
+    return after(cursor.select({ ...request, filter: this.#ofGroup }), () => {
+      if (!hasScanned(result)) return undefined;
+      const to = result.nextBeginOffset;
+      const offsets = offsetsOf(result);
+      return after(cursor.select({ ...request, filter: this.#own }), () => this.#limit(request, result, offsets, to));
+    });
+  }
+
+  /** `offsets` are those below `to` that any member wants. */
+  #limit({ topic, queueId, offset }: GetRequest, result: GetResult, offsets: readonly number[], to: number): undefined {
+    if (!hasScanned(result)) return;
     let end = Math.min(to, result.nextBeginOffset);
     const own = new Set(offsetsOf(result));
     const forOthers = offsets.filter((one) => one < end && !own.has(one));
@@ -78,7 +64,6 @@ export class GuardedRead {
     // A batch record may begin before the requested offset.
     this.isBlocked = end <= offset;
     if (end < result.nextBeginOffset) truncate(result, end, offset);
-    return true;
   }
 }
 

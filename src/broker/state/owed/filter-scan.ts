@@ -3,7 +3,6 @@
 
 import { type Clock, SharedRun, TimeSlice } from '../../../common/index.ts';
 import { GetResult, type MessageStore, type TagFilter } from '../../../store/index.ts';
-import { repeated } from '../../base/store-reads.ts';
 
 /** An SQL92 filter has to read records, perhaps from disk, so its sample is small. */
 const MAX_SQL_SCAN = 1000;
@@ -64,7 +63,7 @@ export class FilterScan {
           maxBytes: 2 ** 30,
           filter,
         };
-        await repeated((ready) => store.select(request, result!, ready));
+        await store.cursor(result).select(request);
         if (result.nextBeginOffset <= this.#to) return;
         this.#take(result);
         if (slice.step()) await slice.next();

@@ -4,10 +4,10 @@
 //   search   for the next message of a key whose later offsets are not cached
 //   scan     new messages
 //
-// Its generators yield when they wait for the disk. The records are copied behind the end of the pop's answer, where the
+// Its generators yield each call of a cursor. The records are copied behind the end of the pop's answer, where the
 // next read overwrites them.
 
-import { type GantryError, viewOf } from '../../../../common/index.ts';
+import { viewOf } from '../../../../common/index.ts';
 import {
   nameBytes,
   PropertyName,
@@ -25,8 +25,7 @@ import type { VisitContext } from '../visit-dependencies.ts';
 import type { KeyQueue } from './key-queue.ts';
 import { GO_KEY_PROPERTY, HELD_QUEUE_PROPERTY } from './key-queue.ts';
 
-export type Steps<T = void> = Generator<undefined, T>;
-export type Ready = (error?: GantryError) => void;
+export type Steps<T = void> = Generator<Promise<void> | undefined, T>;
 
 export const SCAN_MESSAGES = 32;
 const SCAN_BYTES = 256 * 1024;
@@ -49,18 +48,16 @@ export class KeyReader {
   readonly #context: VisitContext;
   readonly #pop: Pop;
   readonly #result: GetResult;
-  readonly #ready: Ready;
   #reads = 0;
   #bytes = 0;
   /** The memory that the pop has taken for these reads. */
   #room = 0;
   #view: DataView | undefined = undefined;
 
-  constructor(context: VisitContext, pop: Pop, result: GetResult, ready: Ready) {
+  constructor(context: VisitContext, pop: Pop, result: GetResult) {
     this.#context = context;
     this.#pop = pop;
     this.#result = result;
-    this.#ready = ready;
   }
 
   get isSpent(): boolean {
@@ -136,7 +133,8 @@ export class KeyReader {
     const pop = this.#pop;
     const result = this.#result;
     const request = { topic, queueId, offset, maxMessages, maxBytes: SCAN_BYTES, filter };
-    while (!store.select(request, result, this.#ready)) yield;
+    const cursor = store.cursor(result);
+    yield cursor.select(request);
     const { totalBytes } = result;
     if (totalBytes > this.#room && !pop.takeMemory(totalBytes - this.#room)) {
       pop.lackedBytes = totalBytes;
@@ -147,7 +145,7 @@ export class KeyReader {
     this.#bytes += totalBytes;
     pop.reserve(totalBytes);
     this.#view = viewOf(pop.body);
-    while (result.count > 0 && !store.copyRecords(result, pop.body, pop.bodyBytes, this.#ready)) yield;
+    yield cursor.copy(pop.body, pop.bodyBytes);
     return true;
   }
 

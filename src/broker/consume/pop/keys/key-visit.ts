@@ -4,7 +4,7 @@
 //
 // Keys are read only when too few are ready, so that few are open.
 
-import { innerList, sumBy } from '../../../../common/index.ts';
+import { type GantryError, guarded, innerList, sumBy } from '../../../../common/index.ts';
 import {
   addItem,
   decodeMessages,
@@ -26,7 +26,7 @@ import type { VisitContext, VisitDependencies } from '../visit-dependencies.ts';
 import { reportVisitFailure } from '../visit-dependencies.ts';
 import type { KeyQueue } from './key-queue.ts';
 import { DUE_PROPERTY, keylessName } from './key-queue.ts';
-import { KeyReader, type Ready, SCAN_MESSAGES, type Steps } from './key-reader.ts';
+import { KeyReader, SCAN_MESSAGES, type Steps } from './key-reader.ts';
 import type { KeyTable } from './key-table.ts';
 import type { OpenKey } from './open-key.ts';
 
@@ -82,13 +82,18 @@ export class KeyVisit {
     this.#queues = queues;
     this.#served = pop.queueId < 0 ? queues : queues.filter((queue) => this.#serves(queue));
     this.#result = deps.takeResult();
-    this.#reader = new KeyReader(deps.context, pop, this.#result, this.#ready);
+    this.#reader = new KeyReader(deps.context, pop, this.#result);
     this.#steps = this.#visit();
   }
 
   #run(): boolean {
     try {
-      if (!this.#steps.next().done) return false;
+      for (let step = this.#steps.next(); !step.done; step = this.#steps.next()) {
+        if (step.value === undefined) continue;
+        const ready = guarded(this.#deps.context.failStop, this.#ready);
+        step.value.then(() => ready(), ready);
+        return false;
+      }
     } catch (error) {
       reportVisitFailure(this.#deps, this.#pop, this.#pop.topic, error);
     }
@@ -96,7 +101,7 @@ export class KeyVisit {
     return true;
   }
 
-  readonly #ready: Ready = (error) => {
+  readonly #ready = (error?: GantryError): void => {
     const pop = this.#pop;
     // Retention has just deleted the messages, so the next look skips them.
     if (error !== undefined && error.code !== 'REMOVED') reportVisitFailure(this.#deps, pop, pop.topic, error);
@@ -226,13 +231,14 @@ export class KeyVisit {
       maxBytes: pop.maxAnswerBytes - pop.bodyBytes,
       filter,
     };
-    while (!(guard?.select(store, request, result, this.#ready) ?? store.select(request, result, this.#ready))) yield;
+    const cursor = store.cursor(result);
+    yield guard === undefined ? cursor.select(request) : guard.select(cursor, request);
     if (guard?.isBlocked) return this.#leaveToOthers(chosen[from]!);
     while (result.count > 0 && result.queueOffsets[result.count - 1]! >= offset + length)
       keepFirst(result, result.count - 1);
     if (result.count > 0 && !pop.reserveRoom(result.totalBytes, pop.bodyBytes)) return length;
     pop.reserve(result.totalBytes);
-    while (result.count > 0 && !store.copyRecords(result, pop.body, pop.bodyBytes, this.#ready)) yield;
+    yield cursor.copy(pop.body, pop.bodyBytes);
     if (!this.#reader.hasAdvanced(queue, offset)) return 1;
     if (queue.isRetry && result.count > 0 && this.#hideUntilDue(chosen[from]!)) return 1;
     // The limit of bytes may have ended the read before the end of the run.

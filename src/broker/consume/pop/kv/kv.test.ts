@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { loadRows, readRows } from '../../../../io/rocksdb/rows.test.support.ts';
+import { interceptReads } from '../../../../store/read/cursor.test.support.ts';
 import type { BrokerConfig } from '../../../base/broker-config.ts';
 import { numbered } from '../../../clock-world.test.support.ts';
 import { type Popped, PopWorld } from '../pop-world.test.support.ts';
@@ -147,14 +148,14 @@ test('a failed sync is not answered with success, and moves no offset', async ()
   assert.equal(w.context.offsets.query('G', 'T', 0), 1);
 });
 
-test('a message that cannot be read is tried again after 10 s and 30 s, and then dropped', async (t) => {
+test('a message that cannot be read is tried again after 10 s and 30 s, and then dropped', async () => {
   const w = await opened(2, { popReviveMaxAttemptTimes: 2 });
   await pop(w);
   const { store } = w.context;
-  const select = store.select.bind(store);
-  t.mock.method(store, 'select', (...args: Parameters<typeof select>) =>
-    args[0].topic === 'T' && args[0].offset === 0 ? assert.fail('unreadable') : select(...args),
-  );
+  interceptReads(store, {
+    select: (request, select) =>
+      request.topic === 'T' && request.offset === 0 ? assert.fail('unreadable') : select(request),
+  });
   for (const [ms, tries] of [
     [14_000, [1]],
     [30_000, [2]],

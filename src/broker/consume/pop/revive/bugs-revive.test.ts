@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ackUniqueId, encodeAckMsg } from '../../../../message/index.ts';
+import { interceptReads } from '../../../../store/read/cursor.test.support.ts';
 import { ReviveWorld, ROUNDS_MS } from './revive-world.test.support.ts';
 
 test('acknowledgements without a pop, and the same ones again, let the position move on', async () => {
@@ -11,11 +12,12 @@ test('acknowledgements without a pop, and the same ones again, let the position 
   await w.send(20);
   let reads = 0;
   const { store } = w.broker.context;
-  const select = store.select.bind(store);
-  store.select = (request, result, ready) => {
-    if (request.topic === w.topic) reads++;
-    return select(request, result, ready);
-  };
+  interceptReads(store, {
+    select(request, select) {
+      if (request.topic === w.topic) reads++;
+      return select(request);
+    },
+  });
   for (let offset = 0; offset < 20; offset++) {
     const ck = await w.pop([offset]);
     for (let again = 0; again < 3; again++) await w.ack(ck, [offset]);
@@ -83,11 +85,12 @@ test('a number that does not exist: a reader that goes on behind it hands out wh
   await w.send(13);
   // As in a compacted topic.
   const { store } = w.broker.context;
-  const select = store.select.bind(store);
-  store.select = (request, result, ready) => {
-    const offset = request.topic === 'T' && request.offset === 6 ? 7 : request.offset;
-    return select({ ...request, offset }, result, ready);
-  };
+  interceptReads(store, {
+    select(request, select) {
+      const offset = request.topic === 'T' && request.offset === 6 ? 7 : request.offset;
+      return select({ ...request, offset });
+    },
+  });
   const ck = await w.pop([5, 6, 7, 8]);
   await w.ack(ck, [7, 8]);
   await w.pass(5000 + ROUNDS_MS, 100);

@@ -22,7 +22,6 @@ import {
 } from '../../../../message/index.ts';
 import { MATCH_ALL } from '../../../../protocol/filter/index.ts';
 import { GetMessageStatus, GetResult, getStatusName, PutMessageStatus } from '../../../../store/index.ts';
-import { repeated } from '../../../base/store-reads.ts';
 import { GONE, MessageReviver } from './message-reviver.ts';
 import { makesSense, OpenCheckPoints, type OpenEntry, type OpenPoint } from './open-check-points.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
@@ -149,13 +148,14 @@ export class ReviveQueue {
       maxBytes: READ_BYTES,
       filter: MATCH_ALL,
     };
-    await repeated((ready) => store.select(request, result, ready));
+    const cursor = store.cursor(result);
+    await cursor.select(request);
     const next = result.nextBeginOffset;
     if (result.status !== GetMessageStatus.FOUND) return this.#skip(next);
     assert(next > this.scanned, 'a revive queue is read in the order of its offsets', failStop);
     if (result.totalBytes > this.#bytes.length) this.#bytes = Buffer.allocUnsafe(result.totalBytes);
     const bytes = this.#bytes;
-    await repeated((ready) => store.copyRecords(result, bytes, 0, ready));
+    await cursor.copy(bytes, 0);
     const view = viewOf(bytes);
     const record = this.#record;
     let read = 0;

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import type { NewEvent } from '../../../../common/index.ts';
 import { ackUniqueId, encodeAckMsg, encodeCheckPoint } from '../../../../message/index.ts';
 import { REVIVE_GROUP } from '../../../../protocol/index.ts';
+import { interceptReads } from '../../../../store/read/cursor.test.support.ts';
 import { numbered } from '../../../clock-world.test.support.ts';
 import { EarlierCopies } from './earlier-copies.ts';
 import type { ReviveDependencies } from './revive-dependencies.ts';
@@ -390,11 +391,12 @@ test('idle: no reads at all; while pops are open, at most one a second for each 
   const w = await tenMessages(new ReviveWorld({ reviveQueueNum: 8 }));
   const { store } = w.broker.context;
   let reads = 0;
-  const select = store.select.bind(store);
-  store.select = (request, result, ready) => {
-    if (request.topic === w.topic) reads++;
-    return select(request, result, ready);
-  };
+  interceptReads(store, {
+    select(request, select) {
+      if (request.topic === w.topic) reads++;
+      return select(request);
+    },
+  });
   await w.pass(60_000, 500);
   assert.equal(reads, 0);
   await w.pop([0], { invisibleTimeMs: 30_000 });

@@ -1,4 +1,4 @@
-// Pools buffers for output and for large incoming frames. Without it they would be most of the broker's garbage.
+// Pools buffers for output, for large incoming frames and for reads. They would otherwise be most of the garbage.
 
 const MIN_SLAB_BYTES = 4096;
 const MAX_SLAB_BYTES = 1024 * 1024;

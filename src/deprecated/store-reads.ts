@@ -1,0 +1,228 @@
+// Keeps the members that the store's parts had for its read cache. Reads of single ranges block on the disk here, so
+// they never ask for a repeated call.
+
+import type { Done } from '../io/index.ts';
+import { LogReads } from '../store/commit-log/log-reads.ts';
+import { CompactionLog, type CompactionParts } from '../store/compaction/compaction-log.ts';
+import { CompactionReads } from '../store/compaction/compaction-reads.ts';
+import { CompactionStore } from '../store/compaction/compaction-store.ts';
+import { CombinedQueues } from '../store/consume-queue/combined-queues.ts';
+import type { ConsumeQueue } from '../store/consume-queue/consume-queue.ts';
+import { ConsumeQueueExt, ExtUnit } from '../store/consume-queue/consume-queue-ext.ts';
+import { ConsumeQueueStore } from '../store/consume-queue/consume-queue-store.ts';
+import type { QueueStore } from '../store/consume-queue/queue-store.ts';
+import { RocksDbQueues } from '../store/consume-queue/rocksdb-queues.ts';
+import type { GetRequest, GetResult } from '../store/read/get.ts';
+import { OlderReads } from '../store/read/older-reads.ts';
+import type { QueueUnits } from '../store/read/queue-units.ts';
+import { repeatable, repeatableSelect, repeatableUnits } from '../store/read/repeated-calls.ts';
+import { ReadLane } from '../store/segment/read-lane.ts';
+import type { SegmentFile } from '../store/segment/segment-directory.ts';
+import { type Ready, runAtOnce } from '../store/segment/steps.ts';
+
+interface Block {
+  readonly bytes: Uint8Array;
+  readonly view: DataView;
+  readonly buffer: ArrayBufferLike;
+  valid: number;
+  loading: boolean;
+  isUsed: boolean;
+  visits: number;
+  firstVisit: number;
+  lastVisit: number;
+  waiters: Waiter[];
+}
+
+interface Waiter {
+  needed: number;
+  ready: Ready;
+}
+
+interface Piece {
+  readonly position: number;
+  readonly bytes: Uint8Array;
+  waiters: Ready[] | undefined;
+}
+
+/** It is always empty. */
+class ReadCache {
+  readonly blockBytes: number = 256 * 1024;
+  readonly size: { bytes: number; limitBytes: number } = { bytes: 0, limitBytes: 0 };
+  readonly lastBlock: Block | undefined;
+  readonly lastStart: number = 0;
+  warmed = 0;
+  onLoaded: ((file: SegmentFile, position: number, bytes: Uint8Array) => Promise<unknown> | undefined) | undefined;
+
+  copy(
+    file: SegmentFile,
+    position: number,
+    length: number,
+    _limit: number,
+    target: Uint8Array,
+    at: number,
+    _ready: Ready,
+    _isDense?: boolean,
+  ): number {
+    return file.handle().readSync(target, at, length, position);
+  }
+
+  piece(_file: SegmentFile, _position: number, _length: number, _isEarly: boolean): Piece | undefined {
+    return undefined;
+  }
+
+  forget(_file: SegmentFile): void {}
+}
+
+interface Selects {
+  /** @deprecated Use `MessageStore.select`. */
+  select(request: GetRequest, result: GetResult, ready: Ready): boolean;
+}
+
+interface ReadsUnits {
+  /** @deprecated Use `MessageStore.unitsOf`. */
+  readUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array, ready: Ready): number;
+}
+
+/** @deprecated Use `MessageStore.readRaw`. */
+interface CachedLogReads {
+  lastBlock: Block | undefined;
+  lastStart: number;
+  copy(offset: number, length: number, target: Uint8Array, at: number, ready: Ready): number;
+  copyStored(offset: number, length: number, target: Uint8Array, at: number, ready: Ready, isDense?: boolean): number;
+  copyFromSystem(offset: number, length: number, target: Uint8Array, at: number): number;
+  piece(offset: number, length: number, isEarly: boolean): Piece | undefined;
+  read(offset: number, length: number, target: Uint8Array, done: Done): void;
+}
+
+const ExtRead = { FOUND: 0, MISSING: 1, WAIT: 2 } as const;
+type ExtRead = (typeof ExtRead)[keyof typeof ExtRead];
+
+/** @deprecated Use `MessageStore.select` with a filter. */
+interface ExtReads {
+  tag: number;
+  storeTimestamp: number;
+  bits: Uint8Array;
+  bitBytes: number;
+  read(queue: ConsumeQueue, position: number, ready: Ready): ExtRead;
+  readBits(queue: ConsumeQueue, position: number, ready: Ready): ExtRead;
+}
+
+declare module '../store/commit-log/log-reads.ts' {
+  interface LogReads extends CachedLogReads {}
+}
+declare module '../store/compaction/compaction-log.ts' {
+  interface CompactionLog extends Selects {
+    /** @deprecated The log's parts are not meant for programs. */
+    readonly host: CompactionHost;
+  }
+}
+declare module '../store/compaction/compaction-reads.ts' {
+  interface CompactionReads extends Selects {}
+}
+declare module '../store/compaction/compaction-store.ts' {
+  interface CompactionStore extends Selects {}
+}
+declare module '../store/consume-queue/queue-store.ts' {
+  interface QueueStore extends ReadsUnits {}
+}
+declare module '../store/consume-queue/combined-queues.ts' {
+  interface CombinedQueues extends ReadsUnits {}
+}
+declare module '../store/consume-queue/consume-queue-store.ts' {
+  interface ConsumeQueueStore extends ReadsUnits {}
+}
+declare module '../store/consume-queue/rocksdb-queues.ts' {
+  interface RocksDbQueues extends ReadsUnits {}
+}
+declare module '../store/consume-queue/consume-queue-ext.ts' {
+  interface ConsumeQueueExt extends ExtReads {}
+}
+declare module '../store/read/older-reads.ts' {
+  interface OlderReads extends Selects {
+    /** @deprecated Use `MessageStore.unitsOf`. */
+    units(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean;
+  }
+}
+declare module '../store/segment/read-lane.ts' {
+  interface ReadLane {
+    /** @deprecated It is always false. */
+    readonly isSlow: boolean;
+  }
+}
+
+interface CompactionHost extends CompactionParts {
+  readonly cache: ReadCache;
+}
+
+Object.defineProperty(CompactionLog.prototype, 'host', {
+  get(this: CompactionLog): CompactionHost {
+    return { ...this.parts, cache: new ReadCache() };
+  },
+});
+
+// A selection from replaced files needs no version, since its copy is refused.
+for (const { prototype } of [CompactionLog, CompactionReads, CompactionStore]) {
+  prototype.select = function (this: typeof prototype, ...call) {
+    return repeatableSelect(this, '', call);
+  };
+}
+
+OlderReads.prototype.select = function (this: OlderReads, ...call) {
+  return repeatableSelect(this, this.versionOf(call[0].topic, call[0].queueId), call);
+};
+
+OlderReads.prototype.units = function (this: OlderReads, ...call) {
+  return repeatableUnits(this, this.versionOf(call[0], call[1]), call);
+};
+
+for (const { prototype } of [CombinedQueues, ConsumeQueueStore, RocksDbQueues]) {
+  prototype.readUnits = function (this: QueueStore, queue, queueOffset, count, target) {
+    return this.readUnitsSync(queue, queueOffset, count, target);
+  };
+}
+
+function readExt(this: ConsumeQueueExt, queue: ConsumeQueue, position: number, ready: Ready): ExtRead {
+  const fresh = new ExtUnit();
+  const fetch = this.fetch(queue, position, fresh);
+  const unit = repeatable({ owner: this, key: `${queue.cuts} ${position}`, tokens: [queue], ready }, function* () {
+    return (yield* fetch) ? fresh : null;
+  });
+  if (unit === undefined) return ExtRead.WAIT;
+  if (unit === null) return ExtRead.MISSING;
+  const { tag, storeTimestamp, bytes: bits, bitBytes } = unit;
+  Object.assign(this, { tag, storeTimestamp, bits, bitBytes });
+  return ExtRead.FOUND;
+}
+
+Object.assign(ConsumeQueueExt.prototype, {
+  tag: 0,
+  storeTimestamp: 0,
+  bits: new Uint8Array(0),
+  bitBytes: 0,
+  read: readExt,
+  readBits: readExt,
+} satisfies ExtReads);
+
+function copyLog(this: LogReads, offset: number, length: number, target: Uint8Array, at: number): number {
+  const file = this.fileAt(offset);
+  return (
+    this.copyFromSystem(offset, length, target, at) || file.handle().readSync(target, at, length, offset - file.base)
+  );
+}
+
+Object.assign(LogReads.prototype, {
+  lastBlock: undefined,
+  lastStart: 0,
+  copy: copyLog,
+  copyStored: copyLog,
+  piece: () => undefined,
+  copyFromSystem(this: LogReads, offset, length, target, at) {
+    return runAtOnce(this.range(offset, length, target.subarray(at))) ? length : 0;
+  },
+  read(this: LogReads, offset, length, target, done) {
+    if (this.copyFromSystem(offset, length, target, 0) === length) done(undefined);
+    else this.readStored(offset, target.subarray(0, length), true, done);
+  },
+} satisfies CachedLogReads);
+
+Object.assign(ReadLane.prototype, { isSlow: false });
