@@ -14,6 +14,7 @@ const RATE: Shown = ['sends/s', '/s'];
 const CPU: Shown = ['broker CPU µs/msg', ' µs'];
 const P99: Shown = ['p99 ms', ' ms'];
 const PULLED: Shown = ['pulled msg/s', '/s'];
+const DONE: Shown = ['done/s', '/s'];
 const JOB: Shown = ['whole job msg/s', '/s'];
 const PEER = [RATE, CPU, ['peak own memory MB', ' MB']] as const;
 const GROUP = [RATE, ['CPU of all brokers µs/msg', ' µs']] as const;
@@ -37,6 +38,19 @@ const LINES: ReadonlyArray<string | readonly [name: string, what: string, ...Sho
   ['64k', '8 × 8, 64 KiB', RATE, CPU],
   ['pull-4k', 'pulls of 32 × 4 KiB', PULLED, CPU],
   ['by-key', 'look-ups by key, 8 in flight', ['look-ups/s', '/s'], CPU],
+  'Reads that pick their records from a shared log',
+  ['shared-log-1-of-20-256', 'a group catches up on 1 of 20 topics, 256 B', DONE, CPU],
+  ['shared-log-1-of-20-1024', 'the same with 1 KiB', DONE, CPU],
+  ['shared-log-1-of-100-256', 'on 1 of 100, 256 B', DONE, CPU],
+  ['shared-log-1-of-5-256', 'on 1 of 5', DONE, CPU],
+  ['shared-log-1-of-2-256', 'on 1 of 2', DONE, CPU],
+  ['shared-log-pops', 'pops of 1 of 20 topics, with acknowledgements', DONE, CPU],
+  ['shared-log-tag', 'messages examined by a tag filter that takes 1 of 20', DONE, CPU],
+  ['shared-log-sql', 'the same with an SQL filter', DONE, CPU],
+  ['shared-log-key', 'look-ups by key', DONE, CPU],
+  ['shared-log-id', 'by id', DONE, CPU],
+  ['shared-log-time', 'by time', DONE, CPU],
+  ['shared-log-timers', 'timed messages that fall due together', CPU],
   'Many queues, 8 × 64, 256 B with keys',
   ['few-queues', 'sends over 8 queues', RATE, CPU],
   ['many-queues', 'sends over 20,000 queues', RATE, CPU],

@@ -30,6 +30,7 @@ import type { WorkloadResult } from './report.ts';
 import { startTimed } from './requests.ts';
 import { measureQueues, measureRestart, type RestartEffort } from './restart.ts';
 import type { Setup, SharedBroker } from './shared-brokers.ts';
+import { measureSharedLog } from './shared-log.ts';
 import { measureSlowDisk } from './slow-disk.ts';
 import { measureSpareCore } from './spare-core.ts';
 import { type Effort, type Figures, REFUSED, type Workload, workloads } from './workloads.ts';
@@ -103,6 +104,7 @@ const TABLE: readonly Row[] = [
   { ...tableRows(3, 'latency')[0]!, ...LATENCY },
   ...tableRows(2, 'pull-4k', 'job-1k', 'job-4k', 'job-64k', 'job-3s', '4k', '64k'),
   ...tableRows(2, 'sync-8x64', 'sync-1x1'),
+  { name: 'shared-log', tableRounds: 3, run: measureSharedLog },
   { name: 'active-queues', tableRounds: 1, run: measureActiveQueues },
   { name: 'backlog', tableRounds: 2, run: measureBacklog },
   { name: 'slow-disk', tableRounds: 2, run: measureSlowDisk },

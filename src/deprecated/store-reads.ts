@@ -184,7 +184,7 @@ for (const { prototype } of [CombinedQueues, ConsumeQueueStore, RocksDbQueues]) 
 function readExt(this: ConsumeQueueExt, queue: ConsumeQueue, position: number, ready: Ready): ExtRead {
   const fresh = new ExtUnit();
   const fetch = this.fetch(queue, position, fresh);
-  const unit = repeatable({ owner: this, key: `${queue.cuts} ${position}`, tokens: [queue], ready }, function* () {
+  const unit = repeatable({ owner: queue, key: `${queue.cuts} ${position}`, ready }, function* () {
     return (yield* fetch) ? fresh : null;
   });
   if (unit === undefined) return ExtRead.WAIT;

@@ -3,7 +3,7 @@
 
 import { assert, attempt, lazy, loadKoffi } from '../common/index.ts';
 
-const RWF_NOWAIT = 8;
+export const RWF_NOWAIT = 8;
 /** On these architectures, a `struct iovec` is an address and a length of 64 bits each, with the low word first. */
 const ARCHITECTURES = ['x64', 'arm64'];
 const TWO_32 = 2 ** 32;
@@ -29,7 +29,7 @@ export class CachedReader {
 
   read(fd: number, address: number, length: number, position: number): number {
     if (address > Number.MAX_SAFE_INTEGER) return 0;
-    this.#vector[0] = address % TWO_32;
+    this.#vector[0] = address;
     this.#vector[1] = address / TWO_32;
     this.#vector[2] = length;
     return Math.max(0, this.#preadv2(fd, this.#vectorAddress, 1, position, RWF_NOWAIT));

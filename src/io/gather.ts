@@ -2,6 +2,7 @@
 // positive length for each. The result is the number of bytes up to the end of the first short read.
 
 import type { GantryError } from '../common/index.ts';
+import { cachedBatch, MAX_BATCH } from './cached-batch.ts';
 import type { DoneBytes, FileHandle } from './file-system.ts';
 
 export function gatheredBytes(ranges: readonly number[]): number {
@@ -10,14 +11,27 @@ export function gatheredBytes(ranges: readonly number[]): number {
   return bytes;
 }
 
-/** Reads only what the page cache has, up to the first miss. */
+/** A batch takes two system calls, so fewer ranges are read singly. */
+const MIN_BATCH = 4;
+
+/**
+ * Reads only what the page cache has, up to the first miss. Each miss makes the system fetch its range, outside any
+ * budget. So a batch of ranges is tried only after a single read has found the one before them.
+ */
 export function gatherCached(file: FileHandle, ranges: readonly number[], target: Uint8Array, at: number): number {
   let total = 0;
-  for (let i = 0; i < ranges.length; i += 2) {
+  for (let i = 0; i < ranges.length; ) {
     const length = ranges[i + 1]!;
     const got = file.readCached?.(target, at + total, length, ranges[i]!) ?? 0;
     total += got;
     if (got < length) break;
+    i += 2;
+    const count = Math.min(MAX_BATCH, (ranges.length - i) / 2);
+    if (count < MIN_BATCH || file.fd < 0) continue;
+    const whole = cachedBatch()?.read(file.fd, ranges, i, count, target, at + total) ?? 0;
+    for (const end = i + 2 * whole; i < end; i += 2) total += ranges[i + 1]!;
+    // The system may refuse a batch altogether, so only one that has read something proves a miss.
+    if (whole > 0 && whole < count) break;
   }
   return total;
 }

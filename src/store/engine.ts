@@ -138,7 +138,8 @@ export class Engine {
     const writing = { ...base, appender: this.appender, disk: this.disk, derived: this.derived, times: this.times };
     this.guard = new PutGuard(writing);
     this.turns = new Turns(writing);
-    this.#survey = new TimeSurvey(dispatcher.times, log, deps);
+    const hasPass = (): boolean => deps.repairer !== undefined && config.gantryCheckBytesPerSecond > 0;
+    this.#survey = new TimeSurvey(dispatcher.times, log, deps, hasPass);
     this.reader = new MessageReader({ ...base, survey: this.#survey });
     this.older = new OlderReads({ ...base, reader: this.reader });
     this.retention = new Retention({ ...writing, older: this.older });

@@ -503,7 +503,7 @@ export class MessageStore {
    * repeat the call when `ready` runs. `ready` runs once, with an error if the read failed.
    */
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
-    const version = this.older.versionOf(request.topic, request.queueId);
+    const version = this.older.versionOf(request.topic, request.queueId, request.offset);
     return repeatableSelect(this.#steps, version, [request, result, guarded(this.#deps.failStop, ready)]);
   }
 
@@ -515,7 +515,7 @@ export class MessageStore {
    */
   copyRecords(result: GetResult, target: Uint8Array, at: number, ready: Ready): boolean {
     if (result.elsewhere !== undefined) return result.elsewhere.copyRecords(result, target, at, ready);
-    const version = this.#reader.logVersion();
+    const version = `${this.#log.cuts} ${result.positions[0]! < this.#log.minimum}`;
     return repeatableCopy(this.#steps, version, [result, target, at, guarded(this.#deps.failStop, ready)]);
   }
 
@@ -523,7 +523,7 @@ export class MessageStore {
    * Reads up to `count` units of a plain queue, from `offset` on. It returns false and calls `ready` as `select` does.
    */
   unitsOf(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean {
-    const version = this.older.versionOf(topic, queueId);
+    const version = this.older.versionOf(topic, queueId, offset);
     return repeatableUnits(this.older, version, [
       topic,
       queueId,

@@ -19,7 +19,7 @@ export interface ReplayOptions extends ClientOptions {
   /**
    * The messages are sent to this topic, where all its groups get them. By default only the group gets them:
    * through its retry topic, or through their own topic if no other group reads that. A group that reads no retry topic,
-   * such as one that consumes in order, needs this option if it shares its topic.
+   * such as one that pulls in order, needs this option if it shares its topic.
    */
   topic?: string;
   /** At most this many are sent. By default, all that are there at the start are sent. */

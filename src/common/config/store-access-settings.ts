@@ -168,12 +168,12 @@ export const PUTS_AND_READS = {
     default: 16_777_216,
     unit: 'bytes',
     min: 1_048_576,
-    text: 'Memory for old messages that were read from disk. Raise it if many consumers read old messages. Unless it is set, it is at most a sixteenth of the memory of the machine or container.',
+    text: 'A quarter of this caches the units of queues in RocksDB. Pops that are further than this behind the end of the log keep their queues together. Messages are cached only by the operating system. Unless it is set, it is at most a sixteenth of the memory of the machine or container.',
   },
   gantrySpareCoreEnable: {
     type: 'bool',
     default: true,
-    text: 'Let a thread make long reads and writes of the CommitLog while the broker is busy and another core is idle. That raises the rate of long messages, and costs some CPU time and memory.',
+    text: 'Let a thread make long writes of the CommitLog while the broker is busy and another core is idle. That raises the rate of long messages, and costs some CPU time and memory.',
   },
   gantryPageCacheKeptBytes: {
     type: 'long',

@@ -3,8 +3,7 @@
 // kept: afterwards each reader reads its own ranges, and still gets them if the system has evicted the block meanwhile.
 
 import type { Clock, GantryError } from '../../common/index.ts';
-import { BLOCK_BYTES } from '../repair/sum-table.ts';
-import { RangeRead, type RangeReader, type ReadLane, type Ready, type Steps } from '../segment/index.ts';
+import { BLOCK_BYTES, RangeRead, type RangeReader, type ReadLane, type Ready, type Steps } from '../segment/index.ts';
 import type { LogReads, ReadLog } from './log-reads.ts';
 
 const LOAD_BYTES = 4 * BLOCK_BYTES;

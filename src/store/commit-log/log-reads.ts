@@ -97,30 +97,35 @@ export class LogReads {
 
   /**
    * @internal Works like `RangeReader.read`, for a consumer's records. If they are dense, their blocks are loaded and
-   * verified first. Returns whether any bytes may have come from the disk.
+   * verified first. With `needsSums`, so are those of scattered records that may come from the disk: nothing else covers
+   * the properties by which a filter drops a message for good. Returns whether any bytes may have come from the disk.
    */
-  *records(read: RangeRead): Steps<boolean> {
+  *records(read: RangeRead, needsSums = false): Steps<boolean> {
     const reader = this.#reader;
     const loads = this.#blocks;
     if (reader.isTurnSpent) yield* reader.nextTurn();
     const { meanSize, meanGap } = spacingOf(read);
     const isDense = meanGap < DENSE_GAP_BYTES || meanSize > DENSE_GAP_BYTES;
-    let blocks = isDense ? loads.blocksOf(read) : [];
-    if (blocks.length === 0 || loads.areReady(blocks, this.hotFrom, meanSize < LONG_RECORD_BYTES)) {
+    const verifies = needsSums && this.guard !== undefined;
+    const { hotFrom } = this;
+    let blocks = isDense || (verifies && read.ranges.positions[0]! < hotFrom) ? loads.blocksOf(read) : [];
+    if (blocks.length === 0 || loads.areReady(blocks, hotFrom, isDense && meanSize < LONG_RECORD_BYTES)) {
       if (reader.readCached(this, read)) return false;
-      if (isDense) blocks = loads.blocksOf(read);
-      if (reader.seesPageCache) for (const block of blocks) loads.forget(block);
+      if (reader.seesPageCache && (isDense || verifies)) {
+        blocks = loads.blocksOf(read);
+        for (const block of blocks) loads.forget(block);
+      }
     }
-    const isLoaded = isDense && (yield* this.#load(blocks));
+    const isLoaded = blocks.length > 0 && (yield* this.#load(blocks, isDense && blocks.length > 2));
     // Loaded blocks have been charged to the disk's budget already.
     yield* reader.read(this, read, isLoaded ? this.#paced.unpaced : this.#paced);
     return true;
   }
 
   /** Returns false if a block can't be read. The records may still be readable, since the fault can lie beside them. */
-  *#load(blocks: readonly number[]): Steps<boolean> {
+  *#load(blocks: readonly number[], readsAhead: boolean): Steps<boolean> {
     try {
-      for (const block of blocks) yield* this.#blocks.load(block, blocks.length > 2);
+      for (const block of blocks) yield* this.#blocks.load(block, readsAhead);
       return true;
     } catch (error) {
       if (!(error instanceof GantryError) || error.code === 'REMOVED') throw error;

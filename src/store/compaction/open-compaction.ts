@@ -7,6 +7,7 @@ import { canBeFolder, type QueueKinds } from '../consume-queue/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { MessageReader } from '../read/message-reader.ts';
 import { repeatableUnits } from '../read/repeated-calls.ts';
+import type { RangeReader } from '../segment/index.ts';
 import { COMPACTION_FOLDER } from './compaction-format.ts';
 import type { CompactionSource } from './compaction-log.ts';
 import { CompactionPositions } from './compaction-positions.ts';
@@ -18,7 +19,7 @@ export interface CompactionDependencies extends PassedOn {
   readonly findings: Findings;
   kinds: QueueKinds;
   deleted: DeletedTopics;
-  ranges: CompactionStoreOptions['ranges'];
+  ranges: RangeReader;
   memoryBytes: number;
   isCompactionTopic: (topic: string) => boolean;
 }

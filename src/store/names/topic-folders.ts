@@ -107,6 +107,7 @@ export class TopicFolders implements FileSystem {
   openSyncLane: FileSystem['openSyncLane'] = (logger) => this.#fs.openSyncLane(logger);
   /** @internal */
   openCopyLane: NonNullable<FileSystem['openCopyLane']> = (logger) => this.#fs.openCopyLane?.(logger);
+  /** @internal */
   openReadThread: NonNullable<FileSystem['openReadThread']> = (logger) => this.#fs.openReadThread?.(logger);
   usedFraction: FileSystem['usedFraction'] = (path) => this.#fs.usedFraction(path);
   partitionBytes: FileSystem['partitionBytes'] = (path) => this.#fs.partitionBytes(path);

@@ -14,12 +14,16 @@
 import { type FailStop, GantryError, reportBroken } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { removed } from '../commit-log/log-reads.ts';
-import type { CompactionStore } from '../compaction/index.ts';
 import { consistently, resume, runAtOnce, type Steps } from '../segment/index.ts';
 import type { GetRequest, GetResult } from './get.ts';
 import type { MessageReader } from './message-reader.ts';
 import type { OlderReads } from './older-reads.ts';
 import type { QueueUnits } from './queue-units.ts';
+
+interface CompactedTopics {
+  has(topic: string): boolean;
+  selectSteps(request: GetRequest, result: GetResult): Steps;
+}
 
 export interface CursorParts {
   readonly failStop: FailStop;
@@ -27,7 +31,7 @@ export interface CursorParts {
   /** These read the CommitLog, the messages that have left it for a bucket, and the logs of compacted topics. */
   readonly reader: MessageReader;
   readonly older: OlderReads;
-  readonly compaction: CompactionStore | undefined;
+  readonly compaction: CompactedTopics | undefined;
 }
 
 export class Cursor {
@@ -68,7 +72,7 @@ export class Cursor {
 
   selectSteps(request: GetRequest): Steps {
     const { compaction, log, older, reader } = this.#parts;
-    const version = (): string => reader.versionOf(request.topic, request.queueId);
+    const version = (): string => older.versionOf(request.topic, request.queueId, request.offset);
     return consistently(version, () => {
       this.#cuts = log.cuts;
       if (compaction?.has(request.topic)) return compaction.selectSteps(request, this.result);
@@ -79,7 +83,8 @@ export class Cursor {
   copySteps(target: Uint8Array, at: number): Steps {
     const { log, reader } = this.#parts;
     const { result } = this;
-    return consistently(reader.logVersion, () => {
+    const version = (): string => `${log.cuts} ${result.positions[0]! < log.minimum}`;
+    return consistently(version, () => {
       // After a truncation, other records may lie at the same positions.
       if (log.cuts !== this.#cuts) throw removed(result.positions[0]!);
       return (result.elsewhere ?? reader.records).copySteps(result, target, at);

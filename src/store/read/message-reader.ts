@@ -105,10 +105,12 @@ export class MessageReader {
   /** The result changes whenever the log loses records, but not when it grows. */
   readonly logVersion = (): string => `${this.#log.cuts} ${this.#log.minimum}`;
 
-  /** Works like `logVersion`, and also changes when a queue loses units. */
-  versionOf(topic: string, queueId: number): string {
+  /** The result changes when a queue loses messages. With `from`, the expiry of those before it does not count. */
+  versionOf(topic: string, queueId: number, from = 0): string {
     const queue = this.#kinds.find(topic, queueId);
-    return `${this.logVersion()} ${this.#parts.deleted.endOf(topic)} ${queue?.minOffset} ${queue?.cuts}`;
+    // The search in a batch queue also reads earlier units.
+    const first = queue && Math.max(queue.minOffset, queue.isBatch ? 0 : from);
+    return `${this.#log.cuts} ${this.#parts.deleted.endOf(topic)} ${first} ${queue?.cuts}`;
   }
 
   /** See `Cursor.select`. */

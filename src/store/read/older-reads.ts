@@ -118,8 +118,9 @@ export class OlderReads {
   }
 
   /** @internal Works like `MessageReader.versionOf`, and also changes when a source or a limit drops messages. */
-  versionOf(topic: string, queueId: number): string {
-    return `${this.#deps.reader.versionOf(topic, queueId)} ${this.minOffset(topic, queueId)}`;
+  versionOf(topic: string, queueId: number, from = 0): string {
+    const inLog = from < this.localMin(topic, queueId) ? Number.POSITIVE_INFINITY : from;
+    return `${this.#deps.reader.versionOf(topic, queueId, inLog)} ${Math.max(from, this.minOffset(topic, queueId))}`;
   }
 
   /** Returns the first offset of a queue that the log has. */

@@ -46,7 +46,7 @@ export function* rejectedBy(
   const rejected: number[] = [];
   const ends: Array<{ index: number; magic: number; position: number; size: number }> = [];
   const visit = (starts: readonly number[], lengths: readonly number[], visitor: RangeVisitor) =>
-    log.reads.records(new RangeRead({ count: starts.length, positions: starts, sizes: lengths }, visitor));
+    log.reads.records(new RangeRead({ count: starts.length, positions: starts, sizes: lengths }, visitor), true);
   const firstSizes = sizes.map((size) => (size > MAX_WHOLE_BYTES ? HEAD_BYTES : size));
   yield* visit(positions, firstSizes, (index, bytes, view, at) => {
     const size = sizes[index]!;

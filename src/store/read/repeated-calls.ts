@@ -3,31 +3,30 @@
 
 import { GantryError } from '../../common/index.ts';
 import { type Ready, resume, runAtOnce, type Steps } from '../segment/index.ts';
-import { type GetRequest, GetResult, type RecordsElsewhere } from './get.ts';
+import { type GetRequest, GetResult, type RecordFilter, type RecordsElsewhere } from './get.ts';
 import { QueueUnits } from './queue-units.ts';
 
 /** A caller need not repeat its call, so the oldest outcomes beyond this number are dropped. */
-const MAX_KEPT = 1024;
+const MAX_KEPT = 64;
 
-interface Call {
+interface Call<T> {
+  /** A repeated call has the same owner and key. */
   readonly owner: object;
-  /** A repeated call has the same key, and at least one of the same tokens. */
   readonly key: string;
-  readonly tokens: readonly unknown[];
+  readonly accepts?: (outcome: T) => boolean;
   readonly ready: Ready;
 }
 
-const finished = new WeakMap<object, Array<Call & { readonly outcome: unknown }>>();
+const finished = new WeakMap<object, Array<{ readonly key: string; readonly outcome: unknown }>>();
 
 /** Returns the outcome of an earlier or immediate read, or undefined if `ready` will run. */
-export function repeatable<T>(call: Call, read: () => Steps<T>): T | undefined {
-  const { owner, key, tokens, ready } = call;
+export function repeatable<T>({ owner, key, accepts, ready }: Call<T>, read: () => Steps<T>): T | undefined {
   const kept = finished.get(owner) ?? [];
   finished.set(owner, kept);
-  const index = kept.findLastIndex((one) => one.key === key && one.tokens.some((token, i) => token === tokens[i]));
+  const index = kept.findLastIndex((one) => one.key === key && accepts?.(one.outcome as T) !== false);
   if (index >= 0) return kept.splice(index, 1)[0]!.outcome as T;
   const keep = (outcome: T): void => {
-    if (kept.push({ ...call, outcome }) > MAX_KEPT) kept.shift();
+    if (kept.push({ key, outcome }) > MAX_KEPT) kept.shift();
     ready();
   };
   try {
@@ -49,14 +48,39 @@ export function repeatableSelect(
   [request, result, ready]: [GetRequest, GetResult, Ready],
 ): boolean {
   const { topic, queueId, offset, maxMessages, maxBytes, filter } = request;
-  const key = [version, topic, queueId, offset, maxMessages, maxBytes, filter.all, ...filter.codes].join();
+  const { all, codes, record } = filter;
+  const capacity = result.sizes.length;
+  const key = [version, topic, queueId, offset, maxMessages, maxBytes, capacity, all, !record, ...codes].join();
+  // A filter may be a new object in each call, so it counts as the same if it judges the same.
+  const accepts = ({ verdicts }: Selection): boolean => verdicts.every((agrees) => agrees(record!));
   // The caller may use its request and its result for other reads during the wait.
-  const found = repeatable({ owner, key, tokens: [filter.record, result], ready }, function* () {
-    const own = new GetResult(result.sizes.length);
-    yield* owner.selectSteps({ topic, queueId, offset, maxMessages, maxBytes, filter }, own);
+  const found = repeatable({ owner, key, accepts, ready }, function* () {
+    const own: Selection = { result: new GetResult(capacity), verdicts: [] };
+    const noting = { all, codes, record: record && notingVerdicts(record, own.verdicts) };
+    yield* owner.selectSteps({ topic, queueId, offset, maxMessages, maxBytes, filter: noting }, own.result);
     return own;
   });
-  return assign(result, found);
+  return assign(result, found?.result);
+}
+
+interface Selection {
+  readonly result: GetResult;
+  /** Each tells whether a filter agrees with one verdict of the filter that has made the selection. */
+  readonly verdicts: Array<(filter: RecordFilter) => boolean>;
+}
+
+function notingVerdicts(filter: RecordFilter, verdicts: Selection['verdicts']): RecordFilter {
+  const ask = (bytes: Uint8Array, question: (filter: RecordFilter, bytes: Uint8Array) => boolean): boolean => {
+    const copy = Buffer.from(bytes);
+    const verdict = question(filter, copy);
+    verdicts.push((other) => other === filter || question(other, copy) === verdict);
+    return verdict;
+  };
+  return {
+    mayMatch: (time, bytes, at, length) =>
+      ask(bytes.subarray(at, at + length), (one, bits) => one.mayMatch(time, bits, 0, length)),
+    matches: (bytes, start, end) => ask(bytes.subarray(start, end), (one, copy) => one.matches(copy, 0, copy.length)),
+  };
 }
 
 export function repeatableUnits(
@@ -65,7 +89,7 @@ export function repeatableUnits(
   [topic, queueId, offset, count, units, ready]: [string, number, number, number, QueueUnits, Ready],
 ): boolean {
   const key = [version, topic, queueId, offset, count].join();
-  const found = repeatable({ owner, key, tokens: [owner], ready }, function* () {
+  const found = repeatable({ owner, key, ready }, function* () {
     const own = new QueueUnits();
     yield* owner.fetchUnits(topic, queueId, offset, count, own);
     return own;
@@ -81,7 +105,7 @@ export function repeatableCopy(
 ): boolean {
   const { topic, queueId, nextBeginOffset, positions, count } = result;
   const key = [version, topic, queueId, nextBeginOffset, positions.subarray(0, count)].join();
-  const found = repeatable({ owner, key, tokens: [owner], ready }, function* () {
+  const found = repeatable({ owner, key, ready }, function* () {
     const own = new GetResult(positions.length);
     assign(own, result);
     if (runAtOnce(owner.copySteps(own, target, at))) return { own };

@@ -2,10 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
 import { SeededRandom, viewOf } from '../../common/index.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { LogFiles, LogTimes, readMarks } from '../../offline/verify/index.ts';
 import { Bench, ROOT } from '../consume-queue/queue-kinds.test.support.ts';
+import { TimeOrder } from '../time-order/index.ts';
 
 const NOW = 1_700_000_000_000;
 const STORE_TIME_AT = 56;
@@ -123,5 +125,35 @@ test('a clock that is set back while the store runs, and a cut of the log', asyn
   await send(5 * hour, 6 * hour, hour, 2 * hour, 3 * hour, 4 * hour, 7 * hour);
   await bench.store.truncateTo(messages.splice(4)[0]!.place);
   await send(0, 1, 2, 3, 4, 5, hour);
+  await bench.store.close();
+});
+
+test('a search does not read a long inherited log, and the background pass finds its steps', async (t) => {
+  const bench = new Bench(NOW, { mappedFileSizeCommitLog: 4 << 20, gantryCheckBytesPerSecond: 1 << 30 }, []);
+  let time = NOW;
+  bench.clock.now = () => time;
+  await bench.open();
+  const messages: Stored[] = [];
+  for (let n = 0; n < 80; n++) {
+    time += n === 10 ? -36_000_000 : 60_000;
+    const { queueOffset, wroteOffset, storeTimestamp } = await bench.put('T', {}, 700_000);
+    messages.push({ topic: 'T', offset: queueOffset, place: wroteOffset, time: storeTimestamp });
+  }
+  // A start on Java's store knows the times only from the end of its log on.
+  const end = bench.store.watermarks.committed;
+  const saved = t.mock.getter(TimeOrder.prototype, 'saved', () => ({ from: end, to: end - 1, stretches: [] }));
+  await bench.store.close();
+  saved.mock.restore();
+  // This turns self-repair on.
+  bench.fs.makeDirectory(`${ROOT}/gantry/sums`);
+  await bench.open();
+  const reads = t.mock.method(bench.fs, 'readLater');
+  assert.equal(await bench.store.offsetInQueueByTime('T', 0, messages[5]!.time, 'LOWER'), 80, 'as in RocketMQ');
+  assert.ok(reads.mock.calls.reduce((bytes, call) => bytes + call.arguments[3], 0) < 10_000);
+  while (bench.store.figures.repair!.passes === 0) {
+    bench.clock.advance(50);
+    await turn();
+  }
+  await checkQueues(bench, messages);
   await bench.store.close();
 });

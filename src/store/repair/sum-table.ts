@@ -9,9 +9,10 @@
 
 import { crc32, crc32On, longCrc32, setNewest, viewOf, writeI64 } from '../../common/index.ts';
 import { type FileSystem, withFile } from '../../io/index.ts';
-import { basesIn, segmentName } from '../segment/index.ts';
+import { BLOCK_BYTES, basesIn, segmentName } from '../segment/index.ts';
 
-export const BLOCK_BYTES: number = 64 * 1024;
+export { BLOCK_BYTES };
+
 const ENTRY_BYTES = 16;
 const PAGE_ENTRIES = 256;
 const PAGE_BYTES = PAGE_ENTRIES * ENTRY_BYTES;

@@ -2,6 +2,7 @@ export { RangeRead, RangeReader, type RangeVisitor } from './range-reader.ts';
 export { ReadLane } from './read-lane.ts';
 export { ReadWindow } from './read-window.ts';
 export {
+  BLOCK_BYTES,
   basesIn,
   cutSegments,
   endOfBytes,

@@ -8,13 +8,13 @@
 
 import { type Clock, setBytes, viewOf } from '../../common/index.ts';
 import { gatherCached } from '../../io/index.ts';
-import type { ReadLane } from './read-lane.ts';
+import type { Gathered, ReadLane } from './read-lane.ts';
 import type { SegmentFile } from './segment-directory.ts';
 import type { Chunk } from './segment-memory.ts';
 import type { Steps } from './steps.ts';
 
 /** A range joins a span if that makes the span less than this much longer, or if there is no gap. */
-const MERGE_BYTES = 12 * 1024;
+const MERGE_BYTES = { cached: 6 * 1024, inThread: 12 * 1024 };
 /** A batch of spans has at most this many bytes, unless it is a single range. */
 const BATCH_BYTES = 256 * 1024;
 /** A read from the page cache costs about as much time as copying this many more bytes. */
@@ -122,21 +122,27 @@ export class RangeReader {
   *read(source: RangeSource, read: RangeRead, lane: ReadLane = this.#lane): Steps {
     if (this.isTurnSpent) yield* this.nextTurn();
     while (!this.readCached(source, read)) {
-      const batch = nextBatch(source, read);
+      const batch = nextBatch(source, read, MERGE_BYTES.inThread);
+      let outcome: Parameters<Gathered> | undefined;
       yield (ready) => {
-        lane.gather(batch.file, batch.spans, batch.direct?.subarray(read.at), (error, bytes, length) => {
-          if (batch.direct !== undefined) read.advance(length);
-          else read.takeSpans(batch, bytes, viewOf(bytes), length);
-          ready(error);
+        lane.gather(batch.file, batch.spans, batch.direct?.subarray(read.at), (...gathered) => {
+          outcome = gathered;
+          ready();
         });
       };
+      // Steps continue within `ready`, so the lane's bytes are still valid here.
+      const [error, bytes, length] = outcome!;
+      if (batch.direct !== undefined) read.advance(length);
+      else read.takeSpans(batch, bytes, viewOf(bytes), length);
+      if (error !== undefined) throw error;
     }
   }
 
   /** Works like `read`, for a single range. `position` counts from the start of the file. */
   *readOne(file: SegmentFile, position: number, length: number, target: Uint8Array): Steps {
     if (this.isTurnSpent) yield* this.nextTurn();
-    const got = file.openHandle?.readCached?.(target, 0, length, position) ?? 0;
+    // A closed lane closes the file again, which the caller may just have opened.
+    const got = this.#lane.isClosed ? 0 : (file.openHandle?.readCached?.(target, 0, length, position) ?? 0);
     this.#spend(got, 1);
     if (got < length) yield (ready) => this.#lane.gather(file, [position, length], target, ready);
   }
@@ -147,7 +153,7 @@ export class RangeReader {
       const first = read.next;
       const chunk = source.chunkAt?.(read.ranges.positions[first]!);
       if (chunk !== undefined) read.take(chunk.start, chunk.start + chunk.used, chunk.bytes, chunk.view, 0);
-      if (read.next === first && !this.#readBatch(nextBatch(source, read), read)) return false;
+      if (read.next === first && !this.#readBatch(nextBatch(source, read, MERGE_BYTES.cached), read)) return false;
     }
     return true;
   }
@@ -194,7 +200,7 @@ function withView(bytes: Uint8Array): { bytes: Uint8Array; view: DataView } {
   return { bytes, view: viewOf(bytes) };
 }
 
-function nextBatch(source: RangeSource, { ranges, next, end, target }: RangeRead): Batch {
+function nextBatch(source: RangeSource, { ranges, next, end, target }: RangeRead, mergeBytes: number): Batch {
   const { positions, sizes } = ranges;
   const file = source.fileAt(positions[next]!);
   const { base, size: fileSize } = file;
@@ -207,7 +213,7 @@ function nextBatch(source: RangeSource, { ranges, next, end, target }: RangeRead
     const size = sizes[i]!;
     if (position < 0 || position >= fileSize || source.chunkAt?.(positions[i]!) !== undefined) break;
     const gap = position - spanEnd;
-    const merges = gap === 0 || (gap > 0 && gap + size < MERGE_BYTES);
+    const merges = gap === 0 || (gap > 0 && gap + size < mergeBytes);
     const added = merges ? gap + size : size;
     if (bytes + added > BATCH_BYTES) break;
     if (merges) spans[spans.length - 1]! += added;

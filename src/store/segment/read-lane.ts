@@ -34,7 +34,7 @@ export interface ReadLaneDependencies {
 }
 
 /** The first `length` of `bytes` were read. There is an error if that is not all. */
-type Gathered = (error: GantryError | undefined, bytes: Uint8Array, length: number) => void;
+export type Gathered = (error: GantryError | undefined, bytes: Uint8Array, length: number) => void;
 
 interface WaitingRead {
   file: SegmentFile;
@@ -51,7 +51,8 @@ export class ReadLane {
   readonly #deps: ReadLaneDependencies;
   readonly #buffers = new SlabPool(KEPT_BUFFER_BYTES);
   #unpaced: ReadLane | undefined;
-  #isClosed = false;
+  /** @internal */
+  isClosed = false;
   readonly rate: ReadRate;
   /** This many bytes may be read now. It is negative after a read that was longer. */
   #allowed = 0;
@@ -124,8 +125,8 @@ export class ReadLane {
 
   /** @internal Ends the thread. Reads that are still under way go on without it, and leave no file open. */
   close(): Promise<void> | undefined {
-    this.#isClosed = true;
-    this.unpaced.#isClosed = true;
+    this.isClosed = true;
+    this.unpaced.isClosed = true;
     return this.#deps.thread?.close();
   }
 
@@ -158,7 +159,7 @@ export class ReadLane {
   /** Many readers can wait for the same page, such as one of a queue. Only the first of them needs the disk. */
   #endsFromPageCache({ file, ranges, target, done, cost }: WaitingRead): boolean {
     const handle = file.openHandle;
-    if (cost !== PAGE_BYTES || target === undefined || handle === undefined) return false;
+    if (this.isClosed || cost !== PAGE_BYTES || target === undefined || handle === undefined) return false;
     const got = gatherCached(handle, ranges, target, 0);
     if (got < gatheredBytes(ranges)) return false;
     this.#waiting.shift();
@@ -210,7 +211,7 @@ export class ReadLane {
     const length = gatheredBytes(ranges);
     const bytes = target ?? this.#buffers.take(length);
     const ended: DoneBytes = (error, got) => {
-      if (this.#isClosed) file.close();
+      if (this.isClosed) file.close();
       file.unpin();
       this.#reads--;
       this.inFlight -= cost;

@@ -10,6 +10,9 @@
 import { assert, endOfData, GantryError, type Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 
+/** The log is checksummed, and loaded for dense readers, in blocks of this length. They count from a file's start. */
+export const BLOCK_BYTES: number = 64 * 1024;
+
 /** An object, such as a queue, that knows the folder of its files. The files then need no copy of that path. */
 export interface InFolder {
   readonly folder: string;

@@ -9,7 +9,7 @@ import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../consume-queue/index.ts';
 import { TimeOrder } from './time-order.ts';
 
 const WINDOW_BYTES = 1024 * 1024;
-/** A longer unknown part is left to the background pass. */
+/** A longer unknown part is left to the background pass, unless that is turned off. */
 const MAX_SURVEY_BYTES = 32 * 1024 * 1024;
 /** Searches wait for a survey until this many ms after it began. Clients give up after 3 s. */
 const MAX_WAIT_MS = 1500;
@@ -19,6 +19,7 @@ export class TimeSurvey {
   readonly #log: CommitLog;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #hasPass: () => boolean;
   /** Set while a survey runs. It resolves when searches need not wait any longer. */
   #waited: Promise<void> | undefined;
   #running: Promise<void> | undefined;
@@ -27,7 +28,13 @@ export class TimeSurvey {
   /** What the pass has seen of the unknown part, and the log's number of truncations when it began. */
   #passed: { readonly order: TimeOrder; readonly cuts: number } | undefined;
 
-  constructor(order: TimeOrder, log: CommitLog, { clock, logger }: { clock: Clock; logger: Logger }) {
+  constructor(
+    order: TimeOrder,
+    log: CommitLog,
+    { clock, logger }: { clock: Clock; logger: Logger },
+    hasPass: () => boolean,
+  ) {
+    this.#hasPass = hasPass;
     this.#order = order;
     this.#log = log;
     this.#clock = clock;
@@ -40,7 +47,7 @@ export class TimeSurvey {
    */
   async order(isNeeded: boolean): Promise<TimeOrder> {
     if (!isNeeded || !this.#hasWork) return this.#order;
-    if (this.#order.from - this.#log.minimum > MAX_SURVEY_BYTES) this.#warnOfUnknownPart();
+    if (this.#order.from - this.#log.minimum > MAX_SURVEY_BYTES && this.#hasPass()) this.#warnOfUnknownPart();
     else this.#waited ??= new Promise((resolve) => this.#start(resolve));
     await this.#waited;
     return this.#order;
@@ -70,7 +77,7 @@ export class TimeSurvey {
     this.#hasWarned = true;
     this.#logger.warn(
       `${bytesText(this.#order.from - this.#log.minimum)} of the log are not checked yet for store times that step back; ` +
-        'until the background pass (gantrySelfRepair) has read them, a search by time can skip messages at such a step',
+        'until they have been read in the background, a search by time can skip messages at such a step',
     );
   }
 

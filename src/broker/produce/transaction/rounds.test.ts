@@ -295,7 +295,7 @@ test('10,000 transactions, one in 100 unknown: two rounds end all, nobody is ask
   await w.round();
   assert.deepEqual(new Set(w.asked), unknown);
   assert.equal(w.asked.length, 100);
-  for (let i = 0; i < 100; i++) await w.answer(i, COMMIT);
+  for (let i = 0; i < 100; i++) await w.settled(w.answer(i, COMMIT));
   await w.round();
   assert.equal(w.asked.length, 100);
   const { store, transactions } = w.broker.context;

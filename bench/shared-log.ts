@@ -1,0 +1,104 @@
+// Measures reads that pick their records from a log which many topics share, with the log in the page cache. A third
+// broker runs without native packages, so it reads as on macOS and Windows.
+
+import { join } from 'node:path';
+import { cpuMicros, topicNames } from '../src/cli/bench/index.ts';
+import { drivePops, loadOn } from './drive.ts';
+import { inTurns } from './features.ts';
+import { PACED } from './paced.ts';
+import { pickedReads } from './picked-reads.ts';
+import type { WorkloadResult } from './report.ts';
+import { createAll, untilDispatched } from './requests.ts';
+import type { RowDependencies } from './rows.ts';
+import { type SharedBroker, startShared } from './shared-brokers.ts';
+import type { Workload } from './workloads.ts';
+
+export type SharedLogWorkload = Pick<Workload, 'name' | 'title' | 'prepare' | 'run'>;
+
+const CONF = { enablePropertyFilter: true };
+const QUEUES = 4;
+
+function catchUp(topics: number, size: number, count: number): SharedLogWorkload {
+  const shape = { topic: `BenchShared${topics}x${size}_`, topics, queues: QUEUES };
+  const names = topicNames(shape);
+  let turn = 0;
+  return {
+    name: `1-of-${topics}-${size}`,
+    title: `a group catches up on 1 of ${topics} topics, ${size} B`,
+    async prepare(target) {
+      await createAll(target.addr, shape);
+      const send = { ...PACED, ...shape, size, window: 32, rate: undefined, count };
+      const { sends } = await loadOn(target, { send, warmup: 0, seconds: 300 });
+      await untilDispatched(target.addr, names, QUEUES, sends.accepted);
+    },
+    // The topics take turns. A single one would soon lie in the processor's cache.
+    async run(target, effort) {
+      const cpuBefore = cpuMicros(target.pid);
+      let messages = 0;
+      let seconds = 0;
+      while (seconds < effort.seconds) {
+        const topic = names[turn++ % topics]!;
+        const read = { topic, topics: 1, queues: QUEUES, conns: 4, group: 'GID_bench', batch: 32, tags: false };
+        const { reads } = await loadOn(target, { read: { ...read, mode: 'once' }, warmup: 0, seconds: 60 });
+        messages += reads.accepted;
+        seconds += reads.accepted / reads.figures().perSecond;
+      }
+      return { 'done/s': messages / seconds, 'broker CPU µs/msg': (cpuMicros(target.pid) - cpuBefore) / messages };
+    },
+  };
+}
+
+/** It pops a topic that `catchUp` has filled. */
+const pops: SharedLogWorkload = {
+  name: 'pops',
+  title: 'a group pops and acknowledges 1 of 20 topics, 256 B',
+  async run({ addr, pid, brokerName }, { seconds }) {
+    const shape = { topic: 'BenchShared20x256_0000', conns: 4, window: 64, batch: 32, invisibleMs: 60_000, ack: true };
+    const driven = await drivePops({ ...shape, count: 0, addr, broker: brokerName, pid, seconds, warmup: 0 });
+    return { 'done/s': driven.perSecond, 'broker CPU µs/msg': driven.serverCpuMicros / driven.messages };
+  },
+};
+
+export async function measureSharedLog(deps: RowDependencies): Promise<WorkloadResult[]> {
+  const { base, effort, gantry, isQuick, say, systems } = deps;
+  const count = isQuick ? 40_000 : 400_000;
+  const workloads = [
+    catchUp(20, 256, count),
+    pops,
+    catchUp(20, 1024, count / 2),
+    ...[100, 5, 2].map((topics) => catchUp(topics, 256, count)),
+    ...pickedReads(count / 4),
+  ];
+  const results: WorkloadResult[] = [];
+  const brokers: SharedBroker[] = [];
+  try {
+    for (const system of systems)
+      brokers.push(await startShared(system, 'async', join(base, `shared-${system.kind}`), CONF));
+    brokers.push(await withoutAddons(() => startShared(gantry, 'async', join(base, 'shared-portable'), CONF)));
+    for (const { name, title, prepare, run } of workloads) {
+      for (const broker of brokers) {
+        await broker.run(async () => {
+          await prepare?.(broker, effort);
+          await run(broker, { ...effort, seconds: broker.warmSeconds(effort.jvmWarmSeconds, 0.15) });
+        });
+      }
+      const rounds = await inTurns(brokers, effort.rounds, (broker) => run(broker, effort));
+      const others = { 'without koffi': rounds.pop()! };
+      results.push({ name: `shared-log-${name}`, title, others, gantry: rounds.pop()!, java: rounds.pop() ?? [] });
+      say(`shared-log-${name}: done`);
+    }
+  } finally {
+    for (const broker of brokers) await broker.remove();
+  }
+  return results;
+}
+
+async function withoutAddons(start: () => Promise<SharedBroker>): Promise<SharedBroker> {
+  const before = process.env['NODE_OPTIONS'] ?? '';
+  process.env['NODE_OPTIONS'] = `${before} --no-addons`;
+  try {
+    return await start();
+  } finally {
+    process.env['NODE_OPTIONS'] = before;
+  }
+}
