@@ -65,8 +65,10 @@ test('each store with sync flush has a lane for its log alone, one sync at a tim
     assert.ok(answers.every((status) => status === PutMessageStatus.PUT_OK));
   }
   for (const store of stores) await store.close();
-  assert.equal(lanes.length, 2);
-  for (const lane of lanes) {
+  // After a slow write, a store opens a further lane, which only writes.
+  const syncing = lanes.filter(({ open, syncs }) => open || syncs > 0);
+  assert.equal(syncing.length, 2);
+  for (const lane of syncing) {
     assert.ok(lane.syncs >= 20);
     assert.deepEqual([[...lane.files], lane.atOnce, lane.open], [['commitlog'], 1, false]);
   }

@@ -428,7 +428,7 @@ export type PopLimit =
   | { readonly by: 'quota' | 'failures' | 'order' | 'slots' | 'nobody' }
   | { readonly by: 'key'; readonly key: string; readonly messages: number };
 
-/** Without order, the messages that were popped or changed in the same millisecond are one entry. @internal */
+/** One popped message that runs, or waits for its retry. @internal */
 export interface Job {
   /** It is undefined for a copy that has yet to reach the queue. */
   readonly offset: number | undefined;

@@ -83,15 +83,18 @@ export class InheritedKeys {
       const first = Math.max(queue.lowest, store.minOffsetInQueue(queue.topic, queue.queueId));
       oldest = Math.min(oldest, (await messageInQueue(store, queue, first))?.physicalOffset ?? oldest);
     }
+    let isWhole = true;
     for (const queue of queues) {
       const others = all.filter(({ queueId }) => queueId !== queue.queueId);
-      const tails = await this.#tailsIn(queue, others, oldest, isWanted);
+      const { tails, isLimited } = await this.#tailsIn(queue, others, oldest, isWanted);
+      if (isLimited) isWhole = false;
       if (!isWanted()) return;
       if (tails.size === 0 || pop.keys.current(queue) !== queue) continue;
       const hasRoom = [...tails].every(([name, tail]) => queue.reopen(name, tail));
       pop.keys.commit(queue);
       if (!hasRoom) throw new Error(`queue ${queue.queueId} has too many open keys`);
     }
+    if (!isWhole) throw new Error(`only ${MAX_READ} messages were searched`);
   }
 
   /** Finds the finished or delivered messages from the physical offset `oldest` on that have a predecessor. */
@@ -100,17 +103,21 @@ export class InheritedKeys {
     others: readonly Inheritance[],
     oldest: number,
     isWanted: () => boolean,
-  ): Promise<Map<string, KeyTail>> {
+  ): Promise<{ tails: Map<string, KeyTail>; isLimited: boolean }> {
     const { clock, pop, store } = this.#deps;
     const { queueId, topic } = queue;
     const to = Math.min(queue.scanned, this.#offsetAt(queue, pop.leases.inheritedTo));
-    const from = Math.max(this.#offsetAt(queue, oldest), this.#skippedTo(queue), to - shareOf(others.length + 1));
+    const first = Math.max(this.#offsetAt(queue, oldest), this.#skippedTo(queue));
+    const from = Math.max(first, to - shareOf(others.length + 1));
+    let isLimited = from > first;
     const tails = new Map<string, KeyTail>();
     const slice = new TimeSlice(clock);
     for await (const batch of batchesFrom(store, topic, queueId, from, to)) {
       if (slice.step(batch.length)) await slice.next();
       if (!isWanted()) break;
-      for (const other of others) await this.#readUpTo(other, batch.at(-1)?.physicalOffset ?? 0);
+      for (const other of others) {
+        if (!(await this.#readUpTo(other, batch.at(-1)?.physicalOffset ?? 0))) isLimited = true;
+      }
       for (const message of batch.filter((one) => this.#precedes(others, one))) {
         const { properties, queueOffset: offset } = message;
         const name = shardingKeyOf(properties);
@@ -124,7 +131,7 @@ export class InheritedKeys {
         if (queue.markOffset < 0) queue.setMark(message);
       }
     }
-    return tails;
+    return { tails, isLimited };
   }
 
   #precedes(others: readonly Inheritance[], { physicalOffset, properties }: StoredMessage): boolean {
