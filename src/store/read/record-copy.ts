@@ -72,11 +72,15 @@ export class RecordCopy {
   #checkRanges(result: GetResult): void {
     const log = this.#log;
     const { minimum, committed } = log;
+    // Most records lie in the file of the first, which saves them two divisions.
+    const fileStart = result.positions[0]! - (result.positions[0]! % log.fileSize);
+    const fileEnd = fileStart + log.fileSize;
     for (let i = result.count - 1; i >= 0; i--) {
       const position = result.positions[i]!;
       const size = result.sizes[i]!;
       if (position < minimum || position + size > committed) throw removed(position);
-      if (size >= MIN_RECORD_BYTES && log.isInOneFile(position, size)) continue;
+      const isInOneFile = (position >= fileStart && position + size <= fileEnd) || log.isInOneFile(position, size);
+      if (size >= MIN_RECORD_BYTES && isInOneFile) continue;
       this.#notes.record(position, NOT_NAMED);
       removeRecord(result, i);
     }
