@@ -10,6 +10,8 @@ const LOAD_BYTES = 4 * BLOCK_BYTES;
 /** After this time, or this many blocks, all blocks count as unverified again. */
 const TRUSTED_MS = 10_000;
 const MAX_VERIFIED = 16_384;
+/** After this many reads of single records in the stretch of one load, the disk is better off with that load. */
+const MAX_SINGLE_READS = 6;
 
 export interface BlockLoadsDependencies {
   readonly clock: Clock;
@@ -26,6 +28,8 @@ export class BlockLoads {
   readonly #verified = new Set<number>();
   /** The readers that wait for each block. The blocks of one load share the list. */
   readonly #loading = new Map<number, Ready[]>();
+  /** Counts the scattered records that have missed the page cache, by their offset divided by LOAD_BYTES. */
+  readonly #singleReads = new Map<number, number>();
   #trustedUntil = 0;
   #cuts = 0;
 
@@ -67,6 +71,19 @@ export class BlockLoads {
     return true;
   }
 
+  /** Notes that scattered records need the disk. Returns whether most of them are dense together with other readers'. */
+  noteMisses({ ranges, next, end }: RangeRead): boolean {
+    this.#expire();
+    let crowded = 0;
+    for (let i = next; i < end; i++) {
+      const stretch = Math.floor(ranges.positions[i]! / LOAD_BYTES);
+      const count = (this.#singleReads.get(stretch) ?? 0) + 1;
+      this.#singleReads.set(stretch, count);
+      if (count > MAX_SINGLE_READS) crowded++;
+    }
+    return 2 * crowded > end - next;
+  }
+
   /** Notes that the page cache has lost a block. */
   forget(block: number): void {
     this.#verified.delete(block);
@@ -76,13 +93,19 @@ export class BlockLoads {
   *load(block: number, isOneOfMany: boolean): Steps {
     this.#expire();
     if (this.#verified.has(block)) return;
-    const { lane, log, readsAhead } = this.#deps;
-    if (!this.#loading.has(block)) {
-      const isAhead = readsAhead() && (isOneOfMany || this.#verified.has(block - BLOCK_BYTES));
-      const end = this.#begin(block, isAhead ? LOAD_BYTES : BLOCK_BYTES);
+    const { log, reads, readsAhead } = this.#deps;
+    if (readsAhead() && (isOneOfMany || this.#verified.has(block - BLOCK_BYTES))) {
+      // Loads are aligned, so that readers who arrive at different blocks leave no fragments.
+      const start = block - ((block - reads.fileAt(block).base) % LOAD_BYTES);
+      const end = Math.min(start + LOAD_BYTES, reads.fileAt(block).end);
+      let first = block;
+      while (first > start && !this.#isKnown(first - BLOCK_BYTES)) first -= BLOCK_BYTES;
+      if (!this.#loading.has(block)) this.#begin(first, end - first);
       // One more load keeps the disk busy while this one is consumed.
-      const isInOrder = isAhead && this.#verified.has(block - LOAD_BYTES);
-      if (isInOrder && lane.isIdle && end < log.committed && !this.#isKnown(end)) this.#begin(end, LOAD_BYTES);
+      const isInOrder = this.#verified.has(start - BLOCK_BYTES);
+      if (isInOrder && end < log.committed && !this.#isKnown(end)) this.#begin(end, LOAD_BYTES);
+    } else if (!this.#loading.has(block)) {
+      this.#begin(block, BLOCK_BYTES);
     }
     yield (ready) => void this.#loading.get(block)!.push(ready);
   }
@@ -94,8 +117,14 @@ export class BlockLoads {
   #expire(): void {
     const { clock, log } = this.#deps;
     const now = clock.monotonic();
-    if (now < this.#trustedUntil && this.#verified.size < MAX_VERIFIED && log.cuts === this.#cuts) return;
+    if (
+      now < this.#trustedUntil &&
+      this.#verified.size + this.#singleReads.size < MAX_VERIFIED &&
+      log.cuts === this.#cuts
+    )
+      return;
     this.#verified.clear();
+    this.#singleReads.clear();
     this.#trustedUntil = now + TRUSTED_MS;
     this.#cuts = log.cuts;
   }
@@ -112,8 +141,8 @@ export class BlockLoads {
     return reader.readCached({ fileAt: () => file }, read) && this.#verified.has(block);
   }
 
-  /** Begins a load of at most `maxBytes`, and returns its end. */
-  #begin(start: number, maxBytes: number): number {
+  /** Begins a load of at most `maxBytes`. */
+  #begin(start: number, maxBytes: number): void {
     const { lane, log, reads } = this.#deps;
     const { cuts } = log;
     const file = reads.fileAt(start);
@@ -136,6 +165,5 @@ export class BlockLoads {
       if (repair === undefined) finish(error);
       else lane.after(repair, () => finish(error));
     });
-    return end;
   }
 }

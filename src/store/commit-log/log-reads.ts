@@ -14,7 +14,7 @@ import {
 } from '../segment/index.ts';
 import { BlockLoads } from './block-loads.ts';
 
-/** Records are dense if on average fewer other bytes separate them, or if they are longer than this themselves. */
+/** Records are dense if their mean gap is below this or twelve times their length, or if they are longer than this. */
 const DENSE_GAP_BYTES = 32 * 1024;
 /** Verifying the blocks of hot records from this length on would double the cost of their read. */
 const LONG_RECORD_BYTES = 2048;
@@ -105,16 +105,16 @@ export class LogReads {
     const loads = this.#blocks;
     if (reader.isTurnSpent) yield* reader.nextTurn();
     const { meanSize, meanGap } = spacingOf(read);
-    const isDense = meanGap < DENSE_GAP_BYTES || meanSize > DENSE_GAP_BYTES;
+    let isDense = meanGap < Math.max(DENSE_GAP_BYTES, 12 * meanSize) || meanSize > DENSE_GAP_BYTES;
     const verifies = needsSums && this.guard !== undefined;
     const { hotFrom } = this;
     let blocks = isDense || (verifies && read.ranges.positions[0]! < hotFrom) ? loads.blocksOf(read) : [];
     if (blocks.length === 0 || loads.areReady(blocks, hotFrom, isDense && meanSize < LONG_RECORD_BYTES)) {
       if (reader.readCached(this, read)) return false;
-      if (reader.seesPageCache && (isDense || verifies)) {
-        blocks = loads.blocksOf(read);
-        for (const block of blocks) loads.forget(block);
-      }
+      const isOnDisk = reader.seesPageCache || read.ranges.positions[read.next]! < hotFrom;
+      isDense ||= isOnDisk && loads.noteMisses(read);
+      if (isOnDisk && (isDense || verifies)) blocks = loads.blocksOf(read);
+      if (reader.seesPageCache) for (const block of blocks) loads.forget(block);
     }
     const isLoaded = blocks.length > 0 && (yield* this.#load(blocks, isDense && blocks.length > 2));
     // Loaded blocks have been charged to the disk's budget already.
