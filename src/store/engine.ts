@@ -211,7 +211,6 @@ export class Engine {
       readsAhead: () => config.dataReadAheadEnable,
       memory: segmentMemory(segments, { ...deps, onDiskFull, onShortened: (error) => this.log.fileShortened(error) }),
       warm: warmFiles(config, fs, logger),
-      keptBytes: config.gantryPageCacheKeptBytes,
       // The pool keeps the messages and tries again, since their senders already have their answers.
       onWriteDelayed: segments.pool ? (error) => this.disk.writeFailed(cannotWrite(error)) : undefined,
       onNoFile: (error) => this.disk.writeFailed(cannotWrite(error)),
@@ -250,6 +249,9 @@ export class Engine {
   async start(): Promise<void> {
     const { compaction } = this;
     const { fs, clock, logger, config, report, dispatcher } = this.#deps;
+    if (config.gantryPageCacheKeptBytes > 0) {
+      logger.warn('the setting gantryPageCacheKeptBytes has no effect any more, and can be removed');
+    }
     await this.ledger?.open();
     if (compaction !== undefined) {
       await compaction.load(report.clean);

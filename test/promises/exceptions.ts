@@ -27,7 +27,7 @@ const WRONG_RESULTS: readonly Exception[] = [
     releases: ['4327c724'],
     ids: [/^default of \w+ gantryPageCacheKeptBytes$/],
     reason:
-      'The default dropped pages that consumers were about to read, which changed nothing but speed. A value that is set acts as before.',
+      'The default dropped pages that consumers were about to read, which changed nothing but speed. The setting has no effect any more.',
   },
   {
     ids: [/^test pop-push: what the broker assigns for pops is popped/],

@@ -180,7 +180,7 @@ export const PUTS_AND_READS = {
     default: 0,
     unit: 'bytes',
     min: 0,
-    text: 'With 0, the page cache is left to the operating system. Otherwise this much of the newest CommitLog stays in it. Older pages are reused for appends while the write rate is high, new pages are expensive (as in some virtual machines), consumers have kept up with those pages, and no reader is far behind. That speeds up sends, and slows a group that returns after an absence.',
+    text: 'This setting has no effect, and is accepted for the sake of older files. The page cache is left to the operating system.',
   },
   gantryColdReadBytesInFlight: {
     type: 'long',

@@ -8,7 +8,8 @@ import { simulatedCopyLane } from '../../io/copy-lane.test.support.ts';
 import { MemoryFileSystem, type SyncLane } from '../../io/index.ts';
 import { oneFolder } from '../folders/one-folder.test.support.ts';
 import { ReadLane } from '../segment/index.ts';
-import { CommitLog, type CommitLogDependencies } from './commit-log.ts';
+import { CommitLog } from './commit-log.ts';
+import type { CommitLogDependencies } from './dependencies.ts';
 
 const MIB = 1024 * 1024;
 
@@ -65,8 +66,8 @@ test('a flood of 1 MiB batches goes through memory that is used again', async ()
 test('a disk that stalls, so that one write follows the other off the loop, does not hold the memory of what is written', async () => {
   const clock = new FakeClock();
   const log = await openLog(undefined, undefined, clock);
-  log.noteSlow(clock.monotonic() - 100);
-  assert.equal(log.mayWrite, false);
+  log.writeTiming.noteSlow(clock.monotonic() - 100);
+  assert.equal(log.writeTiming.mayWrite, false);
   const used = new Set<ArrayBufferLike>();
   for (let i = 0; i < 100; i++) {
     used.add(append(log, 1.2 * MIB));

@@ -23,7 +23,6 @@ export interface ReadLog {
   readonly committed: number;
   readonly cuts: number;
   readonly ownFrom: number;
-  readonly pages: { readonly droppedTo: number };
   readonly files: SegmentFile[];
   chunkAt(offset: number): Chunk | undefined;
 }
@@ -80,7 +79,7 @@ export class LogReads {
   /** @internal Bytes from here on are hot: this process wrote them recently, so they have not come from the disk. */
   get hotFrom(): number {
     const log = this.#log;
-    return Math.max(log.ownFrom, log.committed - this.#inMemoryBytes(), log.pages.droppedTo);
+    return Math.max(log.ownFrom, log.committed - this.#inMemoryBytes());
   }
 
   /** @internal */

@@ -5,7 +5,7 @@
 
 import { assert, attempt, type GantryError, guarded, Latencies } from '../../common/index.ts';
 import { BufferedMemory, type SegmentFile, segmentAt, zeroBytes } from '../segment/index.ts';
-import type { CommitLogDependencies } from './commit-log.ts';
+import type { CommitLogDependencies } from './dependencies.ts';
 
 /** While syncs cover at most SMALL_SYNC_BYTES, disk blocks are allocated ahead of the log, in steps of AHEAD_BYTES. */
 const AHEAD_BYTES = 64 * 1024;
@@ -15,10 +15,14 @@ const SMALL_SYNC_BYTES = 16 * 1024;
 export interface LogWrites {
   readonly files: readonly SegmentFile[];
   readonly committed: number;
+  readonly writeTiming: WriteTiming;
+}
+
+export interface WriteTiming {
   /** Whether no write is running and none was slow lately, so that another write may run on the event loop. */
   readonly mayWrite: boolean;
-  /** Called after a write that began at `started`. */
-  noteSlow(started: number): void;
+  /** Called after a write that began at `started`. Returns its ms. */
+  noteSlow(started: number): number;
 }
 
 export class LogSync {
@@ -118,13 +122,14 @@ export class LogSync {
     if (memory !== undefined && !(memory instanceof BufferedMemory)) return;
     const log = this.#log;
     const at = log.committed;
-    if (at < this.#hasBlocksTo || at >= file.end || at - this.flushed > SMALL_SYNC_BYTES || !log.mayWrite) return;
+    if (at < this.#hasBlocksTo || at >= file.end || at - this.flushed > SMALL_SYNC_BYTES) return;
+    if (!log.writeTiming.mayWrite) return;
     const started = clock.monotonic();
     const end = Math.min(file.end, at - (at % AHEAD_BYTES) + 2 * AHEAD_BYTES);
     this.#hasBlocksTo = end;
     // The next append reports it.
     attempt(() => zeroBytes(file.handle(), at - file.base, end - at));
-    log.noteSlow(started);
+    log.writeTiming.noteSlow(started);
   }
 
   waitFor(offset: number, done: (error: GantryError | undefined) => void): void {

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { assert as assertInvariant, promised, systemClock } from '../../common/index.ts';
+import { assert as assertInvariant, promised } from '../../common/index.ts';
 import { type FileHandle, type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { GetResult, MessageStore, PutResult } from '../index.ts';
@@ -15,16 +15,10 @@ const BODIES = Array.from({ length: 12 }, (_, i) => `${i}`.padEnd(i % 4 === 0 ? 
 const ALL = { all: true, codes: new Set<number>() };
 const REQUEST = { topic: 'T', queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1 << 20, filter: ALL };
 
-/**
- * `limit` stands for the system: it says how many bytes of a read are in the page cache. With `recycles`, writes seem
- * so slow that the pages of the messages are dropped.
- */
-async function open(t: TestContext, limit: (length: number) => number, recycles = false) {
+/** `limit` stands for the system: it says how many bytes of a read are in the page cache. */
+async function open(t: TestContext, limit: (length: number) => number) {
   const folder = mkdtempSync(join(tmpdir(), 'gantry-page-cache-'));
   const reads: number[] = [];
-  const dropped: number[] = [];
-  let ms = 0;
-  const clock = recycles ? { ...systemClock, monotonic: () => ms } : systemClock;
   const fs: FileSystem = Object.create(nodeFileSystem);
   fs.open = (path, mode): FileHandle => {
     const handle = nodeFileSystem.open(path, mode);
@@ -32,18 +26,12 @@ async function open(t: TestContext, limit: (length: number) => number, recycles 
       reads.push(length);
       return handle.readSync(target, at, limit(length), position);
     };
-    const writeSync = handle.writeSync.bind(handle);
-    handle.writeSync = (...write) => {
-      ms += 2;
-      writeSync(...write);
-    };
-    handle.dropCached = (position) => dropped.push(position) > 0;
     return handle;
   };
 
   const config = { storePathRootDir: folder, mappedFileSizeCommitLog: 32 << 20, maxHashSlotNum: 16, maxIndexNum: 64 };
-  const caches = { gantryPageCacheKeptBytes: 1 << 20, gantryReadCacheBytes: 1 << 20 };
-  const store = await MessageStore.open({ ...config, ...caches }, { fs, clock });
+  const caches = { gantryReadCacheBytes: 1 << 20 };
+  const store = await MessageStore.open({ ...config, ...caches }, { fs });
   t.after(async () => {
     await store.close();
     rmSync(folder, { recursive: true, force: true });
@@ -54,23 +42,9 @@ async function open(t: TestContext, limit: (length: number) => number, recycles 
     store.put(putRequest('T', body), put);
     return put.wroteOffset;
   });
-  // Only pages that a consumer has kept up with are recycled.
-  const follow = async (topic: string): Promise<void> => {
-    store.put(putRequest(topic, 'm'), put);
-    await store.whenDispatched(put.wroteOffset + put.wroteBytes);
-    await pull(store, topic);
-  };
-  if (recycles) await follow('First');
   // These push the first messages out of the log's own memory.
   for (let i = 0; i < 10; i++) store.put(putRequest('Other', new Uint8Array(1_000_000)), put);
   await store.whenDispatched(put.wroteOffset + put.wroteBytes);
-  if (recycles) {
-    await store.flushLog();
-    await follow('Second');
-    for (let i = 0; i < 10; i++) store.put(putRequest('Other', new Uint8Array(1_000_000)), put);
-    await store.whenDispatched(put.wroteOffset + put.wroteBytes);
-    assert.deepEqual(dropped, [0]);
-  }
   return { store, reads, places, file: join(folder, 'commitlog', '0'.repeat(20)) };
 }
 
@@ -118,17 +92,6 @@ test('a damaged record is left out, and its neighbours arrive', async (t) => {
   assert.deepEqual(
     await pull(store),
     BODIES.filter((_, i) => i !== 4),
-  );
-});
-
-test('a record whose page was recycled has its CRC checked, since it may come from the disk', async (t) => {
-  const { store, places, file } = await open(t, (length) => length, true);
-  const handle = nodeFileSystem.open(file, 'write');
-  handle.writeSync(new Uint8Array(4), 0, 4, places[5]! + 1000);
-  handle.close();
-  assert.deepEqual(
-    await pull(store),
-    BODIES.filter((_, i) => i !== 5),
   );
 });
 

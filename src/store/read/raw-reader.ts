@@ -44,7 +44,6 @@ export class RawReader {
       void Promise.resolve().then(() => done(error, 0));
       return;
     }
-    log.pages.noteRead(offset);
     const fileEnd = (Math.floor(offset / fileSize) + 1) * fileSize;
     const length = Math.min(target.length, fileEnd - offset, log.committed - offset);
     const ended = (error: GantryError | undefined): void => {

@@ -43,7 +43,6 @@ export class RecordCopy {
     result.copied = 0;
     this.#checkRanges(result);
     if (result.count === 0) return;
-    this.#log.pages.noteConsumed(positions[0]!);
     const read = new RangeRead(result, target, at);
     let hotFrom = reads.hotFrom;
     try {
