@@ -1,7 +1,5 @@
-export {
-  AdminClient,
-  type TopicSettings,
-} from './admin/admin-client.ts';
+export { AdminClient } from './admin/admin-client.ts';
+export type { TopicSettings } from './admin/admin-options.ts';
 export { replayDeadLetters } from './admin/dead-letters.ts';
 export { askForTrace, traceWith } from './admin/message-trace.ts';
 export { BrokerError } from './connection/client-errors.ts';

@@ -1,12 +1,7 @@
 // `gantry/client` offers producers, consumers and the admin client.
 
-export {
-  AdminClient,
-  type AdminClientOptions,
-  type QueryOptions,
-  type Target,
-  type TopicSettings,
-} from '../client/admin/admin-client.ts';
+export { AdminClient } from '../client/admin/admin-client.ts';
+export type { AdminClientOptions, QueryOptions, Target, TopicSettings } from '../client/admin/admin-options.ts';
 export type { ConsumerConnection, ConsumerProgress, QueueProgress, QueueStats } from '../client/admin/admin-types.ts';
 export { type ReplayOptions, replayDeadLetters } from '../client/admin/dead-letters.ts';
 export type { Abortable, AbortSignalLike } from '../client/connection/abort.ts';

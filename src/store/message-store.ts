@@ -2,10 +2,9 @@
 // classes in the folders beside this file do the work, and engine.ts connects them.
 
 import {
-  GantryError,
+  type GantryError,
   guarded,
   guardedClock,
-  nextTurn,
   ownerReporters,
   promised,
   type QueueOffset,
@@ -25,6 +24,7 @@ import type { AckQueue, AckTarget } from './flush/ack-queue.ts';
 import type { PutGuard } from './flush/put-guard.ts';
 import type { Turns } from './flush/turns.ts';
 import { type ReleaseStore, takeStore } from './folders/index.ts';
+import { candidatesOfKey, queryByKey } from './key-search.ts';
 import type { Ledger } from './ledger/ledger.ts';
 import { loadStore, type StoreDependencies, type StoreParts } from './load-store.ts';
 import { nameRulesOf, QueueNames } from './names/index.ts';
@@ -581,35 +581,15 @@ export class MessageStore {
     lastKey?: string,
   ): Promise<QueryResult> {
     const type = indexType === 'T' || indexType === 'U' ? indexType : 'K';
-    const found = this.rows?.answersQueries
-      ? await this.rows.query({ topic, key, type, begin, end, lastKey }, maxMessages)
-      : await this.#reader.query(topic, key, maxMessages, begin, end, type);
-    // A query that continues after `lastKey` skips the sources of older messages, which would return the same messages
-    // for each page.
-    if (!this.older.isUsed || lastKey) return found;
-    const maxCount = Math.min(maxMessages, this.config.maxMsgsNumBatch);
-    return {
-      ...found,
-      records: await this.older.completeQuery(found.records, { topic, key, type, begin, end, maxCount }),
-    };
+    return await queryByKey(this.#deps, this.#engine, { topic, key, type, begin, end, lastKey }, maxMessages);
   }
 
   /**
    * @internal Yields the physical offsets of all dispatched records that may have a key, in no particular order.
    * @throws GantryError if the index may lack some.
    */
-  async *keyCandidates(topic: string, key: string): AsyncGenerator<number, void> {
-    const { clock, dispatcher, index } = this.#deps;
-    if (index === undefined || !this.config.indexFileWriteEnable) {
-      if (this.rows?.answersQueries) return yield* await this.rows.allCandidates(topic, key);
-      throw new GantryError('CONFIG_VALUE', 'a read by key needs messageIndexEnable, and an index in files or RocksDB');
-    }
-    for (const { dispatched } = dispatcher; ; await nextTurn(clock)) {
-      const trouble = index.trouble ?? this.failure?.message;
-      if (trouble !== undefined) throw new GantryError('IO', `the index may lack keys: ${trouble}`);
-      if (dispatcher.indexed >= Math.min(dispatched, dispatcher.dispatched))
-        return yield* index.allCandidates(topic, key);
-    }
+  keyCandidates(topic: string, key: string): AsyncGenerator<number, void> {
+    return candidatesOfKey(this.#deps, this.#engine, topic, key);
   }
 
   hasQueue(topic: string, queueId: number): boolean {

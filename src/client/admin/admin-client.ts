@@ -7,11 +7,8 @@ import {
   GantryError,
   is,
   isRecord,
-  type Rule,
   type Rules,
-  setNewest,
   timeText,
-  within,
 } from '../../common/index.ts';
 import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
 import {
@@ -26,7 +23,6 @@ import {
   type ClusterInfo,
   type ExtFields,
   type JsonValue,
-  MASTER_ID,
   NOT_REPLICATED,
   parseJson,
   type RemotingResponse,
@@ -35,7 +31,7 @@ import {
   type TopicRoute,
   toJsonBytes,
 } from '../../remoting/index.ts';
-import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
+import { CLOSABLE_RULES, Closable, checkOptions } from '../connection/closable.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { jsonField } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
@@ -45,19 +41,21 @@ import { AdminRequests, type Request, topicFields } from '../operations/admin-re
 import { broadcastRisks } from '../operations/broadcast-reset.ts';
 import { onEvery, viewOf } from '../operations/cluster-access.ts';
 import { applyGroup, deleteGroup, planGroup } from '../operations/group.ts';
-import {
-  brokersIn,
-  clusterInfoOf,
-  downGroups,
-  NO_ROUTES,
-  type Routes,
-  type Scope,
-  scopeOf,
-} from '../operations/masters.ts';
+import { clusterInfoOf, NO_ROUTES, scopeOf } from '../operations/masters.ts';
 import { deleteQuota, reviewQuota, saveQuota } from '../operations/quota.ts';
 import { planReset, previewReset, resetMasters, saveOffset } from '../operations/reset.ts';
 import { applyTopic, planTopic } from '../operations/topic.ts';
 import { applyTopicDeletion, planTopicDeletion } from '../operations/topic-deletion.ts';
+import {
+  type AdminClientOptions,
+  GROUP_RULES,
+  QUERY_RULES,
+  type QueryOptions,
+  TARGET_RULES,
+  type Target,
+  TOPIC_RULES,
+  type TopicSettings,
+} from './admin-options.ts';
 import {
   type ConsumerConnection,
   type ConsumerProgress,
@@ -66,102 +64,15 @@ import {
   parseTopicStats,
   type QueueStats,
 } from './admin-types.ts';
+import { BrokerFinder } from './broker-finder.ts';
 import { traceInCluster } from './message-trace.ts';
-
-/** The settings of an AdminClient. */
-export interface AdminClientOptions extends ClosableOptions {}
-
-/**
- * Which brokers to change: the masters of one cluster, or one broker. With neither, the masters of all clusters
- * are changed.
- */
-export interface Target {
-  /** The masters of this cluster are changed. */
-  cluster?: string;
-  /** Only the broker at this `host:port` is changed. It takes precedence over `cluster`. */
-  brokerAddr?: string;
-}
-
-/** The settings of `createTopic`. */
-export interface TopicSettings extends Target {
-  /** The number of queues that consumers read. The default is 8. */
-  readQueueNums?: number;
-  /** The number of queues that producers write to. The default is 8. */
-  writeQueueNums?: number;
-  /** The permission bits: 4 allows reads and 2 allows writes. The default is 6. */
-  perm?: number;
-  /** Marks the topic as ordered in its configuration. The default is false. */
-  order?: boolean;
-  /** Attributes to set, for instance `message.type`. */
-  attributes?: Readonly<Record<string, string>>;
-}
-
-/** These options narrow a search for messages. */
-export interface QueryOptions {
-  /** Each broker returns at most this many messages. The default is 64. */
-  maxNum?: number;
-  /** The earliest store time, in ms since the Unix epoch. The default is 0. */
-  begin?: number;
-  /** The latest store time, in ms since the Unix epoch. By default there is no limit. */
-  end?: number;
-  /** `K`, the default, searches by key, and `T` searches by tag. */
-  indexType?: 'K' | 'T';
-  /** If the index is in RocksDB, the search continues after this entry: `hour@topic@type@key@msgId@commitLogOffset`. */
-  lastKey?: string;
-}
-
-const TARGET_RULES: Rules<Target> = { cluster: is.text, brokerAddr: is.text };
-const ATTRIBUTES: Rule = {
-  allowed: 'an object whose values are strings',
-  passes: (value) =>
-    isRecord(value) &&
-    Object.values(value).every((one) => ['string', 'number', 'bigint', 'boolean'].includes(typeof one)),
-};
-const TOPIC_RULES: Rules<TopicSettings> = {
-  ...TARGET_RULES,
-  readQueueNums: is.whole(0),
-  writeQueueNums: is.whole(0),
-  perm: is.whole(0),
-  order: is.boolean,
-  attributes: is.orUnset(ATTRIBUTES),
-};
-const QUERY_RULES: Rules<QueryOptions> = {
-  maxNum: is.whole(0),
-  begin: is.number(),
-  end: is.number(),
-  indexType: is.orUnset(is.oneOf('K', 'T', 'U')),
-  lastKey: is.orUnset(is.text),
-};
-const GROUP_NUMBER = is.orUnset(is.whole(0));
-/** The fields of RocketMQ's SubscriptionGroupConfig, and `order`. */
-const GROUP_RULES: Rules<Record<string, unknown>> = {
-  groupName: is.anything,
-  consumeEnable: is.boolean,
-  consumeFromMinEnable: is.boolean,
-  consumeBroadcastEnable: is.boolean,
-  consumeMessageOrderly: is.boolean,
-  order: is.orUnset(is.oneOf('key', 'queue')),
-  retryQueueNums: GROUP_NUMBER,
-  retryMaxTimes: is.orUnset(is.whole(-1)),
-  groupRetryPolicy: is.object,
-  brokerId: GROUP_NUMBER,
-  whichBrokerWhenConsumeSlowly: GROUP_NUMBER,
-  notifyConsumerIdsChangedEnable: is.boolean,
-  groupSysFlag: GROUP_NUMBER,
-  consumeTimeoutMinute: GROUP_NUMBER,
-  subscriptionDataSet: is.listOf(is.object),
-  attributes: is.either(ATTRIBUTES, { allowed: 'a Map', passes: (value) => value instanceof Map }),
-};
 
 /** Java's Long.MAX_VALUE, which mqadmin sends too. */
 const NO_END = '9223372036854775807';
 /** The default of a broker's setting maxMsgsNumBatch. */
 const QUERY_LIMIT = 64;
 const MAX_CLOCK_SKEW_MS = 1000;
-const MAX_KEPT_ROUTES = 10_000;
 const REQUEST_TIMEOUT_MS = 5000;
-/** A call waits this long to learn which broker groups are down. It needs that only for a warning. */
-const MAX_DOWN_GROUPS_MS = 1000;
 
 /**
  * Reads and changes topics, groups, offsets and messages of a cluster. A call that leaves out a broker group because
@@ -176,7 +87,6 @@ const MAX_DOWN_GROUPS_MS = 1000;
  */
 export class AdminClient extends Closable {
   #running = false;
-  readonly #lastRoutes = new Map<string, TopicRoute>();
   /** With the time limit 0, that of the client's settings holds. */
   readonly #requests = new AdminRequests(async (address, code, ext, body, timeoutMs) => {
     const response = await this.client.invokeBroker(address, code, ext, body, timeoutMs || undefined);
@@ -185,6 +95,7 @@ export class AdminClient extends Closable {
     return response;
   }, 0);
   readonly #view = viewOf(this.client, this.#requests);
+  readonly #finder = new BrokerFinder(this.client, this.#requests, this.#view, () => this.clusterInfo());
 
   /** @throws GantryError CONFIG_VALUE */
   constructor(options: AdminClientOptions = {}) {
@@ -241,7 +152,12 @@ export class AdminClient extends Closable {
     const settings = this.#check('the settings of a topic', given, TOPIC_RULES);
     const attributes = Object.entries(settings.attributes ?? {}).map(([name, value]) => `+${name}=${value}`);
     const wish = { fields: topicFields(topic, settings), attributes, isWhole: true };
-    const { changes, risks } = await planTopic(await this.#scope(settings), topic, wish, this.client.clock.now());
+    const { changes, risks } = await planTopic(
+      await this.#finder.scope(settings),
+      topic,
+      wish,
+      this.client.clock.now(),
+    );
     this.#warnOf(risks);
     for (const change of changes) await applyTopic(this.#requests, change);
   }
@@ -250,7 +166,7 @@ export class AdminClient extends Closable {
   async deleteTopic(topic: string, where: Target = {}): Promise<void> {
     checkTopic(topic);
     const target = this.#check('the target', where, TARGET_RULES);
-    const plan = await planTopicDeletion(await this.#scope(target), this.#view, topic, target.cluster);
+    const plan = await planTopicDeletion(await this.#finder.scope(target), this.#view, topic, target.cluster);
     this.#warnOf(plan.risks);
     await applyTopicDeletion(this.#requests, plan, { warn: this.client.warn });
   }
@@ -279,7 +195,8 @@ export class AdminClient extends Closable {
     const wish = { fields: settings, isWhole: true, attributes: pairs.map((pair) => pair.join('=')) };
     const kind = order === 'key' || order === 'queue' ? order : undefined;
     const { brokerAddr: broker } = target;
-    const scope = broker === undefined ? await this.#scope(target) : scopeOf(this.#requests, NO_ROUTES, { broker });
+    const scope =
+      broker === undefined ? await this.#finder.scope(target) : scopeOf(this.#requests, NO_ROUTES, { broker });
     const { changes, risks } = await planGroup(scope, group, { ...wish, order: kind });
     this.#warnOf(risks);
     for (const change of changes) await applyGroup(this.#requests, change);
@@ -289,7 +206,7 @@ export class AdminClient extends Closable {
   async deleteSubscriptionGroup(group: string, where: Target & { cleanOffset?: boolean } = {}): Promise<void> {
     checkArgument('group', group, is.text);
     const target = this.#check('the target', where, { ...TARGET_RULES, cleanOffset: is.boolean });
-    await onEvery(await this.#targets(target), (address) =>
+    await onEvery(await this.#finder.targets(target), (address) =>
       deleteGroup(this.#requests, address, group, target.cleanOffset ?? true),
     );
   }
@@ -302,7 +219,7 @@ export class AdminClient extends Closable {
    */
   async setQuota(resource: string, limits: QuotaChange, where: Target = {}): Promise<void> {
     changedQuota(quotaResource(resource).kind, {}, limits);
-    const addresses = await this.#targets(this.#check('the target', where, TARGET_RULES));
+    const addresses = await this.#finder.targets(this.#check('the target', where, TARGET_RULES));
     await onEvery(addresses, (address) => saveQuota(this.#requests, address, resource, limits));
     this.#warnOf((await reviewQuota(this.#requests, addresses, quotaResource(resource).resource)).risks);
   }
@@ -310,13 +227,13 @@ export class AdminClient extends Closable {
   /** Deletes a quota, if there is one. @throws as `setQuota` */
   async deleteQuota(resource: string, where: Target = {}): Promise<void> {
     quotaResource(resource);
-    const addresses = await this.#targets(this.#check('the target', where, TARGET_RULES));
+    const addresses = await this.#finder.targets(this.#check('the target', where, TARGET_RULES));
     await onEvery(addresses, (address) => deleteQuota(this.#requests, address, resource));
   }
 
   /** Returns the quotas of the masters, each with its sum over them. @throws as `createTopic` */
   async listQuotas(where: Target = {}): Promise<ClusterQuota[]> {
-    const addresses = await this.#targets(this.#check('the target', where, TARGET_RULES));
+    const addresses = await this.#finder.targets(this.#check('the target', where, TARGET_RULES));
     const asked = addresses.map((address) => this.#requests.json<BrokerQuotas>(address, 'GANTRY_GET_QUOTAS'));
     return mergeQuotas((await Promise.all(asked)).filter((answer) => answer !== undefined));
   }
@@ -342,7 +259,7 @@ export class AdminClient extends Closable {
   /** Returns the first offset, the next offset and the last store time of each queue. @throws as `topicQueues` */
   async topicStats(topic: string): Promise<QueueStats[]> {
     const stats: QueueStats[] = [];
-    for (const address of await this.#serving(topic)) {
+    for (const address of await this.#finder.serving(topic)) {
       const response = await this.#broker(`the state of ${topic}`, address, 'GET_TOPIC_STATS_INFO', {
         topic,
       });
@@ -359,7 +276,7 @@ export class AdminClient extends Closable {
     checkArgument('group', group, is.text);
     const queues: ConsumerProgress['queues'] = [];
     let consumeTps = 0;
-    for (const address of await this.#serving(topic ?? retryTopic(group))) {
+    for (const address of await this.#finder.serving(topic ?? retryTopic(group))) {
       const header = { consumerGroup: group, topic };
       const response = await this.#broker(`the progress of ${group}`, address, 'GET_CONSUME_STATS', header);
       const progress = parseConsumerProgress(json(response));
@@ -375,7 +292,7 @@ export class AdminClient extends Closable {
    */
   async consumerConnection(group: string): Promise<ConsumerConnection | undefined> {
     checkArgument('group', group, is.text);
-    for (const address of await this.#serving(retryTopic(group))) {
+    for (const address of await this.#finder.serving(retryTopic(group))) {
       const more = { what: `the members of ${group}`, allowed: [ResponseCode.CONSUMER_NOT_ONLINE] };
       const answer = await this.#requests.ask(address, 'GET_CONSUMER_CONNECTION_LIST', { consumerGroup: group }, more);
       if (answer.code === ResponseCode.SUCCESS) return parseConsumerConnection(json(answer));
@@ -405,9 +322,9 @@ export class AdminClient extends Closable {
     if (spec.to > this.client.clock.now() + MAX_CLOCK_SKEW_MS) {
       this.client.warn(`the reset of ${group} to ${timeText(spec.to)}, which is in the future, skips all that waits`);
     }
-    if ((await this.#route(topic)).logicQueues.length > 0)
+    if ((await this.#finder.route(topic)).logicQueues.length > 0)
       this.client.warn(`${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`);
-    const masters = await this.#masters(topic);
+    const masters = await this.#finder.masters(topic);
     if (isDryRun) {
       const steps = await Promise.all(masters.map((address) => previewReset(this.#requests, address, spec)));
       return steps.flat().map(({ brokerName, queueId, to }) => [{ topic, brokerName, queueId }, to]);
@@ -512,7 +429,7 @@ export class AdminClient extends Closable {
       ...(options.lastKey === undefined ? {} : { lastKey: options.lastKey }),
       _UNIQUE_KEY_QUERY: unique,
     };
-    const brokers = await this.#brokersOf(topic);
+    const brokers = await this.#finder.brokersOf(topic);
     const messages: ReceivedMessage[] = [];
     const more = { what: `messages of ${topic} by key`, allowed: [ResponseCode.QUERY_NOT_FOUND] };
     for (const broker of brokers) {
@@ -531,70 +448,6 @@ export class AdminClient extends Closable {
       for (const message of found) messages.push(received(message, brokerName));
     }
     return messages.filter((message) => message.topic === topic);
-  }
-
-  async #route(topic: string): Promise<TopicRoute> {
-    checkArgument('topic', topic, is.text);
-    // As for any client, the last known route serves while the name servers are away.
-    const last = this.#lastRoutes.get(topic);
-    const route = (await this.#view.topicRoute(topic).catch((error: unknown) => last ?? Promise.reject(error))) ?? last;
-    if (route !== undefined) setNewest(this.#lastRoutes, topic, route, MAX_KEPT_ROUTES);
-    if (route !== undefined) return route;
-    throw new GantryError('NO_ROUTE', `the name server ${this.client.nameServers.current} knows no topic ${topic}`);
-  }
-
-  /**
-   * Returns the broker groups in a topic's route. One that is down may have been retired, so it causes only a warning.
-   * Queries may be polled, so by default that is not repeated within a minute.
-   */
-  async #brokersOf(topic: string, warn = this.client.warn): Promise<TopicRoute['brokerDatas']> {
-    const { brokerDatas } = await this.#route(topic);
-    for (const name of downGroups(await this.#knownRoutes())) {
-      if (!brokerDatas.some(({ brokerName }) => brokerName === name))
-        warn(`${name} is not running and is left out; if it has the topic ${topic}, try again when it is back`);
-    }
-    return brokerDatas;
-  }
-
-  #knownRoutes(): Promise<Routes> {
-    const routes = this.#view.routes().catch(() => NO_ROUTES);
-    return within(this.client.clock, MAX_DOWN_GROUPS_MS, routes, NO_ROUTES);
-  }
-
-  /** Returns the master of each broker that has a topic, or else a slave. */
-  async #serving(topic: string): Promise<string[]> {
-    return (await this.#brokersOf(topic)).flatMap((broker) => servingAddress(broker) ?? []);
-  }
-
-  /** @throws GantryError NO_ROUTE if a broker has only slaves, because a reset without it would look complete. */
-  async #masters(topic: string): Promise<string[]> {
-    await this.#view.allNameServers();
-    const brokerDatas = await this.#brokersOf(topic, (text) => this.client.logger.warn(`resetOffset: ${text}`));
-    return Promise.all(
-      brokerDatas.map(
-        ({ brokerAddrs, brokerName }) =>
-          brokerAddrs[MASTER_ID] ?? this.client.masterAddress({ topic, brokerName, queueId: 0 }),
-      ),
-    );
-  }
-
-  async #targets(target: Target): Promise<string[]> {
-    if (target.brokerAddr !== undefined) return [target.brokerAddr];
-    return (await this.#scope(target)).masters.map(({ address }) => address);
-  }
-
-  async #scope({ brokerAddr: broker, cluster }: Target): Promise<Scope> {
-    if (broker === undefined) await this.#view.allNameServers();
-    const running = broker === undefined && { brokers: brokersIn(await this.clusterInfo()) };
-    const scope = scopeOf(this.#requests, { ...(await this.#knownRoutes()), ...running }, { broker, cluster });
-    for (const name of scope.leftOut)
-      this.client.logger.warn(`${name} has no master and is left out; repeat this change when it is back`);
-    if (scope.masters.length > 0) return scope;
-    const which = cluster === undefined ? 'no cluster' : `no cluster ${cluster}`;
-    throw new GantryError(
-      'NO_ROUTE',
-      `the name server ${this.client.nameServers.current} knows ${which} with a master`,
-    );
   }
 
   #warnOf(risks: readonly string[]): void {

@@ -11,7 +11,6 @@ import {
   type Findings,
   GantryError,
   innerMap,
-  type Logger,
   nextTurn,
   type Random,
   SeldomWarning,
@@ -31,13 +30,14 @@ import type { Steps } from '../segment/index.ts';
 import { COMPACTION_FOLDER, type CompactionSizes, compactionSizes, UNSYNCED_BYTES } from './compaction-format.ts';
 import { CompactionLog, type CompactionParts, type LogOwner } from './compaction-log.ts';
 import { type CompactionOutcome, CompactionRun } from './compaction-run.ts';
-import { compactionFolders, loadPairs, logFolderOf, queueFolderOf, settleFolders } from './load-pairs.ts';
+import { compactionFolders, logFolderOf, queueFolderOf } from './load-pairs.ts';
 import { mapEntries } from './offset-map.ts';
 import { type FilePair, PairList } from './pair-list.ts';
+import { finishReplacement, recoverLog, warnIfDiskFull } from './recover-logs.ts';
 import { repairAt } from './repair.ts';
-import { dropPlan, isBeingReplaced, loadPlan, moveUp, removeOld } from './replacement.ts';
+import { dropPlan } from './replacement.ts';
 import { seedCompactionLog } from './seed-log.ts';
-import { clearLog, cut, verifyLog } from './verify-log.ts';
+import { cut } from './verify-log.ts';
 
 const TICK_MS = 1000;
 /** How long a shutdown waits for messages to be copied. */
@@ -125,7 +125,7 @@ export class CompactionStore implements RetentionFloor {
   async load(clean: boolean): Promise<void> {
     const { fs, root, logger, positions, source } = this.#options;
     positions.load(logger);
-    await this.#carryOutPlan();
+    await finishReplacement(this.#options);
     for (const { topic, queueId } of [...compactionFolders(fs, root)]) {
       if (this.#options.isCompacted(topic)) this.#add(await this.#open(topic, queueId, clean));
       else if (source.mayBeOfDeleted(topic) && source.bounds(topic, queueId) === undefined) {
@@ -146,46 +146,9 @@ export class CompactionStore implements RetentionFloor {
     }
   }
 
-  /** Opens and repairs one log. @throws GantryError IO, DISK_FULL. */
-  async #open(topic: string, queueId: number, clean: boolean): Promise<CompactionLog> {
-    const { fs, root, logger, source } = this.#options;
-    settleFolders(fs, logger, logFolderOf(root, topic, queueId), queueFolderOf(root, topic, queueId));
-    const { list, hollow, asides } = loadPairs({ fs, logger, root, topic, queueId }, this.#sizes, clean);
-    try {
-      const log = new CompactionLog(topic, queueId, list, this.#options, this.#owner);
-      if (this.#left.delete(log.name)) clearLog(log);
-      else if (asides > 0 && source.bounds(topic, queueId)?.minOffset === 0) {
-        logger.warn(
-          `${topic} queue ${queueId}: rebuilding the compaction log, as the CommitLog still has all messages`,
-        );
-        clearLog(log);
-      }
-      await verifyLog(log, hollow, clean);
-      return log;
-    } catch (error) {
-      list.close();
-      throw error;
-    }
-  }
-
-  /** Completes a replacement of files that a crash interrupted. */
-  async #carryOutPlan(): Promise<void> {
-    const { fs, root, logger, positions } = this.#options;
-    const plan = loadPlan(fs, root);
-    if (plan !== undefined) {
-      const { topic, queueId } = plan;
-      const folders = [logFolderOf(root, topic, queueId), queueFolderOf(root, topic, queueId)];
-      if (folders.some((folder) => isBeingReplaced(fs, folder))) {
-        for (const folder of folders) makeDirectoryDurably(fs, folder);
-        logger.info(`${topic} queue ${queueId}: completing an interrupted replacement of compacted files`);
-        for (const folder of folders) await moveUp(fs, folder, plan);
-        for (const folder of folders) await removeOld(fs, folder);
-        positions.set(`${topic}_${queueId}`, plan.position);
-        // Without a saved position, the next compaction only reads more.
-        await positions.save().catch((error: unknown) => warnIfDiskFull(error, logger));
-      }
-    }
-    await dropPlan(fs, root);
+  #open(topic: string, queueId: number, clean: boolean): Promise<CompactionLog> {
+    const deps = { parts: this.#options, sizes: this.#sizes, owner: this.#owner, left: this.#left };
+    return recoverLog(deps, topic, queueId, clean);
   }
 
   start(): void {
@@ -601,10 +564,4 @@ function halt({ log, timer }: Entry): void {
   timer?.cancel();
   log.cuts++;
   log.interrupt();
-}
-
-/** Logs a warning if the disk is full. @throws any other error. */
-function warnIfDiskFull(error: unknown, logger: Logger): void {
-  if (!(error instanceof GantryError) || error.code !== 'DISK_FULL') throw error;
-  logger.warn(`the positions of compaction topics cannot be saved (${error.message}); trying again`);
 }

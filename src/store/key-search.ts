@@ -1,0 +1,49 @@
+// Searches by key in whichever index the store has, in files or in RocksDB, and in the sources of older messages.
+
+import { GantryError, nextTurn } from '../common/index.ts';
+import type { Engine } from './engine.ts';
+import type { StoreParts } from './load-store.ts';
+import type { QueryResult } from './read/message-reader.ts';
+import type { MessageRows } from './rows/index.ts';
+
+type KeyQuery = Parameters<MessageRows['query']>[0];
+
+/** See `MessageStore.queryMessage`. */
+export async function queryByKey(
+  { config }: StoreParts,
+  { older, reader, rows }: Engine,
+  query: KeyQuery,
+  maxMessages: number,
+): Promise<QueryResult> {
+  const { topic, key, type, begin, end, lastKey } = query;
+  const found = rows?.answersQueries
+    ? await rows.query(query, maxMessages)
+    : await reader.query(topic, key, maxMessages, begin, end, type);
+  // A query that continues after `lastKey` skips the sources of older messages, which would return the same messages
+  // for each page.
+  if (!older.isUsed || lastKey) return found;
+  const maxCount = Math.min(maxMessages, config.maxMsgsNumBatch);
+  return {
+    ...found,
+    records: await older.completeQuery(found.records, { topic, key, type, begin, end, maxCount }),
+  };
+}
+
+/** See `MessageStore.keyCandidates`. */
+export async function* candidatesOfKey(
+  { clock, config, dispatcher, index }: StoreParts,
+  { log, rows }: Engine,
+  topic: string,
+  key: string,
+): AsyncGenerator<number, void> {
+  if (index === undefined || !config.indexFileWriteEnable) {
+    if (rows?.answersQueries) return yield* await rows.allCandidates(topic, key);
+    throw new GantryError('CONFIG_VALUE', 'a read by key needs messageIndexEnable, and an index in files or RocksDB');
+  }
+  for (const { dispatched } = dispatcher; ; await nextTurn(clock)) {
+    const trouble = index.trouble ?? log.syncFailure?.message;
+    if (trouble !== undefined) throw new GantryError('IO', `the index may lack keys: ${trouble}`);
+    if (dispatcher.indexed >= Math.min(dispatched, dispatcher.dispatched))
+      return yield* index.allCandidates(topic, key);
+  }
+}
