@@ -4,46 +4,84 @@ import { NOT_READ_MS, sumBy } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { Unfinished } from '../../consume/account/keeper.ts';
 import { MessageState } from '../../consume/account/open-message.ts';
 import type { QueueAccount } from '../../consume/pop/account.ts';
 import { holdsBack } from '../../consume/pop/account.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { retentionMs } from '../../state/topic/topic-keeping.ts';
-import type { PopLimit, QueueLag, TopicLag } from './types.ts';
+import type { PopLimit, TopicLag } from './types.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'offsets' | 'pop' | 'store' | 'topics' | 'watch'>;
 
 /** A wait is reported if it takes its successors past this part of their retention time. */
 const EXPIRING_SHARE = 0.8;
 
-/** Returns undefined if the group does not pop the topic, or has no backlog in it. */
+/**
+ * Returns what keeps a group from going faster. The first cause that applies counts. Returns undefined if the group does
+ * not pop the topic, or has no backlog in it.
+ */
 export function popLimitOf(context: Context, group: string, lag: TopicLag): PopLimit | undefined {
   if (lag.ready === 0) return undefined;
-  const { clock, offsets, pop } = context;
+  const { clock, pop } = context;
   const now = clock.now();
   const accounts = accountsOf(context, group, lag.topic);
   const isBusy = now - pop.account.busyMs(lag.retryOf ?? lag.topic, group) < NOT_READ_MS;
   if (accounts.length === 0 && !isBusy) return undefined;
   if (lag.quota !== undefined) return { by: 'quota' };
-  const heads = accounts
-    .flatMap(({ order, unfinished }) => (order === 'none' ? [] : unfinished))
-    .filter((one) => !one.waitsForSibling);
-  const failing = heads.filter((one) => one.failures(now) > 0 && one.dueMs > now - NOT_READ_MS);
-  const heldBack = sumBy(failing, ({ total = lag.lag / heads.length }) => total);
-  if (lag.failures?.isFailing || 2 * heldBack > lag.lag) return { by: 'failures' };
-  const runs = ({ unfinished }: QueueAccount): boolean =>
-    unfinished.some((one) => one.isHeld(now) && one.holder?.isOpen !== false);
-  const isAsked = isBusy || accounts.some(({ usedMs }) => now - usedMs < NOT_READ_MS);
-  if (!isAsked && !offsets.topicsOf(group).some((topic) => accountsOf(context, group, topic).some(runs)))
-    return { by: 'nobody' };
-  const hot = heads.find(({ total = 0 }) => total > 1 && 2 * total > lag.lag);
-  if (hot !== undefined) return { by: 'key', key: hot.name!, messages: hot.total! };
-  const isAllOut = ({ lag: count, maxOffset, queueId }: QueueLag): boolean => {
-    const { order, readTo = 0, unfinished = [] } = pop.account.of({ group, queueId, topic: lag.topic }) ?? {};
-    return count === 0 || (order === 'queue' ? unfinished.length > 0 : readTo >= maxOffset);
-  };
-  const isSerial = heads.length > 0 && heads.every(({ dueMs }) => dueMs > now) && lag.queues.every(isAllOut);
-  return { by: isSerial ? 'order' : 'slots' };
+
+  const heads = headsOf(accounts);
+  if (isHeldByFailures(lag, heads, now)) return { by: 'failures' };
+
+  const hasPoppedLately = accounts.some(({ usedMs }) => now - usedMs < NOT_READ_MS);
+  const hasConsumer = isBusy || hasPoppedLately || hasRunningHandler(context, group, now);
+  if (!hasConsumer) return { by: 'nobody' };
+
+  const hotKey = heads.find(({ total = 0 }) => total > 1 && isMostOf(lag, total));
+  if (hotKey !== undefined) return { by: 'key', key: hotKey.name!, messages: hotKey.total! };
+
+  const areAllHeadsInvisible = heads.length > 0 && heads.every(({ dueMs }) => dueMs > now);
+  if (areAllHeadsInvisible && hasNoFurtherHead(context, group, lag)) return { by: 'order' };
+  return { by: 'slots' };
+}
+
+/** Returns the unfinished messages for which the rest of their key or queue waits. */
+function headsOf(accounts: readonly QueueAccount[]): Unfinished[] {
+  return accounts
+    .filter(({ order }) => order !== 'none')
+    .flatMap(({ unfinished }) => unfinished)
+    .filter(({ waitsForSibling }) => !waitsForSibling);
+}
+
+function isMostOf({ lag }: TopicLag, messages: number): boolean {
+  return 2 * messages > lag;
+}
+
+function isHeldByFailures(lag: TopicLag, heads: readonly Unfinished[], now: number): boolean {
+  if (lag.failures?.isFailing) return true;
+  const failing = heads.filter((head) => head.failures(now) > 0 && head.dueMs > now - NOT_READ_MS);
+  // Only order by key counts the messages behind a head.
+  const equalShare = lag.lag / heads.length;
+  const heldBack = sumBy(failing, ({ total }) => total ?? equalShare);
+  return isMostOf(lag, heldBack);
+}
+
+/** All topics of the group count, since its consumers may be busy with another. */
+function hasRunningHandler(context: Context, group: string, now: number): boolean {
+  const isRunning = (message: Unfinished): boolean => message.isHeld(now) && message.holder?.isOpen !== false;
+  return context.offsets
+    .topicsOf(group)
+    .some((topic) => accountsOf(context, group, topic).some(({ unfinished }) => unfinished.some(isRunning)));
+}
+
+/** Whether each queue is empty, blocked, or read to its end, so that another consumer would find nothing. */
+function hasNoFurtherHead({ pop }: Context, group: string, { queues, topic }: TopicLag): boolean {
+  return queues.every(({ lag, maxOffset, queueId }) => {
+    if (lag === 0) return true;
+    const account = pop.account.of({ group, queueId, topic });
+    if (account?.order === 'queue') return account.unfinished.length > 0;
+    return (account?.readTo ?? 0) >= maxOffset;
+  });
 }
 
 function accountsOf({ pop, topics }: Context, group: string, topic: string): QueueAccount[] {
@@ -59,9 +97,10 @@ export async function expiryOfSuccessors(
 ): Promise<number | undefined> {
   const now = context.clock.now();
   const { order = 'none', unfinished = [] } = context.pop.account.of(queue) ?? {};
-  if (order !== 'none' && isRetryTopic(queue.topic)) return await expiryBehindCopies(context, queue, unfinished);
-  const waiting =
-    order === 'none' ? [] : unfinished.filter((one) => one.state === MessageState.FAILED && (one.total ?? lag) > 1);
+  if (order === 'none') return undefined;
+  if (isRetryTopic(queue.topic)) return await expiryBehindCopies(context, queue, unfinished);
+  const hasSuccessors = ({ total = lag }: Unfinished): boolean => total > 1;
+  const waiting = unfinished.filter((message) => message.state === MessageState.FAILED && hasSuccessors(message));
   if (waiting.length === 0) return undefined;
   const keptMs = retentionMs(context, queue.topic);
   const oldest = waiting.reduce((a, b) => (a.offset < b.offset ? a : b));
@@ -86,9 +125,10 @@ async function expiryBehindCopies(
     const first = Math.max(offsets.query(group, topic, queueId), store.minOffsetInQueue(topic, queueId));
     if (first >= store.maxOffsetInQueue(topic, queueId)) continue;
     const holding = copies.filter((copy) => holdsBack(copy, queueId));
-    const storedMs = holding.length === 0 ? undefined : await watch.storeTime(topic, queueId, first);
-    if (storedMs !== undefined && holding.some(({ dueMs }) => dueMs - storedMs >= keptMs * EXPIRING_SHARE))
-      return storedMs + keptMs;
+    if (holding.length === 0) continue;
+    const storedMs = await watch.storeTime(topic, queueId, first);
+    if (storedMs === undefined) continue;
+    if (holding.some(({ dueMs }) => dueMs - storedMs >= keptMs * EXPIRING_SHARE)) return storedMs + keptMs;
   }
   return undefined;
 }

@@ -4,6 +4,7 @@
 // them over the network.
 
 import {
+  assert,
   type Clock,
   countOf,
   durationText,
@@ -13,7 +14,7 @@ import {
   type Random,
   RETRY_MS,
 } from '../../../../common/index.ts';
-import type { DepartureProgress, DepartureSpec, HandoverState } from './types.ts';
+import type { DepartureProgress, DepartureSpec, HandoverPlan, HandoverState } from './types.ts';
 
 export interface DepartingBroker {
   state(): Promise<HandoverState>;
@@ -31,6 +32,15 @@ interface Dependencies {
   show(step: string, text: string): void;
   /** With this, the broker stops in any case. A step that fails is reported here, and the next one follows. */
   readonly skip?: (reason: string) => void;
+}
+
+/** The outcome of one attempt to hand over. */
+interface Attempt {
+  readonly state: HandoverState;
+  /** It is undefined if the request has failed, or the broker was no master. */
+  readonly plan: HandoverPlan | undefined;
+  /** Why the broker is still the master, if it is. */
+  readonly reason: string;
 }
 
 /** RocketMQ's clients keep a route for 30 s. */
@@ -87,6 +97,15 @@ export class DepartureSteps {
     this.isWaiting = false;
   }
 
+  /** Whether the broker stops whatever the steps achieve, as after SIGTERM. */
+  get #mustStop(): boolean {
+    return this.#deps.skip !== undefined;
+  }
+
+  get #groupUnknownForMs(): number {
+    return this.#nowMs - this.#groupKnownAtMs;
+  }
+
   get #nowMs(): number {
     return this.#deps.clock.monotonic();
   }
@@ -96,25 +115,33 @@ export class DepartureSteps {
    * at least one therefore sees that the other goes, and waits. If both do, the random pause lets one go first.
    */
   async #untilDispensable(endMs: number): Promise<void> {
-    const { broker, random, skip } = this.#deps;
+    const { broker, skip } = this.#deps;
     if (this.#spec.waitMs === undefined) return;
-    const unknownMs = skip === undefined ? this.#spec.timeoutMs : SILENT_MS;
+    const maxUnknownMs = this.#mustStop ? SILENT_MS : this.#spec.timeoutMs;
     this.#groupKnownAtMs = this.#nowMs;
-    while (this.#nowMs - this.#groupKnownAtMs <= unknownMs) {
+    while (this.#groupUnknownForMs <= maxUnknownMs) {
       const state = await broker.stateInGroup().catch(() => undefined);
-      if (state !== undefined) {
-        this.#groupKnownAtMs = this.#nowMs;
-        const areAllLeaving = this.#areAllLeaving(state);
-        if (state.neededBecause === undefined && !this.isWaiting) return;
-        this.isWaiting = state.neededBecause !== undefined && !areAllLeaving;
-        if (state.neededBecause === undefined) continue;
-        if (areAllLeaving) return await this.#pause('all', 'all replicas are leaving, so none waits', NOTICE_MS);
-        if (this.#nowMs >= endMs) fail(`${state.address} is still needed: ${state.neededBecause}`);
+      if (state === undefined) {
+        await this.#pause('unknown', 'waiting for a controller', this.#randomRetryMs());
+        continue;
       }
-      const text = state ? `waiting for another replica: ${state.neededBecause}` : 'waiting for a controller';
-      await this.#pause(state ? 'needed' : 'unknown', text, RETRY_MS / 2 + random.int(RETRY_MS));
+      this.#groupKnownAtMs = this.#nowMs;
+      const areAllLeaving = this.#areAllLeaving(state);
+      const isNeeded = state.neededBecause !== undefined;
+      const wasWaiting = this.isWaiting;
+      this.isWaiting = isNeeded && !areAllLeaving;
+      // Another broker may have counted on this one while it waited, so it asks once more.
+      if (!isNeeded && wasWaiting) continue;
+      if (!isNeeded) return;
+      if (areAllLeaving) return await this.#pause('all', 'all replicas are leaving, so none waits', NOTICE_MS);
+      if (this.#nowMs >= endMs) fail(`${state.address} is still needed: ${state.neededBecause}`);
+      await this.#pause('needed', `waiting for another replica: ${state.neededBecause}`, this.#randomRetryMs());
     }
     skip?.('no controller says whether the group can spare this broker');
+  }
+
+  #randomRetryMs(): number {
+    return RETRY_MS / 2 + this.#deps.random.int(RETRY_MS);
   }
 
   #areAllLeaving({ others }: HandoverState): boolean {
@@ -125,26 +152,52 @@ export class DepartureSteps {
 
   /** An attempt that fails before the election changes nothing, so it can be repeated. */
   async #handOver(): Promise<void> {
-    const { broker, skip } = this.#deps;
+    assert(!this.isWaiting, 'a broker hands over while the others count on it to stay');
     const endMs = this.#nowMs + this.#spec.timeoutMs;
     for (;;) {
-      const begun = await broker.handOver().catch(errorText);
-      const state = await this.#afterAttempt();
-      const plan = typeof begun === 'string' ? undefined : begun.plan;
-      const failure = plan?.successor && state.attempt?.error;
-      if (!state.isMaster && failure) fail(`this broker is a slave now, but ${failure}; see "gantry doctor"`);
-      if (!state.isMaster || (skip !== undefined && plan?.candidates.length === 0)) return;
-      const reason = typeof begun === 'string' ? begun : (plan?.obstacle ?? failure ?? 'it was elected again');
-      if (plan?.candidates.some(({ address }) => address !== undefined)) this.#groupKnownAtMs = this.#nowMs;
-      if (skip !== undefined && this.#nowMs - this.#groupKnownAtMs >= SILENT_MS) {
-        fail(`nobody has been able to grant a handover for ${durationText(SILENT_MS)}: ${reason}`);
-      }
-      const inGroup = plan === undefined ? state : await broker.stateInGroup().catch(() => state);
-      if ((skip ?? this.#spec.waitMs) !== undefined && this.#areAllLeaving(inGroup)) return;
-      const isHopeless = plan?.mayPass === false || (skip !== undefined && state.hasSlaves === false);
-      if (isHopeless || this.#nowMs + RETRY_MS > endMs) fail(`${state.address} stays the master: ${reason}`);
+      const attempt = await this.#attemptHandover();
+      const { plan, reason, state } = attempt;
+      if (!state.isMaster) return;
+      const isOnlyReplica = plan?.candidates.length === 0;
+      if (this.#mustStop && isOnlyReplica) return;
+      this.#failIfGroupIsSilent(attempt);
+      if (await this.#leavesWithAllOthers(attempt)) return;
+      const hasTimeLeft = this.#nowMs + RETRY_MS <= endMs;
+      if (!hasTimeLeft || !this.#isRetriable(attempt)) fail(`${state.address} stays the master: ${reason}`);
       await this.#pause('retry', `trying again: ${reason}`, RETRY_MS);
     }
+  }
+
+  async #attemptHandover(): Promise<Attempt> {
+    const answer = await this.#deps.broker.handOver().catch(errorText);
+    const state = await this.#afterAttempt();
+    if (typeof answer === 'string') return { state, plan: undefined, reason: answer };
+    const { plan } = answer;
+    // Without a successor nothing was begun, and the error would be that of an earlier attempt.
+    const failure = plan?.successor ? state.attempt?.error : undefined;
+    if (!state.isMaster && failure) fail(`this broker is a slave now, but ${failure}; see "gantry doctor"`);
+    return { state, plan, reason: plan?.obstacle ?? failure ?? 'it was elected again' };
+  }
+
+  #failIfGroupIsSilent({ plan, reason }: Attempt): void {
+    const isGroupKnown = plan?.candidates.some(({ address }) => address !== undefined);
+    if (isGroupKnown) this.#groupKnownAtMs = this.#nowMs;
+    if (this.#mustStop && this.#groupUnknownForMs >= SILENT_MS) {
+      fail(`nobody has been able to grant a handover for ${durationText(SILENT_MS)}: ${reason}`);
+    }
+  }
+
+  /** A group that is being shut down needs no successor. */
+  async #leavesWithAllOthers({ plan, state }: Attempt): Promise<boolean> {
+    const inGroup = plan === undefined ? state : await this.#deps.broker.stateInGroup().catch(() => state);
+    const isLeaving = this.#mustStop || this.#spec.waitMs !== undefined;
+    return isLeaving && this.#areAllLeaving(inGroup);
+  }
+
+  #isRetriable({ plan, state }: Attempt): boolean {
+    const isObstaclePermanent = plan?.mayPass === false;
+    const stopsWithoutSlaves = this.#mustStop && state.hasSlaves === false;
+    return !isObstaclePermanent && !stopsWithoutSlaves;
   }
 
   async #afterAttempt(): Promise<HandoverState> {
@@ -158,16 +211,19 @@ export class DepartureSteps {
 
   /** An idle producer may still have the old route, so this lasts for all of `lingerMs` even if no send comes. */
   async #linger(): Promise<void> {
-    const { broker, skip } = this.#deps;
+    const { broker } = this.#deps;
     const { lingerMs, timeoutMs } = this.#spec;
     if (lingerMs === 0 || (await broker.state()).isMaster) return;
-    const maxMs = skip === undefined ? lingerMs + timeoutMs : LINGER_MS;
-    for (let followedAtMs = this.#nowMs; ; ) {
+    const maxMs = this.#mustStop ? LINGER_MS : lingerMs + timeoutMs;
+    let followedAtMs = this.#nowMs;
+    for (;;) {
       const state = await broker.state();
       const { address, forwarding } = state;
       if (state.isMaster) fail(`${address} has become the master again`);
-      if (state.isFollowing || skip === undefined) followedAtMs = this.#nowMs;
-      if (forwarding === undefined || forwarding.forMs >= maxMs || this.#nowMs - followedAtMs > SILENT_MS) return;
+      if (forwarding === undefined || forwarding.forMs >= maxMs) return;
+      if (state.isFollowing) followedAtMs = this.#nowMs;
+      const isSuccessorSilent = this.#nowMs - followedAtMs > SILENT_MS;
+      if (this.#mustStop && isSuccessorSilent) return;
       const leftMs = lingerMs - forwarding.forMs;
       const sender = recentSender(state);
       if (leftMs <= 0 && sender === undefined) return;
@@ -177,6 +233,7 @@ export class DepartureSteps {
   }
 
   async #pause(step: string, text: string, ms: number): Promise<void> {
+    assert(!this.progress.isOver, 'a departure continues after it has reported its end');
     this.progress = { isOver: false, step, text };
     this.#deps.show(step, text);
     await pause(this.#deps.clock, ms);

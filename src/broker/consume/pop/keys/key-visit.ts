@@ -2,7 +2,8 @@
 //
 //   lock ─► read keys until enough are ready ─► choose ─► read their messages, in runs of consecutive offsets ─► unlock
 //
-// Keys are read only when too few are ready, so that few are open.
+// Keys are read only when too few are ready, so that few are open. A key may have messages in several queues. The
+// horizon is the position up to which all queues have been scanned: below it, a key has no unknown earlier message.
 
 import { type GantryError, guarded, innerList, sumBy } from '../../../../common/index.ts';
 import {
@@ -47,7 +48,7 @@ export class KeyVisit {
   readonly #result: GetResult;
   readonly #reader: KeyReader;
   readonly #steps: Steps;
-  /** The keys that this pop has chosen stay out of line until it ends. */
+  /** The keys that this pop has chosen are offered to no other until it ends. */
   readonly #chosen: OpenKey[] = [];
   readonly #taken = new Map<KeyQueue, number[]>();
 
@@ -55,12 +56,16 @@ export class KeyVisit {
   static run(deps: VisitDependencies, pop: Pop): boolean {
     if (pop.areKeysBlocked) return true;
     const queues = queuesOf(deps.context, pop);
-    // A queue was added or reset meanwhile, so the pop looks again.
-    if (queues === undefined) pop.hasWaited = true;
-    if (!queues?.length) return true;
+    if (queues === undefined) {
+      // A queue was added or reset meanwhile, so the pop starts again.
+      pop.hasWaited = true;
+      return true;
+    }
+    if (queues.length === 0) return true;
     const { table } = queues[0]!;
     if (pop.isByKey) deps.context.pop.inherited.reopenOnce(table, pop);
     if (table.tryLock()) return new KeyVisit(deps, pop, queues).#run();
+    // Another pop is reading the table, so this step is repeated after it.
     pop.visit--;
     table.whenFree(() => deps.goOn(pop));
     return false;
@@ -103,20 +108,37 @@ export class KeyVisit {
 
   readonly #ready = (error?: GantryError): void => {
     const pop = this.#pop;
-    // Retention has just deleted the messages, so the next look skips them.
+    // Retention has just deleted the messages, so the next visit skips them.
     if (error !== undefined && error.code !== 'REMOVED') reportVisitFailure(this.#deps, pop, pop.topic, error);
-    if (error !== undefined || !pop.isWanted || this.#isOutdated()) this.#end();
-    else if (!this.#run()) return;
+    const canContinue = error === undefined && pop.isWanted && !this.#isOutdated();
+    if (canContinue) {
+      const isFinished = this.#run();
+      if (!isFinished) return;
+    } else {
+      this.#end();
+    }
     this.#deps.goOn(pop);
   };
 
   /** Whether a queue was added, reset or removed during a wait. */
   #isOutdated(): boolean {
+    return this.#hasTableChanged() || this.#hasQueueCountChanged() || this.#hasOffsetMoved();
+  }
+
+  #hasTableChanged(): boolean {
+    return this.#table.generation !== this.#generation;
+  }
+
+  #hasQueueCountChanged(): boolean {
     const { context } = this.#deps;
-    if (this.#table.generation !== this.#generation) return true;
-    if (context.topics.version !== this.#topicsVersion && queuesOf(context, this.#pop)?.length !== this.#queues.length)
-      return true;
-    if (sumBy(this.#table.matching.values(), (count) => count) === this.#table.queues.size) return false;
+    if (context.topics.version === this.#topicsVersion) return false;
+    return queuesOf(context, this.#pop)?.length !== this.#queues.length;
+  }
+
+  #hasOffsetMoved(): boolean {
+    const { context } = this.#deps;
+    const knownToMatch = sumBy(this.#table.matching.values(), (count) => count);
+    if (knownToMatch === this.#table.queues.size) return false;
     return this.#queues.some(
       ({ group, lowest, queueId, topic }) => context.pop.queues.of(topic, group, queueId).committed !== lowest,
     );
@@ -133,8 +155,9 @@ export class KeyVisit {
     if (this.#queues.some(({ isVerified }) => !isVerified)) return;
     while (pop.isWanted && !pop.isFull && this.#taken.size === 0) {
       const horizon = yield* this.#readKeys();
-      const chosen = pop.isFull || this.#table.generation !== this.#generation ? [] : this.#choose(horizon);
-      for (let at = 0; at < chosen.length && pop.lackedBytes === 0; ) at += yield* this.#take(chosen, at);
+      const chosen = pop.isFull || this.#hasTableChanged() ? [] : this.#choose(horizon);
+      let handled = 0;
+      while (handled < chosen.length && pop.lackedBytes === 0) handled += yield* this.#take(chosen, handled);
       pop.hasLastAttempt &&= pop.count > 0;
       pop.hasMore ||= reader.isSpent;
       if (chosen.length === 0 || reader.isSpent || reader.isStalled) return;
@@ -211,14 +234,8 @@ export class KeyVisit {
     const result = this.#result;
     const { isChosen, isOpen, offset, queue } = chosen[from]!;
     const { group, queueId, topic } = queue;
-    if (!isChosen || !isOpen || this.#table.generation !== this.#generation) return 1;
-    let length = 1;
-    while (
-      !queue.isRetry &&
-      chosen[from + length]?.queue === queue &&
-      chosen[from + length]!.offset === offset + length
-    )
-      length++;
+    if (!isChosen || !isOpen || this.#hasTableChanged()) return 1;
+    const length = runLength(chosen, from);
     const filter = ownRetries(context, topic, group, pop.filter);
     const guard = consumers.differences
       .of(group, pop.topic)
@@ -233,9 +250,11 @@ export class KeyVisit {
     };
     const cursor = store.cursor(result);
     yield guard === undefined ? cursor.select(request) : guard.select(cursor, request);
-    if (guard?.isBlocked) return this.#leaveToOthers(chosen[from]!);
-    while (result.count > 0 && result.queueOffsets[result.count - 1]! >= offset + length)
-      keepFirst(result, result.count - 1);
+    if (guard?.isBlocked) {
+      this.#leaveToOthers(chosen[from]!);
+      return 1;
+    }
+    dropFrom(result, offset + length);
     if (result.count > 0 && !pop.reserveRoom(result.totalBytes, pop.bodyBytes)) return length;
     pop.reserve(result.totalBytes);
     yield cursor.copy(pop.body, pop.bodyBytes);
@@ -261,33 +280,31 @@ export class KeyVisit {
   }
 
   /** Wakes the other members for a message that only they want, once, as `QueueVisit` does. */
-  #leaveToOthers(key: OpenKey): 1 {
+  #leaveToOthers(key: OpenKey): void {
     const { filter, group, topic } = this.#pop;
     if (key.offeredAt !== key.popTime) this.#deps.context.pop.waiting.notifyEachFilter(topic, group, filter);
     key.offeredAt = key.popTime;
-    return 1;
   }
 
   #deliver(queue: KeyQueue, run: readonly OpenKey[]): void {
     const { delivery, offsets, pop: pops } = this.#deps.context;
     const pop = this.#pop;
     const result = this.#result;
-    const { group, queueId, topic } = queue;
+    const { group, topic } = queue;
     const { bodyBytes: start, handout } = pop;
     const delivered: OpenKey[] = [];
     let at = start;
     for (const key of run) {
       const { attempts, offset } = key;
-      if (delivered.length === result.count || result.queueOffsets[delivered.length] !== offset) {
+      const wasRead = delivered.length < result.count && result.queueOffsets[delivered.length] === offset;
+      if (!wasRead) {
         // The filter rejects the message, or it no longer exists.
         queue.finish(key);
         continue;
       }
-      const size = result.sizes[delivered.push(key) - 1]!;
-      // A message from a retry topic has a count of its own.
-      if (attempts > 0 && topic !== pop.topic) raiseAttempts(pop.body, at, size, attempts);
-      else if (attempts > 0)
-        pop.orderCounts = addItem(pop.orderCounts, offsetOrderCountItem(topic, queueId, offset, attempts));
+      const size = result.sizes[delivered.length]!;
+      delivered.push(key);
+      if (attempts > 0) this.#reportAttempts(key, at, size);
       pops.keys.take(key, handout);
       innerList(this.#taken, queue).push(offset);
       at += size;
@@ -301,30 +318,69 @@ export class KeyVisit {
     delivery.count(offsets.of(group, topic), result);
   }
 
+  /** Tells the client of earlier deliveries. The record of a retry has a count of its own, which is raised in place. */
+  #reportAttempts({ attempts, offset, queue: { queueId, topic } }: OpenKey, at: number, size: number): void {
+    const pop = this.#pop;
+    if (topic !== pop.topic) raiseAttempts(pop.body, at, size, attempts);
+    else pop.orderCounts = addItem(pop.orderCounts, offsetOrderCountItem(topic, queueId, offset, attempts));
+  }
+
   #end(): void {
+    this.#pop.hasWaited ||= this.#hasTableChanged();
+    this.#putBackUntaken();
+    this.#countRest();
+    this.#describeTaken();
+    this.#deps.giveResult(this.#result);
+    this.#deps.context.pop.order.byKey.watch(this.#table);
+    this.#table.unlock();
+  }
+
+  #putBackUntaken(): void {
+    const untaken = this.#chosen.filter(({ isChosen, isOpen }) => isChosen && isOpen);
+    const hasReachedLimit = this.#chosen.length >= MAX_LEFT;
+    // Keys that the filter has rejected don't wait for another member, so more may lie behind them.
+    const hasMadeProgress = untaken.length < this.#chosen.length;
+    this.#pop.hasMore ||= hasReachedLimit && hasMadeProgress;
+    for (const key of untaken) this.#table.putBack(key);
+  }
+
+  /**
+   * Adds the messages that are still available to `pop.rest`, by which the pop wakes the next waiting one. So the table
+   * need not wake pops for these queues. For keys that this pop can't take, that would repeat without end.
+   */
+  #countRest(): void {
+    const { stirred } = this.#table;
+    for (const queue of this.#served) {
+      if (stirred.size > 0) stirred.delete(queue);
+      this.#pop.rest += queue.available(queue.end);
+    }
+  }
+
+  /** Fills the fields of the answer from which the client makes its receipt handles. */
+  #describeTaken(): void {
     const { pop: pops } = this.#deps.context;
     const pop = this.#pop;
-    const table = this.#table;
-    // Keys that the filter has rejected don't wait for another member, so more may lie behind them.
-    const left = this.#chosen.filter(({ isChosen, isOpen }) => isChosen && isOpen);
-    pop.hasMore ||= this.#chosen.length >= MAX_LEFT && left.length < this.#chosen.length;
-    pop.hasWaited ||= table.generation !== this.#generation;
-    for (const key of left) table.putBack(key);
-    for (const queue of this.#served) {
-      // The pop passes on what it leaves here. A wake-up for keys that it can't take would repeat without end.
-      if (table.stirred.size > 0) table.stirred.delete(queue);
-      pop.rest += queue.available(queue.end);
-    }
     for (const [{ group, queueId, topic }, taken] of this.#taken) {
       pop.starts = addItem(pop.starts, startOffsetItem(topic, queueId, taken[0]!));
       pop.offsets = addItem(pop.offsets, messageOffsetsItem(topic, queueId, taken, taken.length));
       pop.orderCounts = addItem(pop.orderCounts, queueOrderCountItem(topic, queueId, 0));
       pops.queues.of(topic, group, queueId).usedMs = pop.popTime;
     }
-    this.#deps.giveResult(this.#result);
-    pops.order.byKey.watch(table);
-    table.unlock();
   }
+}
+
+/** Counts the keys from `chosen[from]` on whose offsets are consecutive. A retry may not be due, and is read alone. */
+function runLength(chosen: readonly OpenKey[], from: number): number {
+  const { offset, queue } = chosen[from]!;
+  if (queue.isRetry) return 1;
+  let length = 1;
+  while (chosen[from + length]?.queue === queue && chosen[from + length]!.offset === offset + length) length++;
+  return length;
+}
+
+/** Drops the messages from the queue offset `end` on. A read gets that far if its filter has rejected some. */
+function dropFrom(result: GetResult, end: number): void {
+  while (result.count > 0 && result.queueOffsets[result.count - 1]! >= end) keepFirst(result, result.count - 1);
 }
 
 function isNear({ offset }: OpenKey, others: readonly OpenKey[]): boolean {
