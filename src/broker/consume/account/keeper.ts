@@ -53,3 +53,8 @@ export function changedInOrder({ handle: { popTime } }: Change, outcome: ChangeO
 export function deliveryKey({ group, queueId, topic }: GroupQueue, offset: number, popTime: number): string {
   return `${topic}@${group}@${queueId}@${offset}@${popTime}`;
 }
+
+/** No key has this name, because its first character separates properties. */
+export function keylessName(queue: number | string): string {
+  return `\u0002${queue}`;
+}

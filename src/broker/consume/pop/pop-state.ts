@@ -49,8 +49,9 @@ import type { ScheduleMessageService } from '../../produce/schedule/schedule-mes
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
-import { Account } from './account.ts';
+import { Account } from '../account/account.ts';
 import { AccountRebuild } from './account-rebuild.ts';
+import { adoptIfUnknown } from './adoption.ts';
 import { CheckPointKeeper } from './check-point-keeper.ts';
 import { InheritedKeys } from './keys/inherited-keys.ts';
 import { KeyKeeper } from './keys/key-keeper.ts';
@@ -149,7 +150,8 @@ export class PopState {
       unstored: this.unstored,
     });
     this.keys = new KeyKeeper({ ...deps, queues, tables: orders.byKey });
-    this.account = new Account({ ...deps, pop: this });
+    const context = { ...deps, pop: this };
+    this.account = new Account({ ...context, adoptIfUnknown: (...delivery) => adoptIfUnknown(context, ...delivery) });
   }
 
   /**

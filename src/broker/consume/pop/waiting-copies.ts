@@ -8,6 +8,7 @@ import type { MessageStore } from '../../../store/index.ts';
 import type { ScheduleMessageService } from '../../produce/schedule/schedule-message-service.ts';
 import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { WaitingCopy } from '../account/sources.ts';
 import { shardingKeyOf } from './keys/key-queue.ts';
 import { keyName } from './keys/open-key.ts';
 import { MAX_ACCOUNTED } from './open-pops.ts';
@@ -16,18 +17,6 @@ interface Dependencies {
   readonly schedule: ScheduleMessageService;
   readonly store: MessageStore;
   readonly timer: TimerMessageService;
-}
-
-export interface WaitingCopy {
-  readonly msgId: string | undefined;
-  readonly key: string | undefined;
-  readonly failures: number;
-  readonly lastError: string | undefined;
-  readonly bornMs: number;
-  readonly dueMs: number;
-  /** Its delay level, or 0 for the timer, and its offset in that one's queue. */
-  readonly level: number;
-  readonly queueOffset: number;
 }
 
 type CopyRecord = Pick<

@@ -2,7 +2,7 @@
 
 import { normalTopicOf } from '../../../message/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { oldestHeld } from '../../consume/pop/account.ts';
+import { oldestHeld } from '../../consume/account/account.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { ALL_TOPICS } from '../../state/owed/subscriptions.ts';
 import { liteParts } from '../../state/topic/lite-names.ts';

@@ -5,7 +5,8 @@ import type { BrokerContext } from '../../broker-context.ts';
 import type { Unfinished } from '../../consume/account/keeper.ts';
 import { messageInQueue } from '../../consume/account/message-in-queue.ts';
 import { MessageState } from '../../consume/account/open-message.ts';
-import { shownKeyOf, type WaitingCopy } from '../../consume/pop/waiting-copies.ts';
+import type { WaitingCopy } from '../../consume/account/sources.ts';
+import { shownKeyOf } from '../../consume/pop/waiting-copies.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { GroupSnapshot, Job, QueueLag } from './types.ts';
 

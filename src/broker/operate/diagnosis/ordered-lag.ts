@@ -2,11 +2,11 @@
 // these cases an old message need not mean that the consumers are too slow.
 
 import type { BrokerContext } from '../../broker-context.ts';
+import type { QueueAccount } from '../../consume/account/account.ts';
+import { hasRenewedLease } from '../../consume/account/account.ts';
 import type { Unfinished } from '../../consume/account/keeper.ts';
 import { messageInQueue } from '../../consume/account/message-in-queue.ts';
 import { MessageState } from '../../consume/account/open-message.ts';
-import type { QueueAccount } from '../../consume/pop/account.ts';
-import { hasRenewedLease } from '../../consume/pop/account.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { BEHIND_MS } from './group-state.ts';
 import { handlerMsOf } from './handler-time.ts';

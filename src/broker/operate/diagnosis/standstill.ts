@@ -4,7 +4,7 @@
 import { forEachInTurns } from '../../base/in-turns.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { hasRenewedLease, oldestHeld } from '../../consume/pop/account.ts';
+import { hasRenewedLease, oldestHeld } from '../../consume/account/account.ts';
 import type { ClientChannelInfo } from '../../state/client/consumer-group-info.ts';
 import { ALL_TOPICS } from '../../state/owed/subscriptions.ts';
 import { MIN_REPEATS } from '../../state/progress/failing-groups.ts';

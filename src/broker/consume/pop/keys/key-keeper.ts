@@ -1,14 +1,17 @@
 // Keeps the pops that are ordered by key. The group's offset in each queue is that of its lowest unfinished message.
 
 import type { Clock } from '../../../../common/index.ts';
+import type { StoredMessage } from '../../../../message/index.ts';
 import { isOrderedByKey } from '../../../../protocol/index.ts';
 import type { ConsumptionTables } from '../../../state/dependencies.ts';
 import type { GroupQueue } from '../../../state/owed/owed-messages.ts';
 import { type Change, type Changed, changedInOrder, type Keeper, type Receipt } from '../../account/keeper.ts';
-import type { Handout } from '../../account/open-message.ts';
+import { type Handout, MessageState } from '../../account/open-message.ts';
+import type { KeyHead } from '../../account/sources.ts';
 import type { PopQueues } from '../pop-queues.ts';
 import type { KeyOrders } from './key-orders.ts';
 import type { KeyQueue } from './key-queue.ts';
+import { headOf } from './key-table.ts';
 import type { OpenKey } from './open-key.ts';
 
 interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
@@ -17,7 +20,10 @@ interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
   readonly tables: KeyOrders;
 }
 
-/** Apart from `matchesOffsets`, `take` and `list`, its methods may be called only while no pop is reading the table. */
+/**
+ * Apart from `matchesOffsets`, `headBefore`, `take` and `list`, its methods may be called only while no pop is reading the
+ * table.
+ */
 export class KeyKeeper implements Keeper<OpenKey> {
   readonly #deps: Dependencies;
   #isCommitting = false;
@@ -45,6 +51,22 @@ export class KeyKeeper implements Keeper<OpenKey> {
     }
     matching.set(topic, count);
     return true;
+  }
+
+  /** See `Account.keyHeadOf`. */
+  headBefore(group: string, message: StoredMessage): KeyHead | 'finished' | undefined {
+    const { queueId, queueOffset, topic } = message;
+    const queue = this.current({ group, queueId, topic });
+    if (queue === undefined || queueOffset < queue.lowest) return undefined;
+    const name = queue.nameOf(message.queueOffset, message.properties);
+    const own = queue.find(name);
+    if (queueOffset < (own?.offset ?? queue.scanned)) return 'finished';
+    const first = queue.table.siblingsOf(name || queue.keyless);
+    const head = own?.line === undefined ? first && headOf(first) : own;
+    if (head === undefined || head.state === MessageState.SEARCHING) return undefined;
+    if (head === own && head.offset === queueOffset) return { head, ahead: 0 };
+    const rank = queue.rankOf(message.physicalOffset);
+    return { head, ahead: 1 + (head.later?.filter((value, at) => at % 2 === 1 && value < rank).length ?? 0) };
   }
 
   take(key: OpenKey, handout: Handout): undefined {

@@ -12,6 +12,7 @@ import { assert, mark, sumBy } from '../../../../common/index.ts';
 import { PropertyName } from '../../../../message/index.ts';
 import { isRetryTopic } from '../../../../protocol/index.ts';
 import type { GroupQueue } from '../../../state/owed/owed-messages.ts';
+import { keylessName } from '../../account/keeper.ts';
 import type { ChangeOutcome, ChangeReason, Handout } from '../../account/open-message.ts';
 import { MessageState } from '../../account/open-message.ts';
 import type { OrderInfo } from '../../account/order-info.ts';
@@ -358,11 +359,6 @@ export class KeyQueue {
 /** Returns the name of a message's sharding key, which is empty if it has none. */
 export function shardingKeyOf(properties: ReadonlyMap<string, string>): string {
   return keyName(properties.get(PropertyName.SHARDING_KEY) ?? properties.get(GO_KEY_PROPERTY) ?? '');
-}
-
-/** No key has this name, because its first character separates properties. */
-export function keylessName(queue: number | string): string {
-  return `\u0002${queue}`;
 }
 
 function offsetOf({ offset }: OpenKey): number {

@@ -18,6 +18,7 @@ import {
 import { MATCH_ALL } from '../../../../protocol/filter/index.ts';
 import type { GetResult, TagFilter } from '../../../../store/index.ts';
 import { ownRetries } from '../../../state/subscription/shared-retry-topics.ts';
+import { keylessName } from '../../account/keeper.ts';
 import { countToTake, MessageState } from '../../account/open-message.ts';
 import { keepFirst } from '../../delivery/keep-first.ts';
 import { appendRecords, raiseAttempts, recodeRetries } from '../answer-records.ts';
@@ -26,7 +27,7 @@ import { retryTopicsToRead } from '../retry-topics.ts';
 import type { VisitContext, VisitDependencies } from '../visit-dependencies.ts';
 import { reportVisitFailure } from '../visit-dependencies.ts';
 import type { KeyQueue } from './key-queue.ts';
-import { DUE_PROPERTY, keylessName } from './key-queue.ts';
+import { DUE_PROPERTY } from './key-queue.ts';
 import { KeyReader, SCAN_MESSAGES, type Steps } from './key-reader.ts';
 import type { KeyTable } from './key-table.ts';
 import type { OpenKey } from './open-key.ts';

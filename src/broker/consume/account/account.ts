@@ -6,17 +6,17 @@ import type { StoredMessage } from '../../../message/index.ts';
 import { normalTopicOf, POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
 import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import type { Change, Changed, Keeper, Receipt, Unfinished } from '../account/keeper.ts';
-import { changedInOrder } from '../account/keeper.ts';
-import { MessageState } from '../account/open-message.ts';
-import type { OrderContext } from './adoption.ts';
-import { adoptIfUnknown } from './adoption.ts';
-import type { KeyQueue } from './keys/key-queue.ts';
-import { keylessName } from './keys/key-queue.ts';
-import type { SampledKey } from './keys/key-sample.ts';
-import { headOf } from './keys/key-table.ts';
-import type { ReadLock } from './read-lock.ts';
-import type { WaitingCopy } from './waiting-copies.ts';
+import {
+  type Change,
+  type Changed,
+  changedInOrder,
+  type Keeper,
+  keylessName,
+  type Receipt,
+  type Unfinished,
+} from './keeper.ts';
+import { MessageState } from './open-message.ts';
+import type { AccountDependencies, KeyedQueue, KeyHead, Lock, SampledKey, WaitingCopy } from './sources.ts';
 
 /** How a group stands in a queue that it pops. It is valid until the next `await`. */
 export interface QueueAccount {
@@ -42,16 +42,10 @@ export interface Outstanding {
   readonly retrying: number;
 }
 
-/** The message that holds up a key. At least `ahead` messages come before the one that was asked about. */
-export interface KeyHead {
-  readonly head: Unfinished & { readonly queue: GroupQueue };
-  readonly ahead: number;
-}
-
 export class Account {
-  readonly #deps: OrderContext;
+  readonly #deps: AccountDependencies;
 
-  constructor(deps: OrderContext) {
+  constructor(deps: AccountDependencies) {
     this.#deps = deps;
   }
 
@@ -65,7 +59,7 @@ export class Account {
   whenReady(receipt: Receipt, offset: number, isLease: boolean, run: () => void): void {
     const lock = this.#lockOf(receipt);
     if (lock?.isLocked) lock.whenFree(() => this.whenReady(receipt, offset, isLease, run));
-    else adoptIfUnknown(this.#deps, receipt, offset, isLease, run);
+    else this.#deps.adoptIfUnknown(receipt, offset, isLease, run);
   }
 
   acknowledge(receipt: Receipt, offsets: readonly number[]): string | undefined {
@@ -201,27 +195,16 @@ export class Account {
   }
 
   /** For OwedMessages: a group that is ordered by key has also finished messages beyond its offset. */
-  scannedKeys(queue: GroupQueue): Pick<KeyQueue, 'scanned' | 'unfinishedBetween'> | undefined {
+  scannedKeys(queue: GroupQueue): Pick<KeyedQueue, 'scanned' | 'unfinishedBetween'> | undefined {
     return this.#deps.pop.keys.current(queue);
   }
 
   /** Returns undefined unless the group is ordered by key, and has scanned the message or an unfinished one of its key. */
   keyHeadOf(group: string, message: StoredMessage): KeyHead | 'finished' | undefined {
-    const { queueId, queueOffset, topic } = message;
-    const queue = this.#deps.pop.keys.current({ group, queueId, topic });
-    if (queue === undefined || queueOffset < queue.lowest) return undefined;
-    const name = queue.nameOf(message.queueOffset, message.properties);
-    const own = queue.find(name);
-    if (queueOffset < (own?.offset ?? queue.scanned)) return 'finished';
-    const first = queue.table.siblingsOf(name || queue.keyless);
-    const head = own?.line === undefined ? first && headOf(first) : own;
-    if (head === undefined || head.state === MessageState.SEARCHING) return undefined;
-    if (head === own && head.offset === queueOffset) return { head, ahead: 0 };
-    const rank = queue.rankOf(message.physicalOffset);
-    return { head, ahead: 1 + (head.later?.filter((value, at) => at % 2 === 1 && value < rank).length ?? 0) };
+    return this.#deps.pop.keys.headBefore(group, message);
   }
 
-  #lockOf(queue: GroupQueue): ReadLock | undefined {
+  #lockOf(queue: GroupQueue): Lock | undefined {
     const { order, queues } = this.#deps.pop;
     const table = order.byKey.peek(queue)?.table;
     return table?.isLocked ? table : queues.find(queue.topic, queue.group, queue.queueId);
