@@ -1,6 +1,6 @@
 // A proxy's view of the users that the brokers keep. RocketMQ calls this ProxyAuthenticationMetadataProvider.
 
-import { type Clock, errorText, GantryError, type Logger, SeldomWarning } from '../common/index.ts';
+import { type Clock, errorText, GantryError, type Logger, RateLimitedWarning } from '../common/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../remoting/index.ts';
 import { Account, type Accounts } from './account.ts';
 import { NAME_LIMIT, readAclInfo, readUserInfo } from './account-info.ts';
@@ -20,14 +20,14 @@ const MAX_LOOKUPS = 256;
 export class RemoteAccounts implements Accounts {
   readonly #ask: AskBroker;
   readonly #clock: Clock;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #known = new Map<string, { account: Account; connections: number; fetchedAt: number }>();
   readonly #lookups = new Map<string, Promise<void>>();
 
   constructor(ask: AskBroker, clock: Clock, logger: Logger) {
     this.#ask = ask;
     this.#clock = clock;
-    this.#warnings = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
   }
 
   get(username: string): Account | undefined {

@@ -3,7 +3,7 @@
 
 import type { Socket } from 'node:net';
 import type { Settings } from '../common/config/index.ts';
-import { type Clock, type Logger, SeldomWarning } from '../common/index.ts';
+import { type Clock, type Logger, RateLimitedWarning } from '../common/index.ts';
 import {
   type Credentials,
   peerCertificateOf,
@@ -32,7 +32,7 @@ export class ReplicaAccess implements RequestGuard {
   readonly isRestricted: boolean;
   readonly #serverTls: Tls;
   readonly #clock: Clock;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #isAllowed: (ip: string) => boolean;
   /** Undefined if peers need not prove that they are replicas. */
   readonly #trust: ReplicaTrust | undefined;
@@ -59,7 +59,7 @@ export class ReplicaAccess implements RequestGuard {
     this.credentials = credentials;
     this.#serverTls = serverTls;
     this.#clock = clock;
-    this.#warnings = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     this.#isAllowed = ranges.length === 0 ? () => true : addressMatcher(ranges);
     this.#trust = needsLogin || trust.namesCertificates ? trust : undefined;
     this.isRestricted = ranges.length > 0 || this.#trust !== undefined;

@@ -425,7 +425,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   });
   role.addMasterDuty(definitions.joining());
   role.addMasterDuty(keptJobs);
-  pop.rebuild.whenDone(() => void context.keeping.lookAnew());
+  pop.rebuild.whenDone(() => void context.keeping.checkAgain());
   role.isPlanned = context.store.recovery.clean;
   role.addMasterDuty({ start: () => members.start(role.isPlanned), stop: () => members.stop() });
   role.addMasterDuty(context.savedClients);

@@ -6,7 +6,7 @@
 // The catalog is the object that lists what the tier has (cold/catalog.ts). This file answers the store's reads from
 // it. cold-view.ts decides whether it is valid for this store, and cold-upkeep.ts makes the changes above.
 
-import { endsWithin, errorText, GantryError, peekI64, SeldomWarning, viewOf } from '../common/index.ts';
+import { endsWithin, errorText, GantryError, peekI64, RateLimitedWarning, viewOf } from '../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../message/index.ts';
 import type { GetRequest, KeyQuery, OlderMessages, OlderRun, RetentionFloor } from '../store/index.ts';
 import { RemovalCheck, Scrub } from './backup-checks.ts';
@@ -48,7 +48,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   readonly #cache: ByteCache;
   readonly #sections: SectionDependencies;
   readonly #reads: QueueReads;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #view: ColdView;
   readonly #upkeep: ColdUpkeep;
 
@@ -77,7 +77,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       pace: (bytes) => store.older.pace(bytes),
       maxRunBytes: () => store.config.maxTransferBytesOnMessageInMemory,
     });
-    this.#seldom = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     this.#view = new ColdView(deps);
     this.#upkeep = new ColdUpkeep({
       ...deps,
@@ -105,8 +105,8 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   }
 
   /** Does what is due, or joins the work that is under way. It never rejects: a failure becomes a finding. */
-  look(): Promise<void> {
-    return this.#upkeep.look();
+  check(): Promise<void> {
+    return this.#upkeep.check();
   }
 
   /** Loads the newest catalog, or joins the load that is under way. @throws GantryError BUCKET */
@@ -316,7 +316,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       ...this.#sections,
       fileSize,
       writer,
-      onSearchCut: (text) => this.#seldom.warn('search', text),
+      onSearchCut: (text) => this.#warnings.warn('search', text),
       rangeAround: (position) => {
         if (!log.has(position, position + 1)) return undefined;
         return [

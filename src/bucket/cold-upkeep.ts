@@ -13,8 +13,8 @@ import {
   HOUR_MS,
   nextTurn,
   type Random,
+  RateLimitedWarning,
   reportBroken,
-  SeldomWarning,
   SharedRun,
   spareTime,
   type Timer,
@@ -77,7 +77,7 @@ export interface ColdUpkeepDependencies extends BaseDependencies {
 export class ColdUpkeep {
   readonly #deps: ColdUpkeepDependencies;
   readonly #buffers = new SpareBuffers();
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #retry: RetryPause;
   /**
    * This broker's id as the backup's writer, at the time when it last loaded the catalog. If its id is another one now,
@@ -92,13 +92,13 @@ export class ColdUpkeep {
   #failedAtEnd = 0;
   /** The kind of work whose failure the finding reports. */
   #failedWork: Work | undefined;
-  readonly #looking = new SharedRun();
+  readonly #checking = new SharedRun();
   #timers: Timer[] = [];
   #isStopped = false;
 
   constructor(deps: ColdUpkeepDependencies) {
     this.#deps = deps;
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     this.#retry = new RetryPause(deps.clock);
     this.#token = this.#newToken();
   }
@@ -106,8 +106,8 @@ export class ColdUpkeep {
   start(): void {
     const { clock, store } = this.#deps;
     // A broker that is not the writer only loads the catalog, which its readers and its retention must not wait for.
-    const look = (): void => void ((this.#retry.isOver || !this.#deps.uploader.isWriter) && this.look());
-    this.#timers = [clock.after(0, look), clock.every(store.config.cleanResourceInterval, look)];
+    const check = (): void => void ((this.#retry.isOver || !this.#deps.uploader.isWriter) && this.check());
+    this.#timers = [clock.after(0, check), clock.every(store.config.cleanResourceInterval, check)];
   }
 
   stop(): void {
@@ -120,8 +120,8 @@ export class ColdUpkeep {
   }
 
   /** Does what is due, or joins the work that is under way. It never rejects: a failure becomes a finding. */
-  look(): Promise<void> {
-    return this.#looking.run(() => this.#work().catch((error: unknown) => this.#failed(error)));
+  check(): Promise<void> {
+    return this.#checking.run(() => this.#work().catch((error: unknown) => this.#failed(error)));
   }
 
   async #work(): Promise<void> {
@@ -344,7 +344,7 @@ export class ColdUpkeep {
     const what = `${topic ?? 'the log'} from ${removal.start} to ${removal.end} in ${bucket.url}`;
     const needer = topic === undefined ? await store.retention.whoNeedsOlder(removal) : undefined;
     if (needer !== undefined) {
-      this.#seldom.warn('needed', `${what} is expired and stays: some of it is still needed by ${needer}`);
+      this.#warnings.warn('needed', `${what} is expired and stays: some of it is still needed by ${needer}`);
       return false;
     }
     await this.#change(catalog, (draft) => expire(deps, draft, expired));

@@ -90,6 +90,7 @@ export { type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } fr
 export { openFileLimit } from './open-file-limit.ts';
 export { setOwn } from './own-property.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
+export { RateLimitedWarning, RateLimitedWarning as SeldomWarning } from './rate-limited-warning.ts';
 export {
   keptFindings,
   onlyLogging,
@@ -104,7 +105,6 @@ export { Rounds } from './rounds.ts';
 export { withRunbook } from './runbooks.ts';
 export { SharedRun, WorkQueue } from './runs.ts';
 export { firstReached, firstReachedAsync } from './search.ts';
-export { SeldomWarning } from './seldom.ts';
 export { SlabPool } from './slab-pool.ts';
 export { ENCODING_BYTES, textEncoding } from './text-encoding.ts';
 export { InTurns, TimeSlice } from './time-slice.ts';

@@ -33,7 +33,7 @@ const MAX_TURN_BYTES = 6 * 1024 * 1024;
 const MAX_WAIT_MS = 2_000;
 const CHECK_MS = 100;
 /** A peer's time is counted in checks, so that none is dropped merely because our own event loop was blocked. */
-const CHECKS_PER_LOOK = 10;
+const CHECKS_PER_EVICTION = 10;
 /** The default of gantryConnectionStallMillis. */
 export const DEFAULT_STALL_MS = 5000;
 
@@ -94,11 +94,11 @@ export class AnswerMemory extends SharedSum {
   readonly slabs: SlabPool;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #maxStalledLooks: number;
+  readonly #maxStalledRounds: number;
   readonly #short = new Set<Wait>();
   readonly #long = new Set<Wait>();
   readonly #holders = new Set<Iterable<AnswerHolder>>();
-  #stalled = new WeakMap<AnswerHolder, { readonly mark: number; looks: number }>();
+  #stalled = new WeakMap<AnswerHolder, { readonly mark: number; rounds: number }>();
   #checker: Timer | undefined;
   #checks = 0;
   /** The `#checks` of the last moment at which a request waited. */
@@ -111,7 +111,7 @@ export class AnswerMemory extends SharedSum {
 
   constructor(clock: Clock, logger: Logger, limit: number, slabs: SlabPool, stallMs: number = DEFAULT_STALL_MS) {
     super(limit);
-    this.#maxStalledLooks = Math.ceil(stallMs / (CHECKS_PER_LOOK * CHECK_MS));
+    this.#maxStalledRounds = Math.ceil(stallMs / (CHECKS_PER_EVICTION * CHECK_MS));
     this.slabs = slabs;
     this.#clock = clock;
     this.#logger = logger;
@@ -218,9 +218,9 @@ export class AnswerMemory extends SharedSum {
     if (this.waiting > 0) this.#wantedAt = this.#checks;
     this.#giveUpOverdue();
     this.#resumeSoon();
-    if (this.#checks % CHECKS_PER_LOOK === 0) this.#evictStalled();
+    if (this.#checks % CHECKS_PER_EVICTION === 0) this.#evictStalled();
     // A client that was sent away asks again in a moment, so the watch of stalled peers goes on for a while.
-    if (this.#checks - this.#wantedAt < CHECKS_PER_LOOK) return;
+    if (this.#checks - this.#wantedAt < CHECKS_PER_EVICTION) return;
     this.#checker?.cancel();
     this.#checker = undefined;
     this.#stalled = new WeakMap();
@@ -255,9 +255,9 @@ export class AnswerMemory extends SharedSum {
         const { outputMark: mark, unsentBytes } = holder;
         if (unsentBytes === 0) continue;
         const seen = this.#stalled.get(holder);
-        if (seen?.mark !== mark) this.#stalled.set(holder, { mark, looks: 0 });
-        else if (++seen.looks === this.#maxStalledLooks) {
-          const seconds = (this.#maxStalledLooks * CHECKS_PER_LOOK * CHECK_MS) / 1000;
+        if (seen?.mark !== mark) this.#stalled.set(holder, { mark, rounds: 0 });
+        else if (++seen.rounds === this.#maxStalledRounds) {
+          const seconds = (this.#maxStalledRounds * CHECKS_PER_EVICTION * CHECK_MS) / 1000;
           holder.evict(`it took none of ${unsentBytes} bytes for ${seconds} s, while others waited for the memory`);
         }
       }

@@ -7,7 +7,7 @@ import type { Expiry } from './tls-files.ts';
 
 const FINDING = 'certificate-expires';
 const NOTICE_MS = 30 * 86_400_000;
-const LOOK_MS = 30_000;
+const CHECK_INTERVAL_MS = 30_000;
 
 /** Returns undefined while there is more time than the notice. */
 export function expiryFinding({ atMs, path }: Expiry, owner: string, nowMs: number): StandingFinding | undefined {
@@ -24,15 +24,15 @@ export function expiryFinding({ atMs, path }: Expiry, owner: string, nowMs: numb
 
 /** Returns no timer for a broker without files of certificates. */
 export function watchCertificates(tls: Tls, clock: Clock, findings: Findings): Timer[] {
-  const look = (): void => {
+  const poll = (): void => {
     for (const expiry of tls.expiries()) {
       const finding = expiryFinding(expiry, 'this broker', clock.now());
       if (finding === undefined) findings.clear(FINDING, expiry.path);
       else findings.raise(finding);
     }
   };
-  look();
-  return tls.expiries().length === 0 ? [] : [clock.every(LOOK_MS, look)];
+  poll();
+  return tls.expiries().length === 0 ? [] : [clock.every(CHECK_INTERVAL_MS, poll)];
 }
 
 export function expiryFields(tls: Tls | undefined, clock: Clock): Record<string, string> | null {

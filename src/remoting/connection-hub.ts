@@ -12,8 +12,8 @@ import {
   InTurns,
   type Logger,
   NO_FAIL_STOP,
+  RateLimitedWarning,
   reportBroken,
-  SeldomWarning,
   SlabPool,
   type Timer,
 } from '../common/index.ts';
@@ -157,7 +157,7 @@ export class ConnectionHub {
   /** The number of connections that were held during that time. */
   heldConnections = 0;
 
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #turnEnds: Array<(isEarly: boolean) => void> = [];
   #unansweredReads = 0;
   #unansweredBytes = 0;
@@ -201,7 +201,7 @@ export class ConnectionHub {
       isTimed: () => budget !== undefined && this.heldMs === 0,
     });
     this.#sweeping = new InTurns(clock);
-    this.#seldom = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     this.limits = { ...DEFAULT_LIMITS, ...limits };
     this.callLimit = limits.maxCalls === undefined ? undefined : new CallLimit(clock, limits.maxCalls);
     this.now = clock.monotonic();
@@ -392,7 +392,7 @@ export class ConnectionHub {
     } catch (error) {
       const hasOwner = this.failStop !== NO_FAIL_STOP;
       if (hasOwner && reportBroken(this.failStop, error)) return;
-      this.#seldom.warn('turn', `the work at the end of a turn failed: ${errorText(error)}`);
+      this.#warnings.warn('turn', `the work at the end of a turn failed: ${errorText(error)}`);
     }
   }
 

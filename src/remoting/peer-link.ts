@@ -20,7 +20,7 @@ import { SuccessorSearch } from './successor-search.ts';
 /** On a slow link each successor falls silent in its turn. No more are opened while this many are still finishing. */
 const MAX_REPLACED = 3;
 /** Replaced connections, and the requests that wait for them, are checked this often. */
-const LOOK_MS = 50;
+const CHECK_INTERVAL_MS = 50;
 /** DLedger has codes of its own, which are not in the table of requests. */
 const DLEDGER_HEART_BEAT = 51_002;
 
@@ -64,7 +64,7 @@ export class PeerLink {
   #greeting: number | undefined;
   #opening: Opening | undefined;
   #search: SuccessorSearch | undefined;
-  #looks: Timer | undefined;
+  #checks: Timer | undefined;
 
   constructor(options: PeerLinkOptions) {
     this.#options = options;
@@ -100,7 +100,7 @@ export class PeerLink {
     const failed = (error: unknown): void => {
       this.#opening = undefined;
       reject(error);
-      this.#look();
+      this.#check();
     };
     this.#opening = opening;
     try {
@@ -116,7 +116,7 @@ export class PeerLink {
    * the latest.
    */
   turnOf(sequence: Sequence, untilMs: number): Promise<void> | undefined {
-    if (this.#looks === undefined) return undefined;
+    if (this.#checks === undefined) return undefined;
     if (!this.#isBlocked(sequence) && ![...this.#turns].some((turn) => turn.sequence === sequence)) return undefined;
     return new Promise((resolve) => this.#turns.add({ sequence, untilMs, resolve }));
   }
@@ -207,7 +207,7 @@ export class PeerLink {
     const replaced: Replaced = { atMs: clock.monotonic(), holds: 0 };
     logger.info(`the connection to ${this.#options.address} is silent, so new requests take another`);
     this.#replaced.set(old, replaced);
-    this.#looks ??= clock.every(LOOK_MS, () => this.#look());
+    this.#checks ??= clock.every(CHECK_INTERVAL_MS, () => this.#check());
     // The answer to this probe shows that the one-way requests before it have arrived.
     requests.probe(probeCode);
     for (const listener of requests.replacedListeners.splice(0)) {
@@ -226,10 +226,10 @@ export class PeerLink {
       this.#greeting = undefined;
       this.#endSearch();
     }
-    this.#look();
+    this.#check();
   }
 
-  #look(): void {
+  #check(): void {
     const now = this.#options.dialer.hub.clock.monotonic();
     // A server drops a client from its groups with its last connection, so it must first have read the heartbeat on the
     // new one. RocketMQ may handle that after the probe, in another thread, and gets a moment for it.
@@ -246,8 +246,8 @@ export class PeerLink {
       turn.resolve();
     }
     if (this.#replaced.size > 0) return;
-    this.#looks?.cancel();
-    this.#looks = undefined;
+    this.#checks?.cancel();
+    this.#checks = undefined;
     if (this.#current === undefined && this.#opening === undefined) this.#options.ended();
   }
 

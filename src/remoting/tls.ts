@@ -4,7 +4,7 @@
 import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { ConnectionOptions, SecureContextOptions, Server, TLSSocket } from 'node:tls';
-import { SeldomWarning } from '../common/index.ts';
+import { RateLimitedWarning } from '../common/index.ts';
 import { addressText, plainIp } from './address.ts';
 import { selfSignedCertificate } from './certificate.ts';
 import {
@@ -55,7 +55,7 @@ export class Tls implements TlsDialer {
   readonly mode: TlsMode;
   readonly config: TlsConfig;
   readonly #deps: TlsDependencies;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #clientFiles: TlsFiles | undefined;
   #serverFiles: TlsFiles | undefined;
   /**
@@ -71,7 +71,7 @@ export class Tls implements TlsDialer {
     this.mode = config.mode ?? 'permissive';
     this.config = config;
     this.#deps = deps;
-    this.#warnings = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     // What the operator has configured is checked now, so that no client is the first to meet an error.
     const given = [...Object.values(config.server ?? {}), ...Object.values(config.limits ?? {})];
     if (this.mode !== 'disabled' && given.some((value) => value !== undefined)) this.#files();

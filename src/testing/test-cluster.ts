@@ -39,7 +39,7 @@ const READY_RULES: Rules<{ timeoutMs?: number }> = { timeoutMs: is.number() };
  * busy machine.
  */
 const READY_MS = 30_000;
-const LOOK_MS = 5;
+const POLL_INTERVAL_MS = 5;
 
 /**
  * A running cluster. Where a method takes a member, give a `TestMember`, its name (`broker-a-2`), or the name of a
@@ -269,7 +269,7 @@ export class TestCluster extends TestHelpers {
       const reason = await whyNot();
       if (reason === undefined) return;
       if (systemClock.monotonic() >= end) throw new Error(`the cluster is not ready after ${limitMs} ms: ${reason}`);
-      await pause(systemClock, LOOK_MS);
+      await pause(systemClock, POLL_INTERVAL_MS);
     }
   }
 }

@@ -12,10 +12,10 @@ const MAX_STEPS = 10_000;
 const QUIET_TURNS = 6;
 /**
  * After this many steps without a change, the short timers are taken to be mere polling. The clock then stops only at
- * timers of at least LOOK_MS, and moves at most MAX_STEP_MS in one step.
+ * timers of at least POLL_INTERVAL_MS, and moves at most MAX_STEP_MS in one step.
  */
 const QUIET_STEPS = 10;
-const LOOK_MS = 5000;
+const POLL_INTERVAL_MS = 5000;
 const MAX_STEP_MS = 60_000;
 /**
  * After this many, which give consumers time to answer, the clock leaps to the next message that is due. A leap misses no
@@ -43,7 +43,7 @@ export async function travel(clock: MovableClock, ms: number, brokers: readonly 
   let before = '';
   for (let left = ms; left > 0; ) {
     await handlers.ended(clock.now() + left);
-    const next = steps < QUIET_STEPS ? clock.nextMs() : Math.min(MAX_STEP_MS, clock.nextMs(LOOK_MS));
+    const next = steps < QUIET_STEPS ? clock.nextMs() : Math.min(MAX_STEP_MS, clock.nextMs(POLL_INTERVAL_MS));
     const maxLeapMs = steps < IDLE_STEPS ? 0 : Math.min(MAX_LEAP_MS, left - MAX_STEP_MS);
     const idle = maxLeapMs > 0 ? await Promise.all(brokers.map((broker) => idleMsOf(broker, maxLeapMs))) : [];
     const step = Math.min(left, Math.max(1, least, next, Math.min(maxLeapMs, ...idle)));

@@ -7,8 +7,8 @@ import {
   backOffMs,
   errorText,
   GantryError,
+  RateLimitedWarning,
   reportBroken,
-  SeldomWarning,
   SharedRun,
   type Timer,
 } from '../../common/index.ts';
@@ -21,7 +21,7 @@ import { Refusal, takeOver } from './take-over.ts';
 import { Deposed, Writer } from './writer.ts';
 
 /** How often the uploader checks whether the log has grown by a full piece. */
-const LOOK_MS = 100;
+const POLL_INTERVAL_MS = 100;
 /**
  * The interval between rounds, as a fraction of gantryBucketMaxLagMillis. The remaining time is left for the round's
  * requests. With the default of 10 s and two PUTs in a round, a quiet broker makes at most 18 PUTs in a minute.
@@ -70,7 +70,7 @@ export class Uploader {
   /** Readers use the bucket itself, since their requests say nothing about the upload. */
   readonly #bucket: Bucket;
   readonly #answers: AnswerWatch;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   #tenure: Tenure | undefined;
   #manifest: Manifest | undefined;
   #expireBelow = 0;
@@ -81,7 +81,7 @@ export class Uploader {
     this.#bucket = deps.bucket;
     this.#answers = new AnswerWatch(deps.bucket, deps.clock);
     this.#deps = { ...deps, bucket: this.#answers.bucket };
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     deps.store.watchLog({
       cut: (offset) => {
         if (this.#tenure?.writer?.survivesCut(offset) !== false) return;
@@ -238,7 +238,7 @@ export class Uploader {
     let pauseMs: number;
     try {
       await this.#work(tenure, waiting.length > 0);
-      pauseMs = Math.min(LOOK_MS, tenure.roundAtMs - clock.monotonic());
+      pauseMs = Math.min(POLL_INTERVAL_MS, tenure.roundAtMs - clock.monotonic());
       for (const { resolve } of waiting) resolve();
     } catch (error) {
       for (const { reject } of waiting) reject(error);
@@ -276,7 +276,7 @@ export class Uploader {
     const failure = writer.compacted.takeFailure();
     if (failure !== undefined && !reportBroken(failStop, failure.error)) {
       const cause = errorText(failure.error);
-      this.#seldom.warn(
+      this.#warnings.warn(
         'compacted',
         `compacted topics cannot be copied, so the bucket's log stays (${cause}); tried again`,
       );
@@ -292,7 +292,7 @@ export class Uploader {
       await writer.sweeper.sweep(writer.manifest!);
     } catch (error) {
       if (this.#tenure !== tenure || reportBroken(this.#deps.failStop, error)) return;
-      this.#seldom.warn('sweep', `old objects cannot be removed from the bucket (${errorText(error)}); tried again`);
+      this.#warnings.warn('sweep', `old objects cannot be removed from the bucket (${errorText(error)}); tried again`);
     } finally {
       tenure.isSweeping = false;
     }

@@ -18,8 +18,8 @@ import type { Inheritance } from './take-over.ts';
 
 const FULL_EVERY_MS = 600_000;
 /** A round waits at most this many times for the replicas to confirm the log that its tables describe. */
-const CONFIRM_LOOKS = 10;
-const CONFIRM_LOOK_MS = 20;
+const CONFIRM_POLLS = 10;
+const CONFIRM_POLL_MS = 20;
 
 /** Another master has claimed a later epoch, or this writer's claim is gone. */
 export class Deposed extends GantryError {
@@ -82,8 +82,8 @@ export class Writer {
     const { bucket, clock, config, store } = this.#deps;
     const { log } = this;
     await this.#tables.copy();
-    for (let look = 0; look < CONFIRM_LOOKS && store.watermarks.confirmed < this.#tables.logEnd; look++) {
-      await pause(clock, CONFIRM_LOOK_MS);
+    for (let poll = 0; poll < CONFIRM_POLLS && store.watermarks.confirmed < this.#tables.logEnd; poll++) {
+      await pause(clock, CONFIRM_POLL_MS);
     }
     this.#check();
     await log.uploadTo(this.#tables.logEnd, goesOn);

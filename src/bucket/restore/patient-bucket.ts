@@ -8,7 +8,7 @@ import {
   errorText,
   type Logger,
   pause,
-  SeldomWarning,
+  RateLimitedWarning,
 } from '../../common/index.ts';
 import { type Bucket, BucketError, faultOf, intercept } from '../target/index.ts';
 
@@ -18,7 +18,7 @@ import { type Bucket, BucketError, faultOf, intercept } from '../target/index.ts
  */
 export function patientReader(bucket: Bucket, patienceMs: number, deps: { clock: Clock; logger: Logger }): Bucket {
   const { clock, logger } = deps;
-  const seldom = new SeldomWarning(clock, logger);
+  const warnings = new RateLimitedWarning(clock, logger);
   let hasAnswered = false;
   const patiently = async <T>(request: () => Promise<T>): Promise<T> => {
     const giveUpAt = clock.monotonic() + patienceMs;
@@ -29,7 +29,7 @@ export function patientReader(bucket: Bucket, patienceMs: number, deps: { clock:
         return answer;
       } catch (error) {
         if (faultOf(error) !== 'away' || !hasAnswered || clock.monotonic() >= giveUpAt) throw error;
-        seldom.warn('away', `${errorText(error)}; this is tried again for ${durationText(patienceMs)}`);
+        warnings.warn('away', `${errorText(error)}; this is tried again for ${durationText(patienceMs)}`);
         await pause(clock, backOffMs(failures, BackOffs.STEADY));
       }
     }

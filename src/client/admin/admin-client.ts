@@ -151,11 +151,11 @@ export class AdminClient extends Closable {
     checkTopic(topic);
     const settings = this.#check('the settings of a topic', given, TOPIC_RULES);
     const attributes = Object.entries(settings.attributes ?? {}).map(([name, value]) => `+${name}=${value}`);
-    const wish = { fields: topicFields(topic, settings), attributes, isWhole: true };
+    const desired = { fields: topicFields(topic, settings), attributes, isWhole: true };
     const { changes, risks } = await planTopic(
       await this.#finder.scope(settings),
       topic,
-      wish,
+      desired,
       this.client.clock.now(),
     );
     this.#warnOf(risks);
@@ -192,12 +192,12 @@ export class AdminClient extends Closable {
     const { attributes, order, ...settings } = { ...Object.fromEntries(unknown), ...fields };
     checkJson(settings);
     const pairs = attributes instanceof Map ? [...attributes] : Object.entries(attributes ?? {});
-    const wish = { fields: settings, isWhole: true, attributes: pairs.map((pair) => pair.join('=')) };
+    const desired = { fields: settings, isWhole: true, attributes: pairs.map((pair) => pair.join('=')) };
     const kind = order === 'key' || order === 'queue' ? order : undefined;
     const { brokerAddr: broker } = target;
     const scope =
       broker === undefined ? await this.#finder.scope(target) : scopeOf(this.#requests, NO_ROUTES, { broker });
-    const { changes, risks } = await planGroup(scope, group, { ...wish, order: kind });
+    const { changes, risks } = await planGroup(scope, group, { ...desired, order: kind });
     this.#warnOf(risks);
     for (const change of changes) await applyGroup(this.#requests, change);
   }

@@ -4,8 +4,8 @@ import {
   type AdminRequests,
   applyGroup,
   applyTopic,
+  type DesiredGroup,
   type GroupChange,
-  type GroupWish,
   groupChange,
   type Holder,
   saveAcl,
@@ -116,7 +116,7 @@ export function asGroupChange(change: Change): GroupChange {
   return groupChange(start, change.name, {
     attributes,
     fields: retryDelaysMs === undefined ? fields : { ...fields, groupRetryPolicy: retryPolicy(retryDelaysMs) },
-    order: orderly as GroupWish['order'],
+    order: orderly as DesiredGroup['order'],
     handlerMs: keepsHandler ? undefined : Math.round(Number(handlerMinutes) * 60_000),
   });
 }

@@ -152,7 +152,7 @@ export class PopSources {
   }
 
   /** Ends the pauses of sources. They take turns, so that what has piled up in them does not come all at once. */
-  lookAgain(sources: readonly PopSource[]): void {
+  pollAgain(sources: readonly PopSource[]): void {
     for (const source of sources) {
       source.pause = undefined;
       source.hasBacklog ||= this.#sources.length > 1 || source.pops > 0;

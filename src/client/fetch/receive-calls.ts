@@ -69,7 +69,7 @@ export class ReceiveCalls {
       const isOver = leftMs <= 0;
       const call: Call = { request, asked: new Set(), exhausted: new Set(), away: new Set(), isOver, timer, resolve };
       this.#calls.set(request, call);
-      this.sources.lookAgain(this.sources.list().filter(({ pops }) => pops === 0 || isOver));
+      this.sources.pollAgain(this.sources.list().filter(({ pops }) => pops === 0 || isOver));
     });
   }
 
@@ -83,7 +83,7 @@ export class ReceiveCalls {
       if (!isOver) continue;
       const open = this.sources.list().filter((source) => !exhausted.has(source));
       if (open.length === 0) this.#end(request, []);
-      else this.sources.lookAgain(open.filter((source) => !asked.has(source)));
+      else this.sources.pollAgain(open.filter((source) => !asked.has(source)));
     }
   }
 

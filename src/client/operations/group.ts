@@ -17,7 +17,7 @@ import {
   withInherited,
 } from './stored.ts';
 
-export interface GroupWish {
+export interface DesiredGroup {
   /** Fields of RocketMQ's SubscriptionGroupConfig. */
   readonly fields?: Stored;
   /** The fields that are not named go back to their defaults, as with mqadmin. */
@@ -40,18 +40,18 @@ export function orderOfGroup(stored: Stored | undefined): GroupOrderKind | false
   return attributesOf(stored).get(ORDER_ATTRIBUTE) === 'key' ? 'key' : 'queue';
 }
 
-export async function planGroup(scope: Scope, group: string, wish: GroupWish): Promise<Plan<GroupChange>> {
+export async function planGroup(scope: Scope, group: string, desired: DesiredGroup): Promise<Plan<GroupChange>> {
   checkGroup(group);
   const unknown: string[] = [];
   const read = (requests: AdminRequests, address: string) =>
     groupAt(requests, address, group).catch((error: unknown) => {
-      if (!wish.isWhole || isNetworkError(error)) throw error;
+      if (!desired.isWhole || isNetworkError(error)) throw error;
       return void unknown.push(`whether ${group} loses its order on ${address} is unknown: ${errorText(error)}`);
     });
-  // A wish that names all fields inherits nothing.
-  const { chosen, risks } = await readStarts(wish.isWhole ? { ...scope, others: [] } : scope, group, read);
+  // A request that names all fields inherits nothing.
+  const { chosen, risks } = await readStarts(desired.isWhole ? { ...scope, others: [] } : scope, group, read);
   const changes = chosen.map((start) =>
-    groupChange(wish.isWhole ? { ...start, model: undefined } : start, group, wish),
+    groupChange(desired.isWhole ? { ...start, model: undefined } : start, group, desired),
   );
   return { changes, risks: [...new Set([...risks, ...unknown, ...changes.flatMap((change) => change.risks)])] };
 }
@@ -68,8 +68,8 @@ async function groupAt(requests: AdminRequests, address: string, group: string):
 }
 
 /** A broker stores a group's order as `consumeMessageOrderly` and an attribute. */
-export function groupChange(start: Start, group: string, wish: GroupWish): GroupChange {
-  const { attributes: given = [], order } = wish;
+export function groupChange(start: Start, group: string, desired: DesiredGroup): GroupChange {
+  const { attributes: given = [], order } = desired;
   const keepsOrder = order === undefined || given.some((change) => change.startsWith(ORDER_ATTRIBUTE, 1));
   const ofOrder = keepsOrder ? [] : attributeChange(start, ORDER_ATTRIBUTE, order === 'key' ? order : undefined);
   const pairs = withInherited(start, [...ofOrder, ...given]).map((one) => [
@@ -78,18 +78,18 @@ export function groupChange(start: Start, group: string, wish: GroupWish): Group
   ]);
   const { gantryHandlerMs, ...stored } = start.before ?? start.model ?? {};
   const body = {
-    ...(!wish.isWhole && stored),
-    ...wish.fields,
+    ...(!desired.isWhole && stored),
+    ...desired.fields,
     ...(order !== undefined && { consumeMessageOrderly: order !== false }),
     groupName: group,
     attributes: Object.fromEntries(pairs),
   };
-  const handlerMs = wish.handlerMs ?? (start.before ? undefined : Number(gantryHandlerMs) || undefined);
-  return { ...start, group, body, handlerMs, risks: orderRisks(group, orderOfGroup(start.before), body, wish) };
+  const handlerMs = desired.handlerMs ?? (start.before ? undefined : Number(gantryHandlerMs) || undefined);
+  return { ...start, group, body, handlerMs, risks: orderRisks(group, orderOfGroup(start.before), body, desired) };
 }
 
-function orderRisks(group: string, before: GroupOrderKind | false, body: Stored, wish: GroupWish): string[] {
-  if (before === false || wish.order === false) return [];
+function orderRisks(group: string, before: GroupOrderKind | false, body: Stored, desired: DesiredGroup): string[] {
+  if (before === false || desired.order === false) return [];
   if (orderOfGroup(body) === false)
     return [
       `${group} loses its order by ${before}, since its new settings name none. To keep it, add order: '${before}'.`,

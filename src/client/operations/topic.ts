@@ -10,10 +10,10 @@ import { previewReset } from './reset.ts';
 import { keepRisks } from './retention.ts';
 import { attributeChange, type Holder, type Plan, readStarts, withInherited } from './stored.ts';
 
-export interface TopicWish {
+export interface DesiredTopic {
   /** A field that is missing or undefined stays as it is. */
   readonly fields: { readonly [Name in keyof TopicShape]?: TopicShape[Name] | undefined };
-  /** The wish names all fields, so nothing is inherited, and the user need not have the right to read the topic. */
+  /** The request names all fields, so nothing is inherited, and the user need not have the right to read the topic. */
   readonly isWhole?: boolean;
   /** Each is `+name=value` or `-name`. */
   readonly attributes?: readonly string[];
@@ -30,19 +30,19 @@ export interface TopicChange extends Holder {
 export async function planTopic(
   scope: Scope,
   topic: string,
-  wish: TopicWish,
+  desired: DesiredTopic,
   nowMs: number,
 ): Promise<Plan<TopicChange>> {
   const read = (requests: AdminRequests, address: string) =>
     requests.topicConfig(address, topic).catch((error: unknown) => {
-      if (wish.isWhole && error instanceof BrokerError) return undefined;
+      if (desired.isWhole && error instanceof BrokerError) return undefined;
       throw error;
     });
   const { all, chosen, risks } = await readStarts(scope, topic, read);
   const changes: TopicChange[] = [];
   for (const holder of chosen) {
     if (scope.isNamed || (await takesUnnamed(scope.requests, holder)))
-      changes.push(topicChange(wish.isWhole ? { ...holder, model: undefined } : holder, topic, wish));
+      changes.push(topicChange(desired.isWhole ? { ...holder, model: undefined } : holder, topic, desired));
   }
   if (changes.length === 0)
     throw new GantryError('NO_ROUTE', `only a trial broker could take ${topic}, and it must be named for that`);
@@ -54,7 +54,11 @@ export async function takesUnnamed(requests: AdminRequests, { address, before }:
   return Boolean(before?.['perm']) || !(await requests.isTrial(address));
 }
 
-export function topicChange(holder: Holder, topic: string, { attributes = [], fields, keep }: TopicWish): TopicChange {
+export function topicChange(
+  holder: Holder,
+  topic: string,
+  { attributes = [], fields, keep }: DesiredTopic,
+): TopicChange {
   // Another broker's permission may only say that the topic has moved away from there.
   const old = holder.before ?? { ...holder.model, perm: Perm.READ | Perm.WRITE };
   const named = Object.entries(fields).filter(([, value]) => value !== undefined);

@@ -24,7 +24,7 @@ export function deadlineOf(clock: Clock, { timeout = Number.POSITIVE_INFINITY }:
 export async function poll<State>(
   cluster: ClusterAccess,
   first: State,
-  look: () => Promise<State>,
+  check: () => Promise<State>,
   waitsFor: (state: State) => string | undefined,
   deadlineMs: number,
 ): Promise<State> {
@@ -32,7 +32,7 @@ export async function poll<State>(
   while (waitsFor(state) !== undefined && cluster.clock.monotonic() < deadlineMs) {
     await pause(cluster.clock, POLL_INTERVAL_MS);
     try {
-      state = await look();
+      state = await check();
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       cluster.showWait('away', `waiting for the broker: ${error.message}`);

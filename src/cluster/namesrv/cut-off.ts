@@ -15,7 +15,7 @@ import { type BaseDependencies, setNewest, type Timer } from '../../common/index
 import { type Channel, MASTER_ID, type RemotingServer, type Request, RequestCode } from '../../remoting/index.ts';
 import type { RouteInfo } from './route-info.ts';
 
-const LOOK_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 /** While it is cut off, a client's connection lasts for one to two times this. */
 const DISMISS_MS = 250;
 /** A connection in its TLS handshake is left alone for this many of those intervals. */
@@ -59,10 +59,10 @@ export class CutOff {
   readonly #uses = new WeakMap<Channel, 'broker' | 'routes' | 'other'>();
   readonly #startedAt: number;
   #rounds = new WeakMap<Channel, number>();
-  #lookedAt = 0;
+  #checkedAt = 0;
   #quorumAt: number;
   #hasDoubt = false;
-  #looks: Timer | undefined;
+  #checks: Timer | undefined;
   #dismissals: Timer | undefined;
 
   constructor(options: CutOffOptions) {
@@ -77,11 +77,11 @@ export class CutOff {
   }
 
   start(): void {
-    if (this.#options.hasPeers) this.#beginLooking();
+    if (this.#options.hasPeers) this.#beginChecking();
   }
 
   stop(): void {
-    this.#looks?.cancel();
+    this.#checks?.cancel();
     this.#dismissals?.cancel();
   }
 
@@ -107,13 +107,13 @@ export class CutOff {
 
   #put(address: string, lease: Lease): void {
     setNewest(this.#leases, address, lease, MAX_LEASES);
-    this.#beginLooking();
+    this.#beginChecking();
   }
 
-  #beginLooking(): void {
-    if (this.#looks !== undefined) return;
-    this.#lookedAt = this.#options.clock.monotonic();
-    this.#looks = this.#options.clock.every(LOOK_MS, () => this.#look());
+  #beginChecking(): void {
+    if (this.#checks !== undefined) return;
+    this.#checkedAt = this.#options.clock.monotonic();
+    this.#checks = this.#options.clock.every(CHECK_INTERVAL_MS, () => this.#check());
   }
 
   /** A connection that ends before its broker is silent shows that the process has ended, and the network works. */
@@ -165,11 +165,11 @@ export class CutOff {
     return 2 * heard.length < this.#leases.size && heard.some(({ brokerName }) => !this.#hasMaster(brokerName, now));
   }
 
-  #look(): void {
+  #check(): void {
     const { clock, logger } = this.#options;
     const now = clock.monotonic();
-    const wasPaused = now - this.#lookedAt > 2 * LOOK_MS;
-    this.#lookedAt = now;
+    const wasPaused = now - this.#checkedAt > 2 * CHECK_INTERVAL_MS;
+    this.#checkedAt = now;
     // The heartbeats that arrived during a pause of this process have yet to be read.
     if (wasPaused) return;
     const doubt = this.#doubt(now);

@@ -1,7 +1,7 @@
 // With clusterTest, a name server of a test environment asks the name servers of another environment for the routes
 // that it lacks. RocketMQ calls this ClusterTestRequestProcessor.
 
-import { addressServerUrl, errorText, reportersOf, SeldomWarning, splitEntries } from '../../common/index.ts';
+import { addressServerUrl, errorText, RateLimitedWarning, reportersOf, splitEntries } from '../../common/index.ts';
 import { NameServerList } from '../../remoting/discovery/index.ts';
 import { RemotingClient, type RemotingClientOptions, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { NamesrvConfig } from './namesrv-config.ts';
@@ -26,7 +26,7 @@ export function productEntries(config: Pick<NamesrvConfig, 'gantryProductNamesrv
 export class ProductRoutes {
   readonly #nameServers: NameServerList;
   readonly #client: RemotingClient;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   #open = 0;
 
   constructor(config: NamesrvConfig, options: RemotingClientOptions) {
@@ -39,7 +39,7 @@ export class ProductRoutes {
       isQuietWhileEmpty: true,
     });
     this.#client = new RemotingClient({ connectTimeoutMs: TIMEOUT_MS, ...options });
-    this.#seldom = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
   }
 
   /** Returns the route as the other name server encoded it, or undefined. It never rejects. */
@@ -49,7 +49,7 @@ export class ProductRoutes {
     try {
       return await this.#askAny(topic);
     } catch (error) {
-      this.#seldom.warn('product', `clusterTest cannot get the route of ${topic}: ${errorText(error)}`);
+      this.#warnings.warn('product', `clusterTest cannot get the route of ${topic}: ${errorText(error)}`);
       return undefined;
     } finally {
       this.#open--;

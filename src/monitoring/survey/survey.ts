@@ -117,7 +117,7 @@ export interface Survey {
 }
 
 export const CATCH_UP_MS = 1200;
-const CATCH_UP_LOOK_MS = 200;
+const CATCH_UP_POLL_MS = 200;
 const LOOPBACK = /^(127\.[\d.]+|localhost|\[::1\]):/;
 
 /** @throws GantryError if none of the given name servers answers. */
@@ -430,7 +430,7 @@ async function compareLogs(
       const isOver = askedMs - target.atMs >= CATCH_UP_MS;
       if (!(missingBytes > 0) && (!isSearching || isOver || Number.isNaN(missingBytes))) return slave;
       if (isOver) return { ...slave, missingBytes };
-      await pause(clock, CATCH_UP_LOOK_MS);
+      await pause(clock, CATCH_UP_POLL_MS);
       if (isSearching) slave = { ...slave, ...(await reportOf(requests, slave.address).catch(() => undefined)) };
     }
   };

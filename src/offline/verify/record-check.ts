@@ -110,7 +110,7 @@ export class RecordCheck {
     const { lacksLibrary } = this.#saved;
     if (lacksLibrary !== undefined) this.#notes.push(`the queues were not compared: ${lacksLibrary}`);
     this.#index.checkFiles(this.#marks.isClean);
-    this.#lookAtCopies(this.#marks.isClean);
+    this.#checkCopies(this.#marks.isClean);
   }
 
   damage({ start, end }: Damage): void {
@@ -163,7 +163,7 @@ export class RecordCheck {
   }
 
   /** Checks the compaction logs' files for internal consistency. */
-  #lookAtCopies(isClean: boolean): void {
+  #checkCopies(isClean: boolean): void {
     for (const { topic, queueId, files, compactedTo, faults } of verifyCompaction(this.#fs, this.#root)) {
       for (const file of files) this.#compactionRecords += file.records;
       const name = `the compaction log of ${topic} queue ${queueId}`;

@@ -3,7 +3,7 @@
 // their own.
 
 import { type AccessControl, type Caller, callerFields, grpcCallers, topicNeed } from '../../auth/index.ts';
-import { type Clock, errorText, type SeldomWarning } from '../../common/index.ts';
+import { type Clock, errorText, type RateLimitedWarning } from '../../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../../message/index.ts';
 import {
   type AnswerListener,
@@ -38,7 +38,7 @@ export interface LinkDependencies {
   readonly slowBrokers: SlowBrokers | undefined;
   readonly topics: Topics;
   readonly clock: Clock;
-  readonly warnings: SeldomWarning;
+  readonly warnings: RateLimitedWarning;
   /** Called when another broker has refused a request for want of permission. */
   readonly denied: (address: string) => void;
 }

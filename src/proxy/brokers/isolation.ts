@@ -38,7 +38,7 @@ export class Isolation {
   #listener: (isIsolated: boolean) => void = () => {};
   #isIsolated = false;
   /** Whether a look is under way or planned. */
-  #isLooking = false;
+  #isChecking = false;
   #timer: Timer | undefined;
   /** Whether a master has answered a client's request since the last look. */
   #hasReached = false;
@@ -63,10 +63,10 @@ export class Isolation {
 
   /** Called when a request to a broker or name server has failed. A proxy without failures asks nobody. */
   noteFailure(): void {
-    if (this.#isLooking || this.#isStopped) return;
-    this.#isLooking = true;
+    if (this.#isChecking || this.#isStopped) return;
+    this.#isChecking = true;
     this.#hasReached = false;
-    this.#timer = this.#deps.clock.after(PAUSE_MS, () => void this.#look());
+    this.#timer = this.#deps.clock.after(PAUSE_MS, () => void this.#check());
   }
 
   stop(): void {
@@ -74,9 +74,9 @@ export class Isolation {
     this.#timer?.cancel();
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const doubt = this.#hasReached ? undefined : await this.#doubt();
-    this.#isLooking = false;
+    this.#isChecking = false;
     if (this.#isStopped) return;
     const { clock, logger } = this.#deps;
     if (doubt === undefined || this.#hasReached) {

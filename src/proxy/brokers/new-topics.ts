@@ -12,11 +12,11 @@ import type { Cluster } from './cluster.ts';
 /** A new topic gets this many queues on a broker, as it does from RocketMQ's clients (defaultTopicQueueNums). */
 export const QUEUES = 4;
 /**
- * A broker registers a new topic moments after it has answered. Until then, the route is asked for every LOOK_MS, at
- * most MAX_LOOKS times.
+ * A broker registers a new topic moments after it has answered. Until then, the route is asked for every POLL_INTERVAL_MS, at
+ * most MAX_POLLS times.
  */
-const LOOK_MS = 10;
-const MAX_LOOKS = 100;
+const POLL_INTERVAL_MS = 10;
+const MAX_POLLS = 100;
 
 export class NewTopics {
   readonly #cluster: Cluster;
@@ -50,11 +50,11 @@ export class NewTopics {
     );
     const made = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value : []));
     if (made.length === 0 && outcomes[0]?.status === 'rejected') throw outcomes[0].reason;
-    for (let looks = 0; made.length > 0 && looks < MAX_LOOKS; looks++) {
+    for (let polls = 0; made.length > 0 && polls < MAX_POLLS; polls++) {
       await this.#cluster.loadRoute(name);
       const listed = client.routes.get(name)?.queueDatas ?? [];
       if (made.every((one) => listed.some(({ brokerName }) => brokerName === one))) break;
-      await pause(this.#clock, LOOK_MS);
+      await pause(this.#clock, POLL_INTERVAL_MS);
     }
     return made.length > 0;
   }

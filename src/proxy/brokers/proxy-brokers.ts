@@ -8,8 +8,8 @@ import {
   keptFindings,
   type Logger,
   memoryLimit,
+  RateLimitedWarning,
   reportersOf,
-  SeldomWarning,
   type StandingFinding,
   type Timer,
 } from '../../common/index.ts';
@@ -112,7 +112,7 @@ export class ProxyBrokers implements Brokers {
     this.#turns = new InputTurns(clock);
     this.#hasCredentials = Boolean(options.credentials);
     this.#groups = others && new Remembered(clock, refreshMs, (name) => others.tables.group(name));
-    const warnings = new SeldomWarning(clock, logger);
+    const warnings = new RateLimitedWarning(clock, logger);
     // As in RocketMQ, a proxy beside a broker neither shares its consumers nor avoids slow brokers.
     const alone =
       own === undefined && ofMembers === undefined && cluster !== undefined

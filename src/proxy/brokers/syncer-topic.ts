@@ -1,7 +1,7 @@
 // Finds, writes and follows the topic that proxies share. Every proxy reads all of it, and keeps its place in memory
 // only. RocketMQ calls this AbstractSystemMessageSyncer.
 
-import { type Clock, errorText, GantryError, pause, type SeldomWarning } from '../../common/index.ts';
+import { type Clock, errorText, GantryError, pause, type RateLimitedWarning } from '../../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../../message/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../protocol/index.ts';
 import { type ExtFields, NO_MESSAGES, type RemotingResponse, RequestCode } from '../../remoting/index.ts';
@@ -18,12 +18,12 @@ export interface SyncerDependencies {
   >;
   readonly cluster: Cluster;
   readonly clock: Clock;
-  readonly warnings: SeldomWarning;
+  readonly warnings: RateLimitedWarning;
 }
 
 const ANSWER_MS = 3_000;
-const LOOK_MS = 100;
-const MAX_LOOKS = 40;
+const POLL_INTERVAL_MS = 100;
+const MAX_POLLS = 40;
 const POLL_MS = 15_000;
 const PULL_MESSAGES = 256;
 
@@ -54,8 +54,8 @@ export class SyncerTopic {
         if (config.heartbeatSyncerTopicClusterName === '') return;
         await this.#create(config.heartbeatSyncerTopicClusterName);
         // A broker registers a new topic moments after it has answered.
-        for (let look = 0; look < MAX_LOOKS && !this.#isClosed && !(await cluster.loadRoute(this.#name)); look++) {
-          await pause(clock, LOOK_MS);
+        for (let poll = 0; poll < MAX_POLLS && !this.#isClosed && !(await cluster.loadRoute(this.#name)); poll++) {
+          await pause(clock, POLL_INTERVAL_MS);
         }
       }
       await Promise.all(this.#queues().map((queue) => this.#follow(queue)));

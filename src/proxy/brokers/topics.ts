@@ -2,7 +2,7 @@
 // master in this process. That master's table is read directly, so a change there takes effect immediately, and its
 // queues are served even when no name server answers. RocketMQ calls this TopicRouteService.
 
-import { type BaseDependencies, errorText, GantryError, SeldomWarning } from '../../common/index.ts';
+import { type BaseDependencies, errorText, GantryError, RateLimitedWarning } from '../../common/index.ts';
 import { Perm } from '../../protocol/index.ts';
 import type { TopicRoute } from '../../remoting/index.ts';
 import type { TopicInfo, TopicQueues } from './brokers.ts';
@@ -43,12 +43,12 @@ const NOT_MASTER = -1;
 export class Topics {
   readonly #deps: TopicsDependencies;
   readonly #found: Remembered<Found>;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
 
   constructor(deps: TopicsDependencies) {
     this.#deps = deps;
     this.#found = new Remembered(deps.clock, deps.refreshMs, (name, before) => this.#lookUp(name, before));
-    this.#warnings = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
   /** Returns the cached topic, or undefined if it has to be looked up. */

@@ -5,7 +5,7 @@
 // messages of a client that was killed come back within that time. In RocketMQ, a single renewal can last up to an
 // hour.
 
-import { durationText, errorText, InTurns, innerMap, SeldomWarning, type Timer } from '../../common/index.ts';
+import { durationText, errorText, InTurns, innerMap, RateLimitedWarning, type Timer } from '../../common/index.ts';
 import { retryDelayMs } from '../../protocol/index.ts';
 import { readHandle, visibleAt } from '../messages/receipt-handles.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
@@ -45,12 +45,12 @@ export class AutoRenewal {
   readonly #clients = new Map<ClientSession, OfClient>();
   readonly #timer: Timer;
   readonly #scanning: InTurns;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
 
   constructor(deps: ClientsDependencies) {
     const { clock, config, logger } = deps;
     this.#deps = deps;
-    this.#warnings = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     this.#scanning = new InTurns(clock);
     this.#timer = clock.every(
       config.renewSchedulePeriodMillis,

@@ -26,7 +26,7 @@ export class Health {
   #hasStarted = false;
   #isStopping = false;
   #isIsolated = false;
-  #looking: Promise<void> | undefined;
+  #checking: Promise<void> | undefined;
   #retry: Timer | undefined;
 
   /**
@@ -65,7 +65,7 @@ export class Health {
 
   async #check(call: GrpcCall, service: string): Promise<void> {
     if (!isKnown(service)) return call.end(undefined, GrpcStatus.NOT_FOUND, `unknown service ${service}`);
-    await this.#look();
+    await this.#poll();
     call.end(RESPONSE.encode({ status: this.#status }));
   }
 
@@ -74,21 +74,21 @@ export class Health {
     call.watch({ stopping, cancelled: () => this.#watchers.delete(call) });
     if (!isKnown(service)) return call.write(RESPONSE.encode({ status: ServingStatus.SERVICE_UNKNOWN }));
     this.#watchers.set(call, undefined);
-    await this.#look();
+    await this.#poll();
     this.#tellWatchers();
   }
 
   /** Finds out whether the proxy is ready to serve. Calls that come meanwhile share the answer. */
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     if (this.#hasStarted || this.#isStopping) return;
-    this.#looking ??= this.#canServe().then((canServe) => {
-      this.#looking = undefined;
+    this.#checking ??= this.#canServe().then((canServe) => {
+      this.#checking = undefined;
       this.#hasStarted = canServe;
       this.#retry?.cancel();
       if (canServe || this.#isStopping || this.#watchers.size === 0) return;
-      this.#retry = this.#clock.after(RETRY_MS, () => void this.#look());
+      this.#retry = this.#clock.after(RETRY_MS, () => void this.#poll());
     });
-    await this.#looking;
+    await this.#checking;
     this.#tellWatchers();
   }
 

@@ -14,7 +14,7 @@ import {
   GantryError,
   isSlaveRole,
   nextTurn,
-  SeldomWarning,
+  RateLimitedWarning,
   viewOf,
   within,
 } from '../../common/index.ts';
@@ -98,7 +98,7 @@ export class CompactionLog {
   readonly left = { noKey: 0, damaged: 0, tooLong: 0 };
   /** @internal */
   readonly parts: CompactionParts;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #units = new QueueUnits();
   readonly #record = new RecordView();
   readonly #key = new KeyLook();
@@ -128,7 +128,7 @@ export class CompactionLog {
     this.list = list;
     this.parts = parts;
     this.#topicBytes = Buffer.from(topic, 'utf8');
-    this.#seldom = new SeldomWarning(parts.clock, parts.logger);
+    this.#warnings = new RateLimitedWarning(parts.clock, parts.logger);
     this.reads = new CompactionReads({
       ...parts,
       list,
@@ -289,7 +289,7 @@ export class CompactionLog {
 
   #leave(why: 'damaged' | 'tooLong', offset: number, reason: string): void {
     this.left[why]++;
-    this.#seldom.warn(
+    this.#warnings.warn(
       why,
       `${this.topic} queue ${this.queueId}: message ${offset} is not copied to the compaction log: ${reason}`,
     );
@@ -309,7 +309,7 @@ export class CompactionLog {
 
   #tell(error: unknown): void {
     if (!(error instanceof GantryError)) throw error;
-    this.#seldom.warn('write', `${this.list.logFolder} cannot be written (${errorText(error)}); trying again`);
+    this.#warnings.warn('write', `${this.list.logFolder} cannot be written (${errorText(error)}); trying again`);
   }
 
   // --- Durability

@@ -13,7 +13,7 @@ import {
   innerMap,
   nextTurn,
   type Random,
-  SeldomWarning,
+  RateLimitedWarning,
   SharedRun,
   saveFailed,
   saveSucceeded,
@@ -75,7 +75,7 @@ export class CompactionStore implements RetentionFloor {
   compactions = 0;
   readonly #options: CompactionStoreOptions;
   readonly #sizes: CompactionSizes;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #topics = new Map<string, Map<number, Entry>>();
   readonly #lanes: number;
   #busy = 0;
@@ -94,7 +94,7 @@ export class CompactionStore implements RetentionFloor {
     this.#options = options;
     const { config, clock, logger, processors } = options;
     this.#sizes = compactionSizes(config.compactionMappedFileSize, config.compactionCqMappedFileSize);
-    this.#seldom = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     this.#lanes = Math.min(processors, Math.max(1, config.compactionThreadNum));
   }
 
@@ -254,7 +254,7 @@ export class CompactionStore implements RetentionFloor {
       return undefined;
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      this.#seldom.warn(what, `the compaction log ${name} cannot be ${what} (${errorText(error)})`);
+      this.#warnings.warn(what, `the compaction log ${name} cannot be ${what} (${errorText(error)})`);
       return error;
     } finally {
       this.#busyWith.delete(name);
@@ -366,7 +366,7 @@ export class CompactionStore implements RetentionFloor {
       return outcome;
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      this.#seldom.warn(
+      this.#warnings.warn(
         `compact ${log.name}`,
         `${log.topic} queue ${log.queueId} cannot be compacted (${errorText(error)}); trying again later`,
       );
@@ -385,7 +385,7 @@ export class CompactionStore implements RetentionFloor {
       await repairAt(log, pair, position);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      this.#seldom.warn('mend', `${pair.log.path} cannot be repaired (${errorText(error)})`);
+      this.#warnings.warn('mend', `${pair.log.path} cannot be repaired (${errorText(error)})`);
     }
   }
 
@@ -450,7 +450,7 @@ export class CompactionStore implements RetentionFloor {
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       log.pendingCut = keepBelow;
-      this.#seldom.warn('cut', `${log.list.logFolder} cannot be truncated (${errorText(error)}); trying again`);
+      this.#warnings.warn('cut', `${log.list.logFolder} cannot be truncated (${errorText(error)}); trying again`);
     }
     this.#savePositions();
   }

@@ -12,8 +12,8 @@ import {
   type Logger,
   pause,
   peekI64,
+  RateLimitedWarning,
   RETRY_MS,
-  SeldomWarning,
   TimeSlice,
   viewOf,
 } from '../../common/index.ts';
@@ -140,7 +140,7 @@ export class BackFill {
 
   async #run({ clock, logger, log, askFlush }: FillDependencies): Promise<void> {
     this.#isRunning = true;
-    const seldom = new SeldomWarning(clock, logger);
+    const warnings = new RateLimitedWarning(clock, logger);
     const times = this.#needsTimes ? new StoreTimes(log) : undefined;
     const rest = (): Promise<void> => pause(clock, RETRY_MS);
     while (this.#deps !== undefined && !this.#isComplete) {
@@ -149,7 +149,8 @@ export class BackFill {
         if (this.#deps !== undefined) askFlush();
       } catch (error) {
         if (!(error instanceof GantryError)) throw error;
-        if (this.#deps !== undefined) seldom.warn('fill', `queues cannot be copied (${errorText(error)}); tried again`);
+        if (this.#deps !== undefined)
+          warnings.warn('fill', `queues cannot be copied (${errorText(error)}); tried again`);
       }
       await rest();
     }

@@ -12,7 +12,7 @@
 //
 // Filter bits (src/protocol/filter/bloom-filter.ts) are optional. For a unit without them, the filter reads the message itself.
 
-import { type Clock, type Logger, peekI64, SeldomWarning, viewOf, writeI64 } from '../../common/index.ts';
+import { type Clock, type Logger, peekI64, RateLimitedWarning, viewOf, writeI64 } from '../../common/index.ts';
 import { ReadWindow, type Steps } from '../segment/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import type { QueueStore } from './queue-store.ts';
@@ -66,14 +66,14 @@ export function extPosition(view: DataView, at: number): number {
 
 export class ConsumeQueueExt {
   readonly #streams: StreamStore;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #logger: Logger;
   readonly #orphans: Stream[] = [];
 
   constructor(options: StreamStoreOptions & { clock: Clock }) {
     this.#streams = new StreamStore(options);
     this.#logger = options.logger;
-    this.#seldom = new SeldomWarning(options.clock, options.logger);
+    this.#warnings = new RateLimitedWarning(options.clock, options.logger);
   }
 
   /** Finds the ext files of all queues. @throws GantryError STORE_FILE_SIZE. */
@@ -143,7 +143,7 @@ export class ConsumeQueueExt {
   }
 
   #missing(queue: ConsumeQueue, position: number): false {
-    this.#seldom.warn(
+    this.#warnings.warn(
       `${queue.topic} ${queue.queueId}`,
       `${queue.topic} queue ${queue.queueId}: there is no ext unit at ${position}; tag filters let its message pass`,
     );

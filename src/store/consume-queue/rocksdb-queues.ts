@@ -10,8 +10,8 @@ import {
   type FailStop,
   GantryError,
   MINUTE_MS,
+  RateLimitedWarning,
   RETRY_MS,
-  SeldomWarning,
   sumBy,
   viewOf,
 } from '../../common/index.ts';
@@ -49,7 +49,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   /** False while older units are still being copied here. The checkpoint row does not move then. */
   isWhole = true;
   readonly #options: RocksDbQueuesOptions;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   #database: Database | undefined;
   #reader!: RowReader;
   #writer!: RowWriter;
@@ -78,7 +78,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     super(path, 300_000, false);
     this.path = path;
     this.#options = options;
-    this.#seldom = new SeldomWarning(options.clock, options.logger);
+    this.#warnings = new RateLimitedWarning(options.clock, options.logger);
   }
 
   /** Finds all queues (see `loadRows`), and changes nothing on disk. */
@@ -123,7 +123,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
       const bytes = files.reduce((sum, name) => sum + (fs.stat(`${this.path}/${name}`)?.size ?? 0), 0);
       logger.debug('consume queues in RocksDB', { files: files.length, bytes, checkpoint: this.checkpoint });
     } catch (error) {
-      this.#seldom.warn('report', `cannot list ${this.path}: ${errorText(error)}`);
+      this.#warnings.warn('report', `cannot list ${this.path}: ${errorText(error)}`);
     }
   }
 
@@ -351,7 +351,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   #warn(what: string, error: unknown): void {
     if (!(error instanceof GantryError)) throw error;
     this.#note(error);
-    if (this.#database !== undefined) this.#seldom.warn(what, `the queues in RocksDB ${what} (${errorText(error)})`);
+    if (this.#database !== undefined) this.#warnings.warn(what, `the queues in RocksDB ${what} (${errorText(error)})`);
   }
 
   async close(): Promise<void> {

@@ -1,7 +1,7 @@
 // Reads records back from the disk for dispatch. That is needed when they were confirmed long after they were
 // written, or in an earlier run.
 
-import { BackOff, type Clock, type Logger, SeldomWarning, viewOf } from '../../common/index.ts';
+import { BackOff, type Clock, type Logger, RateLimitedWarning, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, headBytesAt, RecordView, Verify } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../scan/log-reader.ts';
@@ -17,7 +17,7 @@ export class LogWindow {
   hasFailed = false;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #onRead: () => void;
   readonly #record = new RecordView();
   readonly #reader = new LogReader();
@@ -29,7 +29,7 @@ export class LogWindow {
   constructor(clock: Clock, logger: Logger, onRead: () => void) {
     this.#clock = clock;
     this.#logger = logger;
-    this.#seldom = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     this.#onRead = onRead;
   }
 
@@ -62,7 +62,7 @@ export class LogWindow {
       if (this.#cuts !== log.cuts || log.isClosed) return end();
       this.hasFailed = error !== undefined;
       if (error !== undefined) {
-        this.#seldom.warn('read', `dispatch cannot read the log at ${start} (${error.message}); tried again`);
+        this.#warnings.warn('read', `dispatch cannot read the log at ${start} (${error.message}); tried again`);
         this.#clock.after(this.#backOff.failed(), end);
         return;
       }

@@ -7,7 +7,7 @@ import {
   javaHashUtf8,
   type QueueOffset,
   queueOffset,
-  SeldomWarning,
+  RateLimitedWarning,
 } from '../../common/index.ts';
 import { MIN_RECORD_BYTES, parsePropertyBytes, type RecordView, SysFlag } from '../../message/index.ts';
 import {
@@ -89,7 +89,7 @@ export class QueueDispatch {
   readonly #ext: ConsumeQueueExt | undefined;
   readonly #topics: DispatchTopics;
   readonly #properties: RecordProperties;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
 
   /** The caller scans each record's properties into `properties`, because the index needs them too. */
   constructor(deps: QueueDispatchDependencies, topics: DispatchTopics, properties: RecordProperties) {
@@ -98,7 +98,7 @@ export class QueueDispatch {
     this.#ext = deps.kinds.ext;
     this.#topics = topics;
     this.#properties = properties;
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
   /**
@@ -135,7 +135,7 @@ export class QueueDispatch {
   /** Warns of a queue id that no topic can have. No CRC covers the queue id of a record. */
   #checkQueueId({ name }: DispatchTopic, { physicalOffset, queueId }: RecordView): void {
     if (isPossibleQueueId(queueId)) return;
-    this.#seldom.warn(
+    this.#warnings.warn(
       `queue ${queueId} of ${name}`,
       `the record at ${physicalOffset} of ${name} has the queue id ${queueId}, which no topic has. It is probably corrupt, ` +
         `and no consumer gets it; "gantry store cat DIRECTORY --at ${physicalOffset}" shows it`,
@@ -340,7 +340,7 @@ export class QueueDispatch {
   /** Counts an invalid INNER_ property and warns of it. Dispatch goes on. */
   #ignoreProperty(record: RecordView, topic: DispatchTopic, what: string): void {
     this.ignoredProperties++;
-    this.#seldom.warn(
+    this.#warnings.warn(
       `odd ${topic.name}`,
       `the record at ${record.physicalOffset} of ${topic.name} (queue ${record.queueId}, offset ${record.queueOffset}): ${what}; ${this.ignoredProperties} such places were set aside`,
     );

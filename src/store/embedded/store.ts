@@ -368,19 +368,19 @@ export class Store {
 
   #until(isMet: () => boolean, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
-      const look = (): void => {
+      const check = (): void => {
         if (!isMet()) return;
-        this.#followers.delete(look);
-        signal?.removeEventListener('abort', look);
+        this.#followers.delete(check);
+        signal?.removeEventListener('abort', check);
         resolve();
       };
-      this.#followers.add(look);
-      signal?.addEventListener('abort', look);
+      this.#followers.add(check);
+      signal?.addEventListener('abort', check);
     });
   }
 
   #wake(): void {
-    for (const look of this.#followers) look();
+    for (const check of this.#followers) check();
   }
 }
 

@@ -14,8 +14,8 @@ import {
   GantryError,
   guarded,
   promised,
+  RateLimitedWarning,
   RETRY_MS,
-  SeldomWarning,
   saveFailed,
   saveSucceeded,
 } from '../../common/index.ts';
@@ -85,7 +85,7 @@ export class DerivedFlush {
   /** The error of the last failed flush. A thorough flush that succeeds clears it. */
   trouble: string | undefined;
   readonly #deps: DerivedFlushDependencies;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   #timers: Array<{ cancel(): void }> = [];
   #lastFlush: number;
   /** The end and the duration of the last thorough flush. */
@@ -111,7 +111,7 @@ export class DerivedFlush {
 
   constructor(deps: DerivedFlushDependencies) {
     this.#deps = deps;
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     this.#lastFlush = deps.clock.monotonic();
     this.#ended = this.#lastFlush;
     this.#checkpointed = deps.checkpoint.logicsPhysicalOffset;
@@ -123,7 +123,7 @@ export class DerivedFlush {
       everyLive(
         clock,
         () => config.flushIntervalConsumeQueue,
-        () => this.#look(),
+        () => this.#check(),
       ),
       clock.every(CHECKPOINT_MS, () => {
         this.#writeCheckpoint();
@@ -146,7 +146,7 @@ export class DerivedFlush {
     this.stop();
   }
 
-  #look(): void {
+  #check(): void {
     const { clock, log, kinds, config } = this.#deps;
     const leastPages = config.flushConsumeQueueLeastPages;
     if (this.#flushing || this.#isCovered()) return;
@@ -175,7 +175,7 @@ export class DerivedFlush {
 
   #warnOf(error: GantryError): void {
     this.trouble = error.message;
-    this.#seldom.warn('queues', `the derived files cannot be made durable (${error.message}); tried again`);
+    this.#warnings.warn('queues', `the derived files cannot be made durable (${error.message}); tried again`);
   }
 
   /**

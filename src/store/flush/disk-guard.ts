@@ -14,7 +14,7 @@
 // own files with an equal share of the partition, so that it doesn't remove files early just because the others use
 // space. The limits for FORCED and FULL still apply to the whole partition as well.
 
-import { RETRY_MS, SeldomWarning } from '../../common/index.ts';
+import { RateLimitedWarning, RETRY_MS } from '../../common/index.ts';
 import { type DiskDependencies, type FileSystem, writeWhole } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
@@ -70,11 +70,11 @@ export class DiskGuard {
   #partitionBytes = -1;
   #timer: { cancel(): void } | undefined;
   readonly #deps: DiskGuardDependencies;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
 
   constructor(deps: DiskGuardDependencies) {
     this.#deps = deps;
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
   /** Returns why nothing may be written, with the measured values. It is undefined if writes are allowed. */
@@ -102,7 +102,7 @@ export class DiskGuard {
   writeFailed(reason: string): void {
     const isTried = this.#writeFault !== undefined;
     this.#writeFault = reason;
-    this.#seldom.warn('write', `${reason}; sends are refused until it can be again`);
+    this.#warnings.warn('write', `${reason}; sends are refused until it can be again`);
     if (!isTried) this.#deps.clock.after(RETRY_MS, () => this.#tryWrite());
   }
 
@@ -148,7 +148,7 @@ export class DiskGuard {
     if (this.used > full) {
       const hint = setting !== 'gantryDiskFullRatio' && full >= MAX_FULL ? ', which gantryDiskFullRatio can raise' : '';
       this.#full = `the disk is full: ${percent(this.used)} of the partition is used, the limit ${setting} is ${percent(full)}${hint}`;
-      this.#seldom.warn('full', `${this.#full}; sends are refused until there is space`);
+      this.#warnings.warn('full', `${this.#full}; sends are refused until there is space`);
       return DiskLevel.FULL;
     }
     // If the system reports no usage this time, the last result stands.

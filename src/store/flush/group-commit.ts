@@ -12,7 +12,7 @@ import type { AckQueue } from './ack-queue.ts';
 
 /** A sync waits at most this long. Meanwhile the event loop looks for senders in every turn. */
 const MAX_HOLD_MS = 0.5;
-const MAX_LOOKS = 200;
+const MAX_POLLS = 200;
 /** After a sync of more bytes than this, the next one starts immediately, since many senders share it anyway. */
 const SMALL_SYNC_BYTES = 16 * 1024;
 /** After waits in which too few senders came, up to this many syncs start without waiting. */
@@ -38,12 +38,12 @@ export class GroupCommit {
   /** The number of waiting entries when the wait began, and the number that it waits for. */
   #waitedBefore = 0;
   #expected = 0;
-  #looks = 0;
-  #looking = false;
+  #polls = 0;
+  #polling = false;
   #fruitless = 0;
   #skips = 0;
-  readonly #look = (): void => {
-    this.#looking = false;
+  readonly #poll = (): void => {
+    this.#polling = false;
     this.committed();
   };
 
@@ -59,11 +59,11 @@ export class GroupCommit {
     if (log.syncing || log.unflushed === 0) return;
     if (this.#holdUntil !== 0) {
       const missing = this.#expected - this.#acks.waitingForSync;
-      if (missing > 0 && this.#looks < MAX_LOOKS && this.#clock.monotonic() < this.#holdUntil) {
-        if (!this.#looking) {
-          this.#looking = true;
-          this.#looks++;
-          this.#clock.soon(this.#look);
+      if (missing > 0 && this.#polls < MAX_POLLS && this.#clock.monotonic() < this.#holdUntil) {
+        if (!this.#polling) {
+          this.#polling = true;
+          this.#polls++;
+          this.#clock.soon(this.#poll);
         }
         return;
       }
@@ -77,7 +77,7 @@ export class GroupCommit {
     this.#expected = this.#acks.waitingForSync;
     this.#acks.progress(this.#log.committed, this.#log.flushed);
     this.#waitedBefore = this.#acks.waitingForSync;
-    this.#looks = 0;
+    this.#polls = 0;
     this.#holdUntil = 0;
     const released = this.#expected - this.#waitedBefore;
     if (this.#skips > 0) this.#skips--;

@@ -15,7 +15,7 @@ import {
   type FailStop,
   guarded,
   isSlaveRole,
-  SeldomWarning,
+  RateLimitedWarning,
 } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
@@ -60,7 +60,7 @@ export class Turns {
   readonly #log: CommitLog;
   readonly #group: GroupCommit | undefined;
   readonly #dispatcher: LogDispatcher;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #turn: () => void;
   /** The array is replaced and never changed, so that a listener may remove itself. */
   #listeners: ReadonlyArray<() => void> = [];
@@ -78,7 +78,7 @@ export class Turns {
     this.#syncFlush = deps.config.flushDiskType === 'SYNC_FLUSH';
     this.#group = this.#syncFlush ? new GroupCommit(deps.clock, deps.log, deps.acks) : undefined;
     this.#dispatcher = deps.dispatcher;
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     this.#turn = guarded(deps.failStop, () => {
       this.endTurn();
       this.#asked = false;
@@ -246,7 +246,7 @@ export class Turns {
     try {
       this.#deps.kinds.sweep();
     } catch (error) {
-      this.#seldom.warn('sweep', `ConsumeQueues cannot be written (${errorText(error)}); their units wait in memory`);
+      this.#warnings.warn('sweep', `ConsumeQueues cannot be written (${errorText(error)}); their units wait in memory`);
     }
   }
 

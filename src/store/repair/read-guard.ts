@@ -106,13 +106,13 @@ export class RepairingGuard implements ReadGuard {
     const [log, repairer] = [this.#log, this.#repairer];
     const { sums } = repairer;
     const read = async (from: number, bytes: Uint8Array): Promise<void> => {
-      const look = (): void => {
+      const poll = (): void => {
         if (log.cuts === cuts && offset >= log.minimum && !log.isClosed) return;
         throw new GantryError('REMOVED', `the log has lost its bytes at ${offset} while they were read`);
       };
-      look();
+      poll();
       await promised((done) => log.reads.readStored(from, bytes, isPaced, done));
-      look();
+      poll();
     };
     const end = offset + target.length;
     const bad: Place[] = [];

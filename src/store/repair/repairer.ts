@@ -8,7 +8,7 @@
 //
 // So a repair needs no journal: an interrupted one leaves damage that is found and repaired again. Repairs run one at a
 // time. The log may be truncated or lose files while a repair waits for a source. So each write is preceded by
-// `lookAgain`, which returns the file, or throws OVERTAKEN if the log has changed.
+// `currentFile`, which returns the file, or throws OVERTAKEN if the log has changed.
 
 import {
   errorText,
@@ -147,13 +147,13 @@ export class Repairer {
     return this.#turns.run(async () => {
       for (const [start, bytes] of writes) {
         const place = { ...places[0]!, start, end: start + bytes.length };
-        const lookAgain = this.#lookerAt(start, cuts);
-        this.#keep(lookAgain(), start, await this.read(lookAgain(), start, place.end));
-        await this.#write(place, lookAgain, [[start, bytes]]);
+        const currentFile = this.#fileGetterAt(start, cuts);
+        this.#keep(currentFile(), start, await this.read(currentFile(), start, place.end));
+        await this.#write(place, currentFile, [[start, bytes]]);
         this.sums.drop(start, place.end);
       }
       for (const place of places) {
-        this.#log.changed(this.#lookerAt(place.start, cuts)(), place);
+        this.#log.changed(this.#fileGetterAt(place.start, cuts)(), place);
         this.sums.drop(place.start, place.end);
       }
       this.book.close((open) => places.some((place) => keyOf(open) === keyOf(place)));
@@ -185,7 +185,7 @@ export class Repairer {
     return bytes;
   }
 
-  #lookerAt(offset: number, cuts: number): () => SegmentFile {
+  #fileGetterAt(offset: number, cuts: number): () => SegmentFile {
     const { files } = this.#deps;
     const file = segmentAt(files, offset);
     return () => {
@@ -195,12 +195,12 @@ export class Repairer {
   }
 
   async #try(place: Place, cuts: number): Promise<boolean> {
-    const lookAgain = this.#lookerAt(place.start, cuts);
+    const currentFile = this.#fileGetterAt(place.start, cuts);
     let why: string | undefined;
     try {
       why = await (place.kind === 'block'
-        ? this.#repairBlock(place, lookAgain)
-        : this.#repairRecords(place, lookAgain));
+        ? this.#repairBlock(place, currentFile)
+        : this.#repairRecords(place, currentFile));
     } catch (error) {
       if (error === OVERTAKEN) return !this.#isStopped;
       if (!(error instanceof GantryError) || error.code === 'INVARIANT') throw error;
@@ -212,22 +212,22 @@ export class Repairer {
   }
 
   /** Returns why the block stays damaged, or undefined if it is intact now. */
-  async #repairBlock(place: Place, lookAgain: () => SegmentFile): Promise<string | undefined> {
+  async #repairBlock(place: Place, currentFile: () => SegmentFile): Promise<string | undefined> {
     const { start, end } = place;
     // The sum is taken before the bytes, because the last block may grow during the read.
     const sum = this.sums.get(start);
-    const ours = await this.read(lookAgain(), start, end);
+    const ours = await this.read(currentFile(), start, end);
     if (sum === undefined || isIntact(sum, ours)) return undefined;
     const putBack = async (bytes: Uint8Array, origin: string): Promise<void> => {
       const whole = new Uint8Array(sum.rest === Rest.ZEROS ? end - start : sum.used);
       whole.set(bytes.subarray(0, sum.used));
-      const kept = this.#keep(lookAgain(), start, ours.subarray(0, whole.length));
-      await this.#write(place, lookAgain, [[start, whole]]);
-      this.#tell(lookAgain(), place, origin, kept);
+      const kept = this.#keep(currentFile(), start, ours.subarray(0, whole.length));
+      await this.#write(place, currentFile, [[start, whole]]);
+      this.#tell(currentFile(), place, origin, kept);
     };
     if (sum.rest === Rest.DOUBTFUL)
-      return await this.#settleDoubt(start, ours.subarray(0, sum.used), putBack, lookAgain);
-    if (fitsSum(sum, ours) && !this.#followsFiller(lookAgain(), start)) {
+      return await this.#settleDoubt(start, ours.subarray(0, sum.used), putBack, currentFile);
+    if (fitsSum(sum, ours) && !this.#followsFiller(currentFile(), start)) {
       this.sums.drop(start, end);
       return undefined;
     }
@@ -237,11 +237,11 @@ export class Repairer {
       const theirs = await this.#fetch(source, start, sum.used);
       if (theirs.length < sum.used) return 'lacks them';
       if (!fitsSum(sum, theirs)) return 'has other bytes there';
-      if (!(await this.#isOtherHistory(source, start, ours, theirs, lookAgain)))
+      if (!(await this.#isOtherHistory(source, start, ours, theirs, currentFile)))
         return await putBack(theirs, `those of ${source.name}`).then(() => undefined);
       // Another program has truncated the log here and written other records. So this sum and the later ones of the
       // file describe bytes that were truncated. The next pass makes new ones.
-      this.sums.drop(start, Math.max(end, Math.min(lookAgain().end, this.sums.savedEnd())));
+      this.sums.drop(start, Math.max(end, Math.min(currentFile().end, this.sums.savedEnd())));
       this.#deps.logger.warn(`the log holds other messages from ${start} to ${end} than when its checksum was made`);
       return undefined;
     });
@@ -255,7 +255,7 @@ export class Repairer {
     start: number,
     ours: Uint8Array,
     putBack: (bytes: Uint8Array, origin: string) => Promise<void>,
-    lookAgain: () => SegmentFile,
+    currentFile: () => SegmentFile,
   ): Promise<string | undefined> {
     return this.#fromSources(async (source) => {
       if (source.mayHideDamage) return 'is not asked, since it may have the same corruption';
@@ -270,7 +270,7 @@ export class Repairer {
         if (fault !== undefined) return fault;
         await putBack(theirs, `those of ${source.name}`);
       }
-      lookAgain();
+      currentFile();
       this.sums.replace(start, sumOf(theirs, Rest.OPEN));
       return undefined;
     });
@@ -285,12 +285,12 @@ export class Repairer {
     start: number,
     ours: Uint8Array,
     theirs: Uint8Array,
-    lookAgain: () => SegmentFile,
+    currentFile: () => SegmentFile,
   ): Promise<boolean> {
     const end = start + theirs.length;
-    const filler = fillerIn(ours.subarray(0, theirs.length), start, lookAgain());
+    const filler = fillerIn(ours.subarray(0, theirs.length), start, currentFile());
     if (filler !== undefined && !sameBytes(ours, filler - start, theirs, filler - start, BLANK_BYTES)) return true;
-    const records = await soundRecordsIn(lookAgain(), start, end, (from, to) => this.read(lookAgain(), from, to));
+    const records = await soundRecordsIn(currentFile(), start, end, (from, to) => this.read(currentFile(), from, to));
     for (const [at, record] of records) {
       // A record that the repair leaves as it is needs no check. Its head may be in a block that the source can't serve.
       const [from, to] = [Math.max(at, start) - start, Math.min(at + record.length, end) - start];
@@ -318,11 +318,11 @@ export class Repairer {
   }
 
   /** Returns why the records stay damaged, or undefined if they are intact now. */
-  async #repairRecords(place: Place, lookAgain: () => SegmentFile): Promise<string | undefined> {
+  async #repairRecords(place: Place, currentFile: () => SegmentFile): Promise<string | undefined> {
     const { start, end } = place;
     if (end - start > MAX_KEPT_BYTES) return `without checksums, at most ${MAX_KEPT_BYTES} bytes in a row are repaired`;
-    const fileEnd = lookAgain().end;
-    const ours = await this.read(lookAgain(), start, end);
+    const fileEnd = currentFile().end;
+    const ours = await this.read(currentFile(), start, end);
     if (typeof framesOf(ours, start, end, fileEnd) !== 'string') return undefined;
     return await this.#fromSources(async (source) => {
       const theirs = await this.#fetch(source, start, end - start);
@@ -334,8 +334,8 @@ export class Repairer {
         found.used === end - start && isSameRecord(ours.subarray(last), theirs.subarray(last), start + last);
       const fault = isOwnWitness ? undefined : await this.#lacksProof(source, start, end, theirs);
       if (fault !== undefined) return fault;
-      await this.#dropBlindSums(place, lookAgain);
-      const kept = this.#keep(lookAgain(), start, ours);
+      await this.#dropBlindSums(place, currentFile);
+      const kept = this.#keep(currentFile(), start, ours);
       // A record's CRC covers only its body, so a half-written record could pass as intact after a power failure.
       // Therefore the write has three synced steps: invalidate the magic of each record, write all other bytes, and
       // restore the magics.
@@ -345,9 +345,9 @@ export class Repairer {
       for (const at of magics) bytes[at] = 0;
       const magicsOf = (from: Uint8Array) => magics.map((at) => [start + at, from.subarray(at, at + 1)] as const);
       for (const writes of [magicsOf(bytes), [[start, bytes] as const], magicsOf(theirs)]) {
-        await this.#write(place, lookAgain, writes);
+        await this.#write(place, currentFile, writes);
       }
-      this.#tell(lookAgain(), place, `those of ${source.name}`, kept);
+      this.#tell(currentFile(), place, `those of ${source.name}`, kept);
       return undefined;
     });
   }
@@ -382,12 +382,12 @@ export class Repairer {
    * Drops the sums that fit the damaged bytes, since they would fail after the repair. A slave has such sums if a Java
    * master sent it bytes that were already damaged.
    */
-  async #dropBlindSums({ start, end }: Place, lookAgain: () => SegmentFile): Promise<void> {
+  async #dropBlindSums({ start, end }: Place, currentFile: () => SegmentFile): Promise<void> {
     const { sums } = this;
     for (let block = sums.blockOf(start); block < end; block = sums.blockEnd(block)) {
       const sum = sums.get(block);
       if (sum === undefined || sum.rest === Rest.DOUBTFUL || block + sum.used <= start) continue;
-      const bytes = await this.read(lookAgain(), block, block + sum.used);
+      const bytes = await this.read(currentFile(), block, block + sum.used);
       if (fitsSum(sum, bytes)) sums.drop(block, block + 1);
     }
   }
@@ -461,10 +461,10 @@ export class Repairer {
   /** Writes bytes at physical offsets, durably. */
   async #write(
     place: Place,
-    lookAgain: () => SegmentFile,
+    currentFile: () => SegmentFile,
     writes: ReadonlyArray<readonly [number, Uint8Array]>,
   ): Promise<void> {
-    const file = lookAgain();
+    const file = currentFile();
     const handle = file.handle();
     for (const [offset, bytes] of writes) handle.writeSync(bytes, 0, bytes.length, offset - file.base);
     file.pin();

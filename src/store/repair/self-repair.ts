@@ -12,9 +12,9 @@ import {
   type FailStop,
   type Findings,
   GantryError,
+  RateLimitedWarning,
   type RecordEvent,
   reportBroken,
-  SeldomWarning,
   type Timer,
   unlessFailing,
 } from '../../common/index.ts';
@@ -61,7 +61,7 @@ export class SelfRepair {
   readonly #check: LogCheck;
   readonly #pass: Pass;
   readonly #discard: DamageDiscard;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   /** Bytes below this offset have been taken from memory into the sums. */
   #summed: number;
   #minimum = 0;
@@ -79,7 +79,7 @@ export class SelfRepair {
     this.#log = log;
     this.#repairer = repairer;
     this.#summed = log.committed;
-    this.#seldom = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     const [deletedBelow, recordAt] = [(topic: string) => deleted.endOf(topic), (at: number) => reader.recordAt(at)];
     this.#queues = new QueueCheck({ logger, findings, kinds, book, deletedBelow, recordAt });
     this.#index = index && new IndexCheck(index, findings, book);
@@ -210,7 +210,10 @@ export class SelfRepair {
       if (!(error instanceof GantryError) || error.code === 'INVARIANT') throw error;
       this.#summed = Math.max(this.#summed, this.#log.committed);
       this.#repairer.sums.dropUnsaved();
-      this.#seldom.warn('sums', `the checksums of the log cannot be kept (${error.message}); the next pass makes them`);
+      this.#warnings.warn(
+        'sums',
+        `the checksums of the log cannot be kept (${error.message}); the next pass makes them`,
+      );
     }
   }
 
@@ -235,7 +238,7 @@ export class SelfRepair {
         : this.#pass.step();
     const failed = (error: unknown): void => {
       reportBroken(failStop, error);
-      if (this.#isRunning) this.#seldom.warn('pass', `a part of the store cannot be checked: ${errorText(error)}`);
+      if (this.#isRunning) this.#warnings.warn('pass', `a part of the store cannot be checked: ${errorText(error)}`);
     };
     this.#work = work
       .then(() => {}, failed)

@@ -20,8 +20,8 @@ import {
   GantryError,
   HOUR_MS,
   nextTurn,
+  RateLimitedWarning,
   reportBroken,
-  SeldomWarning,
   TimeSlice,
   Waiter,
 } from '../../common/index.ts';
@@ -45,8 +45,8 @@ import type { QueueMove, Removal, RemovalListener, RetentionCounts, RetentionFlo
  * A look is one check for files to remove, made every cleanResourceInterval. As in RocketMQ, the first one comes a
  * minute after the start, and an administrator's request to remove files stays in force for 20 looks.
  */
-const FIRST_LOOK_MS = 60_000;
-const LOOKS_OF_A_REQUEST = 20;
+const FIRST_CHECK_MS = 60_000;
+const CHECKS_OF_A_REQUEST = 20;
 /** A removal is announced when 1 / FORECAST_PART of fileReservedTime is left. */
 const FORECAST_PART = 12;
 /** Other work gets a turn after at most this many queues. */
@@ -82,7 +82,7 @@ export class Retention {
   obstacle: string | undefined;
   readonly grace: DiskGrace;
   readonly #deps: RetentionDependencies;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #floors: RetentionFloor[] = [];
   /** These floors let a file go if a source of older messages holds it. */
   readonly #olderReaders = new Set<RetentionFloor>();
@@ -106,14 +106,14 @@ export class Retention {
     this.#deps = deps;
     this.#waiter = new Waiter(deps.clock);
     this.grace = new DiskGrace(deps);
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
   start(): void {
     const { clock, config } = this.#deps;
-    this.#timer = clock.after(FIRST_LOOK_MS, () => {
-      this.#look();
-      this.#timer = clock.every(config.cleanResourceInterval, () => this.#look());
+    this.#timer = clock.after(FIRST_CHECK_MS, () => {
+      this.#check();
+      this.#timer = clock.every(config.cleanResourceInterval, () => this.#check());
     });
   }
 
@@ -133,8 +133,8 @@ export class Retention {
    * wait for the next look.
    */
   request(): void {
-    this.#requested = LOOKS_OF_A_REQUEST;
-    this.#look();
+    this.#requested = CHECKS_OF_A_REQUEST;
+    this.#check();
   }
 
   /** Returns about how long the log can become before its oldest file must go for lack of space. */
@@ -206,7 +206,7 @@ export class Retention {
     return removed;
   }
 
-  #look(): void {
+  #check(): void {
     this.#run('log', () => this.#cleanLog());
     this.#run('derived', () => this.#cleanDerived());
   }
@@ -220,7 +220,7 @@ export class Retention {
       .catch((error: unknown) => {
         if (reportBroken(this.#deps.failStop, error)) return;
         if (!(error instanceof GantryError)) throw error;
-        this.#seldom.warn(lane, `old files cannot be removed (${errorText(error)}); tried again`);
+        this.#warnings.warn(lane, `old files cannot be removed (${errorText(error)}); tried again`);
       })
       .finally(() => this.#lanes.delete(lane));
     this.#lanes.set(lane, running);
@@ -344,7 +344,7 @@ export class Retention {
 
   #warnOfKinds(error: unknown): void {
     if (!(error instanceof GantryError)) throw error;
-    this.#seldom.warn('kinds', `the minimum of a batch queue or of ext units stays (${error.message})`);
+    this.#warnings.warn('kinds', `the minimum of a batch queue or of ext units stays (${error.message})`);
   }
 
   /**
@@ -372,7 +372,10 @@ export class Retention {
       } catch (error) {
         // A queue that can't be read must not keep the disk full. Pulls skip the messages that are gone.
         if (!(error instanceof GantryError)) throw error;
-        this.#seldom.warn(queue.folder, `${queue.folder}: its minimum stays at ${queue.minOffset} (${error.message})`);
+        this.#warnings.warn(
+          queue.folder,
+          `${queue.folder}: its minimum stays at ${queue.minOffset} (${error.message})`,
+        );
       }
     }
     return starts;
@@ -387,14 +390,14 @@ export class Retention {
       const amount = `${needed} of its ${floor.countsBytes ? 'bytes' : 'records'}`;
       if (!removal.forced) {
         this.obstacle = `${amount} are still needed by ${floor.name}`;
-        this.#seldom.warn(
+        this.#warnings.warn(
           `floor ${floor.name}`,
           `${where} is expired and stays: ${amount} are still needed by ${floor.name}`,
         );
         return false;
       }
       this.counts.lost.set(floor.name, (this.counts.lost.get(floor.name) ?? 0) + needed);
-      this.#seldom.warn(
+      this.#warnings.warn(
         `lost ${floor.name}`,
         `${where} goes since the disk is full, ${amount} are still needed by ${floor.name}`,
       );
@@ -422,7 +425,7 @@ export class Retention {
     if (error !== undefined) {
       this.obstacle = error.message;
       dropped.retryAt = clock.monotonic() + config.redeleteHangedFileInterval;
-      this.#seldom.warn(
+      this.#warnings.warn(
         'dropped',
         `an old file cannot be removed (${error.message}); tried again, and no other is removed before`,
       );
@@ -477,7 +480,7 @@ export class Retention {
       if (!(error instanceof GantryError)) throw error;
       // The topic was deleted meanwhile.
       if (queues.find(queue.topic, queue.queueId) !== queue) return 0;
-      this.#seldom.warn('queue files', `an old ConsumeQueue file cannot be removed (${error.message}); tried again`);
+      this.#warnings.warn('queue files', `an old ConsumeQueue file cannot be removed (${error.message}); tried again`);
       return -1;
     } finally {
       this.counts.queueFiles += removed;

@@ -1,7 +1,7 @@
 // Keeps index, timed messages and open transactions in `rocksdbstore/` (`MessageStore.rows`). All rows derive from the
 // log.
 
-import { errorText, everyLive, GantryError, SeldomWarning, type Timer } from '../../common/index.ts';
+import { errorText, everyLive, GantryError, RateLimitedWarning, type Timer } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';
 import { isDamage } from '../../io/rocksdb/index.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
@@ -28,7 +28,7 @@ export class MessageRows {
   /** Whether this start has replaced a damaged database. */
   readonly wasLost: boolean;
   readonly #deps: MessageRowsDependencies;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #followers: LogFollower[];
   readonly #jobs = new Map<object, Promise<unknown>>();
   #beat: Timer | undefined;
@@ -38,7 +38,7 @@ export class MessageRows {
     const { config, kinds, clock, logger } = deps;
     this.wasLost = wasLost;
     this.#deps = deps;
-    this.#seldom = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     this.index = new IndexRows(deps);
     this.trans = new TransRows(deps, (topic) => kinds.find(topic, 0)?.maxPhysicalEnd ?? 0);
     this.timer = new TimerRows(deps);
@@ -140,7 +140,7 @@ export class MessageRows {
     } catch {
       advice = 'stop the broker and remove the folder, and the database is built from the log';
     }
-    this.#seldom.warn(advice, `${this.#deps.db.path} does not work (${errorText(error)}); ${advice}`);
+    this.#warnings.warn(advice, `${this.#deps.db.path} does not work (${errorText(error)}); ${advice}`);
   }
 
   /**

@@ -8,7 +8,7 @@ import { attempt, type Operator, type Problem } from './operator.ts';
 
 const LOOK_MS = 300;
 /** `doctor` costs much more than a look at the routes. While these lack a member, and once a recovery is slow, it is run only this often. */
-const SELDOM_MS = 3000;
+const MIN_INTERVAL_MS = 3000;
 /** The operator acts on a finding that has stood for this long. */
 const STEP_IN_MS = 6000;
 /** A master takes its route back in about a second, long before its next registration. */
@@ -74,7 +74,7 @@ export async function untilHealthy(model: Care, steppedIn?: () => void): Promise
   let since = new Map<string, number>();
   for (let lastAt = startedAt; ; await time.sleep(LOOK_MS)) {
     const hasFailed = since.size > 0 && time.elapsed - startedAt > STEP_IN_MS;
-    if (time.elapsed - lastAt < SELDOM_MS && (hasFailed || !(await attempt(operator.areAllRouted())))) continue;
+    if (time.elapsed - lastAt < MIN_INTERVAL_MS && (hasFailed || !(await attempt(operator.areAllRouted())))) continue;
     lastAt = time.elapsed;
     const problems = await operator.doctor();
     const keyOf = ({ id, broker }: Problem): string => `${id}${broker === undefined ? '' : ` at ${broker.name}`}`;

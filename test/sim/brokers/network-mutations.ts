@@ -55,7 +55,7 @@ export const NETWORK_MUTATIONS: readonly Mutation[] = [
   haste('an upload is closed because a second connection is answered', closingWhen("requests.isUnderWay('sends')")),
   haste('ordered sends overtake those on a replaced connection', {
     file: 'remoting/peer-link.js',
-    find: 'if (this.#looks === undefined)',
+    find: 'if (this.#checks === undefined)',
     replace: 'if (true)',
   }),
   {

@@ -58,7 +58,7 @@ class Group {
 
   async index(master: ColdBroker, files: number): Promise<void> {
     await this.upload(master, files);
-    await this.run(master.cold.look());
+    await this.run(master.cold.check());
   }
 
   async run<T>(work: Promise<T>): Promise<T> {
@@ -397,7 +397,7 @@ test('a deposed master gets ordinary errors if its index meets the log of its su
     message: /lacks records/,
   });
   group.clock.jump(RESERVED_HOURS * HOUR_MS);
-  await group.run(old.cold.look());
+  await group.run(old.cold.check());
   assert.match(group.said.join('\n'), /has no record at \d+, where its index has one/);
 });
 
@@ -429,7 +429,7 @@ test("a slave keeps a file of its master's log when a deposed master's file in t
   copy(slave, next);
   old.disk.minimum = COLD_FILE_BYTES;
   group.clock.jump(RESERVED_HOURS * HOUR_MS);
-  await group.run(old.cold.look());
+  await group.run(old.cold.check());
   assert.equal(old.uploader.manifest!.start, COLD_FILE_BYTES);
   await group.run(slave.cold.refresh());
   assert.equal(slave.cold.needed(FIRST_FILE), COLD_FILE_BYTES);

@@ -428,7 +428,7 @@ class ColdHistory {
       this.#objects.delete(key);
     }
     await this.#until('the scrub does not repair the backup', async () => {
-      for (let n = 0; n < 10; n++) await this.#finish(cold.scrub.step().then(() => cold.look()));
+      for (let n = 0; n < 10; n++) await this.#finish(cold.scrub.step().then(() => cold.check()));
       return (await verifyBucket(new MemoryBucket(this.#objects), { quick: true }))?.problemCount === 0;
     });
   }
@@ -440,7 +440,7 @@ class ColdHistory {
 
   /** The first look may join one that began earlier. */
   async #look({ cold }: ColdBroker): Promise<void> {
-    for (let n = 0; n < 2; n++) await this.#finish(cold.look());
+    for (let n = 0; n < 2; n++) await this.#finish(cold.check());
   }
 
   /** Waits until the master has uploaded its log, and its cold tier has done what is due. */

@@ -3,7 +3,7 @@
 // requests are those of mqadmin, so Java brokers understand them too.
 
 import { decodeProperties, parseProperties } from '../../../common/config/index.ts';
-import { type BaseDependencies, errorText, type SeldomWarning } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, type RateLimitedWarning } from '../../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../../protocol/index.ts';
 import {
   type ExtFields,
@@ -31,11 +31,11 @@ export class SpreadPeer {
   readonly #name: string;
   readonly #select: TopicNow;
   readonly #deps: SpreadDependencies;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #waiting: TwoTries;
   #stopped = false;
 
-  constructor(name: string, select: TopicNow, deps: SpreadDependencies, warnings: SeldomWarning) {
+  constructor(name: string, select: TopicNow, deps: SpreadDependencies, warnings: RateLimitedWarning) {
     this.#name = name;
     this.#select = select;
     this.#deps = deps;

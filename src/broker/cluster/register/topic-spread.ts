@@ -9,7 +9,7 @@
 // The send doesn't wait for the topic to spread, and succeeds even if spreading fails. In RocketMQ, by contrast, such a
 // topic stays on one broker until an administrator creates it on others.
 
-import { errorText, getOrCreate, SeldomWarning } from '../../../common/index.ts';
+import { errorText, getOrCreate, RateLimitedWarning } from '../../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../../protocol/index.ts';
 import { writableMasters } from '../../../remoting/index.ts';
 import { topicRoute } from '../../base/name-servers.ts';
@@ -29,7 +29,7 @@ export interface SpreadOptions {
 export class TopicSpread {
   readonly #options: SpreadOptions;
   readonly #deps: SpreadDependencies;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #waiting: TwoTries;
   readonly #peers = new Map<string, SpreadPeer>();
   #stopped = false;
@@ -37,7 +37,7 @@ export class TopicSpread {
   constructor(options: SpreadOptions, deps: SpreadDependencies) {
     this.#options = options;
     this.#deps = deps;
-    this.#warnings = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     this.#waiting = new TwoTries(deps.clock, (topics) => this.#giveToPeers(topics));
   }
 

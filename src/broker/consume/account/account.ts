@@ -69,7 +69,7 @@ export class Account {
     const provenEnd = isUnknown ? this.inheritedEnd(receipt) : undefined;
     const proven = provenEnd === undefined ? offsets : offsets.filter((offset) => offset < provenEnd);
     const fault = keeper.acknowledge(receipt, proven);
-    if (isOrdered(receipt) && fault === undefined) this.#deps.pop.queues.landed(receipt, proven);
+    if (isOrdered(receipt) && fault === undefined) this.#deps.pop.queues.noteAcknowledged(receipt, proven);
     return fault;
   }
 

@@ -29,7 +29,7 @@ interface PopSources {
   };
   readonly queues: {
     find(topic: string, group: string, queueId: number): PoppedQueue | undefined;
-    landed(receipt: Receipt, offsets: readonly number[]): void;
+    noteAcknowledged(receipt: Receipt, offsets: readonly number[]): void;
     hasAcknowledged(topic: string, group: string, sinceMs: number): boolean;
   };
   readonly copies: { list(queue: GroupQueue): WaitingCopy[] };

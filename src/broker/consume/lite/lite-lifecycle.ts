@@ -17,7 +17,7 @@ import type { LiteSettings } from './lite-settings.ts';
 import type { LiteSubscriptions } from './lite-subscriptions.ts';
 
 /** An empty queue is deleted once more than this many consecutive checks have found it empty. */
-const EMPTY_LOOKS = 5;
+const EMPTY_CHECKS = 5;
 
 export interface LiteLifecycleOptions extends BaseDependencies, ConsumptionTables {
   readonly config: LiteSettings & Pick<BrokerConfig, 'disappearTimeAfterStart'>;
@@ -116,8 +116,8 @@ export class LiteLifecycle {
       const end: number = store.maxOffsetInQueue(queue, 0);
       if (parent === undefined || !ttls.has(parent)) continue;
       if (end <= 0) {
-        const looks = (this.#empty.get(queue) ?? 0) + 1;
-        if (looks <= EMPTY_LOOKS) empty.set(queue, looks);
+        const checks = (this.#empty.get(queue) ?? 0) + 1;
+        if (checks <= EMPTY_CHECKS) empty.set(queue, checks);
         else if (this.#isEmpty(queue)) expired.push(queue);
         continue;
       }

@@ -8,7 +8,7 @@ import {
   getOrCreate,
   javaStringHash,
   type Logger,
-  SeldomWarning,
+  RateLimitedWarning,
 } from '../../../common/index.ts';
 import { consistentHash } from '../../../protocol/index.ts';
 import { liteParts } from '../../state/topic/lite-names.ts';
@@ -33,7 +33,7 @@ export class LiteSharding {
   readonly #writeQueues: WriteQueues;
   readonly #brokerName: string;
   readonly #clock: Clock;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #routes = new Map<string, Known>();
   readonly #asked = new Map<string, Promise<void>>();
 
@@ -41,7 +41,7 @@ export class LiteSharding {
     this.#writeQueues = writeQueues;
     this.#brokerName = brokerName;
     this.#clock = clock;
-    this.#warnings = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
   }
 
   /** Returns whether a lite topic belongs to this broker, as far as the route is known. */

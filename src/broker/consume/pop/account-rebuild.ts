@@ -7,7 +7,7 @@
 // Only what these services have yet to handle is read, so the cost does not grow with the log. Whatever ends meanwhile
 // is noted like a stored acknowledgement.
 
-import { errorText, innerList, RETRY_MS, SeldomWarning, type Timer, TimeSlice } from '../../../common/index.ts';
+import { errorText, innerList, RateLimitedWarning, RETRY_MS, type Timer, TimeSlice } from '../../../common/index.ts';
 import {
   BATCH_ACK_TAG,
   CK_TAG,
@@ -34,7 +34,7 @@ const NO_ROOM = `a queue has more than ${MAX_ACCOUNTED} of them`;
 
 export class AccountRebuild {
   readonly #deps: OrderContext;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #listeners = new Set<() => void>();
   #state: 'stopped' | 'rebuilding' | 'done' = 'stopped';
   #attempt: Attempt | undefined;
@@ -43,7 +43,7 @@ export class AccountRebuild {
 
   constructor(deps: OrderContext) {
     this.#deps = deps;
-    this.#warnings = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     // A failed write may have taken acknowledgements with it.
     deps.store.watchLog({ cut: () => this.repeat() });
   }

@@ -182,6 +182,6 @@ export class CheckPointKeeper implements Keeper<Taken> {
 
   #count(receipt: Receipt, offsets: readonly number[]): void {
     this.#deps.traffic.acknowledged(receipt.topic, receipt.group, offsets.length);
-    this.#deps.queues.landed(receipt, offsets);
+    this.#deps.queues.noteAcknowledged(receipt, offsets);
   }
 }

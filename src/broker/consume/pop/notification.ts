@@ -85,7 +85,7 @@ export class NotificationProcessor {
     const wants = { topic, group, queueId, filter, isOrder, attemptId: header.get('attemptId'), bornTime, pollTimeMs };
     const notification = new Notification(this, request, wants);
     delivery.accept(request, notification);
-    this.look(notification);
+    this.check(notification);
   }
 
   #pollingInfo(request: Request): void {
@@ -100,7 +100,7 @@ export class NotificationProcessor {
 
   /** Resumes a waiting notification. Permissions are checked again. */
   resume(notification: Notification): void {
-    if (this.#context.delivery.readmits(notification)) this.look(notification);
+    if (this.#context.delivery.readmits(notification)) this.check(notification);
   }
 
   passOn({ group, queueId, topic }: Notification): void {
@@ -116,17 +116,17 @@ export class NotificationProcessor {
   }
 
   /** Looks at the queues; answers, or holds the notification. */
-  look(notification: Notification): void {
+  check(notification: Notification): void {
     if (!this.#context.delivery.admits(notification)) return;
     notification.places = this.#places(notification);
     notification.at = 0;
     notification.hasWaited = false;
-    this.#lookOn(notification);
+    this.#continueCheck(notification);
   }
 
-  #lookOn(notification: Notification): void {
+  #continueCheck(notification: Notification): void {
     try {
-      this.#lookAtRest(notification);
+      this.#checkRest(notification);
     } catch (error) {
       const { group, topic } = notification;
       const remark = reportFailure(
@@ -139,7 +139,7 @@ export class NotificationProcessor {
     }
   }
 
-  #lookAtRest(notification: Notification): void {
+  #checkRest(notification: Notification): void {
     const { places } = notification;
     if (!notification.isWanted) {
       notification.forget();
@@ -158,7 +158,7 @@ export class NotificationProcessor {
     }
     // During the disk read, a message may have arrived in a queue that was already checked.
     if (notification.hasWaited && places.some((place) => this.#endOf(place) > place.seenEnd)) {
-      this.look(notification);
+      this.check(notification);
       return;
     }
     const held = this.#context.pop.notifications.polling(notification, notification.pollTimeMs);
@@ -219,7 +219,7 @@ export class NotificationProcessor {
       place.selected = selecting && result;
       if (selecting !== undefined) {
         selecting.then(
-          () => this.#lookOn(notification),
+          () => this.#continueCheck(notification),
           (error: GantryError) =>
             notification.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`),
         );

@@ -155,7 +155,7 @@ export class PopQueues {
   }
 
   /** Counts messages of a pop as no longer in flight, because they are acknowledged. */
-  landed(receipt: Receipt, offsets: readonly number[]): void {
+  noteAcknowledged(receipt: Receipt, offsets: readonly number[]): void {
     const { group, handle, queueId, topic } = receipt;
     this.#options.failing.acknowledged(topic, group, offsets.length);
     const queue = this.find(topic, group, queueId);

@@ -17,7 +17,7 @@ import type { PopQueues } from './pop-queues.ts';
 /** A queue with this many unacknowledged messages hands out only those whose time is over. */
 export const MAX_UNACKNOWLEDGED = 10_000;
 /** The time in ms between two checks for messages whose time is over. */
-const LOOK_MS = 200;
+const CHECK_INTERVAL_MS = 200;
 
 /** A message that is not acknowledged. */
 interface Open extends OpenMessage {
@@ -61,7 +61,7 @@ export class UnstoredPops {
       open.messages.set(message.offset, message);
     }
     open.dueMs = Math.min(open.dueMs, visibleMs);
-    this.#timer ??= this.#clock.every(LOOK_MS, () => this.#look());
+    this.#timer ??= this.#clock.every(CHECK_INTERVAL_MS, () => this.#check());
     return true;
   }
 
@@ -137,7 +137,7 @@ export class UnstoredPops {
     return undefined;
   }
 
-  #look(): void {
+  #check(): void {
     for (const [queue, { messages }] of this.#open) {
       if (messages.size === 0) this.#open.delete(queue);
       else if (this.due(queue) !== undefined) this.#wake(queue);

@@ -8,7 +8,7 @@
 // So no job holds the log for weeks.
 
 import type { BaseDependencies } from '../../../common/index.ts';
-import { errorText, SeldomWarning, setNewest, sumBy } from '../../../common/index.ts';
+import { errorText, RateLimitedWarning, setNewest, sumBy } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import {
   innerMessages,
@@ -47,7 +47,7 @@ const MAX_REMEMBERED = 10_000;
 export class KeptJobs implements RetentionFloor {
   readonly name = 'popped messages that run or wait for a retry';
   readonly #deps: Dependencies;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #failures = new Map<string, Promise<Changed | undefined>>();
   /** The queues in which ordered messages are being replaced. */
   readonly #replacing = new Set<string>();
@@ -55,7 +55,7 @@ export class KeptJobs implements RetentionFloor {
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
-    this.#warnings = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
   start(): void {

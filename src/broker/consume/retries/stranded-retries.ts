@@ -7,7 +7,7 @@
 // All topics share the queue on the left, so a retry leaves it even if nobody pops its topic yet. It would hold up the others.
 // A failure in between repeats a retry. What has nowhere to go, as for lite topics, stays and counts as lag.
 
-import { type BaseDependencies, type Findings, Rounds, SeldomWarning, TimeSlice } from '../../../common/index.ts';
+import { type BaseDependencies, type Findings, RateLimitedWarning, Rounds, TimeSlice } from '../../../common/index.ts';
 import { normalTopicOf, PropertyName } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
@@ -38,18 +38,18 @@ interface Dependencies extends BaseDependencies, ConsumptionTables {
   readonly pop: { nextOffset(topic: string, group: string, queueId: number): number };
 }
 
-const LOOK_MS = 5000;
+const CHECK_INTERVAL_MS = 5000;
 const READ_MESSAGES = 32;
 const READ_BYTES = 1024 * 1024;
 
 export class StrandedRetries {
   readonly #deps: Dependencies;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   #rounds: Rounds | undefined;
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
-    this.#warnings = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
   start(): void {
@@ -59,8 +59,8 @@ export class StrandedRetries {
       clock,
       logger,
       failure,
-      work: () => this.#look(rounds),
-      pauseMs: () => LOOK_MS,
+      work: () => this.#check(rounds),
+      pauseMs: () => CHECK_INTERVAL_MS,
     });
     this.#rounds = rounds;
     rounds.start();
@@ -71,7 +71,7 @@ export class StrandedRetries {
   }
 
   /** One queue that fails does not hold up the others. */
-  async #look(rounds: Rounds): Promise<void> {
+  async #check(rounds: Rounds): Promise<void> {
     const { clock, consumers, topics } = this.#deps;
     const slice = new TimeSlice(clock);
     let failure: unknown;

@@ -1,6 +1,6 @@
 // Finds messages by key, by unique id, by tag, and by physical offset. RocketMQ calls this QueryMessageProcessor.
 
-import { DAY_MS, SeldomWarning } from '../../../common/index.ts';
+import { DAY_MS, RateLimitedWarning } from '../../../common/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import { messageAt } from '../../base/store-reads.ts';
@@ -14,12 +14,12 @@ const DEFAULT_LIMIT = 64;
 const MAX_BODY_BYTES = 15 * 1024 * 1024;
 
 export function registerQueryMessage(registry: HandlerRegistry, context: Context): void {
-  const seldom = new SeldomWarning(context.clock, context.logger);
-  registry.register(RequestCode.QUERY_MESSAGE, (request) => queryMessage(context, request, seldom));
+  const warnings = new RateLimitedWarning(context.clock, context.logger);
+  registry.register(RequestCode.QUERY_MESSAGE, (request) => queryMessage(context, request, warnings));
   registry.register(RequestCode.VIEW_MESSAGE_BY_ID, (request) => viewMessage(context, request));
 }
 
-function queryMessage(context: Context, request: Request, seldom: SeldomWarning): void {
+function queryMessage(context: Context, request: Request, warnings: RateLimitedWarning): void {
   const { header } = request;
   // As in RocketMQ, a query without a topic or a key finds nothing.
   const topic = header.get('topic') ?? '';
@@ -40,7 +40,7 @@ function queryMessage(context: Context, request: Request, seldom: SeldomWarning)
     const found = await context.store.queryMessage(topic, key, maxMessages, begin, end, indexType, lastKey);
     if (begin > asked && (await mayHaveOlder(context, begin))) {
       const days = `maxRocksDBIndexQueryDays=${config.maxRocksDBIndexQueryDays}`;
-      seldom.warn(
+      warnings.warn(
         'range',
         `a look-up by key in ${topic} may leave out older messages (${days}); name an earlier end time`,
       );
@@ -56,7 +56,7 @@ function queryMessage(context: Context, request: Request, seldom: SeldomWarning)
     const limit = unique ? Math.min(maxMessages, config.maxMsgsNumBatch) : config.maxMsgsNumBatch;
     const records = newestThatFit(found.records);
     const isCut = records.length < found.records.length;
-    if (isCut) seldom.warn('size', `a look-up by key in ${topic} leaves out older messages, which exceed one frame`);
+    if (isCut) warnings.warn('size', `a look-up by key in ${topic} leaves out older messages, which exceed one frame`);
     const ext = {
       ...(records.length >= Math.min(limit, DEFAULT_LIMIT) && { gantryLimit: limit }),
       ...(isCut && { gantryLimit: records.length }),

@@ -85,7 +85,7 @@ interface OffsetWrapper {
   readonly pullOffset: number;
 }
 
-async function standOf(context: Context, group: string, topic: string, queueId: number): Promise<OffsetWrapper> {
+async function offsetsOf(context: Context, group: string, topic: string, queueId: number): Promise<OffsetWrapper> {
   const committed = context.offsets.query(group, topic, queueId);
   // As in RocketMQ, a missing offset stays negative in a static topic. The group may be in another part of the logic
   // queue, and 0 would be mistaken for its offset.
@@ -120,7 +120,7 @@ function getConsumeStats(context: Context, request: Request): void {
       const queues = context.topics.select(topic)?.readQueueNums ?? 0;
       for (let queueId = 0; queueId < queues; queueId++) {
         const queue = messageQueue(topic, context.config.brokerName, queueId);
-        offsetTable.set(queue, await standOf(context, group, topic, queueId));
+        offsetTable.set(queue, await offsetsOf(context, group, topic, queueId));
       }
     }
     answerJson(responder, { consumeTps, offsetTable });
@@ -142,12 +142,12 @@ function getBrokerConsumeStats(context: Context, request: Request): void {
         if (topic === undefined || (orderOnly && !topic.order) || context.consumers.hasLeft(group, name)) continue;
         const offsetTable = new Map<MessageQueue, OffsetWrapper>();
         for (let queueId = 0; queueId < topic.writeQueueNums; queueId++) {
-          const stand = await standOf(context, group, name, queueId);
+          const position = await offsetsOf(context, group, name, queueId);
           // Unlike Gantry, RocketMQ leaves pullOffset at 0 here, so that its total of messages in flight comes out
           // negative.
-          offsetTable.set(messageQueue(name, context.config.brokerName, queueId), stand);
-          totalDiff += stand.brokerOffset - stand.consumerOffset;
-          totalInflightDiff += stand.pullOffset - stand.consumerOffset;
+          offsetTable.set(messageQueue(name, context.config.brokerName, queueId), position);
+          totalDiff += position.brokerOffset - position.consumerOffset;
+          totalInflightDiff += position.pullOffset - position.consumerOffset;
         }
         const consumeTps = context.traffic.gets.tps(context.traffic.groupKey(name, group));
         ofGroup.push({ consumeTps, offsetTable });

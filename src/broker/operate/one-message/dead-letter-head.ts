@@ -38,7 +38,7 @@ export type MoveContext = Pick<
 
 /** A consumer that pulls or pops learns of a reset within this time. */
 const TAKEN_MS = 2000;
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 /** A message is searched among this many that a consumer holds. Java's batches have at most 1,024. */
 const MAX_BATCH = 1024;
 const MAX_BATCH_BYTES = 64 * 1024 * 1024;
@@ -177,9 +177,13 @@ async function storeDeadLetter(context: MoveContext, group: string, message: Sto
 
 async function isTakenSoon(context: MoveContext, group: string, { queueId, topic }: StoredMessage): Promise<boolean> {
   const { consumers, offsets, peerClock } = context;
-  for (let leftMs = consumers.find(group) ? TAKEN_MS : 0; offsets.hasReset(group, topic, queueId); leftMs -= LOOK_MS) {
+  for (
+    let leftMs = consumers.find(group) ? TAKEN_MS : 0;
+    offsets.hasReset(group, topic, queueId);
+    leftMs -= POLL_INTERVAL_MS
+  ) {
     if (leftMs <= 0) return false;
-    await pause(peerClock, LOOK_MS);
+    await pause(peerClock, POLL_INTERVAL_MS);
   }
   return true;
 }

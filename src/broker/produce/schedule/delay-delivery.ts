@@ -1,7 +1,7 @@
 // Stores one delayed message in its real topic when it is due. A message that can never be delivered is set aside: it
 // is logged and counted, and its level goes on without it.
 
-import { type Logger, type RecordEvent, recordDiscarded, SeldomWarning } from '../../../common/index.ts';
+import { type Logger, RateLimitedWarning, type RecordEvent, recordDiscarded } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { isHalfTopic, isRetryTopic, topicNameFault } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../store/index.ts';
@@ -34,7 +34,7 @@ export class DelayDelivery {
   readonly #log: OwnLog;
   readonly #logger: Logger;
   readonly #recordEvent: RecordEvent;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
 
   constructor(files: ConfigDependencies, deps: ScheduleDependencies, log: OwnLog) {
     const { clock, logger, recordEvent } = files;
@@ -43,7 +43,7 @@ export class DelayDelivery {
     this.#log = log;
     this.#logger = logger;
     this.#recordEvent = recordEvent;
-    this.#seldom = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
   }
 
   /** Delivers the message at `offset` of a level's queue. Returns where its copy ends in the log, DROPPED or RETRY. */
@@ -57,7 +57,7 @@ export class DelayDelivery {
       return this.#discard(message, topic, `${name} is set aside: it belongs into ${place}`);
     }
     if (isRetryTopic(topic) && message.physicalOffset < this.#deps.store.deletedBelow(topic)) {
-      this.#seldom.warn('deleted', `${name} is dropped: it is a retry for ${topic}, which was deleted since`);
+      this.#warnings.warn('deleted', `${name} is dropped: it is a retry for ${topic}, which was deleted since`);
       return DROPPED;
     }
     // The properties DELAY, REAL_TOPIC and REAL_QID are kept, as in RocketMQ.
@@ -73,7 +73,7 @@ export class DelayDelivery {
       case PutMessageStatus.PROPERTIES_SIZE_EXCEEDED:
         return this.#discard(message, topic, `${name} is set aside, ${topic} cannot take it: ${result.reason}`);
       default:
-        this.#seldom.warn(`level ${level}`, `${name} waits: ${putStatusName(result.status)} ${result.reason}`);
+        this.#warnings.warn(`level ${level}`, `${name} waits: ${putStatusName(result.status)} ${result.reason}`);
         return RETRY;
     }
   }

@@ -17,7 +17,7 @@
 // timed out, lets messages overtake a refused one in asynchronous mode, and retries undeliverable messages for ever.
 // Here undeliverable messages are set aside, logged and counted.
 
-import { BackOffs, errorText, SeldomWarning, type Timer, TimeSlice, viewOf } from '../../../common/index.ts';
+import { BackOffs, errorText, RateLimitedWarning, type Timer, TimeSlice, viewOf } from '../../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, toMessage, Verify } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { SCHEDULE_TOPIC } from '../../../protocol/index.ts';
@@ -43,7 +43,7 @@ const TURN_MESSAGES = 256;
 /** At most this many deliveries of a level may wait for the disk, unless they are asynchronous. */
 const MAX_PENDING = 1024;
 /** The time in ms between two checks for new messages in idle levels. */
-const LOOK_MS = 500;
+const POLL_INTERVAL_MS = 500;
 /** A store time may lie this far in the future, after a small step of the clock or a failover to another machine. */
 const MAX_SKEW_MS = 60_000;
 /** No timer is set for longer than this, because the runtime's timers are limited to 31 bits. */
@@ -66,7 +66,7 @@ export class ScheduleMessageService implements RetentionFloor {
   /** Levels that continue in the next turn. */
   readonly #waiting: DelayLevel[] = [];
   readonly #delivery: DelayDelivery;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
 
   constructor(configDeps: ConfigDependencies, deps: ScheduleDependencies) {
     this.offsets = new DelayOffsets(configDeps, deps);
@@ -75,7 +75,7 @@ export class ScheduleMessageService implements RetentionFloor {
     this.log = new OwnLog(deps.store);
     this.#delays = parseDelayLevels(deps.store.config.messageDelayLevel);
     this.#delivery = new DelayDelivery(configDeps, deps, this.log);
-    this.#seldom = new SeldomWarning(configDeps.clock, configDeps.logger);
+    this.#warnings = new RateLimitedWarning(configDeps.clock, configDeps.logger);
   }
 
   get cancelled(): CancelledMessages {
@@ -149,7 +149,7 @@ export class ScheduleMessageService implements RetentionFloor {
     }
     for (const level of this.#levels) this.#wakeAt(level, clock.now());
     this.#timers = [
-      clock.every(LOOK_MS, () => this.#look()),
+      clock.every(POLL_INTERVAL_MS, () => this.#poll()),
       clock.every(this.#deps.config.flushDelayOffsetInterval, () => this.offsets.save()),
     ];
     this.offsets.persistIfChanged();
@@ -204,7 +204,7 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   /** Wakes idle levels that have new messages. */
-  #look(): void {
+  #poll(): void {
     const now = this.#configDeps.clock.now();
     for (const level of this.#levels) {
       level.settle(this.log.keptEnd);
@@ -256,7 +256,7 @@ export class ScheduleMessageService implements RetentionFloor {
 
   #fail(level: DelayLevel, error: unknown): void {
     const name = `delay level ${level.level}`;
-    this.#seldom.warn(name, `${name} cannot be read (${errorText(error)}); it is tried again`);
+    this.#warnings.warn(name, `${name} cannot be read (${errorText(error)}); it is tried again`);
     this.#rest(level, this.#configDeps.clock.now() + BackOffs.QUICK.firstMs);
   }
 

@@ -23,7 +23,10 @@ export class MetricsRevision {
     if (!config.timerEnableCheckMetrics || this.#day === day || !hours.includes(date.getHours())) return;
     this.#day = day;
     this.revise().catch((error: unknown) => {
-      this.#state.seldom.warn('revise', `timer: what waits for each topic is not counted again (${errorText(error)})`);
+      this.#state.warnings.warn(
+        'revise',
+        `timer: what waits for each topic is not counted again (${errorText(error)})`,
+      );
     });
   }
 

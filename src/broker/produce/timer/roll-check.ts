@@ -127,8 +127,8 @@ export class RollCheck {
   }
 
   #warn(reason: string): void {
-    const { readMs, seldom } = this.#state;
+    const { readMs, warnings } = this.#state;
     const text = `timer: a failover would repeat the timed messages since ${new Date(readMs).toISOString()}: ${reason}`;
-    if (this.#isFollowing) seldom.warn('roll', text);
+    if (this.#isFollowing) warnings.warn('roll', text);
   }
 }

@@ -147,7 +147,7 @@ export class SlotDelivery {
     if (missing !== undefined) {
       if (missing.isLater) {
         const place = `the message at ${due.offsets[i]} of the log`;
-        state.seldom.warn('read', `timer: ${place} cannot be read now (${missing.reason}); it waits`);
+        state.warnings.warn('read', `timer: ${place} cannot be read now (${missing.reason}); it waits`);
         this.#laterMs ??= slots.laterSlot();
         slots.postpone(due, i, this.#laterMs, 1);
         return DROPPED;

@@ -72,7 +72,10 @@ export class TimerDelivery {
         return DROPPED;
       }
       if (isRetryTopic(realTopic.name) && record.physicalOffset < state.store.deletedBelow(realTopic.name)) {
-        state.seldom.warn('deleted', `a retry for ${realTopic.name} is dropped, because that topic was deleted since`);
+        state.warnings.warn(
+          'deleted',
+          `a retry for ${realTopic.name} is dropped, because that topic was deleted since`,
+        );
         return DROPPED;
       }
       request.topic = realTopic.name;
@@ -112,7 +115,7 @@ export class TimerDelivery {
         state.setAside(message, result.reason);
         return DROPPED;
       default:
-        state.seldom.warn('put', `timer messages wait: ${putStatusName(result.status)} ${result.reason}`);
+        state.warnings.warn('put', `timer messages wait: ${putStatusName(result.status)} ${result.reason}`);
         return RETRY;
     }
   }
@@ -152,14 +155,14 @@ export class TimerDelivery {
    * -1. It must be called before any pause, since other records take the offsets of lost ones.
    */
   async firstLost(ends: readonly number[]): Promise<number> {
-    const { sink, seldom } = this.#state;
+    const { sink, warnings } = this.#state;
     const end = ends.reduce((a, b) => Math.max(a, b), 0);
     if (end === 0) return -1;
     const [status, reason] = await new Promise<[PutMessageStatus, string]>((resolve) =>
       sink.whenDurable(end, false, (...outcome) => resolve(outcome)),
     );
     if (status === PutMessageStatus.PUT_OK) return -1;
-    seldom.warn('lost', `timer messages that were due are not written and are delivered again: ${reason}`);
+    warnings.warn('lost', `timer messages that were due are not written and are delivered again: ${reason}`);
     const { committed } = sink.watermarks;
     return ends.findIndex((one) => one > committed);
   }

@@ -21,8 +21,8 @@ import {
   everyLive,
   GantryError,
   type JsonObject,
+  RateLimitedWarning,
   RETRY_MS,
-  SeldomWarning,
   type Timer,
   waitFor,
 } from '../../../common/index.ts';
@@ -249,7 +249,7 @@ export class TimerMessageService implements RetentionFloor {
       this.figures.sample(clock.now());
       revision.reviseIfDue();
     });
-    this.#retention = new TimerRetention(saving, clock, state.seldom);
+    this.#retention = new TimerRetention(saving, clock, state.warnings);
     this.#work = {
       ...deps,
       slotDelivery: new SlotDelivery(deps),
@@ -274,7 +274,7 @@ export class TimerMessageService implements RetentionFloor {
         config.mappedFileSizeTimerLog,
       );
       const progress = { log, queueOffset, doneMs: readMs };
-      return new TimerRetention(progress, clock, new SeldomWarning(clock, logger));
+      return new TimerRetention(progress, clock, new RateLimitedWarning(clock, logger));
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       logger.warn(`what waits in the timer's files is not known, and is not kept from removal: ${error.message}`);
@@ -552,7 +552,7 @@ export class TimerMessageService implements RetentionFloor {
     try {
       done = await slotDelivery.deliver(slotMs);
     } catch (error) {
-      state.seldom.warn(
+      state.warnings.warn(
         'slot',
         `timer: messages due at ${slotMs} cannot be delivered now (${errorText(error)}); they wait`,
       );

@@ -11,10 +11,10 @@ import { NO_TOPIC, TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
 /** The time in ms between a put and the next read. */
-const LOOK_MS = 5;
+const POLL_INTERVAL_MS = 5;
 /** These two limit one read. */
-const LOOK_MESSAGES = 256;
-const LOOK_BYTES = 1024 * 1024;
+const POLL_MESSAGES = 256;
+const POLL_BYTES = 1024 * 1024;
 /** As in RocketMQ, TIMER_ENQUEUE_MS has this value for a message that was never in the wheel. */
 const NEVER_ENQUEUED = '9223372036854775807';
 /** Larger read buffers are not kept for the next read. */
@@ -44,7 +44,7 @@ export class TimerQueue {
   #copies: RolledCopies;
   #isRecovering: boolean;
   #isSearching = false;
-  #looking = false;
+  #polling = false;
   /** The queue offset at which the current read ends at most, or -1 if a truncation or a stop has invalidated it. */
   #readingTo = -1;
   #blocked = false;
@@ -92,8 +92,8 @@ export class TimerQueue {
   }
 
   /** Reads the queue after a delay of `ms`, unless a read is in progress or planned. */
-  noted(ms: number = LOOK_MS): void {
-    if (this.#state.running && this.#timer === undefined && !this.#looking) this.#lookSoon(ms);
+  noted(ms: number = POLL_INTERVAL_MS): void {
+    if (this.#state.running && this.#timer === undefined && !this.#polling) this.#pollSoon(ms);
   }
 
   /**
@@ -113,17 +113,17 @@ export class TimerQueue {
     this.#timer = undefined;
   }
 
-  #lookSoon(ms: number): void {
+  #pollSoon(ms: number): void {
     this.#timer?.cancel();
     this.#timer = this.#state.clock.after(ms, () => {
       this.#timer = undefined;
-      this.#look();
+      this.#poll();
     });
   }
 
-  #look(): void {
+  #poll(): void {
     const state = this.#state;
-    if (!state.running || this.#looking) return;
+    if (!state.running || this.#polling) return;
     if (state.takesNothing) {
       state.catchUpTo = 0;
       // No progress is saved during a recovery, so it must not wait for messages that were never read.
@@ -131,19 +131,22 @@ export class TimerQueue {
       return this.#wake();
     }
     if (state.follows && state.queueOffset >= this.#knownOffset) return this.#caughtUp();
-    this.#looking = true;
+    this.#polling = true;
     try {
       this.#step();
     } catch (error) {
-      this.#lookFailed(error);
+      this.#pollFailed(error);
     }
   }
 
-  #lookFailed(error: unknown): void {
-    const { running, queueOffset, seldom } = this.#state;
-    this.#looking = false;
-    seldom.warn('look', `the timer's queue cannot be read at ${queueOffset} (${errorText(error)}); it is tried again`);
-    if (running) this.#lookSoon(RETRY_MS);
+  #pollFailed(error: unknown): void {
+    const { running, queueOffset, warnings } = this.#state;
+    this.#polling = false;
+    warnings.warn(
+      'look',
+      `the timer's queue cannot be read at ${queueOffset} (${errorText(error)}); it is tried again`,
+    );
+    if (running) this.#pollSoon(RETRY_MS);
   }
 
   #step(): void {
@@ -151,9 +154,9 @@ export class TimerQueue {
     const { store } = state;
     const result = this.#result;
     const again = (error?: unknown): void => {
-      if (error !== undefined) return this.#lookFailed(error);
-      this.#looking = false;
-      this.#look();
+      if (error !== undefined) return this.#pollFailed(error);
+      this.#polling = false;
+      this.#poll();
     };
     if (state.timeline?.isFull) return void state.timeline.rows.timer.write().then(() => again(), again);
     if (this.#isSearching) return void this.#search(this.#copies).then(() => again(), again);
@@ -161,8 +164,8 @@ export class TimerQueue {
       topic: TIMER_TOPIC,
       queueId: 0,
       offset: state.queueOffset,
-      maxMessages: state.follows ? Math.min(LOOK_MESSAGES, this.#knownOffset - state.queueOffset) : LOOK_MESSAGES,
-      maxBytes: LOOK_BYTES,
+      maxMessages: state.follows ? Math.min(POLL_MESSAGES, this.#knownOffset - state.queueOffset) : POLL_MESSAGES,
+      maxBytes: POLL_BYTES,
       filter: MATCH_ALL,
     };
     const cursor = store.cursor(result);
@@ -189,11 +192,11 @@ export class TimerQueue {
       this.#taken(next, true);
     } else {
       state.queueOffset = next;
-      this.#looking = false;
+      this.#polling = false;
       // There are messages that are stored but not readable yet.
       const hasMore = store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset;
       if (!hasMore || !state.catchingUp) this.#caughtUp();
-      if (hasMore) this.#lookSoon(LOOK_MS);
+      if (hasMore) this.#pollSoon(POLL_INTERVAL_MS);
       this.#wake();
     }
   }
@@ -205,7 +208,7 @@ export class TimerQueue {
     if (this.#late.length === 0) return this.#taken(reached, goesOn);
     void this.#settleLate().then((settled) => {
       if (settled) this.#taken(reached, goesOn);
-      else this.#looking = false;
+      else this.#polling = false;
     });
   }
 
@@ -217,12 +220,12 @@ export class TimerQueue {
     const state = this.#state;
     state.queueOffset = offset;
     state.changed = true;
-    this.#looking = false;
+    this.#polling = false;
     this.#blocked = !whole;
-    if (!whole) this.#lookSoon(RETRY_MS);
+    if (!whole) this.#pollSoon(RETRY_MS);
     else {
       if (!state.catchingUp) this.#caughtUp();
-      state.clock.soon(() => this.#look());
+      state.clock.soon(() => this.#poll());
     }
     if (!state.catchingUp) this.#wake();
   }

@@ -1,7 +1,7 @@
 // Tells retention which messages the timer still needs: those in the wheel, and those not read yet. They are kept even
 // while the timer is switched off, since a later start may switch it on again.
 
-import { type Clock, errorText, type SeldomWarning, sumBy, TimeSlice } from '../../../common/index.ts';
+import { type Clock, errorText, type RateLimitedWarning, sumBy, TimeSlice } from '../../../common/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type Removal, type TimerLog, TimerUnit } from '../../../store/index.ts';
 
@@ -33,13 +33,13 @@ interface Count {
 export class TimerRetention {
   readonly #progress: TimerProgress;
   readonly #clock: Clock;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   #last: Count | undefined;
 
-  constructor(progress: TimerProgress, clock: Clock, seldom: SeldomWarning) {
+  constructor(progress: TimerProgress, clock: Clock, warnings: RateLimitedWarning) {
     this.#progress = progress;
     this.#clock = clock;
-    this.#seldom = seldom;
+    this.#warnings = warnings;
   }
 
   /** Counts in advance, between other work, what `needed` will return. */
@@ -99,7 +99,7 @@ export class TimerRetention {
   }
 
   #failed(count: Count, error: unknown): void {
-    this.#seldom.warn('floor', `the timer log cannot be read (${errorText(error)}); nothing that it names may go`);
+    this.#warnings.warn('floor', `the timer log cannot be read (${errorText(error)}); nothing that it names may go`);
     count.waiting = Math.max(1, count.waiting);
     count.position = -1;
   }

@@ -6,10 +6,10 @@ import {
   type Findings,
   type Logger,
   pause,
+  RateLimitedWarning,
   type RecordEvent,
   type Reporters,
   recordDiscarded,
-  SeldomWarning,
 } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../../store/index.ts';
@@ -36,7 +36,7 @@ export class TimerState {
   readonly findings: Findings;
   readonly failStop: FailStop;
   readonly recordEvent: RecordEvent;
-  readonly seldom: SeldomWarning;
+  readonly warnings: RateLimitedWarning;
   readonly metrics: TimerMetrics;
   readonly figures: TimerFigures;
   readonly wheel: TimerWheel;
@@ -92,7 +92,7 @@ export class TimerState {
     this.findings = findings;
     this.failStop = failStop;
     this.recordEvent = recordEvent;
-    this.seldom = new SeldomWarning(clock, logger);
+    this.warnings = new RateLimitedWarning(clock, logger);
     this.metrics = metrics;
     this.figures = figures;
     this.sink = log;

@@ -2,7 +2,7 @@
 // Each end is a record of its own. A check raises the count in the row, and stores no copy of the message. RocketMQ
 // calls this TransactionalMessageRocksDBService.
 
-import { errorText, SeldomWarning, TimeSlice } from '../../../common/index.ts';
+import { errorText, RateLimitedWarning, TimeSlice } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage, UniqueIds } from '../../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, type TransRows } from '../../../store/index.ts';
@@ -31,7 +31,7 @@ export class RowTransactions {
   readonly #ended = new Map<number, number>();
   /** The transactions whose end record the store has refused. The next round stores those records again. */
   readonly #unnoted = new Set<number>();
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   /** The end of the log when this broker became master. Ends before it are known only through the rows. */
   #since = 0;
   /**
@@ -44,7 +44,7 @@ export class RowTransactions {
     this.#deps = deps;
     this.#rows = rows;
     this.#check = check;
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     this.#ids = new UniqueIds({ ip: deps.storeHost.subarray(0, -4), pid: 0, salt: deps.clock.now() });
     rows.onEnd = (offset) => this.#ended.delete(offset);
     deps.store.watchLog({
@@ -155,7 +155,7 @@ export class RowTransactions {
         }
       } catch (error) {
         position = Math.min(position, this.position);
-        this.#seldom.warn('round', `the half message at ${offset} waits for the next round: ${errorText(error)}`);
+        this.#warnings.warn('round', `the half message at ${offset} waits for the next round: ${errorText(error)}`);
       }
     }
     if (isEarly) return;

@@ -133,7 +133,7 @@ export class TransactionCheck {
     try {
       const end = store.maxOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId);
       await this.readRecords(queue);
-      if (!this.#isEarly) await this.#lookAtKept(queue);
+      if (!this.#isEarly) await this.#checkKept(queue);
       await this.#scan(queue, end);
       if (queue.scanned >= end) queue.tidy();
     } catch (error) {
@@ -168,7 +168,7 @@ export class TransactionCheck {
     }
   }
 
-  async #lookAtKept(queue: HalfQueue): Promise<void> {
+  async #checkKept(queue: HalfQueue): Promise<void> {
     const { clock } = this.#deps;
     const slice = new TimeSlice(clock);
     for (const kept of [...queue.kept.values()]) {

@@ -34,7 +34,7 @@ import { type CheckCounts, TransactionCheck } from './transaction-check.ts';
 import { TransactionMetrics } from './transaction-metrics.ts';
 
 /** The time in ms between two checks whether the records of a round are on disk. */
-const SAVE_LOOK_MS = 500;
+const SAVE_CHECK_MS = 500;
 /** A round waits at most this many event-loop turns for its records to be dispatched. */
 const MAX_TURNS = 1000;
 /**
@@ -380,7 +380,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     }
     if (this.#saveTimer !== undefined || !this.#running) return;
     this.#log.requestFlush();
-    this.#saveTimer = this.#configDeps.clock.after(SAVE_LOOK_MS, () => {
+    this.#saveTimer = this.#configDeps.clock.after(SAVE_CHECK_MS, () => {
       this.#saveTimer = undefined;
       this.#saveIfFlushed();
     });

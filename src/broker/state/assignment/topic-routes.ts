@@ -2,7 +2,7 @@
 // asks for its share of the queues, and then every `loadBalancePollNameServerInterval` ms while clients keep asking.
 // RocketMQ calls this TopicRouteInfoManager.
 
-import { type BaseDependencies, errorText, getOrCreate, Rounds, SeldomWarning } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, getOrCreate, RateLimitedWarning, Rounds } from '../../../common/index.ts';
 import { isRetryTopic, type MessageQueue } from '../../../protocol/index.ts';
 import { subscribeQueues } from '../../../remoting/index.ts';
 import { type NameServers, topicRoute } from '../../base/name-servers.ts';
@@ -19,7 +19,7 @@ interface KnownTopic {
 
 export class TopicRoutes {
   readonly #deps: TopicRoutesDependencies;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #known = new Map<string, KnownTopic>();
   readonly #asking = new Map<string, Promise<readonly MessageQueue[] | undefined>>();
   readonly #rounds: Rounds;
@@ -29,7 +29,7 @@ export class TopicRoutes {
     this.#deps = deps;
     const failure = 'cannot look up routes';
     this.#rounds = new Rounds({ ...deps, failure, work: () => this.#round(), pauseMs: () => intervalMs });
-    this.#warnings = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
   /** Returns the readable queues of a topic, if they are already known. */

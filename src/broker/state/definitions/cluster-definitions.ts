@@ -14,8 +14,8 @@ import {
   type Logger,
   nextTurn,
   parseJson,
+  RateLimitedWarning,
   Rounds,
-  SeldomWarning,
   within,
 } from '../../../common/index.ts';
 import { BUILT_IN_GROUP, isRetryOrDeadLetterTopic, Perm } from '../../../protocol/index.ts';
@@ -69,7 +69,7 @@ const MAX_REQUEST_BYTES = 256 * 1024;
 export class ClusterDefinitions {
   readonly #deps: ClusterDefinitionsDependencies;
   readonly #requests: ServerRequests;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #groups = new Map<string, Lookup>();
   readonly #topics = new Map<string, Lookup>();
   /** Each handles a held heartbeat whose look-ups have ended. */
@@ -84,7 +84,7 @@ export class ClusterDefinitions {
   constructor(deps: ClusterDefinitionsDependencies) {
     this.#deps = deps;
     this.#requests = new ServerRequests((...request) => deps.reach.invoke(...request), MAX_ANSWER_MS);
-    this.#warnings = new SeldomWarning(deps.peerClock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.peerClock, deps.logger);
   }
 
   /** Returns the duty of a new master: it asks each other master for its groups until that has answered. */

@@ -5,7 +5,7 @@
 // This is unlike RocketMQ, which applies the client's setting ("new messages only") to each queue when the client first
 // sees it. There, a group skips what was sent to a new queue or broker before its client noticed that queue or broker.
 
-import { type BaseDependencies, errorText, getOrCreate, SeldomWarning } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, getOrCreate, RateLimitedWarning } from '../../../common/index.ts';
 import { BUILT_IN_GROUP, isLightQueue, isRetryTopic, isSystemPullGroup } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
@@ -41,13 +41,13 @@ export interface BeginningDependencies extends BaseDependencies {
 
 export class Beginnings {
   readonly #deps: BeginningDependencies;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   /** The questions to other brokers that are under way, by `topic@group`. */
   readonly #asking = new Map<string, Promise<number | undefined>>();
 
   constructor(deps: BeginningDependencies) {
     this.#deps = deps;
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
   /**
@@ -151,7 +151,10 @@ export class Beginnings {
     if (reach.nameServers().length === 0) return undefined;
     const unknown = (error: unknown): undefined => {
       const text = `group ${group} may have read topic ${topic} on another broker, which cannot be asked (${errorText(error)})`;
-      this.#seldom.warn('ask', `${text}; it begins here as a new group, and "gantry reset" gives it earlier messages`);
+      this.#warnings.warn(
+        'ask',
+        `${text}; it begins here as a new group, and "gantry reset" gives it earlier messages`,
+      );
     };
     const addresses = await topicRoute(reach, topic, MAX_ASK_MS)
       .then((route) => otherBrokers(route, config.brokerName))

@@ -25,7 +25,7 @@ export class SlowConsumers {
   }
 
   start(): void {
-    this.#timer = this.#clock.every(PROTECT_MS, () => this.#look());
+    this.#timer = this.#clock.every(PROTECT_MS, () => this.#check());
   }
 
   stop(): void {
@@ -37,7 +37,7 @@ export class SlowConsumers {
     innerMap(this.#behind, group).set(`${topic}@${queueId}`, bytes);
   }
 
-  #look(): void {
+  #check(): void {
     const { disableConsumeIfConsumerReadSlowly, consumerFallbehindThreshold } = this.#config;
     for (const [group, queues] of this.#behind) {
       for (const [queue, bytes] of queues) {

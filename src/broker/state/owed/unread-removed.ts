@@ -9,8 +9,8 @@ import {
   innerList,
   isSlaveRole,
   type OffsetRange,
+  RateLimitedWarning,
   type RecordEvent,
-  SeldomWarning,
   SharedRun,
   sumBy,
   TimeSlice,
@@ -57,14 +57,14 @@ export class UnreadRemoved implements RetentionFloor {
   readonly byGroup: Map<string, number> = new Map();
   total = 0;
   readonly #deps: Dependencies;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #counting: InTurns;
   readonly #examining = new SharedRun<void>();
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
     this.#counting = new InTurns(deps.clock);
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
   needed(): number {
@@ -116,7 +116,7 @@ export class UnreadRemoved implements RetentionFloor {
     if (groups.length > NAMED) named.push(`${groups.length - NAMED} more`);
     const where = removal.what ?? `the CommitLog from ${removal.start} to ${removal.end}`;
     const what = `of ${where}, ${sum} unread messages`;
-    this.#seldom.warn(
+    this.#warnings.warn(
       removal.soon === undefined ? 'now' : 'soon',
       `${what} ${removal.soon === undefined ? 'are removed now' : `will be removed ${removal.soon}`}; groups: ${named.join(', ')}`,
     );

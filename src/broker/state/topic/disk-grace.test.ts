@@ -19,7 +19,7 @@ async function open(t: TestContext, store: Partial<MessageStoreConfig> = {}, bef
   const { keeping } = broker.context;
   keeping.start();
   t.after(() => keeping.stop());
-  await keeping.look();
+  await keeping.check();
   return broker;
 }
 
@@ -33,7 +33,7 @@ async function filled(t: TestContext): Promise<BrokerFixture> {
 
 /** Lets retention look several times at the end of that time, and returns whether the first file is still there. */
 async function keepsAfter({ clock, context }: BrokerFixture, hours: number): Promise<boolean> {
-  await context.keeping.look();
+  await context.keeping.check();
   clock.jump(hours * HOUR_MS);
   for (let n = 0; n < 100; n++) {
     clock.advance(1000);

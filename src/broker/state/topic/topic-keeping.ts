@@ -9,8 +9,8 @@ import {
   type FailStop,
   type Findings,
   HOUR_MS,
+  RateLimitedWarning,
   reportBroken,
-  SeldomWarning,
   type Timer,
 } from '../../../common/index.ts';
 import { KEEP_ATTRIBUTE, keepOf, parseKeep } from '../../../protocol/index.ts';
@@ -18,7 +18,7 @@ import type { MessageStore, QueueMove, TopicLimit } from '../../../store/index.t
 import type { TopicConfig } from './topic-config.ts';
 import type { TopicConfigManager } from './topic-config-manager.ts';
 
-const LOOK_MS = 10_000;
+const CHECK_INTERVAL_MS = 10_000;
 /**
  * A topic's limit is worked out again only after this fraction of its retention time has passed, because working it out
  * may require requests to the bucket.
@@ -61,7 +61,7 @@ export function retentionMs(
 
 export class TopicKeeping {
   readonly #deps: TopicKeepingDependencies;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   #limits = new Map<string, TopicLimit>();
   #kept: TopicConfig[] = [];
   #outdated = new Set<string>();
@@ -72,14 +72,14 @@ export class TopicKeeping {
 
   constructor(deps: TopicKeepingDependencies) {
     this.#deps = deps;
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     // The offsets of a limit mean nothing in a new topic of the same name.
     deps.store.watchLog({ topicDeleted: (topic) => this.#drop(topic) });
   }
 
   start(): void {
-    this.#timer = this.#deps.clock.every(LOOK_MS, () => void (this.#queued === 0 && this.look()));
-    void this.look();
+    this.#timer = this.#deps.clock.every(CHECK_INTERVAL_MS, () => void (this.#queued === 0 && this.check()));
+    void this.check();
   }
 
   stop(): void {
@@ -88,16 +88,16 @@ export class TopicKeeping {
   }
 
   /** Brings all limits up to date. If an update is under way, this one runs after it. It never rejects. */
-  look(): Promise<void> {
+  check(): Promise<void> {
     this.#queued++;
     this.#last = this.#last.then(() => this.#renewAll()).finally(() => this.#queued--);
     return this.#last;
   }
 
   /** Works like `look`, but also works out the limits that are recent, because `firstNeeded` has changed. @internal */
-  lookAnew(): Promise<void> {
+  checkAgain(): Promise<void> {
     this.#outdated = new Set(this.#limits.keys());
-    return this.look();
+    return this.check();
   }
 
   async #renewAll(): Promise<void> {
@@ -118,7 +118,10 @@ export class TopicKeeping {
         await this.#renew(topic);
       } catch (error) {
         if (this.#timer === undefined || reportBroken(failStop, error)) return;
-        this.#seldom.warn('keep', `expired messages of ${topic.topicName} stay visible for now (${errorText(error)})`);
+        this.#warnings.warn(
+          'keep',
+          `expired messages of ${topic.topicName} stay visible for now (${errorText(error)})`,
+        );
       }
     }
   }
@@ -158,7 +161,7 @@ export class TopicKeeping {
     try {
       if (config.gantryBucket === '' && this.#timer !== undefined) store.retention.grace.follow();
     } catch (error) {
-      this.#seldom.warn('grace', `a restart would end the grace period of a lower retention (${errorText(error)})`);
+      this.#warnings.warn('grace', `a restart would end the grace period of a lower retention (${errorText(error)})`);
     }
   }
 

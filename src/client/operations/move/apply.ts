@@ -26,7 +26,7 @@ import { lateAt } from './late-messages.ts';
 import { isOrderedTopic, type MovePlan, refreshed } from './plan.ts';
 import { orderOf, remainsOf } from './readers.ts';
 import { expectRoute, type Perms, setPerms } from './route.ts';
-import { type Sighting, watchSources } from './source-watch.ts';
+import { type SourceStatus, watchSources } from './source-watch.ts';
 import { expectGroupsRead } from './suspensions.ts';
 
 /** The targets stay write-only for at most this long after --grace. Then only the groups that are behind are held. */
@@ -75,7 +75,7 @@ export class RunningMove {
   }
 
   /** Whatever it returns, the targets are readable by then. If it still waits for something, groups may be held. */
-  async awaitSources(): Promise<Sighting> {
+  async awaitSources(): Promise<SourceStatus> {
     const { readers, record, sources, targets } = this.#plan;
     const isWriteOnly =
       record.isOrdered && (record.stage === 'copy' || targets.some(({ shape }) => shape.perm === Perm.WRITE));
@@ -84,23 +84,23 @@ export class RunningMove {
     const isGraceOver = sources.length === 0 || (record.isOrdered && !isWriteOnly);
     const routesEndMs = this.#cluster.clock.monotonic() + (isGraceOver ? 0 : this.#options.grace);
     const watch = watchSources(this.#cluster, this.#plan, this.#options.grace, routesEndMs);
-    const look = (): Promise<Sighting> => watch().catch((error: unknown) => this.#withoutSources(error));
-    const waitsFor = (one: Sighting): string | undefined => (one.isHopeless ? undefined : one.waitsFor);
-    const unseen = { readers, remains: remainsOf(readers), waitsFor: 'an answer of the source', isHopeless: false };
-    let seen: Sighting = await look().catch(() => unseen);
+    const check = (): Promise<SourceStatus> => watch().catch((error: unknown) => this.#withoutSources(error));
+    const waitsFor = (one: SourceStatus): string | undefined => (one.isStalled ? undefined : one.waitsFor);
+    const unseen = { readers, remains: remainsOf(readers), waitsFor: 'an answer of the source', isStalled: false };
+    let seen: SourceStatus = await check().catch(() => unseen);
     if (isWriteOnly) {
       const untilMs = Math.max(routesEndMs, Math.min(this.#deadlineMs, routesEndMs + MAX_OVERTIME_MS));
-      seen = await poll(this.#cluster, seen, look, waitsFor, untilMs);
+      seen = await poll(this.#cluster, seen, check, waitsFor, untilMs);
       await this.#openForReading(seen);
     }
-    const release = async (one: Sighting): Promise<Sighting> => {
+    const release = async (one: SourceStatus): Promise<SourceStatus> => {
       const behind = record.isOrdered ? awaited(one.remains, record).map(({ name }) => name) : [];
       await this.#release(({ group }) => !behind.includes(group));
       return one;
     };
     // With --timeout, a group that does not consume has all of that time to start.
-    const waitsToEnd = this.#options.timeout === undefined ? waitsFor : (one: Sighting) => one.waitsFor;
-    seen = await poll(this.#cluster, await release(seen), () => look().then(release), waitsToEnd, this.#deadlineMs);
+    const waitsToEnd = this.#options.timeout === undefined ? waitsFor : (one: SourceStatus) => one.waitsFor;
+    seen = await poll(this.#cluster, await release(seen), () => check().then(release), waitsToEnd, this.#deadlineMs);
     if (seen.waitsFor !== undefined) return seen;
     await this.#openForReading(seen);
     await this.#save({ stage: 'moved' });
@@ -123,14 +123,14 @@ export class RunningMove {
     await this.closeSources();
     for (const source of sources) {
       const { address, brokerName } = source;
-      const look = async () => ({
+      const check = async () => ({
         end: await endAt(cluster, address, topic),
         rows: awaited(await lateAt(cluster, source, topic), givenUp),
       });
       const { end, rows } = await poll(
         this.#cluster,
-        await look(),
-        look,
+        await check(),
+        check,
         (one) => remainsText(one.rows, 0, {}),
         deadlineMs,
       );
@@ -149,15 +149,15 @@ export class RunningMove {
   }
 
   /** The way back does not wait for sources that have failed meanwhile. @throws `error` in any other case */
-  async #withoutSources(error: unknown): Promise<Sighting> {
+  async #withoutSources(error: unknown): Promise<SourceStatus> {
     const plan = this.record.isBack ? await refreshed(this.#cluster, this.#plan) : undefined;
     if (plan?.sources.length !== 0) throw error;
     this.#plan = plan;
-    return { readers: [], remains: [], waitsFor: undefined, isHopeless: false };
+    return { readers: [], remains: [], waitsFor: undefined, isStalled: false };
   }
 
   /** A group that is behind and may need order is suspended on the targets first, so that the others can go on. */
-  async #openForReading({ readers, remains }: Sighting): Promise<void> {
+  async #openForReading({ readers, remains }: SourceStatus): Promise<void> {
     const isAllOrdered = isOrderedTopic(this.#plan);
     this.#plan = await refreshed(this.#cluster, this.#plan);
     await this.prepare();

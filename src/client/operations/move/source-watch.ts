@@ -12,13 +12,13 @@ import { type Reader, readersAt, remainsOf } from './readers.ts';
 /** A source has stopped growing after this time without a message, or after --grace if that is shorter. */
 const QUIET_MS = 5000;
 
-export interface Sighting {
+export interface SourceStatus {
   readonly readers: readonly Reader[];
   readonly remains: readonly Remainder[];
   /** It is undefined when the sources are consumed. */
   readonly waitsFor: string | undefined;
   /** For the whole of --grace, only groups that don't consume have been left. A shorter absence may be a restart. */
-  readonly isHopeless: boolean;
+  readonly isStalled: boolean;
 }
 
 /** Returns the function that takes one look. `routesEndMs` is the monotonic time by which clients have the new route. */
@@ -27,11 +27,11 @@ export function watchSources(
   { record, sources, topic }: Parties,
   graceMs: number,
   routesEndMs: number,
-): () => Promise<Sighting> {
+): () => Promise<SourceStatus> {
   let firstEnd: number | undefined;
   let lastEnd: number | undefined;
   let grownMs = Number.NEGATIVE_INFINITY;
-  let hopefulMs = cluster.clock.monotonic();
+  let lastActiveMs = cluster.clock.monotonic();
   return async () => {
     const nowMs = cluster.clock.monotonic();
     const found = await Promise.all(
@@ -58,8 +58,8 @@ export function watchSources(
       });
     const rows = awaited(remains, record);
     const isStuck = rows.length > 0 && rows.every((row) => row.isStuck);
-    if (!isStuck) hopefulMs = nowMs;
+    if (!isStuck) lastActiveMs = nowMs;
     const waitsFor = remainsText(remains, Math.ceil(routesEndMs - nowMs), record);
-    return { readers, remains, waitsFor, isHopeless: isStuck && nowMs - hopefulMs >= graceMs };
+    return { readers, remains, waitsFor, isStalled: isStuck && nowMs - lastActiveMs >= graceMs };
   };
 }

@@ -6,8 +6,8 @@ import {
   errorText,
   type FailStop,
   type Random,
+  RateLimitedWarning,
   reportBroken,
-  SeldomWarning,
   type Timer,
 } from '../../../common/index.ts';
 import type { DiskDependencies } from '../../../io/index.ts';
@@ -66,7 +66,7 @@ export class LedgerMember {
   readonly #standing: Standing;
   readonly #probation: Probation;
   readonly #oldLog: OldLog;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   #leader: Leader | undefined;
   #patience: number = Patience.START;
   #leaderConnection: number | undefined;
@@ -83,7 +83,7 @@ export class LedgerMember {
     this.#peers = peers;
     this.#network = network;
     this.#ledger = ledger;
-    this.#seldom = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     this.#ballots = new BallotFile(fs, ledger.folder, ledger.endTerm);
     this.#follower = new Follower(store, ledger, (text) => this.#warn('follow', text));
     this.#oldLog = new OldLog({
@@ -401,6 +401,6 @@ export class LedgerMember {
   }
 
   #warn(about: string, text: string): void {
-    this.#seldom.warn(about, `DLedger: ${text}`);
+    this.#warnings.warn(about, `DLedger: ${text}`);
   }
 }

@@ -6,7 +6,14 @@
 // be the master's. If the first record differs, the next connection asks for an earlier place. That works with a Java
 // master, too.
 
-import { BackOff, BackOffs, type BaseDependencies, GantryError, SeldomWarning, Waiter } from '../../../common/index.ts';
+import {
+  BackOff,
+  BackOffs,
+  type BaseDependencies,
+  GantryError,
+  RateLimitedWarning,
+  Waiter,
+} from '../../../common/index.ts';
 import { bornHostBytes, FIXED_BYTES, SYS_FLAG_AT, storeHostBytes } from '../../../message/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import { commonEnd, type Epoch, follows, LogComparer, withEnds } from '../../../store/log-history/index.ts';
@@ -56,7 +63,7 @@ export class Follower {
   problem: string | undefined;
   readonly #options: FollowerOptions;
   readonly #store: MessageStore;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #ended: Promise<void>;
   #isStopped = false;
   /** The time at which the present connection began to append. It is undefined before that. */
@@ -88,7 +95,7 @@ export class Follower {
   constructor(options: FollowerOptions, address: string, ready: Promise<void>) {
     this.#options = options;
     this.#store = options.store;
-    this.#seldom = new SeldomWarning(options.clock, options.logger);
+    this.#warnings = new RateLimitedWarning(options.clock, options.logger);
     this.#pauses = new Waiter(options.clock);
     this.address = address;
     this.#troubleSince = options.clock.monotonic();
@@ -154,7 +161,7 @@ export class Follower {
     const { clock, logger } = this.#options;
     const mayPass = kind === 'REMOTING_CLOSED' && clock.monotonic() - this.#troubleSince < PASSING_TROUBLE_MS;
     if (mayPass) logger.debug(text);
-    else this.#seldom.warn(kind, text);
+    else this.#warnings.warn(kind, text);
   }
 
   /** Runs one connection. It either throws, or returns what the next connection should do. */

@@ -1,7 +1,13 @@
 // The parts that are common to replication with and without elections: the port for slaves, the connection to a master,
 // and the timer.
 
-import { type BaseDependencies, type FailStop, SeldomWarning, type Timer, wallTimeOf } from '../../../common/index.ts';
+import {
+  type BaseDependencies,
+  type FailStop,
+  RateLimitedWarning,
+  type Timer,
+  wallTimeOf,
+} from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { EpochFile } from './epoch-file.ts';
 import { Follower, type FollowerOptions, type Objection } from './follower.ts';
@@ -32,7 +38,7 @@ export abstract class HAService {
   protected slaves: readonly SlaveFeed[] = [];
   readonly #options: HAOptions & { network: HANetwork };
   readonly #epochs: EpochFile | undefined;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #connections = new Set<SlaveFeed>();
   readonly #timer: Timer;
   readonly #unwatch: () => void;
@@ -49,7 +55,7 @@ export abstract class HAService {
     this.store = store;
     this.#options = { store, clock, logger, failStop, network, readOlder, masterMinimum };
     this.#epochs = epochs;
-    this.#seldom = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     this.#tickedAt = clock.monotonic();
     this.#timer = clock.every(TICK_MS, () => this.tick());
     const progressed = (): void => {
@@ -177,7 +183,7 @@ export abstract class HAService {
   #accept(socket: HASocket): SlaveFeed | undefined {
     if (!this.servesLog || this.#isClosed) return undefined;
     if (this.#connections.size >= MAX_CONNECTIONS) {
-      this.#seldom.warn('many', `${socket.address} is refused: haListenPort takes ${MAX_CONNECTIONS} connections`);
+      this.#warnings.warn('many', `${socket.address} is refused: haListenPort takes ${MAX_CONNECTIONS} connections`);
       return undefined;
     }
     const feed = new SlaveFeed(
@@ -210,7 +216,7 @@ export abstract class HAService {
   #remove(slave: SlaveFeed, reason: string, isRefused: boolean): void {
     if (isRefused) {
       this.#refusal = `the slave ${slave.address} is refused: ${reason}`;
-      this.#seldom.warn('refused', this.#refusal);
+      this.#warnings.warn('refused', this.#refusal);
     } else if (this.slaves.includes(slave)) this.#options.logger.info(`the slave ${slave.address} is gone: ${reason}`);
     this.#connections.delete(slave);
     this.slaves = this.slaves.filter((other) => other !== slave);

@@ -18,7 +18,7 @@ import {
   errorText,
   isFarSlower,
   Latencies,
-  SeldomWarning,
+  RateLimitedWarning,
 } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import { Laggards } from './laggards.ts';
@@ -79,7 +79,7 @@ class Replica {
 
 export class SyncState {
   readonly #options: SyncStateOptions;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #replicas = new Map<number, Replica>();
   readonly #laggards: Laggards;
   #set: SyncStateSet = { members: [], epoch: Number.NEGATIVE_INFINITY };
@@ -94,7 +94,7 @@ export class SyncState {
 
   constructor(options: SyncStateOptions, set: SyncStateSet) {
     this.#options = options;
-    this.#seldom = new SeldomWarning(options.clock, options.logger);
+    this.#warnings = new RateLimitedWarning(options.clock, options.logger);
     this.#laggards = new Laggards(options.store.config, options.logger);
     this.adopt(set);
   }
@@ -255,7 +255,7 @@ export class SyncState {
       const text = `the sync state set cannot become [${members.join(', ')}] (${failure}); tried again`;
       this.#failingSince ??= askedAt;
       if (clock.monotonic() - this.#failingSince < PASSING_TROUBLE_MS) logger.debug(text);
-      else this.#seldom.warn('alter', text);
+      else this.#warnings.warn('alter', text);
       this.#retryAt = clock.monotonic() + this.#backOff.failed();
     } else this.#backOff.succeeded();
     this.#proposed = undefined;

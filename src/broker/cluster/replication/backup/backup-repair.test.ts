@@ -45,7 +45,7 @@ for (const [how, damage] of Object.entries(DAMAGES)) {
     if (how === 'lost') damage(world, manifest);
     for (let n = 0; n < 25; n++) {
       await world.cold.scrub.step();
-      await world.cold.look();
+      await world.cold.check();
     }
     assert.deepEqual([await problemsOf(world), world.findings().includes('backup-damaged')], [[], false]);
     assert.equal((await verifyBucket(world.bucket))!.manifest.end, world.broker.internals.store.watermarks.wrote);
@@ -94,7 +94,7 @@ test('a running master stores a lost catalog again', async (t) => {
   await world.freeze();
   for (const key of world.keys('cold/catalog/')) world.bucket.objects.delete(key);
   await world.cold.scrub.step();
-  await world.cold.look();
+  await world.cold.check();
   await world.restart();
   assert.deepEqual(await world.numbers('T'), range(0, 200));
 });
@@ -107,7 +107,7 @@ test('a lost page is made again from the pieces that it listed', async (t) => {
   const bytes = Buffer.from(world.bucket.objects.get(page!)!);
   world.bucket.objects.delete(page!);
   await world.cold.scrub.step();
-  await world.cold.look();
+  await world.cold.check();
   assert.deepEqual(Buffer.from(world.bucket.objects.get(page!)!), bytes);
 });
 
@@ -121,7 +121,7 @@ test('objects that cannot be repaired are all named, and counted until they are 
   for (const [key] of lost) world.bucket.objects.delete(key);
   const scrub = async (): Promise<number | undefined> => {
     await world.cold.scrub.step();
-    await world.cold.look();
+    await world.cold.check();
     return world.broker.internals.backup!.status.damagedObjects;
   };
   assert.equal(await scrub(), 3);

@@ -70,7 +70,7 @@ export class BrokerBackup {
   readonly coldSize: ColdSize;
   readonly readOlder: ReadOlder;
   readonly #deps: BackupDependencies;
-  readonly #lookTimer: Timer;
+  readonly #checkTimer: Timer;
 
   /** Makes no request. @throws GantryError CONFIG_VALUE if the settings name no bucket. */
   constructor(deps: BackupDependencies, bucket?: Bucket) {
@@ -117,8 +117,8 @@ export class BrokerBackup {
     this.rights = new RightsCheck({ bucket: this.bucket, uploader: this.uploader, clock: peerClock, logger, findings });
     const catalogNumber = (): number | undefined => (this.uploader.isWriter ? this.cold.catalogNumber : undefined);
     this.coldSize = new ColdSize({ bucket: this.bucket, clock: peerClock, logger, failStop, catalogNumber });
-    this.#lookTimer = peerClock.every(store.config.cleanResourceInterval, () => {
-      for (const part of [this.rights, this.coldSize]) void part.look();
+    this.#checkTimer = peerClock.every(store.config.cleanResourceInterval, () => {
+      for (const part of [this.rights, this.coldSize]) void part.check();
     });
   }
 
@@ -169,7 +169,7 @@ export class BrokerBackup {
   }
 
   close(): void {
-    this.#lookTimer.cancel();
+    this.#checkTimer.cancel();
     this.cold.stop();
     this.uploader.stop();
     this.bucket.close();

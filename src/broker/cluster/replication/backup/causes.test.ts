@@ -25,7 +25,7 @@ for (const right of ['get', 'delete'] as const) {
     await world.settle();
     deny(world, right);
     const { puts } = world.bucket.counts;
-    await rights.look();
+    await rights.check();
     assert.equal(world.bucket.counts.puts, puts);
     for (let file = 0; file < 4; file++) {
       assert.match(
@@ -39,10 +39,10 @@ for (const right of ['get', 'delete'] as const) {
 
     world.bucket.before = undefined;
     await world.settle();
-    await rights.look();
+    await rights.check();
     assert.deepEqual(await bucketFindings(world), []);
     const counts = { ...world.bucket.counts };
-    await rights.look();
+    await rights.check();
     assert.deepEqual(world.bucket.counts, counts);
   });
 }
@@ -54,7 +54,7 @@ test('while the right to get is missing, the granted right to delete is not trie
     if (operation === 'get') throw new BucketError('refusing', 'AccessDenied');
     if (operation === 'delete' && key === 'no-such-object') tries++;
   };
-  for (let look = 0; look < 3; look++) await world.broker.internals.backup!.rights.look();
+  for (let look = 0; look < 3; look++) await world.broker.internals.backup!.rights.check();
   assert.equal(tries, 1);
 });
 
@@ -75,13 +75,13 @@ test('the size of the bucket includes a topic that is kept longer than the log',
   await world.freeze();
   world.group.aheadMs += 8 * DAY_MS;
   await world.settle();
-  await backup.coldSize.look();
+  await backup.coldSize.check();
   const stored = world.keys('cold/').reduce((sum, key) => sum + world.bucket.objects.get(key)!.length, 0);
   const { bytes, coldBytes } = (await brokerSnapshot(world.broker.internals)).bucket!;
   assert.ok(stored > 200 * 400 && stored > bytes);
   assert.equal(coldBytes, stored);
   const { lists } = world.bucket.counts;
-  await backup.coldSize.look();
+  await backup.coldSize.check();
   assert.equal(world.bucket.counts.lists, lists);
 });
 
@@ -91,7 +91,7 @@ test('a slave loads the newest catalog before it says that the bucket lacks a fi
   await world.settle();
   const slave = await world.add({ config: { brokerId: 1 }, store: { brokerRole: 'SLAVE' } });
   await world.group.copied(world.broker, slave);
-  await slave.internals.backup!.cold.look();
+  await slave.internals.backup!.cold.check();
   await world.fill('T', 3, { bytes: 22_000 });
   await world.group.copied(world.broker, slave);
   await world.settle();

@@ -17,6 +17,6 @@ test('the finding of a failed index ends with the next file that is indexed, not
   await w.fill('T', 8, { bytes: FILE_BYTES / 3 });
   await w.settle();
   isFailing = false;
-  await w.cold.look();
+  await w.cold.check();
   assert.deepEqual(stood.slice(0, 3), [true, false, false]);
 });

@@ -196,7 +196,7 @@ async function checkFailover(
       if (brokers.some(({ internals: context }) => context.store.watermarks.dispatched !== store.watermarks.wrote))
         return false;
       await backup!.uploader.uploadNow().catch(() => {});
-      await backup!.cold.look();
+      await backup!.cold.check();
       // By itself, a slave asks for a newer catalog only once a minute.
       for (const { internals: context } of brokers)
         if (context.role.isSlave) await context.backup!.cold.refresh().catch(() => {});

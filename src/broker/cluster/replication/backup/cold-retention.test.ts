@@ -16,7 +16,7 @@ function bytesOf(world: ColdWorld, prefix: string): number {
 async function pass(world: ColdWorld, ms: number): Promise<void> {
   world.group.aheadMs += ms;
   await world.settle();
-  await world.broker.internals.keeping.look();
+  await world.broker.internals.keeping.check();
 }
 
 test('the log expires from the bucket, and a topic that is kept longer is repacked and then expires too', async (t) => {
@@ -59,7 +59,7 @@ test('the log expires from the bucket, and a topic that is kept longer is repack
   await pass(world, 3 * DAY_MS);
   assert.deepEqual([await world.numbers('Long'), world.keys('cold/topics/'), world.keys('cold/log/')], [[], [], []]);
   const { puts } = world.bucket.counts;
-  await world.cold.look();
+  await world.cold.check();
   assert.equal(world.bucket.counts.puts, puts);
 });
 
@@ -111,7 +111,7 @@ test('a master that has not noticed its successor lets no repacked topic expire'
   // On the successor the topic may be kept for longer by now.
   await world.bucket.put('epochs/0000000002-00000000', Buffer.from('{}'));
   world.group.aheadMs += 30 * DAY_MS;
-  await world.cold.look();
+  await world.cold.check();
   assert.deepEqual(world.keys('cold/topics/'), packed);
   assert.ok(world.logged(/the writer 0000000002-00000000 has taken over/));
 });
@@ -149,7 +149,7 @@ test('without a bucket a topic can be kept for a shorter time, and a longer one 
   world.group.aheadMs += 3 * HOUR_MS;
   await world.fill('T', 1);
   store.config.fileReservedTime = 1;
-  await keeping.look();
+  await keeping.check();
   assert.deepEqual(await world.numbers('T'), [3]);
   assert.ok(world.findings().includes('topic-not-kept'));
   await world.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' });

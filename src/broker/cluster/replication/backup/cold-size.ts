@@ -18,7 +18,7 @@ export class ColdSize {
   readonly #deps: ColdSizeDependencies;
   #counted: { readonly bytes: number; readonly catalogNumber: number } | undefined;
   #dueAtMs = Number.NEGATIVE_INFINITY;
-  readonly #looking = new SharedRun();
+  readonly #checking = new SharedRun();
 
   constructor(deps: ColdSizeDependencies) {
     this.#deps = deps;
@@ -30,9 +30,9 @@ export class ColdSize {
   }
 
   /** Lists the objects if that is due. It never rejects. */
-  look(): Promise<void> {
+  check(): Promise<void> {
     const { logger, failStop } = this.#deps;
-    return this.#looking.run(() =>
+    return this.#checking.run(() =>
       this.#count().catch((error: unknown) => {
         // The next look tries again. A bucket that can't be listed is reported by the uploader.
         if (!reportBroken(failStop, error)) logger.debug(`the cold tier's size is not known: ${errorText(error)}`);

@@ -250,7 +250,7 @@ test('a new slave serves what only the bucket has, and never writes there', asyn
   await world.group.until(() => slave.internals.topics.has('T'));
   assert.ok(slave.internals.store.watermarks.minimum > 0);
   assert.deepEqual(await world.numbers('T', {}, slave), range(0, 301));
-  await slave.internals.backup!.cold.look();
+  await slave.internals.backup!.cold.check();
   assert.deepEqual([world.bucket.counts.puts, world.bucket.counts.deletes], [puts, deletes]);
 });
 
@@ -284,7 +284,7 @@ test("a store never serves another store's bucket, and keeps its files", async (
   await world.fill('T', 200, { bytes: 500 });
   await world.emptyDisk();
   await world.restart();
-  await world.cold.look();
+  await world.cold.check();
   const first = await world.minOffset('T');
   assert.ok(first > 0);
   assert.deepEqual(await world.numbers('T'), range(first, 200));

@@ -141,8 +141,8 @@ export class ColdWorld {
   async settle(): Promise<void> {
     await this.broker.internals.backup!.uploader.uploadNow();
     // The first look may join one that began before the upload.
-    await this.cold.look();
-    await this.cold.look();
+    await this.cold.check();
+    await this.cold.check();
   }
 
   /** Ends the present file with messages of another topic, and lets all finished files leave the disk. */

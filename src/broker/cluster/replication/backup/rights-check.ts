@@ -43,15 +43,15 @@ export class RightsCheck {
   readonly #deps: RightsCheckDependencies;
   /** When each right is checked next, and since when it has been missing, by its name. */
   readonly #due = new Map<string, { atMs: number; missingSinceMs?: number }>();
-  readonly #looking = new SharedRun();
+  readonly #checking = new SharedRun();
 
   constructor(deps: RightsCheckDependencies) {
     this.#deps = deps;
   }
 
   /** Checks the rights if that is due. It never rejects. */
-  look(): Promise<void> {
-    return this.#looking.run(() => this.#check());
+  check(): Promise<void> {
+    return this.#checking.run(() => this.#check());
   }
 
   async #check(): Promise<void> {

@@ -12,7 +12,7 @@ import { ColdWorld, DAY_MS, range } from './cold-world.test.support.ts';
 async function pass(world: ColdWorld, ms: number): Promise<void> {
   world.group.aheadMs += ms;
   await world.settle();
-  await world.broker.internals.keeping.look();
+  await world.broker.internals.keeping.check();
 }
 
 /** Deletes T, lets `after` happen, and replaces the broker by a restore to the time before the deletion. */

@@ -51,7 +51,7 @@ export const QUIET_MS = 2000;
 const NOTICE_MS = 3 * RETRY_MS;
 /** For a broker that stops, controllers or a successor that say nothing for this long have probably stopped too. */
 const SILENT_MS = 10_000;
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 
 const PHASES: Readonly<Record<string, string>> = {
   preparing: 'the successor catches up',
@@ -64,7 +64,7 @@ export class DepartureSteps {
   /** Whether the broker stays because its group needs it. Only then may the others count on it. */
   isWaiting = false;
   /** Whether another replica was seen to leave. Once that one has stopped, it looks like one that has crashed. */
-  hasCompany = false;
+  hasSeenOthersLeave = false;
   readonly #deps: Dependencies;
   readonly #spec: DepartureSpec;
   #wereAllLeaving = false;
@@ -145,8 +145,8 @@ export class DepartureSteps {
   }
 
   #areAllLeaving({ others }: HandoverState): boolean {
-    this.hasCompany ||= (others?.leaving ?? 0) > 0;
-    this.#wereAllLeaving = this.hasCompany && others?.staying === 0;
+    this.hasSeenOthersLeave ||= (others?.leaving ?? 0) > 0;
+    this.#wereAllLeaving = this.hasSeenOthersLeave && others?.staying === 0;
     return this.#wereAllLeaving;
   }
 
@@ -205,7 +205,7 @@ export class DepartureSteps {
       const state = await this.#deps.broker.state();
       const phase = state.attempt?.phase ?? 'done';
       if (PHASES[phase] === undefined) return state;
-      await this.#pause(phase, PHASES[phase], LOOK_MS);
+      await this.#pause(phase, PHASES[phase], POLL_INTERVAL_MS);
     }
   }
 

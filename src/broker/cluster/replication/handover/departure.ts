@@ -82,7 +82,7 @@ export class Departure {
       waitMs: limitMs > RESERVED_MS ? limitMs - RESERVED_MS : undefined,
     };
     const steps = this.#steps(spec, () => isOver, skip);
-    steps.hasCompany = [...this.#liveCommands().values()].some((run) => run.steps.hasCompany);
+    steps.hasSeenOthersLeave = [...this.#liveCommands().values()].some((run) => run.steps.hasSeenOthersLeave);
     this.#atSignal = steps;
     if (limitMs === 0 || !role.isOnline) return;
     const hasEnded = await endsWithin(peerClock, limitMs, steps.run());

@@ -12,7 +12,7 @@ import type { Candidate, HandoverState } from './types.ts';
 
 type Dependencies = HandOverDependencies & PlanDependencies;
 
-const LOOK_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 /** Each attempt holds requests, so the pause after one that has failed grows. */
 const ATTEMPTS = { firstMs: 10_000, maxMs: 600_000 };
 
@@ -21,7 +21,7 @@ export class SlowMasterWatch implements MasterDuty {
   readonly #elector: Elector;
   readonly #handOver: HandOver;
   readonly #backOff = new BackOff(ATTEMPTS);
-  #looks: Rounds | undefined;
+  #checks: Rounds | undefined;
   #nextAttemptAt = Number.NEGATIVE_INFINITY;
   #wasSlow = false;
 
@@ -32,19 +32,19 @@ export class SlowMasterWatch implements MasterDuty {
   }
 
   start(): void {
-    const looks: Rounds = new Rounds({
+    const checks: Rounds = new Rounds({
       clock: this.#deps.peerClock,
       logger: this.#deps.logger,
       failure: 'cannot compare the slow disk of this master with those of its slaves',
-      work: () => this.#look(looks),
-      pauseMs: () => LOOK_MS,
+      work: () => this.#check(checks),
+      pauseMs: () => CHECK_INTERVAL_MS,
     });
-    this.#looks = looks;
-    looks.start();
+    this.#checks = checks;
+    checks.start();
   }
 
   stop(): void {
-    this.#looks?.stop();
+    this.#checks?.stop();
   }
 
   get #slowMs(): number | undefined {
@@ -52,7 +52,7 @@ export class SlowMasterWatch implements MasterDuty {
     return disk.blockedMs === undefined ? (disk.hungMs ?? disk.slowMs) : undefined;
   }
 
-  async #look(looks: Rounds): Promise<void> {
+  async #check(checks: Rounds): Promise<void> {
     const { logger, peerClock } = this.#deps;
     const ms = this.#slowMs;
     // After a pause of this process, a sync seems to hang until its end has been handled. So one look is not enough.
@@ -65,7 +65,7 @@ export class SlowMasterWatch implements MasterDuty {
     const faster = candidates.filter((_, at) => verdicts[at]);
     const [successor] = faster;
     if (successor === undefined || faster.length < this.#elector.neededReplicas()) return;
-    if (looks.stopped || this.#handOver.isUnderWay || this.#slowMs === undefined) return;
+    if (checks.stopped || this.#handOver.isUnderWay || this.#slowMs === undefined) return;
     logger.warn(`this master yields: a sync takes ${durationText(ms)} here, and far less on its slaves`);
     this.#nextAttemptAt = peerClock.monotonic() + this.#backOff.failed();
     this.#handOver.begin(successor.id, successor.address!, DEFAULT_HOLD_MS);

@@ -16,13 +16,13 @@ export interface GroupView {
   replicas(): Promise<Replica[]>;
 }
 
-const LOOK_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 const PROBE_MS = 2000;
 
 export class Candidacy {
   readonly #deps: CandidacyDependencies;
   readonly #group: GroupView;
-  readonly #looks: Rounds;
+  readonly #checks: Rounds;
   /** The other slaves that have answered in the last round, while this one is cut off from its master. */
   #reached: number[] = [];
   #short: { epoch: number; since: number } | undefined;
@@ -32,22 +32,22 @@ export class Candidacy {
     this.#deps = deps;
     this.#group = group;
     this.#logStart = new OwnLogStart(deps);
-    this.#looks = new Rounds({
+    this.#checks = new Rounds({
       clock: deps.peerClock,
       logger: deps.logger,
       failure: 'cannot probe the other slaves',
       work: () => this.#probePeers(),
-      pauseMs: () => LOOK_MS,
+      pauseMs: () => CHECK_INTERVAL_MS,
     });
   }
 
   start(): void {
-    this.#looks.start();
+    this.#checks.start();
     this.#logStart.start();
   }
 
   stop(): void {
-    this.#looks.stop();
+    this.#checks.stop();
     this.#logStart.stop();
   }
 
@@ -74,7 +74,7 @@ export class Candidacy {
     // The requests for this broker's role report a controller that is away.
     const replicas = mayHelp ? await this.#group.replicas().catch(() => []) : [];
     const probes = replicas.map(async ({ id, address }) => {
-      if (address === undefined || address === role.masterAddr || this.#looks.stopped) return [];
+      if (address === undefined || address === role.masterAddr || this.#checks.stopped) return [];
       const answer = new PeerBroker(reach.invoke, address).ask('GET_BROKER_HA_STATUS', {}, PROBE_MS);
       return await answer.then(
         () => [id],

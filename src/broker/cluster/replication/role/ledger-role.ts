@@ -2,7 +2,7 @@
 
 import { LedgerCode, LedgerServer, type LedgerServerOptions } from '../../../../cluster/replication/dledger/index.ts';
 import { parsePeers } from '../../../../common/config/index.ts';
-import { errorText, GantryError, Rounds, SeldomWarning, waitFor } from '../../../../common/index.ts';
+import { errorText, GantryError, RateLimitedWarning, Rounds, waitFor } from '../../../../common/index.ts';
 import { MASTER_ID } from '../../../../remoting/index.ts';
 import type { Elector, Replica } from './elector.ts';
 import type { Member, Registration } from './member.ts';
@@ -15,7 +15,7 @@ type Dependencies = RouteWatchDependencies & Pick<Member, 'fs' | 'random' | 'sto
 const FIND_MASTER_MS = 1000;
 /** How long a stopping leader waits for its last entries to be committed, and how often it checks. */
 const DRAIN_MS = 1000;
-const DRAIN_LOOK_MS = 10;
+const DRAIN_POLL_MS = 10;
 const MEMBERS_MS = 3000;
 /**
  * If a transfer of leadership is answered with one of these codes, its outcome is unknown: the successor may still win
@@ -29,7 +29,7 @@ export class LedgerRole implements Elector {
   readonly #server: LedgerServer;
   readonly #registration: Registration;
   readonly #search: Rounds;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #logStart: OwnLogStart;
   #endRouteWatch: (() => void) | undefined;
   /** The term in which this broker is master, or is becoming master. */
@@ -48,7 +48,7 @@ export class LedgerRole implements Elector {
     const { fs, peerClock: clock, logger, findings, failStop, random, role, store } = deps;
     this.#deps = deps;
     this.#registration = registration;
-    this.#seldom = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     this.#logStart = new OwnLogStart(deps);
     const options = {
       fs,
@@ -114,7 +114,7 @@ export class LedgerRole implements Elector {
     const { peerClock, store } = this.#deps;
     const isCommitted = () => !this.#server.member.isMaster || store.ledger!.committedIndex >= store.ledger!.endIndex;
     this.stop();
-    await waitFor(peerClock, isCommitted, { limitMs: DRAIN_MS, everyMs: DRAIN_LOOK_MS });
+    await waitFor(peerClock, isCommitted, { limitMs: DRAIN_MS, everyMs: DRAIN_POLL_MS });
     await this.#server.close();
   }
 
@@ -152,7 +152,7 @@ export class LedgerRole implements Elector {
     if (term === this.#masterTerm) return;
     this.#masterTerm = term;
     this.#become(term).catch((error: unknown) => {
-      this.#seldom.warn('role', `the role was not changed: ${errorText(error)}; trying again`);
+      this.#warnings.warn('role', `the role was not changed: ${errorText(error)}; trying again`);
       // The others follow this leader, so no election would end that state.
       if (this.#masterTerm === term) this.#masterTerm = undefined;
     });

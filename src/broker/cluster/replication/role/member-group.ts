@@ -29,9 +29,9 @@ interface Streams {
 }
 
 const TIMEOUT_MS = 3000;
-/** A start waits at most CONNECT_MS for master and slave to connect, and checks every LOOK_MS. */
+/** A start waits at most CONNECT_MS for master and slave to connect, and checks every POLL_INTERVAL_MS. */
 const CONNECT_MS = 10_000;
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 /** After a master has announced its return, a slave waits this long before standing in for it again. */
 const RETURN_MS = 20_000;
 
@@ -52,7 +52,7 @@ export class MemberGroup {
       clock,
       logger,
       failure: `cannot agree with the other brokers of ${config.brokerName}`,
-      work: () => this.#look(),
+      work: () => this.#poll(),
       pauseMs: () => config.syncBrokerMemberGroupPeriod,
     });
     const checksGroup = config.enableSlaveActingMaster && config.totalReplicas > 1 && !config.skipPreOnline;
@@ -88,7 +88,7 @@ export class MemberGroup {
     return this.#deps.role.act(false);
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { brokerAddress, config, peerClock, role, state, store } = this.#deps;
     const registered = await this.#members();
     if (this.#rounds.stopped) return;
@@ -132,7 +132,7 @@ export class MemberGroup {
   }
 
   async #until(condition: () => boolean, failure: string): Promise<void> {
-    const limits = { limitMs: CONNECT_MS, everyMs: LOOK_MS, isCancelled: () => this.#rounds.stopped };
+    const limits = { limitMs: CONNECT_MS, everyMs: POLL_INTERVAL_MS, isCancelled: () => this.#rounds.stopped };
     if (await waitFor(this.#deps.peerClock, condition, limits)) return;
     throw new GantryError('REMOTING_TIMEOUT', `${failure} (skipPreOnline=true starts without this check)`);
   }

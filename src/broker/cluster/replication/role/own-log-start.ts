@@ -7,31 +7,31 @@ import type { Member } from './member.ts';
 
 type Dependencies = Pick<Member, 'config' | 'peerClock' | 'logger' | 'store'>;
 
-const LOOK_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 
 export class OwnLogStart {
   readonly #deps: Dependencies;
-  readonly #looks: Rounds;
+  readonly #checks: Rounds;
   /** The store time of the first record. After a deletion, it stays in use until the new first record has been read. */
   #first = { begin: -1, firstMs: -1 };
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
-    this.#looks = new Rounds({
+    this.#checks = new Rounds({
       clock: deps.peerClock,
       logger: deps.logger,
       failure: 'cannot read the first record of the log',
       work: () => this.#readFirst(),
-      pauseMs: () => LOOK_MS,
+      pauseMs: () => CHECK_INTERVAL_MS,
     });
   }
 
   start(): void {
-    void this.#looks.run();
+    void this.#checks.run();
   }
 
   stop(): void {
-    this.#looks.stop();
+    this.#checks.stop();
   }
 
   /** It is undefined with a bucket, from which a master reads what its disk lacks. */

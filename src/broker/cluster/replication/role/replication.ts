@@ -48,7 +48,7 @@ export interface MasterStart {
 const FIND_MASTER_MS = 1000;
 /** How long a stopping master waits at most for its slaves to catch up, and how often it checks. */
 const DRAIN_MS = 2000;
-const DRAIN_LOOK_MS = 20;
+const DRAIN_POLL_MS = 20;
 
 export class Replication {
   readonly ha: DefaultHAService | AutoSwitchHAService;
@@ -202,7 +202,7 @@ export class Replication {
     this.stop();
     const haveAll = (): boolean =>
       this.ha.runtimeInfo().haConnectionInfo.every((slave) => slave.slaveAckOffset >= store.watermarks.wrote);
-    await waitFor(peerClock, haveAll, { limitMs: DRAIN_MS, everyMs: DRAIN_LOOK_MS });
+    await waitFor(peerClock, haveAll, { limitMs: DRAIN_MS, everyMs: DRAIN_POLL_MS });
     this.#replicas?.close();
     await this.ha.close();
   }

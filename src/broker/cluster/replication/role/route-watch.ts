@@ -11,10 +11,10 @@ export type RouteWatchDependencies = Pick<
   'config' | 'peerClock' | 'logger' | 'role' | 'reach' | 'brokerAddress' | 'findings' | 'failStop'
 >;
 
-const LOOK_MS = 500;
+const CHECK_INTERVAL_MS = 500;
 const TIMEOUT_MS = 3000;
 /** The conflict counts as lasting once this many checks in a row have found another master. */
-const LASTING_LOOKS = 10;
+const LASTING_CHECKS = 10;
 const FINDING = 'master-not-routed';
 
 /**
@@ -30,7 +30,7 @@ export function watchRoute(deps: RouteWatchDependencies, registration: Registrat
     const count = named === brokerAddress || !isMaster() ? 0 : (misses.get(nameServer) ?? 0) + 1;
     misses.set(nameServer, count);
     if (count === 0) findings.clear(FINDING, nameServer);
-    if (count !== LASTING_LOOKS) return count;
+    if (count !== LASTING_CHECKS) return count;
     findings.raise({
       id: FINDING,
       subject: nameServer,
@@ -41,7 +41,7 @@ export function watchRoute(deps: RouteWatchDependencies, registration: Registrat
     return count;
   };
 
-  const look = async (nameServer: string): Promise<void> => {
+  const check = async (nameServer: string): Promise<void> => {
     const server = { invoke: reach.invoke, nameServers: () => [nameServer] };
     const named = (await registeredMembers(server, config, TIMEOUT_MS)).get(MASTER_ID);
     const count = note(nameServer, named);
@@ -51,13 +51,13 @@ export function watchRoute(deps: RouteWatchDependencies, registration: Registrat
     if (named === undefined ? count > 0 : isElected && count > 1) await registration.registerAt(nameServer);
   };
 
-  const timer = peerClock.every(LOOK_MS, () => {
+  const timer = peerClock.every(CHECK_INTERVAL_MS, () => {
     for (const nameServer of registration.knownAt()) {
       if (!isMaster()) note(nameServer, undefined);
       if (!isMaster() || busy.has(nameServer)) continue;
       busy.add(nameServer);
       // The registration itself reports a name server that fails.
-      void look(nameServer)
+      void check(nameServer)
         .catch(() => {})
         .finally(() => busy.delete(nameServer));
     }

@@ -18,7 +18,7 @@ interface Elected {
   readonly isDisplaced?: boolean;
 }
 
-const LOOK_MS = 250;
+const POLL_INTERVAL_MS = 250;
 const WITHDRAWN = {
   id: 'master-withdrawn',
   severity: 'error',
@@ -29,7 +29,7 @@ const WITHDRAWN = {
 /** Returns the function that ends the watch. */
 export function withdrawWhenCutOff(deps: Dependencies, elected: Elected, registration: Registration): () => void {
   let isWithdrawn = false;
-  const timer = deps.peerClock.every(LOOK_MS, () => {
+  const timer = deps.peerClock.every(POLL_INTERVAL_MS, () => {
     // No successor is elected before the controller's limit has passed.
     const limitMs = Math.max(PASSING_TROUBLE_MS, deps.config.controllerHeartBeatTimeoutMills);
     const isCutOff = elected.controllerLostMs >= limitMs && lacksSlaves(deps.store, elected.ha);

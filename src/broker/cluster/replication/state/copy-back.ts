@@ -49,7 +49,7 @@ interface Slave {
 const MAX_WAIT_MS = 2000;
 /** A copy that makes no progress for this long has failed. */
 const MAX_STALL_MS = 10_000;
-const LOOK_MS = 20;
+const POLL_INTERVAL_MS = 20;
 const FINDING = 'master-behind-slave';
 
 export class CopyBack {
@@ -257,7 +257,7 @@ export class CopyBack {
     const { ext } = await slave.ask('EXCHANGE_BROKER_HA_INFO', { gantryLend: true });
     this.#ha.setMaster(readText(ext, 'gantryHaAddress'));
     let [reached, reachedAt] = [-1, 0];
-    for (; store.watermarks.wrote < logEnd; await pause(peerClock, LOOK_MS)) {
+    for (; store.watermarks.wrote < logEnd; await pause(peerClock, POLL_INTERVAL_MS)) {
       const { wrote } = store.watermarks;
       if (wrote > reached) [reached, reachedAt] = [wrote, peerClock.monotonic()];
       if (store.replication.standing.stopped !== undefined) throw new GantryError('RESPONSE', 'the logs differ');

@@ -38,7 +38,7 @@ const POLL_MS = 200;
  */
 const PROBE_MS = 400;
 /** How often, in ms, to check whether the log has caught up with the waiting changes. */
-const LOOK_MS = 10;
+const POLL_INTERVAL_MS = 10;
 
 export class StateCopy {
   /** Whether the master has answered in the last round. */
@@ -189,7 +189,7 @@ export class StateCopy {
         return logEnd === 0 || (this.#isFollowing() && committed >= logEnd && dispatched >= queuesEnd);
       };
       const isCancelled = (): boolean => !isWanted() || !this.#isFollowing();
-      if (!(await waitFor(peerClock, isHere, { limitMs: POLL_MS, everyMs: LOOK_MS, isCancelled }))) return;
+      if (!(await waitFor(peerClock, isHere, { limitMs: POLL_MS, everyMs: POLL_INTERVAL_MS, isCancelled }))) return;
       if (store.watermarks.flushed < logEnd) await store.flushLog();
       const failures = await this.#adopter.adoptProgress(pass, this.#master, () => isWanted() && isHere());
       if (!isWanted() || !isHere()) return;

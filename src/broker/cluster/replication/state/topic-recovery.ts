@@ -42,7 +42,7 @@ export class TopicRecovery {
   /** The table has every topic with a record below this physical offset, unless the master has dropped the topic. */
   #knownTo: number | undefined;
   /** The version of the table when deletions were last looked for. */
-  #lookedAt = -1;
+  #checkedAt = -1;
   #notedAtMs = 0;
 
   constructor(deps: Dependencies) {
@@ -159,7 +159,7 @@ export class TopicRecovery {
   async inferDeletions(master: PeerBroker): Promise<void> {
     const { offsets, store, topics } = this.#deps;
     const { version } = topics;
-    if (version === this.#lookedAt) return;
+    if (version === this.#checkedAt) return;
     for (const { name: topic, queueId, lastEnd } of await this.#unlisted(false)) {
       if (lastEnd > (this.#knownTo ?? lastEnd)) return;
       const { ext } = await master.ask('GET_MAX_OFFSET', { topic, queueId });
@@ -167,7 +167,7 @@ export class TopicRecovery {
       await store.deleteTopics([topic]);
       offsets.removeTopic(topic);
     }
-    this.#lookedAt = version;
+    this.#checkedAt = version;
   }
 
   /** Returns the users' topics that have messages here and are not in the table, with their highest non-empty queue. */

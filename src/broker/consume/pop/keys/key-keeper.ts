@@ -126,7 +126,7 @@ export class KeyKeeper implements Keeper<OpenKey> {
   changed(queue: KeyQueue): void {
     this.commit(queue);
     // A pop by queue may wait for these keys to end.
-    if (!isOrderedByKey(this.#deps.groups.find(queue.group))) queue.table.stirred.add(queue);
+    if (!isOrderedByKey(this.#deps.groups.find(queue.group))) queue.table.queuesToWake.add(queue);
     this.#deps.tables.watch(queue.table);
   }
 

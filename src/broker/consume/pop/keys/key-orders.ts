@@ -81,11 +81,11 @@ export class KeyOrders extends KeyedManager {
     this.entryChanged(queue.id);
   }
 
-  /** Wakes the pops of the stirred queues, and again when the next hidden key is due. An early timer is left to fire. */
+  /** Wakes the pops of `queuesToWake`, and again when the next hidden key is due. An early timer is left to fire. */
   watch(table: KeyTable): void {
     const { clock } = this.deps;
-    for (const queue of table.stirred) {
-      table.stirred.delete(queue);
+    for (const queue of table.queuesToWake) {
+      table.queuesToWake.delete(queue);
       this.#wake(queue);
     }
     if (this.#isStopped || table.nextDueMs >= table.timerMs) return;

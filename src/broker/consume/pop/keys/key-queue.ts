@@ -197,7 +197,7 @@ export class KeyQueue {
       if (key === undefined || overflowing.has(key)) continue;
       const rank = this.rankOf(physicalOffset);
       if (key.state !== MessageState.SEARCHING && key.offset === offset) {
-        this.table.unline(key);
+        this.table.dequeue(key);
         key.rank = rank;
         this.table.line(key);
       }
@@ -251,7 +251,7 @@ export class KeyQueue {
   remove(): void {
     for (const key of this.open.items) this.table.unlink(key);
     this.table.queues.delete(this);
-    this.table.stirred.delete(this);
+    this.table.queuesToWake.delete(this);
     this.table.outdate();
   }
 
@@ -259,7 +259,7 @@ export class KeyQueue {
 
   deliver(key: OpenKey, handout: Handout): void {
     assert(key.isOpen && key.state !== MessageState.SEARCHING, 'a key delivers its first message', this.table.failStop);
-    this.table.unline(key);
+    this.table.dequeue(key);
     key.deliver(handout);
     key.isChosen = false;
     key.isHidden = true;
@@ -268,7 +268,7 @@ export class KeyQueue {
   }
 
   change(key: OpenKey, reason: ChangeReason, dueMs: number): ChangeOutcome {
-    this.table.unline(key);
+    this.table.dequeue(key);
     const outcome = key.change(reason, dueMs);
     key.isHidden = true;
     this.table.line(key);
@@ -292,7 +292,7 @@ export class KeyQueue {
     } else if (key.gapFrom >= 0) this.#begin(key, key.gapFrom, UNKNOWN_RANK);
     else {
       // A full queue has held back the horizon of all.
-      if (this.isFull) for (const queue of table.queues) table.stirred.add(queue);
+      if (this.isFull) for (const queue of table.queues) table.queuesToWake.add(queue);
       this.open.remove(key);
       table.unlink(key);
     }
@@ -323,7 +323,7 @@ export class KeyQueue {
   /** Gives a key another first message. Without a rank, that is still to be found. */
   #begin(key: OpenKey, offset: number, rank: number): void {
     assert(offset >= key.offset && offset <= key.last, 'a key moves forward among its messages', this.table.failStop);
-    this.table.unline(key);
+    this.table.dequeue(key);
     this.open.remove(key);
     key.offset = offset;
     key.rank = rank;

@@ -19,7 +19,7 @@ import { type Line, type OpenKey, UNKNOWN_RANK } from './open-key.ts';
 export class KeyTable extends ReadLock {
   readonly queues: Set<KeyQueue> = new Set();
   /** The queues in which a pop may now find what it could not find before. Whoever wakes the pops empties this. */
-  readonly stirred: Set<KeyQueue> = new Set();
+  readonly queuesToWake: Set<KeyQueue> = new Set();
   readonly sample: KeySample = new KeySample();
   readonly failStop: FailStop;
   /** It rises with each call of `outdate`. */
@@ -74,7 +74,7 @@ export class KeyTable extends ReadLock {
   unlink(key: OpenKey): void {
     const name = key.name || key.queue.keyless;
     let before = this.#keys.get(name)!;
-    this.unline(key);
+    this.dequeue(key);
     if (before !== key) {
       while (before.sibling !== key) before = before.sibling!;
       before.sibling = key.sibling;
@@ -84,7 +84,7 @@ export class KeyTable extends ReadLock {
   }
 
   /** Must be called before a key is changed, and `line` afterwards. */
-  unline(key: OpenKey): void {
+  dequeue(key: OpenKey): void {
     this.#move(key, undefined);
     key.queue.searching.remove(key);
   }
@@ -101,7 +101,7 @@ export class KeyTable extends ReadLock {
       // After a start, many keys may wait for their retries. They are looked up only when their rank matters.
       if (isKnown || key.searchAt >= 0 || (key.isHidden && first!.sibling === undefined)) continue;
       searching.add(key);
-      for (let other = first; other !== undefined; other = other.sibling) this.stirred.add(other.queue);
+      for (let other = first; other !== undefined; other = other.sibling) this.queuesToWake.add(other.queue);
     }
   }
 
@@ -170,7 +170,7 @@ export class KeyTable extends ReadLock {
     if (line === this.#hidden) {
       this.#retryLead += weight;
       if (key.isOut) this.#wasRetry = weight > 0;
-    } else if (line !== undefined) this.stirred.add(key.queue);
+    } else if (line !== undefined) this.queuesToWake.add(key.queue);
   }
 }
 

@@ -350,9 +350,9 @@ export class KeyVisit {
    * need not wake pops for these queues. For keys that this pop can't take, that would repeat without end.
    */
   #countRest(): void {
-    const { stirred } = this.#table;
+    const { queuesToWake } = this.#table;
     for (const queue of this.#served) {
-      if (stirred.size > 0) stirred.delete(queue);
+      if (queuesToWake.size > 0) queuesToWake.delete(queue);
       this.#pop.rest += queue.available(queue.end);
     }
   }

@@ -110,7 +110,7 @@ export class KvRevive {
         [leftFromMs, pauseMs] = hasMore ? [timeOfKey(found.at(-1)!.key), 0] : [toMs, ROUND_MS];
       }
     } catch (error) {
-      this.#state.seldom.warn('kvStore', `revive: kvStore is tried again: ${errorText(error)}`);
+      this.#state.warnings.warn('kvStore', `revive: kvStore is tried again: ${errorText(error)}`);
     }
     rows.earliestMs = Math.min(rows.earliestMs, leftFromMs);
     this.doneMs = rows.earliestMs;
@@ -152,14 +152,14 @@ export class KvRevive {
     const ck = checkPointOf(row, deps.config.brokerName);
     const giveUp = (count: 'dropped' | 'gone', reason: string): number => {
       counts[count]++;
-      this.#state.landed(ck, row.offset);
+      this.#state.endInFlight(ck, row.offset);
       this.#state.logLostMessages(ck, [row.offset], reason);
       return GONE;
     };
     const dropped = this.#reviver.whyDropped(ck);
     if (dropped !== undefined) {
       counts.dropped++;
-      this.#state.landed(ck, row.offset);
+      this.#state.endInFlight(ck, row.offset);
       this.#state.logDropped(ck, [row.offset], dropped);
       return GONE;
     }

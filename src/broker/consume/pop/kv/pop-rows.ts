@@ -1,7 +1,14 @@
 // Reads and writes the database kvStore. Changes are collected, and written with one sync for all of them. This is
 // unlike RocketMQ's PopConsumerRocksdbStore, which syncs for each request.
 
-import { type Clock, errorText, type Logger, RETRY_MS, SeldomWarning, type Timer } from '../../../../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  type Logger,
+  RateLimitedWarning,
+  RETRY_MS,
+  type Timer,
+} from '../../../../common/index.ts';
 import type { FileSystem } from '../../../../io/index.ts';
 import {
   type Database,
@@ -41,7 +48,7 @@ export class PopRows {
   latestMs: number = Number.NEGATIVE_INFINITY;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #database: Database;
   readonly #family: Family;
   #collected: Changes | undefined;
@@ -55,7 +62,7 @@ export class PopRows {
     const families = { default: { compactionStyle: 'universal' }, popState: { compactionStyle: 'universal' } } as const;
     this.#clock = deps.clock;
     this.#logger = deps.logger;
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     this.#database = openDatabase(deps, path, {
       families,
       damageLogger: deps.logger,
@@ -226,7 +233,7 @@ export class PopRows {
    */
   #failed(changes: Changes, failure: string): void {
     this.#failure = failure;
-    this.#seldom.warn('write', `pops are refused until kvStore can be written: ${failure}`);
+    this.#warnings.warn('write', `pops are refused until kvStore can be written: ${failure}`);
     if (!this.#isClosed) this.#retry = this.#clock.after(RETRY_MS, () => void this.#write(changes));
     for (const each of [changes, this.#collected]) for (const done of each?.onTried.splice(0) ?? []) done(failure);
   }

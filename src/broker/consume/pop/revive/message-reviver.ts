@@ -41,7 +41,7 @@ export class MessageReviver {
 
   /** Returns where the copy ends in the log, or GONE, DONE, LATER or NEVER. */
   async revive(ck: PopCheckPoint, offset: number): Promise<number> {
-    const { seldom, deps } = this.#state;
+    const { warnings, deps } = this.#state;
     let message: StoredMessage | undefined;
     let isDone: boolean;
     try {
@@ -54,7 +54,7 @@ export class MessageReviver {
       if (!this.#put.isReady(topic, ck.group) && !(await this.#put.makeReady(topic, ck.group))) return LATER;
       isDone = await this.#put.isDone(ck, message);
     } catch (error) {
-      seldom.warn('read', `revive: ${nameOf(ck, [offset])} cannot be read (${errorText(error)}); it is tried again`);
+      warnings.warn('read', `revive: ${nameOf(ck, [offset])} cannot be read (${errorText(error)}); it is tried again`);
       return NEVER;
     }
     // If a topic is deleted and created again, its offsets restart at 0. So a message that was stored after the pop is
@@ -64,11 +64,11 @@ export class MessageReviver {
     if (isOld && message.storeTimestamp > ck.popTime) return GONE;
     if (isDone) {
       this.#state.counts.done++;
-      this.#state.landed(ck, offset);
+      this.#state.endInFlight(ck, offset);
       return DONE;
     }
     const end = this.#put.revive(ck, message);
-    if (end > 0) this.#state.landed(ck, offset, message);
+    if (end > 0) this.#state.endInFlight(ck, offset, message);
     if (end > 0 && deps.config.enablePopLog) deps.logger.info(`revive: ${nameOf(ck, [offset])} comes back`);
     return end;
   }

@@ -168,12 +168,12 @@ export class PopReviveService implements RetentionFloor {
     const rest = Math.min(Math.max(1, this.#quiet), Math.max(1, config.reviveMaxSlow));
     const restMs = Math.max(Math.max(1, config.reviveInterval) * rest, this.#startAt - clock.now());
     this.#timer = clock.after(restMs, () => {
-      this.#round = this.#look();
+      this.#round = this.#check();
     });
   }
 
-  async #look(): Promise<void> {
-    this.#frontier.look();
+  async #check(): Promise<void> {
+    this.#frontier.check();
     const { storedMs } = this.#frontier;
     const worked = await Promise.all(this.#queues.map((queue) => this.#roundOf(queue, storedMs)));
     this.#save();
@@ -187,8 +187,8 @@ export class PopReviveService implements RetentionFloor {
     try {
       return await queue.round(storedMs);
     } catch (error) {
-      const { seldom } = this.#state;
-      seldom.warn(`queue ${queue.queueId}`, `revive: queue ${queue.queueId} is tried again: ${errorText(error)}`);
+      const { warnings } = this.#state;
+      warnings.warn(`queue ${queue.queueId}`, `revive: queue ${queue.queueId} is tried again: ${errorText(error)}`);
       return true;
     }
   }

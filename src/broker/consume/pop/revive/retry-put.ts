@@ -71,7 +71,7 @@ export class RetryPut {
       return innerMessages(message, message.body);
     } catch (error) {
       const fault = errorText(error);
-      this.#state.seldom.warn(`batch ${message.topic}`, `revive: a batch of ${message.topic} is none: ${fault}`);
+      this.#state.warnings.warn(`batch ${message.topic}`, `revive: a batch of ${message.topic} is none: ${fault}`);
       return [];
     }
   }
@@ -174,7 +174,7 @@ export class RetryPut {
     if (checkPoints.checkPointInLog(again, reviveQueueId)) return checkPoints.recordEnd;
     const { status } = checkPoints.result;
     const isLater = status !== PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL && status !== PutMessageStatus.MESSAGE_ILLEGAL;
-    if (isLater) this.#state.seldom.warn('later', `revive waits: ${putStatusName(status)} ${checkPoints.reason}`);
+    if (isLater) this.#state.warnings.warn('later', `revive waits: ${putStatusName(status)} ${checkPoints.reason}`);
     return isLater ? LATER : NEVER;
   }
 
@@ -184,7 +184,7 @@ export class RetryPut {
   }
 
   #put(message: InternalMessage, properties: string): number {
-    const { seldom, deps } = this.#state;
+    const { warnings, deps } = this.#state;
     const request = toPutRequest(message, deps.storeHost);
     request.properties = Buffer.from(properties, 'utf8');
     request.propertiesEnd = request.properties.length;
@@ -195,10 +195,10 @@ export class RetryPut {
         return result.wroteOffset + result.wroteBytes;
       case PutMessageStatus.MESSAGE_ILLEGAL:
       case PutMessageStatus.PROPERTIES_SIZE_EXCEEDED:
-        seldom.warn(`never ${message.topic}`, `revive: ${message.topic} cannot take a message: ${result.reason}`);
+        warnings.warn(`never ${message.topic}`, `revive: ${message.topic} cannot take a message: ${result.reason}`);
         return NEVER;
       default:
-        seldom.warn('later', `revive waits: ${putStatusName(result.status)} ${result.reason}`);
+        warnings.warn('later', `revive waits: ${putStatusName(result.status)} ${result.reason}`);
         return LATER;
     }
   }
@@ -213,7 +213,7 @@ export class RetryPut {
     try {
       await makeRetryTopic(this.#state.deps, topic, group);
     } catch (error) {
-      this.#state.seldom.warn('topic', `revive waits, ${topic} cannot be made: ${errorText(error)}`);
+      this.#state.warnings.warn('topic', `revive waits, ${topic} cannot be made: ${errorText(error)}`);
       return false;
     }
     return true;

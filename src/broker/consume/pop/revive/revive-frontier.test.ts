@@ -9,11 +9,11 @@ test('the frontier waits for an acknowledgement that is stored, but not dispatch
   const store = { maxOffsetInQueue: (_topic: string, _id: number, isDispatched = true) => (isDispatched ? 0 : 1) };
   const deps = { clock: new FakeClock(5000), store, timer: { position } };
   const frontier = new ReviveFrontier(deps as unknown as ReviveDependencies);
-  frontier.look();
+  frontier.check();
   position.readMs = 60_000;
-  frontier.look();
+  frontier.check();
   assert.equal(frontier.storedMs, 0);
   position.queueOffset = 1;
-  frontier.look();
+  frontier.check();
   assert.equal(frontier.storedMs, 5000);
 });

@@ -28,7 +28,7 @@ export class ReviveFrontier {
   }
 
   /** Checks how far the timer has progressed, and sets a new mark if none is pending. */
-  look(): void {
+  check(): void {
     const { clock, store, timer } = this.#deps;
     const { position } = timer;
     if (position === undefined) return;

@@ -289,7 +289,7 @@ export class ReviveQueue {
     this.#state.logDropped(point.ck, point.pending, reason);
     // If the topic was deleted and created again, its count of messages in flight doesn't include these.
     if (point.physicalOffset >= this.#state.deps.store.deletedBelow(point.ck.topic))
-      this.#landed(point.ck, point.pending);
+      this.#endInFlight(point.ck, point.pending);
     point.pending.length = 0;
   }
 
@@ -297,8 +297,8 @@ export class ReviveQueue {
    * Stops counting messages as in flight when they are given up on. RocketMQ goes on counting them, until
    * popInflightMessageThreshold blocks their queue.
    */
-  #landed(ck: PopCheckPoint, offsets: readonly number[]): void {
-    for (const offset of offsets) this.#state.landed(ck, offset);
+  #endInFlight(ck: PopCheckPoint, offsets: readonly number[]): void {
+    for (const offset of offsets) this.#state.endInFlight(ck, offset);
   }
 
   /** Returns false if the store accepts nothing at the moment. */
@@ -321,7 +321,7 @@ export class ReviveQueue {
     }
     if (gone.length > 0) {
       this.#state.counts.gone += gone.length;
-      this.#landed(ck, gone);
+      this.#endInFlight(ck, gone);
       this.#state.logLostMessages(ck, gone, 'they are gone');
     }
     if (failed.length > 0 && taken) taken = this.#putLater(point, failed, true, puts);
@@ -339,7 +339,7 @@ export class ReviveQueue {
     for (const offset of messages) remove(point.pending, offset);
     if (end === NEVER) {
       counts.dropped++;
-      this.#landed(point.ck, messages);
+      this.#endInFlight(point.ck, messages);
       const reason = isExhausted ? 'no try has succeeded' : 'their time is further ahead than the timer can see';
       this.#state.logLostMessages(point.ck, messages, reason);
       return true;
@@ -352,7 +352,7 @@ export class ReviveQueue {
   /** Waits until all copies are written. Those that were lost are stored again in a later round. */
   async #settle(puts: readonly Put[]): Promise<void> {
     const { log } = this.#state.deps.checkPoints;
-    const { counts, seldom } = this.#state;
+    const { counts, warnings } = this.#state;
     const end = puts.reduce((latest, put) => Math.max(latest, put.end), 0);
     let written = end;
     if (end > 0) {
@@ -360,7 +360,7 @@ export class ReviveQueue {
         log.whenDurable(end, false, (...outcome) => resolve(outcome)),
       );
       if (status !== PutMessageStatus.PUT_OK) {
-        seldom.warn('lost', `revived messages are not written and are put again: ${reason}`);
+        warnings.warn('lost', `revived messages are not written and are put again: ${reason}`);
         written = log.watermarks.committed;
       }
     }

@@ -1,7 +1,7 @@
 // What all parts of reviving share: the running state, counters and warnings. If a message was popped but not
 // acknowledged in time, reviving makes it available again.
 
-import { type NewEvent, recordDiscarded, SeldomWarning } from '../../../../common/index.ts';
+import { type NewEvent, RateLimitedWarning, recordDiscarded } from '../../../../common/index.ts';
 import type { PopCheckPoint, StoredMessage } from '../../../../message/index.ts';
 import { EarlierCopies } from './earlier-copies.ts';
 import { nameOf } from './message-reviver.ts';
@@ -14,7 +14,7 @@ export class ReviveState {
   readonly deps: ReviveDependencies;
   readonly topic: string;
   readonly counts: ReviveCounts = new ReviveCounts();
-  readonly seldom: SeldomWarning;
+  readonly warnings: RateLimitedWarning;
   earlier: EarlierCopies;
   running = false;
   #logged = 0;
@@ -23,11 +23,11 @@ export class ReviveState {
     this.deps = deps;
     this.topic = topic;
     this.earlier = new EarlierCopies(deps);
-    this.seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 
   /** Counts one message of a pop as no longer in flight, because it is revived or no longer exists. */
-  landed(ck: PopCheckPoint, offset: number, message?: StoredMessage): void {
+  endInFlight(ck: PopCheckPoint, offset: number, message?: StoredMessage): void {
     this.deps.queues.expired(ck, offset, message);
   }
 

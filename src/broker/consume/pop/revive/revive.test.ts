@@ -135,13 +135,13 @@ test('offsets that never were, below and beyond the queue, in queues that are no
 test('pops of a deleted topic or group are dropped; popReviveSkipIfGroupAbsent=false brings those of a group back', async () => {
   for (const popReviveSkipIfGroupAbsent of [true, false]) {
     const w = await tenMessages(new ReviveWorld({ popReviveSkipIfGroupAbsent }));
-    let landed = 0;
-    w.broker.context.pop.queues.expired = () => void landed++;
+    let expired = 0;
+    w.broker.context.pop.queues.expired = () => void expired++;
     await w.pop([0], { topic: 'V' });
     await w.pop([1], { group: 'H' });
     await w.pop([2]);
     await w.pass(5000 + ROUNDS_MS, 100);
-    assert.equal(landed, 3, 'none of them is in flight');
+    assert.equal(expired, 3, 'none of them is in flight');
     assert.deepEqual(await w.revivedBodies(), ['m2']);
     assert.deepEqual(await w.revivedBodies('T', 'H'), popReviveSkipIfGroupAbsent ? [] : ['m1']);
     assert.equal(w.counts.dropped, popReviveSkipIfGroupAbsent ? 2 : 1);
@@ -319,12 +319,12 @@ test('messages that no retry topic takes are tried again after longer and longer
     assert.equal(w.counts.rePut, 5, 'after 10, 20, 30 and 60 s');
     const [saved, end] = w.position();
     assert.equal(saved, end - 1, 'the position does not wait for it');
-    let landed = 0;
-    w.broker.context.pop.queues.expired = () => void landed++;
+    let expired = 0;
+    w.broker.context.pop.queues.expired = () => void expired++;
     await w.pop([10], { rePutTimes: '17' });
     await w.pass(5000 + ROUNDS_MS, 100);
     assert.deepEqual([w.counts.rePut, w.counts.dropped], skip ? [5, 1] : [6, 0]);
-    assert.equal(landed, skip ? 1 : 0, 'what is given up is in flight no longer');
+    assert.equal(expired, skip ? 1 : 0, 'what is given up is in flight no longer');
   }
 });
 

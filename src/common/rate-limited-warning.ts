@@ -6,7 +6,7 @@ import type { Logger } from './logger.ts';
 const QUIET_MS = 60_000;
 
 /** Warns about each condition at most once a minute. */
-export class SeldomWarning {
+export class RateLimitedWarning {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #warnedAt = new Map<string, number>();
