@@ -1,6 +1,9 @@
-// The replicated rows of the table in docs/concepts/guarantees.md, and fencing.
+// The replicated rows of the table in docs/concepts/guarantees.md, fencing, and the departure of a needed replica.
 
 import assert from 'node:assert/strict';
+import { BROKER_PORT } from './cluster.ts';
+import { syncStateSetOf, terminateJudged } from './departure-judge.ts';
+import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 
 for (const mode of ['pair', 'controller', 'dledger'] as const) {
@@ -45,3 +48,19 @@ for (const mode of ['controller', 'dledger'] as const) {
     assert.deepEqual(await s.read(old), [...before, ...after]);
   });
 }
+
+const PATIENT = { mode: 'controller', settings: { gantryStopHandoverSeconds: '105' } } as const;
+
+scenario('a slave does not leave until the other has caught up', PATIENT, async (s) => {
+  const [leaving, lagging] = await s.slaves();
+  // Only replication is interrupted, so the lagging slave still answers that it stays.
+  const heal = s.network.cut(lagging!, await s.master(), BROKER_PORT + 1);
+  await s.send();
+  await s.until(async () => !(await syncStateSetOf(s)).includes(lagging!));
+  const stopped: Machine[] = [];
+  terminateJudged(s, leaving, stopped);
+  await s.time.sleep(10_000);
+  assert.ok(await s.trySend());
+  heal();
+  await s.until(() => stopped.length === 1);
+});

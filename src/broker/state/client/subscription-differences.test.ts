@@ -179,6 +179,18 @@ test('a waiting pull goes on when the other member leaves, and a little after it
   }
 });
 
+test('by default, the messages of other members are protected for 15 minutes', async () => {
+  const w = serve(await PopWorld.open({ broker: { channelExpiredTimeout: 3_600_000 } }));
+  const member = await Member.join(w, 'a');
+  await Member.join(w, 'b');
+  await member.pull(0);
+  await send(w, 'b0 a1');
+  await w.pass(15 * 60_000 - 1000, 10_000);
+  assert.deepEqual(await member.read(0), ['', 0]);
+  await w.pass(1000, 1000);
+  assert.deepEqual(await member.read(0), ['a1', 2]);
+});
+
 test('after the grace period, messages are skipped, counted once, and logged', async () => {
   const w = await open();
   const [one] = [await Member.join(w, 'a'), await Member.join(w, 'b')];
