@@ -3,13 +3,14 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
+import { API_FOLDER, apiPages } from '../scripts/reference/api.ts';
 import { ERROR_PAGE } from '../scripts/reference/error-codes.ts';
-import { ENTRY_POINTS } from '../scripts/reference/exports.ts';
 import { REPORTED_WHEN } from '../scripts/reference/findings.ts';
 import { renderReference } from '../scripts/reference/index.ts';
 import { read, sources } from '../scripts/reference/markdown.ts';
 import { LABELS, metrics } from '../scripts/reference/metrics.ts';
 import { RUNBOOKS, withRunbook } from '../src/common/runbooks.ts';
+import { AdminClient } from '../src/entry/client.ts';
 
 const pages = renderReference();
 const captured = (text: string, pattern: RegExp): string[] => Array.from(text.matchAll(pattern), ([, part]) => part!);
@@ -89,31 +90,21 @@ test('each metric is found, and has its labels listed', () => {
   );
 });
 
-test('each option that a client checks is on the page of options', () => {
+test('each option that a client checks is in the API reference', () => {
   const rules = sources()
     .filter((path) => path.startsWith('src/client/'))
     .flatMap((path) => captured(read(path), /: (?:Rules<\w+(?:Options|Limits|Message)>) =>? \(?\{\n([\s\S]*?)^\}/gm));
   const names = new Set(rules.flatMap((text) => captured(text, /^ {2}(\w+):/gm)));
   assert.ok(names.size > 70);
-  const missing = [...names].filter((name) => !pages['docs/reference/client-options.md']!.includes(`| \`${name}\``));
+  const ofClient = Object.entries(apiPages()).filter(([path]) => !/\/(test-\w+|store)\.md$/.test(path));
+  const listed = captured(ofClient.map(([, text]) => text).join(''), /^\| `(\w+)\??`/gm);
+  const missing = [...names].filter((name) => !listed.includes(name));
   // A proxy shares its reporters with its client, and the simulations pass a network of their own.
   assert.deepEqual(missing, ['findings', 'failStop', 'network']);
 });
 
-test('each export is listed with its kind', () => {
-  assert.deepEqual(
-    Object.keys(ENTRY_POINTS)
-      .map((entry) => `${entry}.ts`)
-      .sort(),
-    readdirSync('src/entry').sort(),
-  );
-  const listed = pages['docs/reference/exports.md']!.split(/^## /m).flatMap((section) =>
-    captured(section, /^\| `(\w+)` \| \w+ \|/gm).map((name) => `${section.split('\n')[0]} ${name}`),
-  );
-  const promised = read('test/entry-points.txt').trim().replaceAll(' type ', ' ').split('\n');
-  // `gantry` has all of `gantry/client`, which the page does not repeat.
-  const expected = promised.filter(
-    (line) => !(line.startsWith('gantry ') && promised.includes(line.replace(' ', '/client '))),
-  );
-  assert.deepEqual(listed.sort(), expected.sort());
+test('each method of AdminClient is on its page', () => {
+  const headings = captured(pages[`${API_FOLDER}/admin-client.md`]!, /^### (\w+)/gm);
+  const missing = Object.getOwnPropertyNames(AdminClient.prototype).filter((name) => !headings.includes(name));
+  assert.deepEqual(missing, []);
 });

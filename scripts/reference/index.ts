@@ -1,10 +1,9 @@
 // Generates the pages of the reference that follow from the code. `npm run conf` writes them.
 
-import { clientOptionsPage } from './client-options.ts';
+import { apiPages } from './api.ts';
 import { commandsPage } from './commands.ts';
 import { contractPage } from './contract.ts';
 import { errorCodesPage } from './error-codes.ts';
-import { exportsPage } from './exports.ts';
 import { findingsPage } from './findings.ts';
 import { metricsPage } from './metrics.ts';
 import { settingsPage } from './settings.ts';
@@ -18,7 +17,6 @@ export function renderReference(): Record<string, string> {
     'docs/reference/findings.md': findingsPage(),
     'docs/reference/metrics.md': metricsPage(),
     'docs/reference/error-codes.md': errorCodesPage(),
-    'docs/reference/client-options.md': clientOptionsPage(),
-    'docs/reference/exports.md': exportsPage(),
+    ...apiPages(),
   };
 }

@@ -19,7 +19,7 @@ function sidebar(): DefaultTheme.SidebarItem[] {
   const parts = readFileSync(join(ROOT, 'docs/README.md'), 'utf8').split(/^## /m).slice(1);
   return parts.map((part) => ({
     text: part.slice(0, part.indexOf('\n')),
-    collapsed: /^(Reference|Internals)/.test(part),
+    collapsed: /^(Reference|API|Internals)/.test(part),
     items: Array.from(part.matchAll(/^- \[(.+?)\]\((.+?)\)/gm), ([, text, link]) => ({
       text,
       link: asIndex(posix.join('/docs', link)),

@@ -2,151 +2,258 @@
 
 import '../deprecated/store-members.ts';
 
-export {
-  type BuildInput,
-  buildDerived,
-  buildTimer,
-  byName,
-  commonSize,
-  type Damage,
-  differences,
-  type Fault,
-  FileBytes,
-  faultOfPath,
-  fillerBytes,
-  guessIndexSizes,
-  hasRocksDbQueues,
-  IS_FOLDER,
-  isLibraryMissing,
-  KIND_NAMES,
-  keyCandidates,
-  LogCursor,
-  LogFiles,
-  listIndexFiles,
-  listQueues,
-  planReplacements,
-  type QueueFiles,
-  type QueueKind,
-  type QueueUnit,
-  ReadingDisk,
-  readAt,
-  readMarks,
-  refuseDamage,
-  repairStore,
-  type SavedMarks,
-  SavedQueues,
-  STORE_TYPES,
-  type StoreReport,
-  type TimerSettings,
-} from '../offline/verify/index.ts';
+export type { Damage, Fault, StoreReport } from '../offline/verify/index.ts';
 export { verifyStore } from '../offline/verify-directory.ts';
 export { type Appended, type NewMessage, type ReadOptions, Store, type StoreMessage } from '../store/embedded/index.ts';
 export {
   type AckTarget,
   type ArrivalListener,
   type BrokerRole,
-  type CompactionFault,
-  type CompactionReport,
   type ConsumeQueue,
-  CQ_UNIT_BYTES,
-  canBeFolder,
-  checkEntry,
-  checkedDatabasePath,
-  checkTimerFiles,
   type DamagedRecordPolicy,
   defaultStoreConfig,
-  type Entries,
   type FilterBits,
   type FlushDiskType,
-  furtherPlaces,
   GetMessageStatus,
   type GetRequest,
   GetResult,
   getStatusName,
-  holdsRows,
-  type IdleTimer,
-  isBlankKey,
-  isLightQueue,
   isStored,
-  isTimeToDelete,
-  type Ledger,
   type LogWatcher,
   type LongBatch,
-  MAX_ENTRY_BYTES,
-  type MessageRows,
   MessageStore,
   type MessageStoreConfig,
-  mayNameLightQueues,
-  openRowDatabase,
   PutMessageStatus,
   PutRequest,
   PutResult,
-  parseDelayLevels,
   putStatusName,
   type QueryResult,
-  type QueueLayout,
   type QueueMove,
-  type QueueSide,
   QueueUnits,
-  queueLayout,
-  queueName,
   type RawRead,
   type Ready,
   type RecordFilter,
-  type RecoveredTimer,
   type RecoveryReport,
   type Removal,
   type RetentionCounts,
   type RetentionFloor,
-  ROW_HALF_TOPIC,
-  ROWS_FOLDER,
-  readIdleTimer,
-  recoverTimer,
-  refuseHalfChangedStore,
-  rollSlot,
-  rollWindow,
-  SIDE_NAMES,
   type StoreDependencies,
-  segmentName,
   type TagFilter,
-  type TimerLog,
-  TimerMagic,
-  type TimerRows,
-  TimerSlot,
-  TimerUnit,
-  type TimerWheel,
-  type TransRows,
-  unitDifference,
-  unitOffset,
-  unitSize,
-  unitTag,
-  verifyCompaction,
   type Watermarks,
 } from '../store/index.ts';
+
+// The rest are internals that releases have exported. They keep working. Use `Store`, `MessageStore`, `verifyStore` or
+// the commands of `gantry store` instead.
+
 export {
+  /** @deprecated */
+  type BuildInput,
+  /** @deprecated */
+  buildDerived,
+  /** @deprecated */
+  buildTimer,
+  /** @deprecated */
+  byName,
+  /** @deprecated */
+  commonSize,
+  /** @deprecated */
+  differences,
+  /** @deprecated */
+  FileBytes,
+  /** @deprecated */
+  faultOfPath,
+  /** @deprecated */
+  fillerBytes,
+  /** @deprecated */
+  guessIndexSizes,
+  /** @deprecated */
+  hasRocksDbQueues,
+  /** @deprecated */
+  IS_FOLDER,
+  /** @deprecated */
+  isLibraryMissing,
+  /** @deprecated */
+  KIND_NAMES,
+  /** @deprecated */
+  keyCandidates,
+  /** @deprecated */
+  LogCursor,
+  /** @deprecated */
+  LogFiles,
+  /** @deprecated */
+  listIndexFiles,
+  /** @deprecated */
+  listQueues,
+  /** @deprecated */
+  planReplacements,
+  /** @deprecated */
+  type QueueFiles,
+  /** @deprecated */
+  type QueueKind,
+  /** @deprecated */
+  type QueueUnit,
+  /** @deprecated */
+  ReadingDisk,
+  /** @deprecated */
+  readAt,
+  /** @deprecated */
+  readMarks,
+  /** @deprecated */
+  refuseDamage,
+  /** @deprecated */
+  repairStore,
+  /** @deprecated */
+  type SavedMarks,
+  /** @deprecated */
+  SavedQueues,
+  /** @deprecated */
+  STORE_TYPES,
+  /** @deprecated */
+  type TimerSettings,
+} from '../offline/verify/index.ts';
+export {
+  /** @deprecated */
+  type CompactionFault,
+  /** @deprecated */
+  type CompactionReport,
+  /** @deprecated */
+  CQ_UNIT_BYTES,
+  /** @deprecated */
+  canBeFolder,
+  /** @deprecated */
+  checkEntry,
+  /** @deprecated */
+  checkedDatabasePath,
+  /** @deprecated */
+  checkTimerFiles,
+  /** @deprecated */
+  type Entries,
+  /** @deprecated */
+  furtherPlaces,
+  /** @deprecated */
+  holdsRows,
+  /** @deprecated */
+  type IdleTimer,
+  /** @deprecated */
+  isBlankKey,
+  /** @deprecated */
+  isLightQueue,
+  /** @deprecated */
+  isTimeToDelete,
+  /** @deprecated */
+  type Ledger,
+  /** @deprecated */
+  MAX_ENTRY_BYTES,
+  /** @deprecated */
+  type MessageRows,
+  /** @deprecated */
+  mayNameLightQueues,
+  /** @deprecated */
+  openRowDatabase,
+  /** @deprecated */
+  parseDelayLevels,
+  /** @deprecated */
+  type QueueLayout,
+  /** @deprecated */
+  type QueueSide,
+  /** @deprecated */
+  queueLayout,
+  /** @deprecated */
+  queueName,
+  /** @deprecated */
+  type RecoveredTimer,
+  /** @deprecated */
+  ROW_HALF_TOPIC,
+  /** @deprecated */
+  ROWS_FOLDER,
+  /** @deprecated */
+  readIdleTimer,
+  /** @deprecated */
+  recoverTimer,
+  /** @deprecated */
+  refuseHalfChangedStore,
+  /** @deprecated */
+  rollSlot,
+  /** @deprecated */
+  rollWindow,
+  /** @deprecated */
+  SIDE_NAMES,
+  /** @deprecated */
+  segmentName,
+  /** @deprecated */
+  type TimerLog,
+  /** @deprecated */
+  TimerMagic,
+  /** @deprecated */
+  type TimerRows,
+  /** @deprecated */
+  TimerSlot,
+  /** @deprecated */
+  TimerUnit,
+  /** @deprecated */
+  type TimerWheel,
+  /** @deprecated */
+  type TransRows,
+  /** @deprecated */
+  unitDifference,
+  /** @deprecated */
+  unitOffset,
+  /** @deprecated */
+  unitSize,
+  /** @deprecated */
+  unitTag,
+  /** @deprecated */
+  verifyCompaction,
+} from '../store/index.ts';
+export {
+  /** @deprecated */
   BROADCAST_SUFFIX,
+  /** @deprecated */
   type DamagedRow,
+  /** @deprecated */
   ENTRY_FIELDS,
+  /** @deprecated */
   type FoundTable,
+  /** @deprecated */
   groupAt,
+  /** @deprecated */
   importable,
+  /** @deprecated */
   layoutOf,
+  /** @deprecated */
   layoutsIn,
+  /** @deprecated */
   type OpenTable,
+  /** @deprecated */
   OpenTables,
+  /** @deprecated */
   PLACES,
+  /** @deprecated */
   readCopy,
+  /** @deprecated */
   readTable,
+  /** @deprecated */
   TABLE_LAYOUTS,
+  /** @deprecated */
   TABLE_NAMES,
+  /** @deprecated */
   type TableCopy,
+  /** @deprecated */
   type TableDependencies,
+  /** @deprecated */
   type TableDependencies as TableEnvironment,
+  /** @deprecated */
   type TableLayout,
+  /** @deprecated */
   type TableName,
+  /** @deprecated */
   type TableRows,
+  /** @deprecated */
   type TableSettings,
+  /** @deprecated */
   tableFileName,
+  /** @deprecated */
   tablePaths,
+  /** @deprecated */
   writeTable,
 } from '../store/tables/index.ts';

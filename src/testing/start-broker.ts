@@ -29,11 +29,12 @@ import { TestClock } from './test-clock.ts';
 /**
  * Starts a broker and a name server; on return any client can send.
  *
- * ```ts
+ * @example
  * const broker = await startBroker({ topics: ['orders'] });
  * // ... a producer or consumer with namesrvAddr = broker.namesrvAddress
+ * await broker.publish('orders', 'paid');
+ * console.log((await broker.messages('orders'))[0].text()); // → paid
  * await broker.stop();
- * ```
  * @throws GantryError for an option that is not allowed, or if the start fails; nothing is left running.
  */
 export async function startBroker(given: StartBrokerOptions = {}): Promise<TestBroker> {

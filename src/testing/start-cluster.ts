@@ -61,11 +61,13 @@ type Step = () => Promise<unknown>;
 /**
  * Starts a cluster; on return every group is ready, and any client can send.
  *
- * ```ts
- * await using cluster = await startCluster({ brokers: 2, replicas: 3 });
+ * @example
+ * const cluster = await startCluster({ replicas: 3, topics: ['orders'] });
  * // ... a producer or consumer with namesrvAddr = cluster.namesrvAddress
+ * await cluster.publish('orders', 'paid');
  * await cluster.failover('broker-a');
- * ```
+ * console.log((await cluster.messages('orders'))[0].text()); // → paid
+ * await cluster.stop();
  * @throws GantryError for an option that is not allowed, or if the start fails; nothing is left running.
  */
 export async function startCluster(given: StartClusterOptions = {}): Promise<TestCluster> {

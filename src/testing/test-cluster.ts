@@ -141,7 +141,7 @@ export class TestCluster extends TestHelpers {
   }
 
   /**
-   * Cuts brokers off from the other brokers, the controller and the name server, until `heal`. They still reach each
+   * Isolates brokers from the other brokers, the controller and the name server, until `heal`. They still reach each
    * other, and clients still reach them. A master is replaced after 2 s, and goes on believing that it is the master.
    */
   partition(member: TestMember | string, ...more: Array<TestMember | string>): void {

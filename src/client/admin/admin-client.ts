@@ -76,13 +76,13 @@ const REQUEST_TIMEOUT_MS = 5000;
 
 /**
  * Reads and changes topics, groups, offsets and messages of a cluster. A call that leaves out a broker group because
- * it is down logs a warning.
+ * it is down logs a warning. Here `requestTimeoutMs` is 5000 by default.
  *
  * @example
  * const admin = new AdminClient({ namesrvAddr: '127.0.0.1:9876' });
  * await admin.start();
- * await admin.createTopic('orders', { writeQueueNums: 4, readQueueNums: 4 });
- * console.log(await admin.consumerProgress('GID_orders'));
+ * await admin.createTopic('invoices', { writeQueueNums: 4, readQueueNums: 4 });
+ * console.log((await admin.topicStats('invoices')).length); // → 4
  * await admin.close();
  */
 export class AdminClient extends Closable {

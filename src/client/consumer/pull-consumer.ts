@@ -70,7 +70,11 @@ const DEFAULT_POLL_MESSAGES = 32;
  * const consumer = new PullConsumer({ namesrvAddr: '127.0.0.1:9876', group: 'GID_report' });
  * await consumer.start();
  * await consumer.subscribe('orders');
- * for await (const message of consumer) console.log(message.text());
+ * for (const message of await consumer.poll({ timeoutMs: 30_000 })) {
+ *   console.log(message.text()); // → order-17
+ * }
+ * await consumer.commit();
+ * await consumer.close();
  */
 export class PullConsumer extends Closable<'rebalanced'> {
   readonly group: string;

@@ -135,13 +135,13 @@ const rulesFor = (options: unknown): Rules<PushConsumerOptions> => ({
 });
 
 /**
- * Consumes topics with a handler or a listener.
+ * Consumes topics. It needs exactly one of `handler`, `orderlyHandler`, `listener` and `orderlyListener`.
  *
  * @example
  * const consumer = new PushConsumer({
  *   namesrvAddr: '127.0.0.1:9876',
  *   group: 'GID_orders',
- *   handler: (message) => console.log(message.text()),
+ *   handler: (message) => console.log(message.text()), // → order-17
  * });
  * consumer.subscribe('orders', 'paid || shipped');
  * await consumer.start();

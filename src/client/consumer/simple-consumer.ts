@@ -72,9 +72,9 @@ const RECEIVE_RULES: Rules<ReceiveOptions> = {
  * @example
  * const consumer = new SimpleConsumer({ namesrvAddr: '127.0.0.1:9876', group: 'GID_mails' });
  * await consumer.start();
- * await consumer.subscribe('mails', 'welcome || invoice');
+ * await consumer.subscribe('orders', 'paid || shipped');
  * for (const message of await consumer.receive(16, 30_000)) {
- *   console.log(message.text());
+ *   console.log(message.text()); // → order-17
  *   await consumer.ack(message);
  * }
  * await consumer.close();

@@ -80,7 +80,7 @@ const RULES: Rules<WorkerOptions> = {
  * const worker = new Worker({
  *   namesrvAddr: '127.0.0.1:9876',
  *   group: 'GID_orders',
- *   handler: (message) => console.log(message.text()),
+ *   handler: (message) => console.log(message.text()), // → order-17
  * });
  * worker.subscribe('orders');
  * await worker.start();

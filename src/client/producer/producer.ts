@@ -166,7 +166,7 @@ export function selectByShardingKey(queues: readonly MessageQueue[], shardingKey
  * const producer = new Producer({ namesrvAddr: '127.0.0.1:9876', group: 'PID_orders' });
  * await producer.start();
  * const result = await producer.send({ topic: 'orders', body: 'paid', tags: 'paid', keys: ['order-17'] });
- * console.log(result.status, result.msgId);
+ * console.log(result.status); // → SEND_OK
  * await producer.close();
  */
 export class Producer extends Closable<'transactionFailed'> {

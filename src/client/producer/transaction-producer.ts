@@ -72,13 +72,18 @@ const VERDICT: Record<LocalTransactionState, number> = {
  * Each member of its group must be able to check the transactions of every other member.
  *
  * @example
+ * const verdicts = new Map(); // This stands for a table in the application's database.
  * const producer = new TransactionProducer({
  *   namesrvAddr: '127.0.0.1:9876',
  *   group: 'PID_payments',
- *   check: async (message) => (await verdictInDatabase(message.keys[0])) ?? 'UNKNOW',
+ *   check: async (message) => verdicts.get(message.keys[0]) ?? 'UNKNOW',
  * });
  * await producer.start();
- * await producer.transact({ topic: 'payments', body: 'paid', keys: 'order-17' }, () => pay('order-17'));
+ * await producer.transact({ topic: 'payments', body: 'paid', keys: 'order-17' }, async () => {
+ *   verdicts.set('order-17', 'COMMIT_MESSAGE');
+ * });
+ * console.log(verdicts.get('order-17')); // → COMMIT_MESSAGE
+ * await producer.close();
  */
 export class TransactionProducer extends Producer {
   readonly #check: TransactionChecker;

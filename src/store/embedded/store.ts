@@ -92,12 +92,11 @@ const PAGE = { maxMessages: 256, maxBytes: 1 << 20, filter: MATCH_ALL };
 /**
  * Durable queues of messages in a directory, in RocketMQ's format.
  *
- * ```ts
+ * @example
  * const store = await Store.open('./my-store');
  * await store.append({ topic: 'notes', body: 'hello' });
- * for await (const { body } of store.read('notes')) console.log(body.toString());
+ * for await (const { body } of store.read('notes')) console.log(body.toString()); // → hello
  * await store.close();
- * ```
  */
 export class Store {
   readonly #store: MessageStore;
