@@ -8,6 +8,7 @@ import { type TestContext, test } from 'node:test';
 import { type Context, context, propagation, ROOT_CONTEXT, trace } from '@opentelemetry/api';
 import { type OutgoingMessage, Producer, PullConsumer, PushConsumer, SimpleConsumer } from '../client/index.ts';
 import { CollectingLogger, systemClock } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import { startBroker, type TestBroker } from './index.ts';
 
 const WAIT = { timeoutMs: 20_000 };
@@ -390,4 +391,26 @@ test('restarts and a stop that overlap run in turn, and a logger that throws end
   const [host, port] = broker.address.split(':');
   await assert.rejects(once(connect(Number(port), host), 'connect'), { code: 'ECONNREFUSED' });
   await assert.rejects(broker.restart(), /is stopped/);
+});
+
+test('a new group begins at its time, also in a young queue', async (t) => {
+  const { broker, producer, reading } = await start(t);
+  await producer.send({ topic: 'T', body: 'old' });
+  const consumeTimestamp = (await broker.messages('T'))[0]!.storeTimestamp + 1;
+  await until(() => Date.now() > consumeTimestamp);
+  await producer.send({ topic: 'T', body: 'new' });
+  const got: string[] = [];
+  await using consumer = new PushConsumer({
+    ...reading,
+    consumeFromWhere: 'CONSUME_FROM_TIMESTAMP',
+    consumeTimestamp,
+    listener: async (messages) => {
+      got.push(...messages.map((message) => message.text()));
+      return 'CONSUME_SUCCESS';
+    },
+  });
+  consumer.subscribe('T', '*');
+  await consumer.start();
+  await until(() => got.includes('new'));
+  assert.deepEqual(got, ['new']);
 });

@@ -36,12 +36,16 @@ export class BrokerOffsetStore extends OffsetStore {
     return true;
   }
 
-  async fetch(queue: MessageQueue, taking?: { wantsNewOnly: boolean }): Promise<number | undefined> {
+  async fetch(
+    queue: MessageQueue,
+    taking?: { wantsNewOnly: boolean; beginsByTime?: boolean },
+  ): Promise<number | undefined> {
     const address = await this.#client.readAddress(queue);
     const header = {
       ...this.#header(queue),
       gantryNewOnly: taking?.wantsNewOnly || undefined,
       gantryTakes: taking && true,
+      ...(taking?.beginsByTime && { setZeroIfNotFound: false, gantryByTime: true }),
     };
     const response = await this.#client.invokeBroker(address, RequestCode.QUERY_CONSUMER_OFFSET, header);
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return undefined;

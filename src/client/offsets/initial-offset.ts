@@ -65,7 +65,10 @@ export async function initialOffset(
   from: ConsumeFromWhere,
   timestamp: number,
 ): Promise<number> {
-  const saved = await offsets.fetch(queue, { wantsNewOnly: from === 'CONSUME_FROM_LAST_OFFSET' });
+  const saved = await offsets.fetch(queue, {
+    wantsNewOnly: from === 'CONSUME_FROM_LAST_OFFSET',
+    beginsByTime: from === 'CONSUME_FROM_TIMESTAMP' && !isRetryTopic(queue.topic),
+  });
   if (saved !== undefined) return saved;
   switch (from) {
     case 'CONSUME_FROM_FIRST_OFFSET':

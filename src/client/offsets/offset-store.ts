@@ -9,9 +9,13 @@ export abstract class OffsetStore extends OffsetTable {
   /**
    * Returns the saved offset, or undefined if there is none. Rejects when it cannot be read, or when the queue that the
    * member is `taking` is held by one that is closing. With `wantsNewOnly`, a
-   * Gantry broker answers with the first message since the group began if it has no offset.
+   * Gantry broker answers with the first message since the group began if it has no offset. With `beginsByTime`, a
+   * broker does not answer 0 merely because the queue is young.
    */
-  abstract fetch(queue: MessageQueue, taking?: { wantsNewOnly: boolean }): Promise<number | undefined>;
+  abstract fetch(
+    queue: MessageQueue,
+    taking?: { wantsNewOnly: boolean; beginsByTime?: boolean },
+  ): Promise<number | undefined>;
   /** Saves the offsets of these queues. With `confirm` it waits for the answers of the brokers. Failures are logged. */
   abstract persist(queues: Iterable<MessageQueue>, confirm: boolean): Promise<void>;
 }

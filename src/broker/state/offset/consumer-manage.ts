@@ -151,7 +151,9 @@ function queryConsumerOffset(context: Context, request: HeaderRequest): void {
     return;
   }
   limits.asked(channel, group, topic, queueId);
-  if (!header.bool('setZeroIfNotFound', true)) {
+  // A client that begins at a time declines the 0 of a young queue, but must get all of a queue that was added later.
+  const beginsByTime = header.bool('gantryByTime', false);
+  if (!beginsByTime && !header.bool('setZeroIfNotFound', true)) {
     request.respond(ResponseCode.QUERY_NOT_FOUND, 'Not found, do not set to zero, maybe this group boot first', began);
     return;
   }
@@ -169,7 +171,7 @@ function queryConsumerOffset(context: Context, request: HeaderRequest): void {
     if (isDecided) return responder.respond(ResponseCode.SUCCESS, null, { offset: Math.max(first, min) });
     // As in RocketMQ, a new group gets all of a queue whose first message is recent.
     const mayBeYoung = config.gantryYoungQueueFromZero && store.minOffsetInLog(topic, queueId) === 0 && end > 0;
-    if (mayBeYoung && (await isYoungQueue(store, topic, queueId))) {
+    if (mayBeYoung && !beginsByTime && (await isYoungQueue(store, topic, queueId))) {
       return responder.respond(ResponseCode.SUCCESS, null, { offset: 0 });
     }
     // A client that is told "not found" asks for the end of the queue next, and would skip what has come until then.

@@ -79,3 +79,16 @@ for (const wish of [['CONSUME_ACTIVELY'], ['CONSUME_PASSIVELY', 'CONSUME_FROM_FI
     assert.equal(await starts.group(client, { gantryNewOnly: 'true' }), '1');
   });
 }
+
+test('a client that begins at a time decides in a young queue, and gets all of a queue that was filled later', async () => {
+  const byTime = { setZeroIfNotFound: 'false', gantryByTime: 'true' };
+  const starts = await Starts.open();
+  await starts.message();
+  starts.advance(10);
+  const client = await starts.member('CONSUME_PASSIVELY', 'CONSUME_FROM_TIMESTAMP');
+  assert.equal(await starts.group(client, byTime), undefined);
+  assert.equal(await starts.group(client), '0');
+  starts.advance(10);
+  await starts.message(1);
+  assert.equal(await starts.group(client, { ...byTime, queueId: '1' }), '0');
+});
