@@ -26,6 +26,8 @@ export interface ProduceOptions extends ClientSideOptions {
 
 /** At most this many sends are under way at a time. */
 const WINDOW = 64;
+/** The producer's default maxMessageSize. */
+const MAX_LINE_BYTES = 4_194_304;
 /** After these failures nobody knows whether the broker has stored the message. */
 const UNANSWERED: ReadonlySet<string> = new Set(['REMOTING_TIMEOUT', 'REMOTING_CLOSED']);
 
@@ -80,7 +82,7 @@ async function sendLines(producer: Producer, topic: string, options: ProduceOpti
     if (result.status !== 'SEND_OK') fail(line, unsafe(result));
   };
   try {
-    for await (const line of inputLines(process.stdin)) {
+    for await (const line of inputLines(process.stdin, MAX_LINE_BYTES)) {
       if (failures.length > 0) break;
       number++;
       if (line.length === 0) {
@@ -119,7 +121,7 @@ function failureText(failures: LineFailure[], stored: number, lastSent: number, 
     ...(others.length > 0 ? [`Also failed: ${lines(others)}`] : []),
     ...(unanswered.length > 0 ? [`Not answered, and perhaps stored: ${lines(unanswered)}`] : []),
     `Stored: ${countOf(stored, 'message')}`,
-    `Nothing after line ${lastSent} was sent`,
+    `Nothing after line ${Math.max(lastSent, first!.line)} was sent`,
   ].join('. ');
 }
 

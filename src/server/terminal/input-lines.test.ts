@@ -32,3 +32,15 @@ for (const [name, bytes, expected] of [
     for (const chunk of [1, 2, 3, 7, 1000]) assert.deepEqual(await linesOf(bytes, chunk), expected, `${chunk}`);
   });
 }
+
+test('a line is refused as soon as it passes the limit, and one at the limit is not', async () => {
+  let pieces = 0;
+  async function* input(): AsyncGenerator<Uint8Array> {
+    yield Buffer.from('12345678\r\n');
+    while (++pieces < 100) yield Buffer.from('abcd');
+  }
+  const lines = inputLines(input(), 8);
+  assert.equal(String((await lines.next()).value), '12345678');
+  await assert.rejects(lines.next(), /maxMessageSize is 8/);
+  assert.equal(pieces, 3);
+});

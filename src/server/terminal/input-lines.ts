@@ -1,15 +1,27 @@
 // Splits a stream into lines of bytes. UTF-16, which Windows pipes use, becomes UTF-8; all else is unchanged. Node's
 // readline doesn't fit: it also splits at U+2028, which JSON may contain.
 
-import { ENCODING_BYTES, textEncoding } from '../../common/index.ts';
+import { ENCODING_BYTES, GantryError, textEncoding } from '../../common/index.ts';
 
 const LF = 0x0a;
 const CR = 0x0d;
 const UTF8_MARK = Buffer.from([0xef, 0xbb, 0xbf]);
 
-/** Yields the lines without their ends, which are LF, CRLF or CR. */
-export async function* inputLines(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
-  let rest = Buffer.alloc(0);
+/**
+ * Yields the lines without their ends, which are LF, CRLF or CR.
+ * @throws GantryError MESSAGE as soon as a line has more than `maxBytes`.
+ */
+export async function* inputLines(
+  stream: AsyncIterable<Uint8Array>,
+  maxBytes: number = Number.POSITIVE_INFINITY,
+): AsyncGenerator<Buffer> {
+  let parts: Buffer[] = [];
+  let length = 0;
+  const append = (part: Buffer): void => {
+    parts.push(part);
+    length += part.length;
+    if (length > maxBytes) throw new GantryError('MESSAGE', `the body is too long, maxMessageSize is ${maxBytes}`);
+  };
   let afterCr = false;
   for await (const chunk of asUtf8(stream)) {
     let start = 0;
@@ -19,14 +31,15 @@ export async function* inputLines(stream: AsyncIterable<Uint8Array>): AsyncGener
       const endsLine = byte === CR || (byte === LF && !afterCr);
       afterCr = byte === CR;
       if (byte !== LF && byte !== CR) continue;
-      if (endsLine)
-        yield rest.length === 0 ? chunk.subarray(start, at) : Buffer.concat([rest, chunk.subarray(start, at)]);
-      rest = Buffer.alloc(0);
+      append(chunk.subarray(start, at));
+      if (endsLine) yield parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+      parts = [];
+      length = 0;
       start = at + 1;
     }
-    rest = Buffer.concat([rest, chunk.subarray(start)]);
+    append(chunk.subarray(start));
   }
-  if (rest.length > 0) yield rest;
+  if (length > 0) yield Buffer.concat(parts);
 }
 
 async function* asUtf8(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
