@@ -288,3 +288,7 @@ test('what reports on pops or intervenes in them asks their account, and no keep
   const owners = /^src\/broker\/(consume\/|cluster\/replication\/|state\/offset\/offset-limits|[\w-]+\.ts)/;
   assert.deepEqual(linesWith(insides, owners), []);
 });
+
+test('nothing that must go is removed with rmSync, which fails on Windows (src/io/node-remove.ts)', () => {
+  assert.deepEqual(linesWith(/\brmSync\b/, /^src\/(server\/health\/watchdog|cli\/bench\/own-broker)/), []);
+});

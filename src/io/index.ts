@@ -20,6 +20,7 @@ export type { FaultRule, Hold, InjectedFault, Operation } from './memory-faults.
 export { MemoryFileSystem } from './memory-file-system.ts';
 export { ANY_NAME, foldName, holdsAnyName, type NameRules, nameFault, whyForbidden } from './name-rules.ts';
 export { nodeFileSystem } from './node-file-system.ts';
+export { removeFileSync, removeTreeSync } from './node-remove.ts';
 export { copyPermissions, isOpenToOthers, makePrivateDirectory } from './permissions.ts';
 export { isAlive, parentOf, startMark } from './process-identity.ts';
 export { factsOf } from './processes.ts';

@@ -3,6 +3,7 @@
 
 import * as fs from 'node:fs';
 import { attempt, coreLimit, openFileLimit } from '../common/index.ts';
+import { blockBytes } from './block-size.ts';
 import { readCached } from './cached-read.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode } from './file-system.ts';
@@ -13,6 +14,7 @@ import { NodeCopyLane } from './node-copy-lane.ts';
 import { probeNameRules } from './node-name-rules.ts';
 import { openOrCreate, permissionsOf, setPermissions } from './node-permissions.ts';
 import { NodeReadThread } from './node-read-thread.ts';
+import { removeFileSync, removeTreeSync } from './node-remove.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
 import { cachedPages } from './page-cache.ts';
 import { Advice, advise } from './read-advice.ts';
@@ -169,7 +171,7 @@ export const nodeFileSystem: FileSystem = {
   },
 
   remove(path) {
-    withIoError('remove', path, () => fs.rmSync(path, { force: true }));
+    withIoError('remove', path, () => removeFileSync(path));
   },
 
   removeLater(path, done) {
@@ -184,7 +186,7 @@ export const nodeFileSystem: FileSystem = {
   },
 
   removeTree(path) {
-    withIoError('remove', path, () => fs.rmSync(path, { force: true, recursive: true }));
+    withIoError('remove', path, () => removeTreeSync(path));
   },
 
   rename(from, to) {
@@ -266,7 +268,7 @@ export const nodeFileSystem: FileSystem = {
 
   partitionBytes(path) {
     const s = attempt(() => fs.statfsSync(path));
-    return s === undefined ? -1 : s.blocks * s.bsize;
+    return s === undefined ? -1 : s.blocks * blockBytes(path, s);
   },
 
   nameRules: probeNameRules,

@@ -4,6 +4,7 @@
 import * as fs from 'node:fs';
 import { dirname } from 'node:path';
 import type { NameRules } from './name-rules.ts';
+import { removeFileSync } from './node-remove.ts';
 
 const PROBE = 'gantry-probe';
 /** The error codes that a disk returns for a name that it cannot hold. */
@@ -51,6 +52,6 @@ function withFile(path: string, look: () => boolean): boolean {
   try {
     return look();
   } finally {
-    fs.rmSync(path, { force: true });
+    removeFileSync(path);
   }
 }

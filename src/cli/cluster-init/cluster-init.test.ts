@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { readBrokerSettings, replicaSettings } from '../../common/config/index.ts';
-import { readSettingsFile } from '../../server/server-settings.ts';
+import { readSettingsFile } from '../../server/settings-file.ts';
 import { base, Run, succeed } from '../run.test.support.ts';
 import { type ClusterSpec, planCluster } from './cluster-plan.ts';
 

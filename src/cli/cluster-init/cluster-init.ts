@@ -2,9 +2,10 @@
 // is written, each configuration is checked with the code that its server uses at a start.
 
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { escapeValue, readBrokerSettings, readNamesrvSettings, readProxySettings } from '../../common/config/index.ts';
+import { removeFileSync } from '../../io/index.ts';
 import { formatAddress } from '../../server/advertised-address.ts';
 import type { EnvironmentVariables } from '../../server/server-settings.ts';
 import { CommandFailure, print, printJson, table, usage } from '../../server/terminal/index.ts';
@@ -76,7 +77,7 @@ export function initCluster(options: InitOptions, environment: EnvironmentVariab
     const path = join(folderOf(host), name);
     mkdirSync(dirname(path), { recursive: true });
     // Remove any old file first, because overwriting it would keep its old permissions.
-    rmSync(path, { force: true });
+    removeFileSync(path);
     writeFileSync(path, text, { mode: spec.secrets === undefined || name.endsWith('.service') ? 0o644 : 0o600 });
   }
   for (const warning of warnings) process.stderr.write(`gantry: ${warning}\n`);

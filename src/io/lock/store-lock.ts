@@ -4,6 +4,7 @@
 
 import * as fs from 'node:fs';
 import { attempt, errorText, GantryError, systemClock } from '../../common/index.ts';
+import { removeFileSync } from '../node-remove.ts';
 import { isAlive, startMark } from '../process-identity.ts';
 import { secondsRunning } from '../processes.ts';
 import { loadRecordLocks, lockHolderInProc, type RecordLocks } from './record-lock.ts';
@@ -43,7 +44,7 @@ export function lockStore(root: string, options: StoreLockOptions = {}): StoreLo
   const before = { folder: fs.existsSync(`${root}/gantry`), lock: fs.existsSync(lockPath) };
   let unlock = (): void => {};
   const giveUp = (undo: boolean): void => {
-    if (undo && !before.lock) fs.rmSync(lockPath, { force: true });
+    if (undo && !before.lock) removeFileSync(lockPath);
     if (undo && !before.folder && isEmptyFolder(`${root}/gantry`)) fs.rmdirSync(`${root}/gantry`);
     unlock();
   };
@@ -72,7 +73,7 @@ export function lockStore(root: string, options: StoreLockOptions = {}): StoreLo
       if (!held) return;
       held = false;
       fs.closeSync(pidFile);
-      fs.rmSync(pidPath, { force: true });
+      removeFileSync(pidPath);
       giveUp(undo);
     },
   };
@@ -170,7 +171,7 @@ function writePidFile(root: string, path: string, kind: StoreLock['kind']): numb
   fs.mkdirSync(`${root}/gantry`, { recursive: true });
   // Check again: two processes may have found the same stale file, and only one of them creates the new one.
   refuseIfHeld(root, path, kind);
-  fs.rmSync(path, { force: true });
+  removeFileSync(path);
   let fd: number | undefined;
   try {
     fd = fs.openSync(path, 'wx');
@@ -180,7 +181,7 @@ function writePidFile(root: string, path: string, kind: StoreLock['kind']): numb
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') throw locked(root, readPidFile(path)?.pid);
     // On a full disk the file was created, but stays empty.
     if (fd !== undefined) fs.closeSync(fd);
-    fs.rmSync(path, { force: true });
+    removeFileSync(path);
     throw error;
   }
 }
