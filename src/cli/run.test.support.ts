@@ -6,9 +6,10 @@ import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { after } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { type Outcome, runCommand } from './commands.test.support.ts';
 
-export const program: string = new URL('../../lib/gantry.js', import.meta.url).pathname;
+export const program: string = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 export const base: string = fs.mkdtempSync(`${tmpdir()}/gantry-cli-`);
 
 const runs: Run[] = [];

@@ -3,13 +3,14 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { silentLogger, systemClock } from '../common/index.ts';
 import { propertiesText } from '../message/index.ts';
 import { RemotingClient, RequestCode } from '../remoting/index.ts';
 import { startBroker } from '../testing/index.ts';
 
-const program = new URL('../../lib/gantry.js', import.meta.url).pathname;
+const program = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 const run = promisify(execFile);
 
 test('open transactions are listed, committed, rolled back and asked about anew', () => operate(false));

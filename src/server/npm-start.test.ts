@@ -5,9 +5,10 @@ import { spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { after, describe, test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/server$/, '');
-const program = new URL('../../lib/gantry.js', import.meta.url).pathname;
+const program = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 const base = mkdtempSync(`${tmpdir()}/gantry-npm-`);
 after(() => rmSync(base, { recursive: true, force: true }));
 

@@ -5,8 +5,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 
-const program = new URL('../../lib/gantry.js', import.meta.url).pathname;
+const program = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 
 test('gantry start goes on where the second port of the proxy is taken', async (t) => {
   const base = mkdtempSync(`${tmpdir()}/gantry-port-`);

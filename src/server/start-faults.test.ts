@@ -8,9 +8,10 @@ import * as fs from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { after, before, describe, test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { lockStore } from '../io/lock/store-lock.ts';
 
-const program = new URL('../../lib/gantry.js', import.meta.url).pathname;
+const program = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/server$/, '');
 const golden = `${root}/test/fixtures/stores/550-plain-clean.tar.gz`;
 

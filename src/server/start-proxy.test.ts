@@ -6,8 +6,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { after, test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 
-const program = new URL('../../lib/gantry.js', import.meta.url).pathname;
+const program = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 const folder = mkdtempSync(`${tmpdir()}/gantry-proxy-`);
 after(() => rmSync(folder, { recursive: true, force: true }));
 

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { base, Run } from '../../src/cli/run.test.support.ts';
 import { Producer } from '../../src/client/index.ts';
 import { assert as assertInvariant, CollectingLogger } from '../../src/common/index.ts';
@@ -19,7 +20,7 @@ test('a server stops with one line and leaves `abort`, even if a catch block swa
   writeFileSync(`${base}/bug.mjs`, bug);
   const args = ['start', '--store', 'store', '--port', '0', '--namesrv-port', '0'];
   // The bundle's classes can't be reached from outside, so the program runs from its single modules.
-  const program = new URL('../../src/bin/gantry.js', import.meta.url).pathname;
+  const program = fileURLToPath(new URL('../../src/bin/gantry.js', import.meta.url));
   const server = new Run(args, { NODE_OPTIONS: `--import=${base}/bug.mjs` }, program);
   const [, namesrv] = await server.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/);
   const sender = new Run(['produce', 'T', 'hello', '-n', namesrv!], {}, program);

@@ -178,7 +178,11 @@ export const packedJava: Suite = {
 async function fromGit(env: Env): Promise<void> {
   const repository = process.env['GANTRY_INTEROP_GIT'] ?? `git+${pathToFileURL(ROOT)}`;
   writeFileSync(join(env.dir, 'package.json'), '{ "private": true }\n');
-  await run(env.dir, 'npm', 'install', '--no-audit', '--no-fund', repository);
+  // npm 12 refuses a git URL without the manual's option, and needs a newer Node than Gantry does.
+  const tools = [`--package=node-${process.platform}-${process.arch}@26`, '--package=npm@12'];
+  const npm = (...words: string[]) => run(env.dir, 'npx', '--yes', ...tools, '--', 'npm', ...words);
+  assert.match(await npm('version'), /npm: '12\..*node: '26\./s);
+  await npm('install', '--allow-git=all', '--no-audit', '--no-fund', repository);
   assert.match(await run(env.dir, 'npx', '--no', '--', 'gantry', '--version'), /^\d+\.\d+\.\d+\ncommit [0-9a-f]{8},/m);
   const use = `startBroker().then(async (broker) => {
     await broker.publish('orders', 'first');
