@@ -6,7 +6,7 @@
 #
 # GANTRY_ADVERTISE is the address, or address:port, under which clients reach the broker.
 
-FROM node:22-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 WORKDIR /gantry
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts
@@ -16,7 +16,35 @@ ARG GANTRY_COMMIT
 # Without its mark as optional, the peer dependency stays: AWS's library for the roles of pods and containers.
 RUN npm run build && npm pkg delete devDependencies peerDependenciesMeta && npm prune --omit=dev --ignore-scripts
 
-FROM node:22-bookworm-slim
+# Stands in for apache/rocketmq, with its user, folders and scripts: docker build --target rocketmq -t gantry:rocketmq .
+FROM node:26-bookworm-slim AS rocketmq
+# Loaded only if a setting asks for RocksDB.
+RUN apt-get update && apt-get install -y --no-install-recommends librocksdb7.8 && rm -rf /var/lib/apt/lists/*
+WORKDIR /gantry
+COPY --from=build /gantry/package.json ./
+COPY --from=build /gantry/node_modules node_modules
+COPY --from=build /gantry/dist/lib dist/lib
+# Findings point to the runbooks.
+COPY --from=build /gantry/docs docs
+RUN chmod +x dist/lib/gantry.js && ln -s /gantry/dist/lib/gantry.js /usr/local/bin/gantry
+ARG ROCKETMQ_VERSION=5.5.0
+ENV ROCKETMQ_VERSION=$ROCKETMQ_VERSION ROCKETMQ_HOME=/home/rocketmq/rocketmq-$ROCKETMQ_VERSION
+COPY docker $ROCKETMQ_HOME
+WORKDIR $ROCKETMQ_HOME/bin
+# Compose files mount their configuration below the folder of their own version, so those folders lead here.
+RUN groupadd --gid 3000 rocketmq && useradd --no-log-init --uid 3000 --gid 3000 --shell /bin/bash rocketmq \
+  && chmod +x * && for name in mqnamesrv mqbroker mqproxy mqcontroller; do cp mqadmin $name; done \
+  && cd /home/rocketmq && mkdir store logs \
+  && bash -ec 'for old in rocketmq-{4.9.{0..8},5.{0..5}.{0..4}}; do [ -e $old ] || ln -s $ROCKETMQ_HOME $old; done' \
+  && chown -R rocketmq:rocketmq .
+ENV PATH=$PATH:$ROCKETMQ_HOME/bin GANTRY_HEALTH_SOCKET=gantry GANTRY_CONFIG_TEMPORARY=auto
+USER rocketmq
+EXPOSE 9876 10909 10911 10912
+ENTRYPOINT ["/bin/sh", "/home/rocketmq/rocketmq-5.5.0/bin/docker-entrypoint.sh"]
+CMD ["mqadmin"]
+
+# The default image, which must stay the last stage.
+FROM node:26-bookworm-slim
 # Loaded only if a setting asks for RocksDB.
 RUN apt-get update && apt-get install -y --no-install-recommends librocksdb7.8 && rm -rf /var/lib/apt/lists/*
 WORKDIR /gantry
@@ -28,7 +56,7 @@ COPY --from=build /gantry/docs docs
 RUN chmod +x dist/lib/gantry.js && ln -s /gantry/dist/lib/gantry.js /usr/local/bin/gantry
 # Any uid may make its store here. A new store closes its own folders to other users.
 RUN mkdir -m 1777 /data && chown node:node /data
-ENV GANTRY_DATA_DIR=/data GANTRY_HEALTH_SOCKET=gantry GANTRY_CONFIG_TEMPORARY=auto
+ENV GANTRY_DATA_DIR=/data GANTRY_HEALTH_SOCKET=gantry GANTRY_CONFIG_TEMPORARY=auto GANTRY_PROXY_PUBLIC=true
 USER node
 VOLUME /data
 EXPOSE 9876 10911 8081 8082

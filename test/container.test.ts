@@ -16,7 +16,7 @@ import { AdminClient } from '../src/client/index.ts';
 import { silentLogger } from '../src/common/index.ts';
 import { withRunbook } from '../src/common/runbooks.ts';
 import { until } from '../src/common/until.test.support.ts';
-import { defaultFolder } from '../src/server/data-folder.ts';
+import { defaultFolder, warningsOfUnusedStore } from '../src/server/data-folder.ts';
 import { Gantry } from './monitoring/gantry.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -77,6 +77,14 @@ test('with a file that names no store, the image stores in its volume, unless th
   assert.equal(defaultFolder(join(folder, 'store')), join(instruction('VOLUME')));
   mkdirSync(join(folder, 'store/commitlog'), { recursive: true });
   assert.equal(defaultFolder(join(folder, 'store')), join(folder, 'store'));
+});
+
+test('the image names a mounted store that it does not use', (t) => {
+  assert.deepEqual(warningsOfUnusedStore('/data', [base]), []);
+  process.env['GANTRY_DATA_DIR'] = '/data';
+  t.after(() => delete process.env['GANTRY_DATA_DIR']);
+  assert.match(warningsOfUnusedStore('/data', [base]).join(), /is mounted, but this broker's store is \/data/);
+  assert.deepEqual(warningsOfUnusedStore(base, [base, `${base}-missing`]), []);
 });
 
 test('the image runs without privileges, and compose.yaml has its ports on the loopback and its volume', () => {

@@ -26,4 +26,4 @@ export { ReplicaAccess } from './replica-access.ts';
 export { ReplicaLogin } from './replica-login.ts';
 export { consumingNeeds, groupNeed, topicNeed } from './request-needs.ts';
 export { type SuperUser, type SuperUsersAnswer, sealUsers } from './super-users.ts';
-export { hasTlsSettings, tlsOf } from './tls-settings.ts';
+export { tlsOf } from './tls-settings.ts';

@@ -36,11 +36,6 @@ export function tlsOf(settings: Settings | undefined, { clock, fs, logger }: Dis
   return new Tls(config, { clock, logger, read });
 }
 
-/** Returns whether the settings say anything about TLS. */
-export function hasTlsSettings(settings: Settings): boolean {
-  return TLS_SETTINGS.settings.some(({ key }) => settings.isGiven(key));
-}
-
 function configOf(tls: Settings, useTls: boolean): TlsConfig {
   const flag = (key: string, fallback: boolean): boolean => (tls.isGiven(key) ? tls.value(key) === true : fallback);
   const mode = tls.value('tls.server.mode') as TlsMode;

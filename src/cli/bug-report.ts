@@ -6,7 +6,7 @@ import { release } from 'node:os';
 import { BROKER_TABLES, NAMESRV_TABLES, PROXY_TABLES, parseProperties } from '../common/config/index.ts';
 import { BUILD, buildText, errorText } from '../common/index.ts';
 import type { ControllerState, Survey } from '../monitoring/survey/index.ts';
-import { readSettingsFile } from '../server/server-settings.ts';
+import { readSettingsFile } from '../server/settings-file.ts';
 
 const MAX_LOG_LINES = 1000;
 const MAX_LOG_BYTES = 1024 ** 2;

@@ -3,7 +3,7 @@
 
 import { Command, CommanderError, Help } from 'commander';
 import { BUILD, buildText } from '../common/index.ts';
-import { CommandFailure, ExitCode, expandHomeInPaths, reportFailure } from '../server/terminal/index.ts';
+import { CommandFailure, ExitCode, expandHomeInPaths, reportFailure, usage } from '../server/terminal/index.ts';
 import { findOwnBroker } from './client-side.ts';
 import { addAcl } from './commands/acl.ts';
 import { addBackup } from './commands/backup.ts';
@@ -26,7 +26,7 @@ import { addHelp } from './commands/help.ts';
 import { addLag } from './commands/lag.ts';
 import { addMaintain } from './commands/maintain.ts';
 import { addMigrate } from './commands/migrate.ts';
-import { addMqadminNames, isMqadminName } from './commands/mqadmin-names.ts';
+import { addMqadminNames, MQADMIN_NAMES } from './commands/mqadmin-names.ts';
 import { addKv, addWrites } from './commands/name-server-tables.ts';
 import { addCancel } from './commands/one-message.ts';
 import { addProduce } from './commands/produce.ts';
@@ -80,17 +80,30 @@ export async function main(args: readonly string[]): Promise<number> {
   const program = buildProgram((code) => {
     exitCode = code;
   });
-  // In mqadmin's updateBrokerConfig, -v names the new value, so it must not be read as --version.
-  program.enablePositionalOptions(isMqadminName(args[0] ?? ''));
   program.hook('preAction', findOwnBroker);
   try {
-    await program.parseAsync([...args], { from: 'user' });
+    const words = await ownWords(program, args);
+    // In mqadmin's updateBrokerConfig, -v names the new value, so it must not be read as --version.
+    program.enablePositionalOptions(MQADMIN_NAMES.includes(words[0] ?? ''));
+    await program.parseAsync(words, { from: 'user' });
     return exitCode;
   } catch (error) {
     if (!(error instanceof CommanderError)) return reportFailure(error);
     // Help and version end here too, with code 0 when they were asked for.
     return error.exitCode === 0 ? ExitCode.OK : ExitCode.USAGE;
   }
+}
+
+const ROCKETMQ_SCRIPT = /^mq(namesrv|broker|proxy|controller|admin)$/;
+
+/** Translates a command line that begins with the name of one of RocketMQ's scripts. */
+async function ownWords(program: Command, args: readonly string[]): Promise<readonly string[]> {
+  const [first = '', ...rest] = args;
+  if (first === 'sh' || first === 'bash') {
+    usage(`unknown command '${first}'; for the commands of RocketMQ's image, build ours with --target rocketmq`);
+  }
+  if (!ROCKETMQ_SCRIPT.test(first)) return args;
+  return (await import('./rocketmq/scripts.ts')).prepareScript(program, first, rest);
 }
 
 function endUnlessPipe(error: NodeJS.ErrnoException): void {
@@ -137,8 +150,8 @@ Examples:
   return program;
 }
 
-function withoutHiddenAlias(usage: string): string {
-  return usage.replace(/\|(\w+)/, (shown, alias) => (isShownAlias(alias) ? shown : ''));
+function withoutHiddenAlias(text: string): string {
+  return text.replace(/\|(\w+)/, (shown, alias) => (isShownAlias(alias) ? shown : ''));
 }
 
 /** Turns an error such as "error: unknown option '--prot'\n(Did you mean --port?)" into one line. */

@@ -25,6 +25,21 @@ export function warningsOfPlace(store: string): string[] {
   ];
 }
 
+/** Compose files for RocketMQ's images mount the store at one of these places. */
+const ROCKETMQ_STORES = ['/home/rocketmq/store', '/root/store', '/opt/store'];
+
+/** Names a store that is mounted into the image, and that the broker does not use. */
+export function warningsOfUnusedStore(store: string, places: readonly string[] = ROCKETMQ_STORES): string[] {
+  if (!process.env['GANTRY_DATA_DIR']) return [];
+  return places
+    .filter((place) => existsSync(place) && relative(place, store).startsWith('..'))
+    .map(
+      (place) =>
+        `${place} is mounted, but this broker's store is ${store}: add --store ${place} and run as its owner, or ` +
+        'build the image with --target rocketmq',
+    );
+}
+
 function deviceOf(path: string): number | undefined {
   return existsSync(path) || dirname(path) === path ? attempt(() => statSync(path).dev) : deviceOf(dirname(path));
 }

@@ -25,7 +25,7 @@ import {
   resolveHost,
 } from './advertised-address.ts';
 import type { BrokerFacts } from './banner.ts';
-import { warningsOfPlace } from './data-folder.ts';
+import { warningsOfPlace, warningsOfUnusedStore } from './data-folder.ts';
 import { AddressWatch } from './health/address-watch.ts';
 import { servePortMapping } from './health/port-mapping.ts';
 import { resolvedFolderSettings } from './log-folders.ts';
@@ -38,6 +38,7 @@ import {
   hostBrokerName,
   storeDirectory,
 } from './server-settings.ts';
+import { warningsOfSmallDisk } from './small-disk.ts';
 import { openMonitoring } from './start-monitoring.ts';
 import { brokerIdOf, haPortOption, roleText } from './start-replication.ts';
 
@@ -77,7 +78,11 @@ export async function planBroker(
     : 'the default';
   checkRocksDb(settings);
   checkStoreDirectory(store, options.store === undefined ? from : '--store');
-  settings.warnings.push(...warningsOfPlace(store));
+  settings.warnings.push(
+    ...warningsOfPlace(store),
+    ...warningsOfUnusedStore(store),
+    ...warningsOfSmallDisk(nodeFileSystem, settings, store),
+  );
   const address = await chooseAdvertisedAddress({
     listen,
     configured: configuredAddress(settings),

@@ -5,7 +5,9 @@ import { writeSync } from 'node:fs';
 import { otherLimits, type Settings } from '../common/config/index.ts';
 import { attempt, BUILD, buildText, FailStop, reportBroken, systemClock } from '../common/index.ts';
 import { banner, readyLine, type ServerFacts } from './banner.ts';
+import { bootLines, noteBootInLogFiles } from './boot-lines.ts';
 import { notifySystemd, serveReadiness, startWatchdog } from './health/index.ts';
+import { jvmOptions, warningsOfScriptOnly } from './jvm-options.ts';
 import { openLogger, type ProcessLogger } from './log/pino-logger.ts';
 import { npmGone } from './npm-parent.ts';
 import { ownCommand } from './own-command.ts';
@@ -62,12 +64,19 @@ export async function run(
     logger.info(`Gantry ${BUILD.version} is starting (${buildText(BUILD)})`);
     for (const warning of settings.flatMap((part) => part.warnings)) logger.warn(warning);
     for (const warning of otherLimits(settings)) logger.warn(warning);
+    if (!options.asRocketMq) {
+      for (const warning of warningsOfScriptOnly(jvmOptions(process.env))) logger.warn(warning);
+    }
     const opened = await open(running, logger, failStop);
     const facts = { ...BUILD, seconds: performance.now() / 1000, ...opened };
     logger.release();
     if (options.json === true) printBanner(readyLine(facts));
     else if (options.logJson === true) logger.info('ready', { ...facts, dashboard: facts.dashboard?.url });
     else printBanner(banner(facts, ownCommand(process.argv[1] ?? '', process.cwd(), process.env)));
+    if (options.asRocketMq) {
+      noteBootInLogFiles(facts);
+      if (!options.json) printBanner(bootLines(facts));
+    }
   } catch (error) {
     await running.undo();
     logger.drop();

@@ -1,10 +1,8 @@
 // Combines the command line, environment variables and a file into the checked settings of a server.
 
-import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { homedir, hostname } from 'node:os';
-import { dirname, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import {
-  decodeProperties,
   type Override,
   readBrokerSettings,
   readContainerSettings,
@@ -13,10 +11,12 @@ import {
   type Settings,
   type SettingsFile,
 } from '../common/config/index.ts';
-import { attempt, GantryError, splitEntries } from '../common/index.ts';
+import { GantryError, splitEntries } from '../common/index.ts';
 import { defaultFolder } from './data-folder.ts';
+import { jvmOptions } from './jvm-options.ts';
+import { jvmOverrides } from './jvm-settings.ts';
 import type { LogLevel } from './log/pino-logger.ts';
-import { expandHome } from './terminal/index.ts';
+import { readSettingsFile } from './settings-file.ts';
 
 /** The options that go into the settings of every server. */
 interface SettingsOptions {
@@ -24,6 +24,8 @@ interface SettingsOptions {
   host?: string;
   port?: string | undefined;
   strict?: boolean | undefined;
+  /** Whether the server runs under RocketMQ's name for it, such as mqbroker. */
+  asRocketMq?: boolean | undefined;
 }
 
 /** Options that every server command has. */
@@ -52,6 +54,8 @@ export interface ProxyCommandOptions extends ServerOptions {
   proxyConfigPath?: string;
   proxyMode?: string;
   brokerConfigPath?: string;
+  /** The broker's file in local mode, if no setting names one. */
+  defaultBrokerFile?: string;
 }
 
 export interface ContainerOptions extends ServerOptions {
@@ -61,51 +65,33 @@ export interface ContainerOptions extends ServerOptions {
 
 export type EnvironmentVariables = Readonly<Record<string, string | undefined>>;
 
-/**
- * A file that was generated again looks like one in which an operator has undone a change, so the environment must tell
- * them apart. The image says `auto`: a folder that is on no volume ends with its container.
- */
-function isTemporary(path: string): boolean {
-  const choice = process.env['GANTRY_CONFIG_TEMPORARY'];
-  if (choice !== 'auto') return choice === 'true';
-  return attempt(() => statSync(dirname(realpathSync(path))).dev === statSync('/').dev) === true;
-}
-
-/** Reads a configuration file. @throws GantryError CONFIG_FILE */
-export function readSettingsFile(path: string): SettingsFile {
-  try {
-    return {
-      path,
-      ...decodeProperties(readFileSync(path)),
-      expandHome,
-      ...(isTemporary(path) && { isTemporary: true }),
-    };
-  } catch (error) {
-    const code = (error as NodeJS.ErrnoException).code;
-    const why =
-      code === 'ENOENT'
-        ? 'there is no such file'
-        : code === 'EISDIR'
-          ? 'it is a directory'
-          : code === 'EACCES'
-            ? 'no permission'
-            : code;
-    throw new GantryError('CONFIG_FILE', `cannot read the configuration file ${path}: ${why}`, { cause: error });
-  }
-}
-
-type Input = { file: SettingsFile | undefined; overrides: readonly Override[]; strict: boolean };
+type Input = { file: SettingsFile | undefined; overrides: readonly Override[]; strict: boolean; asRocketMq?: boolean };
 type Reader = (input: Input) => Settings;
 
 /** Reads the file that the options name, if they name one. @throws GantryError CONFIG_FILE */
-export function settingsInput({ configFile, strict = false }: SettingsOptions, overrides: readonly Override[]): Input {
-  return { file: configFile === undefined ? undefined : readSettingsFile(configFile), overrides, strict };
+export function settingsInput(options: SettingsOptions, overrides: readonly Override[]): Input {
+  const { asRocketMq = false, configFile, strict = false } = options;
+  return { file: configFile === undefined ? undefined : readSettingsFile(configFile), overrides, strict, asRocketMq };
+}
+
+/** Returns a reader that also applies the options of the JVM. */
+export function withJvmOptions(read: Reader, environment: EnvironmentVariables = process.env): Reader {
+  return (input) => {
+    const own = read(input);
+    const more = jvmOverrides(own, jvmOptions(environment), input.asRocketMq === true);
+    return more.length === 0 ? own : read({ ...input, overrides: [...input.overrides, ...more] });
+  };
+}
+
+/** In the images and under RocketMQ's command names, a proxy needs no file to open both ports on all addresses. */
+export function isPublicProxy(settings: Settings): boolean {
+  return settings.file !== undefined || process.env['GANTRY_PROXY_PUBLIC'] === 'true';
 }
 
 /** Reads the settings of a broker. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
 export function brokerSettings(options: BrokerOptions, environment: EnvironmentVariables): Settings {
   const input = settingsInput(options, brokerOverrides(options, environment));
-  return withNamesrvAddr(readBrokerSettings, input, environment);
+  return withNamesrvAddr(withJvmOptions(readBrokerSettings, environment), input, environment);
 }
 
 /** Returns the settings that a broker's command line and the environment give. @throws GantryError CONFIG_VALUE */
@@ -137,7 +123,7 @@ export function namesrvSettings(options: SettingsOptions, portOption = '--port')
   const overrides: Override[] = [];
   add(overrides, 'bindAddress', options.host, '--host');
   add(overrides, 'listenPort', options.port, portOption);
-  return readNamesrvSettings(settingsInput(options, overrides));
+  return withJvmOptions(readNamesrvSettings)(settingsInput(options, overrides));
 }
 
 /** Reads the settings of a proxy. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
@@ -152,7 +138,11 @@ export function proxySettings(
   add(overrides, 'proxyMode', options.proxyMode, '-pm');
   add(overrides, 'brokerConfigPath', options.brokerConfigPath, '-bc');
   const configFile = options.proxyConfigPath ?? options.configFile;
-  return withNamesrvAddr(readProxySettings, settingsInput({ ...options, configFile }, overrides), environment);
+  return withNamesrvAddr(
+    withJvmOptions(readProxySettings),
+    settingsInput({ ...options, configFile }, overrides),
+    environment,
+  );
 }
 
 /** Reads the settings of a broker container. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
@@ -162,7 +152,7 @@ export function containerSettings(options: ContainerOptions): Settings {
   add(overrides, 'bindAddress', options.host, '--host');
   add(overrides, 'listenPort', options.port, '--port');
   add(overrides, 'namesrvAddr', options.namesrvAddr, '-n');
-  return readContainerSettings(settingsInput(options, overrides));
+  return withJvmOptions(readContainerSettings)(settingsInput(options, overrides));
 }
 
 /** As in RocketMQ, NAMESRV_ADDR is used if neither the file nor -n names a name server. */

@@ -11,7 +11,7 @@ import { splitAddress } from '../remoting/index.ts';
 import { formatAddress, listenAddress } from './advertised-address.ts';
 import { defaultFolder } from './data-folder.ts';
 import type { Steps } from './running.ts';
-import { type ServerOptions, settingsInput } from './server-settings.ts';
+import { type ServerOptions, settingsInput, withJvmOptions } from './server-settings.ts';
 import { openMonitoring } from './start-monitoring.ts';
 
 /**
@@ -25,7 +25,8 @@ export interface ControllerCommandOptions extends ServerOptions {
 }
 
 /** Without a file, the controller is a group of one on this machine. @throws as `readNamesrvSettings`. */
-export function controllerSettings({ configFile, host, port, store, strict }: ControllerCommandOptions): Settings {
+export function controllerSettings(options: ControllerCommandOptions): Settings {
+  const { configFile, host, port, store } = options;
   const overrides: Override[] = [];
   const add = (key: string, value: string | undefined, from: string) => value && overrides.push({ key, value, from });
   if (configFile === undefined) {
@@ -44,7 +45,7 @@ export function controllerSettings({ configFile, host, port, store, strict }: Co
     add('bindAddress', host, '--host');
     add('controllerStorePath', store, '--store');
   }
-  return readNamesrvSettings(settingsInput({ configFile, strict }, overrides));
+  return withJvmOptions(readNamesrvSettings)(settingsInput(options, overrides));
 }
 
 export async function openController(

@@ -1,11 +1,11 @@
 // Plans and opens the servers that `gantry start` runs besides its brokers: the name server, and a controller if the
 // settings ask for one. It also reads and checks the settings of the proxy.
 
-import { hasTlsSettings } from '../auth/index.ts';
 import type { Controller } from '../cluster/controller/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { type FailStop, systemClock } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
+import { hasOwnTlsSettings } from './jvm-settings.ts';
 import type { ProcessLogger } from './log/pino-logger.ts';
 import { checkListening, listenHost } from './open-broker.ts';
 import type { Running } from './running.ts';
@@ -62,7 +62,7 @@ export async function openNames(
       ? undefined
       : controller.metadata.controllerLeaderId !== undefined;
   const nameServer = await NameServer.start({
-    tlsSettings: hasTlsSettings(namesrv) ? namesrv : brokerSettings,
+    tlsSettings: hasOwnTlsSettings(namesrv) ? namesrv : brokerSettings,
     settings: namesrv,
     host: namesrvHost,
     port: namesrv.number('listenPort'),

@@ -1,13 +1,6 @@
 // Starts the proxy, beside one broker, for several brokers in child processes, or alone.
 
-import {
-  type AuthConfig,
-  authConfigOf,
-  exposureWarning,
-  hasTlsSettings,
-  innerCredentials,
-  tlsOf,
-} from '../auth/index.ts';
+import { type AuthConfig, authConfigOf, exposureWarning, innerCredentials, tlsOf } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import {
@@ -28,8 +21,10 @@ import type { GrpcProxy, ProxyOptions } from '../proxy/index.ts';
 import { NameServerList } from '../remoting/discovery/index.ts';
 import type { Tls } from '../remoting/index.ts';
 import { formatAddress } from './advertised-address.ts';
+import { hasOwnTlsSettings } from './jvm-settings.ts';
 import type { ProcessLogger } from './log/pino-logger.ts';
 import type { Steps } from './running.ts';
+import { isPublicProxy } from './server-settings.ts';
 
 /** Opens the proxy beside a broker, and returns host:port. Returns undefined if the default port is taken. */
 export async function openLocalProxy(
@@ -112,7 +107,7 @@ async function openBeside(
   const { GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
   const deps = { clock: systemClock, random: systemRandom, logger, findings, failStop };
   expectBrokerChecks(settings, side.auth);
-  const tls = hasTlsSettings(settings) ? tlsOf(settings, { ...deps, fs: nodeFileSystem }) : side.tls;
+  const tls = hasOwnTlsSettings(settings) ? tlsOf(settings, { ...deps, fs: nodeFileSystem }) : side.tls;
   try {
     const proxy = await GrpcProxy.start({
       config: proxyConfigOf(settings),
@@ -122,8 +117,8 @@ async function openBeside(
       ...deps,
     });
     running.push(() => proxy.close());
-    // Without a proxy configuration file, leave port 8080 free for other programs on a developer's machine.
-    if (settings.file !== undefined || settings.isGiven('remotingListenPort'))
+    // On a developer's machine, port 8080 is left free for other programs.
+    if (isPublicProxy(settings) || settings.isGiven('remotingListenPort'))
       await openSecondPort(proxy, settings, logger);
     return formatAddress(host, proxy.port);
   } catch (error) {

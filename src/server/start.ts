@@ -14,6 +14,7 @@ import {
   type BrokerOptions,
   brokerSettings,
   type EnvironmentVariables,
+  isPublicProxy,
   namesrvSettings,
   type ProxyCommandOptions,
   printed,
@@ -137,17 +138,17 @@ export async function startProxy(options: ProxyCommandOptions, environment: Envi
   const settings = proxySettings(options, environment);
   if (printed(settings, options)) return ExitCode.OK;
   // Earlier releases ran no broker for a file that says LOCAL, so the command line must ask for one too.
-  const wantsBroker = options.proxyMode !== undefined || options.brokerConfigPath !== undefined;
+  const wantsBroker = options.asRocketMq || options.proxyMode !== undefined || options.brokerConfigPath !== undefined;
   if (wantsBroker && settings.text('proxyMode')?.toUpperCase() === 'LOCAL') {
     const { configFile: _file, port: _port, ...shared } = options;
-    const configFile = settings.text('brokerConfigPath');
+    const configFile = settings.text('brokerConfigPath') ?? options.defaultBrokerFile;
     const own = proxySettings(options, {});
-    const host = configFile === undefined && own.file === undefined ? { host: LOOPBACK } : {};
+    const host = configFile === undefined && !isPublicProxy(own) ? { host: LOOPBACK } : {};
     return runBroker({ ...host, ...shared, ...(configFile && { configFile }) }, environment, own);
   }
   if (options.brokerConfigPath !== undefined) settings.warnings.push('-bc has no effect without -pm local');
   // Without a file, listen only locally, like gantry start: there is no access control.
-  const host = listenAddress(options.host ?? (settings.file === undefined ? LOOPBACK : '0.0.0.0'));
+  const host = listenAddress(options.host ?? (isPublicProxy(settings) ? '0.0.0.0' : LOOPBACK));
   return run(options, [settings], async (running, logger, failStop) => {
     const grpc = await openClusterProxy(settings, host, running, logger, failStop);
     await monitorProxy(settings, host, running, logger);

@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -15,8 +16,8 @@ export interface OwnBroker {
 }
 
 const OPTIONS = '--port 0 --namesrv-port 0 --proxy-port 0 --no-dashboard --json --log-level error'.split(' ');
-/** These variables would make the broker join a cluster, advertise another address, or watch npm. */
-const NOT_INHERITED = /^(NAMESRV_ADDR$|GANTRY_|ROCKETMQ_|npm_)/;
+/** These variables would make the broker join a cluster, advertise another address, require TLS, or watch npm. */
+const NOT_INHERITED = /^(JAVA_OPT|NAMESRV_ADDR$|GANTRY_|ROCKETMQ_|npm_)/;
 /** With this, the broker ends even if its parent is killed. */
 const END_WITH_PARENT = 'data:text/javascript,process.on("disconnect",()=>process.exit());process.channel?.unref()';
 const MAX_LOG_CHARACTERS = 2000;
@@ -55,6 +56,8 @@ export async function withOwnBroker<T>(use: (broker: OwnBroker) => Promise<T>): 
   } finally {
     child.kill('SIGKILL');
     await closed.catch(() => {});
+    // Unlike rmSync, this works on every Node under a Windows user's name that is not ASCII.
+    await rm(store, { recursive: true, force: true, maxRetries: 5 });
     process.off('exit', remove);
     remove();
   }

@@ -15,11 +15,14 @@ export function addMigrate(program: Command, ends: Ends): void {
     .action(async (directory: string | undefined, options: { configFile?: string; json?: boolean }) => {
       const { checkMigration } = await import('../migration/migration-check.ts');
       const { carriesOver, findings, settings } = await checkMigration(directory, options);
+      const { brokerCommand, UNSEEN_OPTIONS } = await import('../migration/jvm-check.ts');
       const ready = isHealthy(findings);
       if (!ready) ends(ExitCode.FAILED);
-      if (options.json) return printJson({ ready, carriesOver, findings, settings });
+      if (options.json) return printJson({ ready, carriesOver, findings, settings, unchecked: [UNSEEN_OPTIONS] });
       if (carriesOver.length > 0) print([paint('bold', 'Carries over'), ...carriesOver].join('\n  '));
       if (findings.length > 0) print([paint('bold', 'To look at'), ...findings.map(findingText)].join('\n'));
-      print(ready ? 'Ready: stop the Java broker, and run "gantry broker" with the same settings.' : 'Not ready.');
+      print(UNSEEN_OPTIONS);
+      const next = `stop the Java broker, and run "${brokerCommand(process.env)}" with the same settings`;
+      print(ready ? `Ready: ${next}.` : 'Not ready.');
     });
 }

@@ -37,6 +37,7 @@ const ALIASES: Readonly<Record<string, Alias>> = {
     'r readQueueNums --read-queues',
     'w writeQueueNums --write-queues',
     'p perm --perm',
+    'o order --order',
     'a attributes --attributes',
   ],
   deleteTopic: ['topics delete', TOPIC, 'c clusterName --cluster'],
@@ -82,6 +83,8 @@ const ALIASES: Readonly<Record<string, Alias>> = {
   queryMsgByOffset: ['find', TOPIC, 'b brokerName --broker', 'i queueId --queue', 'o offset --offset'],
 };
 
+export const MQADMIN_NAMES: readonly string[] = Object.keys(ALIASES);
+
 export function addMqadminNames(program: Command): void {
   for (const [name, [ours, ...texts]] of Object.entries(ALIASES)) {
     const options = [...texts, 'n namesrvAddr --namesrvAddr'].map((text) => text.split(' '));
@@ -104,10 +107,6 @@ export function addMqadminNames(program: Command): void {
       await program.parseAsync([...words, '--', ...args], { from: 'user' });
     });
   }
-}
-
-export function isMqadminName(name: string): boolean {
-  return Object.hasOwn(ALIASES, name);
 }
 
 /** mqadmin writes a local time as 2026-01-31#08:15:00:000. */

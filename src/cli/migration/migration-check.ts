@@ -19,6 +19,7 @@ import {
   TIMER_TOPIC,
   TRANS_HALF_TOPIC,
 } from '../../protocol/index.ts';
+import { jvmOptions } from '../../server/jvm-options.ts';
 import { storeDirectory } from '../../server/server-settings.ts';
 import { queueLayout } from '../../store/index.ts';
 import { layoutOf, PLACES } from '../../store/tables/index.ts';
@@ -27,6 +28,7 @@ import { damageOf, foldersOf, lastStopOf, libraryOf } from '../store/diagnosis.t
 import { openStore } from '../store/open.ts';
 import { rehearseStart } from '../store/start-rehearsal.ts';
 import { checkAccess } from './access-check.ts';
+import { checkJvmOptions } from './jvm-check.ts';
 import { checkSettings } from './settings-check.ts';
 import { checkTier } from './tier-check.ts';
 
@@ -51,7 +53,9 @@ export async function checkMigration(
   options: { configFile?: string },
 ): Promise<MigrationCheck> {
   const { settings, findings, verdicts } = checkSettings(options);
-  const root = directory ?? (settings && storeDirectory(settings));
+  const jvm = checkJvmOptions(process.env);
+  const javaHome = settings?.isGiven('storePathRootDir') ? undefined : jvmOptions(process.env).get('user.home')?.value;
+  const root = directory ?? (settings && (javaHome ? `${javaHome}/store` : storeDirectory(settings)));
   if (root === undefined) return { carriesOver: [], findings, settings: verdicts };
   const store = await openStore(root, settings === undefined ? {} : options);
   const inspection = inspectStore(store);
@@ -72,10 +76,11 @@ export async function checkMigration(
     carriesOver: [
       ...contentsOf(store, inspection),
       ...tier.carriesOver,
+      ...jvm.carriesOver,
       ...(working > 0 ? [countOf(working, 'setting')] : []),
     ],
     settings: verdicts,
-    findings: [...known, ...ofStart, ...tier.findings, ...findings, ...lastStopOf(inspection)],
+    findings: [...known, ...ofStart, ...tier.findings, ...findings, ...jvm.findings, ...lastStopOf(inspection)],
   };
 }
 

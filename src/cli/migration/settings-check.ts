@@ -6,8 +6,10 @@ import { BROKER_TABLES, Settings, type Verdict } from '../../common/config/index
 import { GantryError, silentLogger, systemClock } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
 import { clientOptionsOf } from '../../remoting/index.ts';
+import { JVM_VARIABLES } from '../../server/jvm-options.ts';
 import { checkRocksDb } from '../../server/preflight.ts';
-import { brokerSettings, readSettingsFile } from '../../server/server-settings.ts';
+import { brokerSettings } from '../../server/server-settings.ts';
+import { readSettingsFile } from '../../server/settings-file.ts';
 import type { Remark } from '../findings.ts';
 
 export interface SettingsCheck {
@@ -52,7 +54,8 @@ export function checkSettings({ configFile }: { configFile?: string }): Settings
     if (verdict === 'missing') add('warning', `${key} (${configFile} line ${line}) has no effect yet. ${reason}`);
   }
   if (findings.some(({ severity }) => severity === 'error')) return { verdicts, findings };
-  const settings = attempt(() => brokerSettings({ ...(configFile && { configFile }), logLevel: 'warn' }, {}));
+  const jvm = Object.fromEntries(JVM_VARIABLES.map((name) => [name, process.env[name]]));
+  const settings = attempt(() => brokerSettings({ ...(configFile && { configFile }), logLevel: 'warn' }, jvm));
   if (settings === undefined) return { verdicts, findings };
   for (const check of START_CHECKS) attempt(() => check(settings));
   for (const warning of settings.warnings) add('note', warning);

@@ -6,7 +6,8 @@ import { bytesText, GantryError, hardMemoryLimit } from '../../common/index.ts';
 import { lockStore } from '../../io/index.ts';
 import { type BrokerPlan, listenHost, planBroker } from '../open-broker.ts';
 import { checkPort } from '../preflight.ts';
-import { type EnvironmentVariables, readSettingsFile, withNamesrvAddr } from '../server-settings.ts';
+import { type EnvironmentVariables, withJvmOptions, withNamesrvAddr } from '../server-settings.ts';
+import { readSettingsFile } from '../settings-file.ts';
 import { haPortOption } from '../start-replication.ts';
 import type { MemberSpec } from './messages.ts';
 
@@ -23,7 +24,7 @@ export function memberSettings(
   { isShared = false, strict = false }: { isShared?: boolean; strict?: boolean } = {},
 ): Settings {
   const file = configFile === undefined ? undefined : { ...readSettingsFile(configFile), isShared };
-  return withNamesrvAddr(readBrokerSettings, { file, overrides, strict }, environment);
+  return withNamesrvAddr(withJvmOptions(readBrokerSettings), { file, overrides, strict }, environment);
 }
 
 /**
