@@ -13,7 +13,7 @@ import type { HandoverOptions } from './commands/cluster-handover.ts';
 
 type Ask = (request: 'state' | 'begin', fields?: ExtFields) => Promise<HandoverState>;
 
-const LOOK_MS = 200;
+const POLL_INTERVAL_MS = 200;
 /** After a handover, the other slaves get this long to be in sync with the new master. */
 const REJOIN_MS = 5000;
 
@@ -74,7 +74,7 @@ export async function handOver(cluster: Cluster, options: HandoverOptions): Prom
 
 /** Returns why the group would take no sends without this broker, if that is still so after `limitMs`. */
 async function whyNeeded(ask: Ask, state: HandoverState, limitMs: number): Promise<string | undefined> {
-  for (const endMs = systemClock.monotonic() + limitMs; ; await sleep(LOOK_MS)) {
+  for (const endMs = systemClock.monotonic() + limitMs; ; await sleep(POLL_INTERVAL_MS)) {
     const { neededBecause } = await ask('state', { needed: true }).catch(() => state);
     if (neededBecause === undefined || systemClock.monotonic() >= endMs) return neededBecause;
   }
@@ -89,7 +89,7 @@ async function departInBroker(ask: Ask, options: HandoverOptions): Promise<Depar
     let departure = (await ask('begin', { ...spec, holdMs: options.hold, waitMs })).departure!;
     while (!departure.isOver) {
       if (departure.step !== undefined) status.show(departure.step, departure.text!);
-      await sleep(LOOK_MS);
+      await sleep(POLL_INTERVAL_MS);
       departure = (await ask('state', { departure: departure.id })).departure!;
     }
     if (!departure.hasLapsed) return departure;
@@ -97,7 +97,7 @@ async function departInBroker(ask: Ask, options: HandoverOptions): Promise<Depar
 }
 
 async function retrying<T>(limitMs: number, request: () => Promise<T>): Promise<T> {
-  for (const endMs = systemClock.monotonic() + limitMs; ; await sleep(LOOK_MS)) {
+  for (const endMs = systemClock.monotonic() + limitMs; ; await sleep(POLL_INTERVAL_MS)) {
     try {
       return await request();
     } catch (error) {

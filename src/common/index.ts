@@ -90,7 +90,7 @@ export { type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } fr
 export { openFileLimit } from './open-file-limit.ts';
 export { setOwn } from './own-property.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
-export { RateLimitedWarning, RateLimitedWarning as SeldomWarning } from './rate-limited-warning.ts';
+export { RateLimitedWarning } from './rate-limited-warning.ts';
 export {
   keptFindings,
   onlyLogging,

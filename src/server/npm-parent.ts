@@ -3,7 +3,7 @@
 import { factsOf, isAlive, parentOf } from '../io/index.ts';
 import type { EnvironmentVariables } from './server-settings.ts';
 
-const LOOK_MS = 250;
+const POLL_INTERVAL_MS = 250;
 /** Matches scripts that are meant to outlive npm. */
 const OUTLIVES_NPM = /&\s*$|\b(nohup|setsid)\b/;
 /** Matches the command line of the shell in which npm runs a script: `sh -c`, or `cmd.exe /d /s /c`. */
@@ -22,7 +22,7 @@ export async function npmGone(environment: EnvironmentVariables): Promise<string
       if (areThere(parents)) return;
       clearInterval(timer);
       resolve('npm has gone');
-    }, LOOK_MS);
+    }, POLL_INTERVAL_MS);
     timer.unref();
   });
 }

@@ -66,7 +66,7 @@ async function top(cluster: Cluster, { count, interval }: TopOptions): Promise<n
   let reports = await cluster.reports();
   const { signal, leave } = untilQuit(isLive);
   try {
-    for (let look = 1; !signal.aborted; look++) {
+    for (let poll = 1; !signal.aborted; poll++) {
       if (cluster.options.json) printJson(reports);
       else if (isLive)
         stdout.write(
@@ -76,7 +76,7 @@ async function top(cluster: Cluster, { count, interval }: TopOptions): Promise<n
               .join('\n'),
         );
       else print(`${screenOf(reports)}\n`);
-      if (!isLive && look >= (count ?? 1)) break;
+      if (!isLive && poll >= (count ?? 1)) break;
       await setTimeout(1000 * Math.min(interval, MAX_INTERVAL_S), undefined, { signal }).catch(() => {});
       if (!signal.aborted)
         reports = await cluster.reports().catch((error) => [{ address: 'name server', error: failureLine(error) }]);

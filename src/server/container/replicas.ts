@@ -41,7 +41,7 @@ const ALL_IN_SYNC_MS = 2000;
 /** The start waits at most this long for a group. It is longer than a controller waits for an absent replica. */
 const MAX_WAIT_MS = 30_000;
 const PROGRESS_MS = 5000;
-const LOOK_MS = 25;
+const POLL_INTERVAL_MS = 25;
 /** A file with one of these values describes a member of some other broker group, so `--replicas` refuses it. */
 const OTHER_GROUPS = {
   enableControllerMode: true,
@@ -267,9 +267,9 @@ class GroupWatch {
    */
   async until(name: string, wanted: (ms: number) => number): Promise<{ master?: string | undefined; lack?: string }> {
     const began = systemClock.monotonic();
-    for (let saidMs = 0; ; await delay(LOOK_MS)) {
+    for (let saidMs = 0; ; await delay(POLL_INTERVAL_MS)) {
       const ms = systemClock.monotonic() - began;
-      const { inSync, master } = await this.#look(name);
+      const { inSync, master } = await this.#poll(name);
       if (inSync >= wanted(ms)) return { master };
       const lack = master === undefined ? 'it has no master' : `its replicas are copying the log of ${master}`;
       if (ms >= MAX_WAIT_MS) return { master, lack };
@@ -286,7 +286,7 @@ class GroupWatch {
   /**
    * Returns the group's master and the number of replicas in sync. Only those that the name server lists are counted.
    */
-  async #look(name: string): Promise<{ master?: string; inSync: number }> {
+  async #poll(name: string): Promise<{ master?: string; inSync: number }> {
     const [{ body }, routes] = await Promise.all([
       this.#requests.ask(this.#controller, 'CONTROLLER_GET_SYNC_STATE_DATA', null, { body: JSON.stringify([name]) }),
       this.#requests.json<object>(this.#deps.namesrvAddr, 'GET_BROKER_CLUSTER_INFO'),

@@ -3,7 +3,7 @@
 
 import { attempt, type Clock, type Findings, type Timer } from '../../common/index.ts';
 
-const LOOK_MS = 5000;
+const POLL_INTERVAL_MS = 5000;
 
 export interface AddressWatchDependencies {
   readonly clock: Clock;
@@ -25,7 +25,7 @@ export class AddressWatch {
     const text = `Clients are told to connect to ${ip}, but this machine no longer has that address.`;
     const advice =
       'Restart the broker, so that it chooses again. If the address often changes, set brokerIP1 to a host name.';
-    this.#timer = clock.every(LOOK_MS, () => {
+    this.#timer = clock.every(POLL_INTERVAL_MS, () => {
       this.fault = isOwn() === false ? text : undefined;
       if (this.fault === undefined) this.#clear();
       else findings.raise({ id: 'wrong-address', subject: ip, severity: 'error', text, advice });

@@ -1,12 +1,12 @@
 // Tells systemd that the server is ready, and that its event loop turns (`Type=notify` and `WatchdogSec=`).
 
 import { execFile } from 'node:child_process';
-import { type Clock, errorText, type Logger, loadKoffi, pause, SeldomWarning } from '../../common/index.ts';
+import { type Clock, errorText, type Logger, loadKoffi, pause, RateLimitedWarning } from '../../common/index.ts';
 
 /** A recovery may block the event loop for long, so the watchdog's limit is a year until the server has started. */
 const STARTING_USEC = 365 * 86_400e6;
 const PINGS_PER_LIMIT = 6;
-const LOOK_MS = 200;
+const POLL_INTERVAL_MS = 200;
 
 /**
  * Does nothing outside of systemd. Call the returned function once the server has started. Until the server is also
@@ -17,8 +17,8 @@ export function notifySystemd(
   logger: Logger,
 ): (whyNotReady: () => Promise<string | undefined>) => Promise<void> {
   if (!process.env['NOTIFY_SOCKET']) return async () => {};
-  const seldom = new SeldomWarning(clock, logger);
-  const send = sender((reason) => seldom.warn('notify', `systemd cannot be notified: ${reason}`));
+  const warnings = new RateLimitedWarning(clock, logger);
+  const send = sender((reason) => warnings.warn('notify', `systemd cannot be notified: ${reason}`));
   const limitUsec = Number(process.env['WATCHDOG_USEC']);
   if (limitUsec > 0) send(`WATCHDOG_USEC=${STARTING_USEC}`);
   const linesOf = (why: string | undefined): string[] =>
@@ -28,7 +28,7 @@ export function notifySystemd(
     send(...linesOf(why), ...(limitUsec > 0 ? [`WATCHDOG_USEC=${limitUsec}`] : []));
     if (limitUsec > 0) clock.every(limitUsec / 1000 / PINGS_PER_LIMIT, () => send('WATCHDOG=1'));
     while (why !== undefined) {
-      await pause(clock, LOOK_MS);
+      await pause(clock, POLL_INTERVAL_MS);
       const before: string = why;
       why = await whyNotReady();
       if (why !== before) send(...linesOf(why));

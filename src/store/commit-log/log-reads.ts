@@ -1,6 +1,6 @@
 // Reads committed bytes of the log: from its chunks in memory, or from its files.
 
-import { assert, type Clock, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
+import { assert, type Clock, GantryError, type Logger, RateLimitedWarning } from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
 import {
   type Chunk,
@@ -64,14 +64,14 @@ export class LogReads {
   readonly #reader: RangeReader;
   readonly #blocks: BlockLoads;
   readonly #inMemoryBytes: () => number;
-  readonly #warnings: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
 
   constructor(deps: LogReadsDependencies, log: ReadLog) {
     const { clock, logger, reads, inMemoryBytes = () => Number.POSITIVE_INFINITY, readsAhead = () => true } = deps;
     this.#log = log;
     this.#paced = reads;
     this.#inMemoryBytes = inMemoryBytes;
-    this.#warnings = new SeldomWarning(clock, logger);
+    this.#warnings = new RateLimitedWarning(clock, logger);
     this.#reader = new RangeReader(reads, clock);
     this.#blocks = new BlockLoads({ clock, lane: reads, reader: this.#reader, log, reads: this, readsAhead });
   }

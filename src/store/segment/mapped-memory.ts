@@ -12,7 +12,7 @@
 // checked before each mapping and each second, and a short file stops the log. RocketMQ's counterpart is
 // DefaultMappedFile.
 
-import { attempt, type BaseDependencies, GantryError, SeldomWarning, SLOW_RETRY_MS } from '../../common/index.ts';
+import { attempt, type BaseDependencies, GantryError, RateLimitedWarning, SLOW_RETRY_MS } from '../../common/index.ts';
 import type { FileMapper, Mapping } from '../../io/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
 import { BufferedMemory, type Chunk, type SegmentMemory } from './segment-memory.ts';
@@ -22,7 +22,7 @@ const PANE_BYTES = 4 * 1024 * 1024;
 const OVERLAP_BYTES = 64 * 1024;
 /** This many panes are ready or being prepared ahead of the log's end. */
 const PANES_AHEAD = 4;
-const LOOK_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 
 interface Pane {
   file: SegmentFile;
@@ -50,7 +50,7 @@ export interface MappedMemoryDependencies extends BaseDependencies {
 export class MappedMemory implements SegmentMemory {
   readonly #deps: MappedMemoryDependencies;
   readonly #buffered = new BufferedMemory();
-  readonly #seldom: SeldomWarning;
+  readonly #warnings: RateLimitedWarning;
   readonly #paneBytes: number;
   readonly #overlap: number;
   /** These panes are ready or being prepared, in log order. */
@@ -68,11 +68,11 @@ export class MappedMemory implements SegmentMemory {
   constructor(deps: MappedMemoryDependencies) {
     const page = deps.mapper.pageBytes;
     this.#deps = deps;
-    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
     // A small file is divided into four panes.
     this.#paneBytes = Math.min(PANE_BYTES, Math.ceil(deps.fileSize / 4 / page) * page);
     this.#overlap = Math.min(OVERLAP_BYTES, this.#paneBytes);
-    this.#timer = deps.clock.every(LOOK_MS, () => this.#look());
+    this.#timer = deps.clock.every(CHECK_INTERVAL_MS, () => this.#check());
   }
 
   chunkFor(file: SegmentFile, offset: number, size: number, mayMap: boolean): Chunk {
@@ -182,11 +182,11 @@ export class MappedMemory implements SegmentMemory {
       return this.#deps.onDiskFull(error);
     }
     this.#off = true;
-    this.#seldom.warn('map', `${error.message}; from now on the log is written through memory of the process`);
+    this.#warnings.warn('map', `${error.message}; from now on the log is written through memory of the process`);
   }
 
   /** Checks whether a mapped file was truncated. */
-  #look(): void {
+  #check(): void {
     const files = new Set<SegmentFile>();
     for (const pane of this.#used.values()) files.add(pane.file);
     for (const pane of this.#panes) files.add(pane.file);

@@ -1,7 +1,7 @@
 // Consumers use these requests to ask for the members of their group, their offsets, and the bounds of queues. RocketMQ
 // has them in ConsumerManageProcessor and AdminBrokerProcessor.
 
-import { attempt, SeldomWarning } from '../../../common/index.ts';
+import { attempt, RateLimitedWarning } from '../../../common/index.ts';
 import { isRetryTopic, lightQueueOf } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
 import { answerLater, type HeaderHandlerRegistry, type HeaderRequest } from '../../base/requests/handler-registry.ts';
@@ -33,9 +33,9 @@ type Context = Pick<
 const NEW_QUEUE_MS = 60_000;
 
 export function registerConsumerManage(registry: HeaderHandlerRegistry, context: Context): void {
-  const seldom = new SeldomWarning(context.clock, context.logger);
+  const warnings = new RateLimitedWarning(context.clock, context.logger);
   registry.register(RequestCode.GET_CONSUMER_LIST_BY_GROUP, (request) => getConsumerList(context, request));
-  registry.register(RequestCode.UPDATE_CONSUMER_OFFSET, (request) => updateConsumerOffset(context, seldom, request));
+  registry.register(RequestCode.UPDATE_CONSUMER_OFFSET, (request) => updateConsumerOffset(context, warnings, request));
   const holds = new QueueHolds(context.clock);
   registry.register(RequestCode.QUERY_CONSUMER_OFFSET, (request) => {
     if (!holds.answers(request)) queryConsumerOffset(context, request);
@@ -76,7 +76,7 @@ function getConsumerList(context: Context, request: HeaderRequest): void {
   request.respond(ResponseCode.SUCCESS, null, { gantryUnsharedTopic, gantryIdShared }, toJsonBytes({ consumerIdList }));
 }
 
-function updateConsumerOffset(context: Context, seldom: SeldomWarning, request: HeaderRequest): void {
+function updateConsumerOffset(context: Context, warnings: RateLimitedWarning, request: HeaderRequest): void {
   const { header } = request;
   const topic = header.required('topic');
   // As in RocketMQ, a missing group name counts as an unknown group.
@@ -102,7 +102,7 @@ function updateConsumerOffset(context: Context, seldom: SeldomWarning, request: 
   const reason = whyNotStored(context, request, { group, topic, queueId, offset: commitOffset });
   if (reason !== undefined) {
     const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} is not stored: ${reason}`;
-    seldom.warn(group, remark);
+    warnings.warn(group, remark);
     const isExcused = context.offsets.hasReset(group, topic, queueId) && mayPrecedeReset(context, request, group);
     return request.respond(isExcused ? ResponseCode.SUCCESS : ResponseCode.SYSTEM_ERROR, remark, {});
   }

@@ -19,8 +19,8 @@ import { NativeWrite } from './native-write.ts';
 import { databaseSettings, familySettings, type WalRecovery } from './options.ts';
 
 /** If RocksDB returns before a flush has ended, we poll for its end at this interval, for 20 s in all. */
-const LOOK_MICROSECONDS = 5000;
-const MAX_LOOKS = 4000;
+const POLL_MICROSECONDS = 5000;
+const MAX_POLLS = 4000;
 
 export class NativeEngine implements Engine {
   readonly families: readonly Family[];
@@ -138,12 +138,12 @@ export class NativeEngine implements Engine {
     const errors = (): number => this.#property(this.#handles.get(0)!, 'background-errors');
     const errorsBefore = errors();
     yield library.flushAll(this.#path, this.#db, unflushed);
-    for (let looks = 0; ; looks++) {
+    for (let polls = 0; ; polls++) {
       unflushed = unflushed.filter((handle) => this.#property(handle, 'num-immutable-mem-table') > 0);
       if (unflushed.length === 0) return;
-      if (looks === MAX_LOOKS || errors() > errorsBefore)
+      if (polls === MAX_POLLS || errors() > errorsBefore)
         throw databaseError('IO', this.#path, 'a flush did not end; its file LOG may tell why');
-      yield { fn: library.usleep, args: [LOOK_MICROSECONDS], check() {} };
+      yield { fn: library.usleep, args: [POLL_MICROSECONDS], check() {} };
     }
   }
 
