@@ -42,8 +42,9 @@ export async function compareWith(
     const brokers: SharedBroker[] = [];
     let line: string;
     try {
-      for (const [i, system] of systems.entries())
+      for (const [i, system] of systems.entries()) {
         brokers.push(await startShared(system, workload.setup, join(base, `store-${i}`)));
+      }
       const rounds = await measure(workload, brokers, effort);
       line = costsOf(rounds[0]![0]!)
         .map((cost) => verdictOn(cost, rounds, commit, later))

@@ -91,7 +91,8 @@ for (let round = 1; round <= ROUNDS; round++) {
   );
 }
 
-const [ofOne, ofTwo] = [await withBrokers(1, idleMb), await withBrokers(2, idleMb)];
+const ofOne = await withBrokers(1, idleMb);
+const ofTwo = await withBrokers(2, idleMb);
 await withBrokers(8, async (started) => {
   const { pss, rss } = await idleMb(started);
   console.log(

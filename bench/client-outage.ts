@@ -28,8 +28,9 @@ const paused = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
 await once(paused, 'listening');
 const pausedAddress = `127.0.0.1:${(paused.address() as AddressInfo).port}`;
 const { address } = cluster.broker;
-if (kind !== 'dead')
+if (kind !== 'dead') {
   cluster.addresses.set('a', kind === 'paused' ? { 0: pausedAddress } : { 0: address, 1: pausedAddress });
+}
 const producer = new Producer({ ...cluster.options(), group: 'P', clock: systemClock, logger: silentLogger });
 await producer.start();
 await producer.publishQueues('T');
@@ -45,7 +46,10 @@ function memoryMb(): number {
   return Math.round((external + heapUsed) / 1e6);
 }
 
-let [sent, failed, longestText, longestStand] = [0, 0, 0, 0];
+let sent = 0;
+let failed = 0;
+let longestText = 0;
+let longestStand = 0;
 const note = (error: Error): void => {
   failed++;
   longestText = Math.max(longestText, error.message.length);

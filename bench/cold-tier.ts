@@ -71,7 +71,8 @@ function start(
 
 /** Runs `work`, and returns a text that says how much the broker grew meanwhile, and how much CPU time it took. */
 async function costOf({ pid }: RunningBroker, work: () => Promise<void>): Promise<string> {
-  const [before, cpuBefore] = [memory(pid).anonMb, cpuMicros(pid)];
+  const before = memory(pid).anonMb;
+  const cpuBefore = cpuMicros(pid);
   let peak = before;
   const sampler = setInterval(() => (peak = Math.max(peak, memory(pid).anonMb)), 20);
   await work().finally(() => clearInterval(sampler));
@@ -117,7 +118,8 @@ async function download(source: Bucket): Promise<[number, number]> {
 async function compareThroughNetwork(sent: number): Promise<void> {
   const s3 = await startFakeS3();
   for await (const { key } of listAll(bucket, '')) s3.objects.set(`bench/${key}`, Buffer.from(await bucket.get(key)));
-  let [freeAt, moved] = [0, 0];
+  let freeAt = 0;
+  let moved = 0;
   async function* slowly(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     for await (const chunk of chunks) {
       moved += chunk.length;
@@ -131,7 +133,8 @@ async function compareThroughNetwork(sent: number): Promise<void> {
     pipeline(client, server, slowly, client, () => {});
   });
   await once(line.listen(0, '127.0.0.1'), 'listening');
-  const [farUrl, endpoint] = [`s3://${FAKE_BUCKET}/bench`, `http://127.0.0.1:${(line.address() as AddressInfo).port}`];
+  const farUrl = `s3://${FAKE_BUCKET}/bench`;
+  const endpoint = `http://127.0.0.1:${(line.address() as AddressInfo).port}`;
   Object.assign(process.env, FAKE_CREDENTIALS, { AWS_SESSION_TOKEN: '' });
   const far = openBucket(farUrl, { ...access, endpoint }, deps);
   try {
@@ -141,7 +144,8 @@ async function compareThroughNetwork(sent: number): Promise<void> {
     const [rate, cost] = await pullAll(broker, sent);
     // The newest files are read from the disk, faster than the line could bring them, so their bytes don't count.
     const coldBytes = Number(logFiles()[0]);
-    const [plain, cold] = [bytes / seconds, (rate * coldBytes) / sent];
+    const plain = bytes / seconds;
+    const cold = (rate * coldBytes) / sent;
     console.log(
       `through a network: download ${text(plain)}, pulls ${text(cold)} (${(cold / plain).toFixed(2)} ×); ` +
         `the GETs brought ${(moved / coldBytes).toFixed(2)} × the bytes; ${cost}`,

@@ -102,7 +102,9 @@ async function lateness(
 ): Promise<Pick<DelayFigures, 'deliveredPerSecond' | 'early' | 'p50Ms' | 'p99Ms' | 'maxMs'>> {
   const late = new Histogram(LATENESS_STEPS);
   let early = 0;
-  let [count, from, to] = [0, Number.POSITIVE_INFINITY, 0];
+  let count = 0;
+  let from = Number.POSITIVE_INFINITY;
+  let to = 0;
   for (let queueId = 0; queueId < queues; queueId++) {
     for (let offset = first[queueId]!; offset < last[queueId]!; ) {
       const place = { consumerGroup: 'GID_bench', topic, queueId: String(queueId), queueOffset: String(offset) };

@@ -57,8 +57,9 @@ export async function measureDLedger(
       await start(brokers.indexOf(leader), (address) => rates.push(catchUp(address, successor)));
       note({ 'catch-up messages/s': await rates[0]! });
     } finally {
-      for (const broker of brokers)
+      for (const broker of brokers) {
         await broker.kill().then(() => rmSync(broker.storeDir, { recursive: true, force: true }));
+      }
       await namesrv.stop();
     }
   }

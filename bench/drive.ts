@@ -90,8 +90,9 @@ export async function drive(
   loadgen: string | undefined,
 ): Promise<DrivenFigures> {
   return await withPeakMemory(options.pid, async () => {
-    if (loadgen !== undefined)
+    if (loadgen !== undefined) {
       return loadgenFigures(JSON.parse(await runToEnd(loadgen, loadgenWords(command, options))) as LoadgenReport);
+    }
     const json = JSON.stringify(options);
     const output =
       'usesGo' in options && options.usesGo

@@ -5,7 +5,9 @@ import { HeaderDecoder } from '../src/proxy/transport/header-decoder.ts';
 import { HeaderEncoder } from './grpc-headers.ts';
 
 test('the proxy reads the right headers while request ids push them out of the table', () => {
-  const [encoder, decoder, out] = [new HeaderEncoder('me'), new HeaderDecoder(), new WireWriter()];
+  const encoder = new HeaderEncoder('me');
+  const decoder = new HeaderDecoder();
+  const out = new WireWriter();
   for (let call = 0; call < 1000; call++) {
     const method = call % 17 === 0 ? 'Heartbeat' : 'SendMessage';
     encoder.write(out.clear(), method, true);

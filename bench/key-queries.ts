@@ -24,8 +24,10 @@ export const keyQueries: Workload = {
   async run({ addr, pid }, { seconds }) {
     const connection = new RawConnection(addr);
     const query = { topic: FILL.topic, maxNum: '32', beginTimestamp: '0', endTimestamp: String(Date.now() + 60_000) };
-    const [began, cpuBefore] = [performance.now(), cpuMicros(pid)];
-    let [found, missed] = [0, 0];
+    const began = performance.now();
+    const cpuBefore = cpuMicros(pid);
+    let found = 0;
+    let missed = 0;
     const lookUp = async (): Promise<void> => {
       while (performance.now() - began < 1000 * seconds) {
         const key = `K${String(Math.floor(Math.random() * FILL.count)).padStart(12, '0')}`;

@@ -73,7 +73,8 @@ async function scrape({ brokerAddr, pid }: RunningBroker): Promise<void> {
         ),
       );
     }
-    const [start, cpu] = [performance.now(), cpuMicros(pid)];
+    const start = performance.now();
+    const cpu = cpuMicros(pid);
     const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
     const figures = `${(performance.now() - start).toFixed(0)} ms, ${(cpuMicros(pid) - cpu) / 1000} ms of CPU`;
     console.log(`scrape of 1,000 groups that ${moves ? 'have all moved' : 'stand still'}: ${figures}`);

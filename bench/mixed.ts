@@ -77,7 +77,8 @@ function isMet(step: Figures): boolean {
 
 async function measureStep(broker: SharedBroker, load: Omit<Load, 'peers' | 'pid'>): Promise<Figures> {
   const { sends, reads } = await loadOn(broker, load);
-  const [sent, read] = [sends.figures(), reads.figures()];
+  const sent = sends.figures();
+  const read = reads.figures();
   return {
     'consumed/s': read.perSecond,
     'p50 ms': read.p50Ms,

@@ -17,7 +17,8 @@ const LEAD_SECONDS = 1;
 
 export async function measureNeighbour({ brokers, effort, say }: RowDependencies): Promise<WorkloadResult> {
   const title = `p99 from send to consumer at ${NEIGHBOUR.rate}/s, beside a flood that a quota holds at ${QUOTA}/s`;
-  const [beside, alone]: [Figures[], Figures[]] = [[], []];
+  const beside: Figures[] = [];
+  const alone: Figures[] = [];
   const broker = brokers.find(({ kind }) => kind === 'gantry')!;
   await broker.run(async () => {
     for (const { topic } of [FLOOD, NEIGHBOUR]) await createTopic(broker.addr, topic, PACED.queues);

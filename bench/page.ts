@@ -171,7 +171,8 @@ function cellsOf({ java, gantry, others = {} }: WorkloadResult, shown: readonly 
   const ratios = (rounds: readonly Figures[]): string =>
     shown
       .flatMap(([figure]) => {
-        const [ours, theirs] = [median(gantry, figure), median(rounds, figure)];
+        const ours = median(gantry, figure);
+        const theirs = median(rounds, figure);
         return ours === undefined || !theirs ? [] : rounded(ours / theirs, 2);
       })
       .join(', ');

@@ -164,7 +164,8 @@ async function startNats(dir: string, ports: Ports, say: Say): Promise<RunningPe
 async function startKafka(dir: string, ports: Ports, say: Say): Promise<RunningPeer> {
   const jvm = [`-Duser.home=${dir}`, '-Djava.net.preferIPv4Stack=true', '-cp', prepareKafka(say)];
   const port = await ports.take();
-  const [address, controller] = [`127.0.0.1:${port}`, `127.0.0.1:${port + 1}`];
+  const address = `127.0.0.1:${port}`;
+  const controller = `127.0.0.1:${port + 1}`;
   const conf = join(dir, 'server.properties');
   const settings = [
     'process.roles=broker,controller',

@@ -4,8 +4,12 @@ import { MAX_P99_MS } from './mixed.ts';
 import type { WorkloadResult } from './report.ts';
 import type { Figures } from './workloads.ts';
 
-const [WIDTH, HEIGHT] = [760, 420];
-const [LEFT, RIGHT, TOP, BOTTOM] = [64, WIDTH - 28, 64, HEIGHT - 52];
+const WIDTH = 760;
+const HEIGHT = 420;
+const LEFT = 64;
+const RIGHT = WIDTH - 28;
+const TOP = 64;
+const BOTTOM = HEIGHT - 52;
 const SYSTEMS = [
   { kind: 'java', label: 'Java 5.5.0', colour: '#d55e00' },
   { kind: 'gantry', label: 'Gantry', colour: '#0072b2' },

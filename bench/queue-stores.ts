@@ -57,7 +57,8 @@ async function measure(system: System, storeDir: string, conf: { storeType: stri
     const writtenBefore = writtenBytes(broker);
     const sends = { conns: 8, window: 64, size: 128, batch: 1, keys: false, mixQueues: true };
     const driven = await drive('send', { ...sends, ...load, addr, pid, topic: TOPIC }, undefined);
-    const [written, behind] = [writtenBytes(broker) - writtenBefore, await dispatchBehind(broker)];
+    const written = writtenBytes(broker) - writtenBefore;
+    const behind = await dispatchBehind(broker);
     await broker.kill();
     const restart = await startTimed(system, storeDir, conf);
     broker = restart.broker;

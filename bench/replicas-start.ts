@@ -27,7 +27,8 @@ async function secondsToReady(store: string, words: readonly string[]): Promise<
 
 const rows: Array<{ command: string; fresh: number; again: number }> = [];
 for (const words of [[], ['--replicas', '3'], ['--brokers', '2', '--replicas', '3']]) {
-  const [fresh, again]: [number[], number[]] = [[], []];
+  const fresh: number[] = [];
+  const again: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     const store = mkdtempSync(join(tmpdir(), 'gantry-bench-'));
     try {

@@ -164,7 +164,8 @@ async function catchUp(pair: Pair): Promise<Figures> {
   const left = await behind(pair);
   const bytes = await fallBehind(pair, pair.effort.behindBytes);
   const cpu = (): number => cpuMicros(pair.master.pid) + cpuMicros(pair.slave.pid);
-  const [start, cpuBefore] = [performance.now(), cpu()];
+  const start = performance.now();
+  const cpuBefore = cpu();
   await caughtUp(pair);
   return {
     'MB/s without senders': bytes / 1000 / (performance.now() - start),

@@ -119,8 +119,9 @@ try {
   await store.close();
   rmSync(dir, { recursive: true });
 
-  if (rows.includes('seaweed') && seaweed === undefined)
+  if (rows.includes('seaweed') && seaweed === undefined) {
     console.log('SeaweedFS: skipped, since weed is not on the PATH');
+  }
   for (let run = 0; run < Number(values.runs); run++) {
     if (rows.includes('directory')) await compare('directory', directory);
     if (seaweed !== undefined) await compare('SeaweedFS', seaweed);

@@ -71,7 +71,8 @@ function cost(before: Side, after: Side): string {
 const base = mkdtempSync(join(values.dir, 'gantry-self-repair-'));
 const open = (name: string, deps: StoreDependencies): Promise<MessageStore> =>
   MessageStore.open({ storePathRootDir: join(base, name), gantryCheckPauseMillis: 0 }, deps);
-const [plain, checked] = [await open('off', {}), await open('on', { repair: {} })];
+const plain = await open('off', {});
+const checked = await open('on', { repair: {} });
 const off: Side = { name: 'without self-repair', store: plain, passRate: 0, rates: [] };
 const sums: Side = { name: 'with checksums', store: checked, passRate: 0, rates: [] };
 const both: Side = { ...sums, name: 'with the pass too', passRate: plain.config.gantryCheckBytesPerSecond, rates: [] };

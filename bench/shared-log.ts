@@ -72,8 +72,9 @@ export async function measureSharedLog(deps: RowDependencies): Promise<WorkloadR
   const results: WorkloadResult[] = [];
   const brokers: SharedBroker[] = [];
   try {
-    for (const system of systems)
+    for (const system of systems) {
       brokers.push(await startShared(system, 'async', join(base, `shared-${system.kind}`), CONF));
+    }
     brokers.push(await withoutAddons(() => startShared(gantry, 'async', join(base, 'shared-portable'), CONF)));
     for (const { name, title, prepare, run } of workloads) {
       for (const broker of brokers) {

@@ -14,7 +14,8 @@ const raw = await MessageStore.open({ storePathRootDir: `${folder}/raw`, flushDi
 const store = await Store.open(`${folder}/checked`);
 for (const bytes of [100, 1024]) {
   const body = Buffer.alloc(bytes, 'x');
-  const [request, result] = [putRequest('notes', body), new PutResult()];
+  const request = putRequest('notes', body);
+  const result = new PutResult();
   const put = (): Promise<unknown> => {
     for (let i = 0; i < IN_FLIGHT; i++) raw.put(request, result);
     return new Promise((resolve) => raw.whenDurable(result.wroteOffset + result.wroteBytes, true, resolve));

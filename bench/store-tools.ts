@@ -50,8 +50,9 @@ async function median(name: string, run: () => Omit<Row, 'name'> | Promise<Omit<
 
 /** From the start of the process to the first accepted send. */
 async function javaRecovery(system: JavaSystem, store: string, wasKilled: boolean): Promise<{ ms: number }> {
-  for (const name of ['consumequeue', 'index', 'checkpoint'])
+  for (const name of ['consumequeue', 'index', 'checkpoint']) {
     rmSync(join(store, name), { recursive: true, force: true });
+  }
   if (wasKilled) writeFileSync(join(store, 'abort'), '');
   const { broker, firstSendMs } = await startTimed(system, store);
   await broker.kill();

@@ -55,7 +55,9 @@ async function runJob(target: Target, topic: string, { seconds = MAX_SECONDS, ..
     if (reads.accepted !== sends.accepted) throw new Error(`${reads.accepted} of ${sends.accepted} were read`);
     return reads.figures();
   };
-  const [sent, read, beside] = [sends.figures(), await readBy('GID_bench'), await readBy('GID_late', BESIDE)];
+  const sent = sends.figures();
+  const read = await readBy('GID_bench');
+  const beside = await readBy('GID_late', BESIDE);
   return {
     'whole job msg/s': sends.accepted / (sent.seconds + dispatchSeconds + read.seconds),
     'sends/s': sent.perSecond,

@@ -77,7 +77,8 @@ describe('the tiny log', () => {
   it('what stood behind the cut does not come back', () => {
     filled(3).close();
     const whole = readFileSync(path);
-    const [first, second] = [8 + message(0).length, 8 + message(1).length];
+    const first = 8 + message(0).length;
+    const second = 8 + message(1).length;
     // Damages the second record. The third one stays whole.
     const torn = Buffer.from(whole);
     torn.fill(0, first + second - 2, first + second);

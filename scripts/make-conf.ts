@@ -54,8 +54,9 @@ function render(tables: readonly SettingTable[], head: string[]): string {
     const honoured = settings.filter((setting) => setting.state === 'honoured');
     if (honoured.length === 0) continue;
     lines.push('', `## ${part}`);
-    for (const setting of honoured)
+    for (const setting of honoured) {
       lines.push('', ...comment(describe(setting)), `#${setting.key}=${setting.default ?? ''}`);
+    }
   }
   return `${lines.join('\n')}\n`;
 }
@@ -63,10 +64,13 @@ function render(tables: readonly SettingTable[], head: string[]): string {
 function describe(setting: Setting): string {
   const { text, type, min, max, unit = '', rocketmq, live, guard } = setting;
   const parts = [text];
-  if (typeof type !== 'string') parts.push(`One of ${type.filter((name) => guard?.passes(name) ?? true).join(', ')}.`);
-  else if (max !== undefined) parts.push(`From ${min} to ${max}.`);
-  else if (UNITS[unit] !== undefined)
+  if (typeof type !== 'string') {
+    parts.push(`One of ${type.filter((name) => guard?.passes(name) ?? true).join(', ')}.`);
+  } else if (max !== undefined) {
+    parts.push(`From ${min} to ${max}.`);
+  } else if (UNITS[unit] !== undefined) {
     parts.push(`In ${UNITS[unit]}${min !== undefined && min > 1 ? `, at least ${min}` : ''}.`);
+  }
   if (rocketmq !== undefined) parts.push(`RocketMQ's default: ${rocketmq}.`);
   if (live === true) parts.push('Can be changed while running.');
   return parts.join(' ');
@@ -133,8 +137,9 @@ function rowOf({ key, text, guard }: Setting, here: string): string {
 
 if (import.meta.filename === process.argv[1]) {
   const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/scripts$/, '');
-  for (const [path, text] of Object.entries({ ...renderConfFiles(), ...renderReference() }))
+  for (const [path, text] of Object.entries({ ...renderConfFiles(), ...renderReference() })) {
     writeFileSync(`${root}/${path}`, text);
+  }
   writeFileSync(`${root}/${CHART_SETTINGS}`, renderChartSettings());
   const page = `${root}/${COMPATIBILITY_PAGE}`;
   writeFileSync(page, withMissingSettings(readFileSync(page, 'utf8')));

@@ -72,7 +72,8 @@ async function release(version: string): Promise<void> {
   if (changed !== '') throw new Error(`commit or remove these changes first:\n${changed}`);
   const today = new Date().toISOString().slice(0, 10);
   const changelog = releasedChangelog(readFileSync('CHANGELOG.md', 'utf8'), version, today);
-  const [tag, tarball] = [`v${version}`, `gantry-${version}.tgz`];
+  const tag = `v${version}`;
+  const tarball = `gantry-${version}.tgz`;
   if (git(root, 'tag', '--list', tag) !== '') throw new Error(`the tag ${tag} exists`);
 
   const scratch = mkdtempSync(join(tmpdir(), 'gantry-release-'));

@@ -36,7 +36,8 @@ const REPORT = 'test/surface.txt';
 const HEAD = '# All that a program can reach from the entry points. `npm run surface` writes this file.';
 const NAMED = SymbolFlags.Interface | SymbolFlags.Class | SymbolFlags.TypeAlias;
 /** The compiler's TypeFormatFlags: NoTruncation with UseAliasDefinedOutsideCurrentScope, and InTypeAlias. */
-const [WHOLE, EXPANDED] = [1 | (1 << 14), 1 << 23];
+const WHOLE = 1 | (1 << 14);
+const EXPANDED = 1 << 23;
 
 /** Each line begins with its owner's name, so that sorted lines don't depend on files, and merge well. */
 class Surface {
@@ -53,8 +54,9 @@ class Surface {
     for (const exported of checker.getExportsOfModule(module)) {
       const symbol = exported.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
       if (symbol.flags & NAMED) this.#visit(checker.getDeclaredTypeOfSymbol(symbol));
-      if (symbol.flags & SymbolFlags.Value && !isTypeOnly(checker, exported))
+      if (symbol.flags & SymbolFlags.Value && !isTypeOnly(checker, exported)) {
         this.#describe(checker.getTypeOfSymbol(symbol)!, `${exported.name} (value)`);
+      }
     }
   }
 

@@ -16,10 +16,12 @@ import { Code } from '../src/proxy/protocol/codes.ts';
 import { startBroker } from '../src/testing/index.ts';
 import { TestClock } from '../src/testing/test-clock.ts';
 
-const [HOUR_MS, MONTH_MS] = [3_600_000, 30 * 86_400_000];
+const HOUR_MS = 3_600_000;
+const MONTH_MS = 30 * 86_400_000;
 
 test('after three months with churn, findings, counters and routes are those of a fresh start', async (t) => {
-  const [clock, clientClock] = [new TestClock(), new TestClock()];
+  const clock = new TestClock();
+  const clientClock = new TestClock();
   const mq = await startBroker({ clock, topics: ['jobs'], config: { autoCreateTopicEnable: false } });
   const options = { namesrvAddr: mq.namesrvAddress, logger: silentLogger };
   const admin = new AdminClient(options);
@@ -59,7 +61,8 @@ test('after three months with churn, findings, counters and routes are those of 
   const routesAt = (proxy: TestCaller): Promise<number[]> =>
     Promise.all(['jobs', 'gone-1', 'gone-3'].map(async (topic) => (await proxy.route(topic)).status.code));
 
-  const [counts, oldProxy] = [newCounts(), await startProxy()];
+  const counts = newCounts();
+  const oldProxy = await startProxy();
   for (const month of [1, 2, 3]) {
     const name = `gone-${month}`;
     await admin.createTopic(name);
@@ -102,8 +105,9 @@ test('a group that is behind in many topics does not hide another one', async (t
     const group = topic === 'jobs' ? 'billing' : 'audit';
     await producer.send({ topic, body: 'waits' });
     internals.groups.findOrCreate(group);
-    for (let id = 0; id < internals.topics.select(topic)!.readQueueNums; id++)
+    for (let id = 0; id < internals.topics.select(topic)!.readQueueNums; id++) {
       internals.offsets.commit('test', group, topic, id, 0);
+    }
   }
   clock.advance(HOUR_MS);
   const findings = diagnose(await brokerSnapshot(internals), await groupSnapshots(internals));

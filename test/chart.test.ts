@@ -93,7 +93,8 @@ test('Secrets, volumes and a service account reach the brokers, and no other pod
 });
 
 test("a name server's hook waits only while the quorum depends on its controller", async (t) => {
-  let [asked, ready] = [0, 1];
+  let asked = 0;
+  let ready = 1;
   const server = createServer((_, response) => response.writeHead(asked++ % 2 < ready ? 200 : 503).end());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close());
@@ -135,7 +136,9 @@ async function startControlPlane(t: TestContext): Promise<void> {
       await ended;
     });
   };
-  const [etcd, peer, port] = [`http://127.0.0.1:${await freePort()}`, await freePort(), await freePort()];
+  const etcd = `http://127.0.0.1:${await freePort()}`;
+  const peer = await freePort();
+  const port = await freePort();
   const { cert, key } = selfSignedCertificate(Date.now());
   write('tls.crt', cert);
   write('tls.key', key);
@@ -241,10 +244,11 @@ test('an unsafe upgrade is refused, and a confirmation counts only once', KUBERN
   await startControlPlane(t);
   const upgrade = (values: string) => sh(`helm upgrade steps charts/gantry --reuse-values --set ${values}`);
   await sh('helm install steps charts/gantry --set brokers=2,acl.enabled=true,acl.adminPassword=a,acl.clusterSecret=b');
-  for (const [name, secret] of Object.entries({ same: 'b', other: 'c' }))
+  for (const [name, secret] of Object.entries({ same: 'b', other: 'c' })) {
     await sh(
       `kubectl create secret generic ${name} --from-literal=adminPassword=a --from-literal=clusterSecret=${secret}`,
     );
+  }
   const refused = {
     'controllers=5,confirm.controllers=2': /only by one at a time/,
     'controllers=1': /only by one at a time/,

@@ -145,8 +145,9 @@ test('a change outlasts a file that is generated anew, until the value in that f
   assert.match(await first.exec('config set timerMaxDelaySec 604800'), /no effect for gRPC/);
   assert.match(await first.exec('config set reviveQueueNum 2'), /only until a new container.*: reviveQueueNum/);
   assert.match(await first.exec('config set --namesrv orderMessageEnable true'), /only until the server stops/);
-  for (const hours of [100, 168])
+  for (const hours of [100, 168]) {
     assert.doesNotMatch(await first.exec(`config set fileReservedTime ${hours}`), /only until|no effect/);
+  }
   await first.run.stop('SIGKILL');
   const inForce = [];
   const sameFile = readFileSync(`${base}/generated.conf`, 'utf8');

@@ -32,7 +32,8 @@ function fileWith(text: string | Buffer): string {
 
 /** Only the first broker has the definitions. */
 async function twoBrokers(world: World) {
-  const [a, b] = [await world.broker(ACL_CONF), await world.broker({ ...ACL_CONF, brokerName: 'b' }, '/b')];
+  const a = await world.broker(ACL_CONF);
+  const b = await world.broker({ ...ACL_CONF, brokerName: 'b' }, '/b');
   const keys = { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.secretKey, SHOP: SHOP.secretKey };
   const gantry = new Gantry(world.namesrvAddr, keys);
   await gantry.run(`definitions apply ${fileWith(FILE)} -b a --yes`);
@@ -73,7 +74,8 @@ test('an added broker takes groups and topics from the others, doctor names the 
 
 test('a silent master does not keep a group from being created, and its late answer still counts', async (t) => {
   const world = new World(t);
-  const [a, b] = [await world.broker({}), await world.broker({ brokerName: 'b' }, '/b')];
+  const a = await world.broker({});
+  const b = await world.broker({ brokerName: 'b' }, '/b');
   const asked: Responder[] = [];
   a.server.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => {
     const responder = request.defer();
@@ -89,7 +91,8 @@ test('a silent master does not keep a group from being created, and its late ans
 
 test('heartbeats that have waited for the same answer are not all handled in one turn', async (t) => {
   const world = new World(t);
-  const [a, b] = [await world.broker({}), await world.broker({ brokerName: 'b' }, '/b')];
+  const a = await world.broker({});
+  const b = await world.broker({ brokerName: 'b' }, '/b');
   a.server.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => void request.defer());
   const perTurn = [0];
   b.internals.consumers.onMemberChange((_group, _id, how) => {

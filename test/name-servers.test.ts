@@ -99,7 +99,8 @@ async function brokersOf(admin: AdminClient, topic = 'DefaultCluster'): Promise<
 
 test('a broker and a client find the name servers by an address server, also one that fails at first', async (t) => {
   const w = world(t);
-  const [first, second] = [await w.nameServer(), await w.nameServer()];
+  const first = await w.nameServer();
+  const second = await w.nameServer();
   let answer = '<html>';
   const domain = await w.addressServer(() => answer);
   const broker = await w.broker([
@@ -142,7 +143,9 @@ test('a broker registers with the addresses of a DNS name', async (t) => {
 
 test('after a change of namesrvAddr, the broker and its proxy use the new name servers', async (t) => {
   const w = world(t);
-  const [own, first, second] = [await w.nameServer(), await w.nameServer(), await w.nameServer()];
+  const own = await w.nameServer();
+  const first = await w.nameServer();
+  const second = await w.nameServer();
   const broker = await w.broker([`namesrvAddr=${first}`], { ownNamesrvAddr: own });
   await w.broker([`namesrvAddr=${second}`, 'brokerName=broker-b']);
   const proxy = await localBrokers(broker, false, { refreshMs: 1 });
@@ -159,7 +162,8 @@ test('after a change of namesrvAddr, the broker and its proxy use the new name s
 
 test('a broker with a name server of its own finds the other brokers at the configured one', async (t) => {
   const w = world(t);
-  const [own, shared] = [await w.nameServer(), await w.nameServer()];
+  const own = await w.nameServer();
+  const shared = await w.nameServer();
   const a = await w.broker([`namesrvAddr=${shared}`], { ownNamesrvAddr: own });
   const b = await w.broker([`namesrvAddr=${shared}`, 'brokerName=broker-b']);
   // The queue of a static topic has moved from broker-b to broker-a, and the group's offset has stayed behind.
@@ -205,8 +209,9 @@ test('a client in zone mode sees only the brokers of its zone, also if it signs 
   const credentials = { accessKey: 'inner', secretKey: 'a-long-enough-secret' };
   const signing = `innerClientAuthenticationCredentials=${JSON.stringify(credentials)}`;
   const namesrvAddr = await w.nameServer(signing, 'gantrySignatureRequired=true');
-  for (const zone of ['east', 'west'])
+  for (const zone of ['east', 'west']) {
     await w.broker([`namesrvAddr=${namesrvAddr}`, `brokerName=${zone}`, signing], { zone });
+  }
   assert.equal(await brokersOf(await w.admin({ namesrvAddr, credentials, zone: 'east', zoneMode: true })), 'east');
   assert.equal(await brokersOf(await w.admin({ namesrvAddr, zone: 'east' })), 'east,west');
   assert.deepEqual(zoneIn({ ROCKETMQ_ZONE: 'east', ROCKETMQ_ZONE_MODE: 'TRUE' }), { zone: 'east', zoneMode: true });

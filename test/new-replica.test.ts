@@ -77,7 +77,8 @@ test('a slave joins the sync state set only with its snapshot', async () => {
       alterSyncStateSet: async (_, members, n) => ({ members, epoch: n + 1 }),
     });
   };
-  const [master, slave] = [await open(pair.master), await open(pair.slave)];
+  const master = await open(pair.master);
+  const slave = await open(pair.slave);
   await master.listen(undefined, 0);
   await pair.time.settle(master.changeToMaster(1, 1, { members: [1], epoch: 1 }));
   await pair.send(3);

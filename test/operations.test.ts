@@ -12,11 +12,13 @@ import { RequestCode, ResponseCode } from '../src/remoting/index.ts';
 import { Gantry } from './monitoring/gantry.ts';
 import { ok, World } from './security/world.ts';
 
-const [group, topic] = ['shipping', 'orders'];
+const group = 'shipping';
+const topic = 'orders';
 
 async function faces(t: TestContext, queues = 1) {
   const { api, mq } = await world(t, { topics: { orders: { readQueueNums: queues, writeQueueNums: queues } } });
-  const [logger, namesrvAddr] = [new CollectingLogger(), mq.namesrvAddress];
+  const logger = new CollectingLogger();
+  const namesrvAddr = mq.namesrvAddress;
   const admin = new AdminClient({ namesrvAddr, logger });
   t.after(() => admin.close());
   await Promise.all([admin.start(), api.logIn()]);
@@ -127,8 +129,9 @@ test('a change that moves keys names the groups at risk, and no others', async (
     assert.match(await warningOf(words), /orders is added to b,/);
     assert.match(gantry.stderr, both);
   }
-  for (const words of ['cluster drain -b b', 'writes stop -b b', 'config set brokerPermission 4 -b b'])
+  for (const words of ['cluster drain -b b', 'writes stop -b b', 'config set brokerPermission 4 -b b']) {
     assert.match(await warningOf(words), both, words);
+  }
 });
 
 test('a trial broker gets only the topics for which it is named', async (t) => {
@@ -140,8 +143,9 @@ test('a trial broker gets only the topics for which it is named', async (t) => {
   await admin.start();
   await admin.createTopic('called').finally(() => admin.close());
   writeFileSync(`${base}/trial.yaml`, 'topics: { filed: {}, placed: { brokers: [trial] } }');
-  for (const words of [`definitions apply ${base}/trial.yaml --yes`, 'topics set typed', 'topics set named -b trial'])
+  for (const words of [`definitions apply ${base}/trial.yaml --yes`, 'topics set typed', 'topics set named -b trial']) {
     await gantry.run(words);
+  }
   assert.deepEqual(
     ['called', 'filed', 'placed', 'typed', 'named'].filter((name) => topics.has(name)),
     ['placed', 'named'],

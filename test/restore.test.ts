@@ -153,7 +153,8 @@ test('under a controller, a restored store that starts first is not elected, and
     const names = { clusterName: 'DefaultCluster', brokerName: 'b' };
     return Buffer.from((await group.ask(controller, RequestCode.CONTROLLER_GET_REPLICA_INFO, names)).body).toString();
   };
-  const [master, slave] = [await start(), await start()];
+  const master = await start();
+  const slave = await start();
   await group.until(async () => (await replicaSet()).includes('[1,2]'));
   await group.until(async () => (await group.send(master)) === 0);
   const disk = await restoredFrom(master, '/store');

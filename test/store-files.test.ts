@@ -43,11 +43,13 @@ const NOT_AS_FILES = [
 
 function* filesIn(fs: FileSystem, folder = ''): Generator<string> {
   for (const name of fs.list(`/store/${folder}`)) {
-    if (!fs.stat(`/store/${folder}${name}`)!.isDirectory) yield `${folder}${name}`;
-    else
+    if (!fs.stat(`/store/${folder}${name}`)!.isDirectory) {
+      yield `${folder}${name}`;
+    } else {
       yield* [`${folder}${name}/`, ...filesIn(fs, `${folder}${name}/`)].filter(
         (path) => !/^(config|gantry)\/$/.test(path),
       );
+    }
   }
 }
 
@@ -72,8 +74,9 @@ for (const [layout, { config, store }] of Object.entries(LAYOUTS)) {
     for (const [topic, attributes] of Object.entries({
       Keys: '+cleanup.policy=COMPACTION',
       Batch: '+queue.type=BatchCQ',
-    }))
+    })) {
       await ask('UPDATE_AND_CREATE_TOPIC', { ...queues, topicFilterType: 'SINGLE_TAG', topic, attributes });
+    }
     for (const topic of ['Keys', 'Batch', 'Gone', TOPIC]) await group.send(master, { KEYS: 'k' }, topic);
     const waits = [{ DELAY: '1' }, { TIMER_DELAY_SEC: '3600' }, { TRAN_MSG: 'true', PGROUP: 'P' }];
     for (const properties of [...waits, { INNER_MULTI_DISPATCH: '%LMQ%one' }]) await group.send(master, properties);

@@ -144,7 +144,8 @@ test('imports point one way, and into another folder through its index.ts', () =
   const wrong: string[] = [];
   for (const { path, imports } of files) {
     for (const imported of imports) {
-      const [from, to] = [layerOf(path), layerOf(imported)];
+      const from = layerOf(path);
+      const to = layerOf(imported);
       if (from === to) continue;
       // The broker hands out the deprecated views of itself, which import only its types.
       if (path === 'src/broker/broker.ts' && to === 'deprecated') continue;
@@ -233,11 +234,12 @@ test('reserved names, the rule for names and the syntax of tags are spelt out on
 test("no service knows the broker's context, and only the assembly takes it whole", () => {
   const context = 'src/broker/broker-context.ts';
   const services = new Set([context]);
-  for (const service of services)
+  for (const service of services) {
     for (const imported of files.find(({ path }) => path === service)?.imports ?? []) {
       assert.notEqual(imported, context, `${service} is a part of the context, and must not import it`);
       services.add(imported);
     }
+  }
   assert.ok(services.size > 100);
   // These join all parts, or report on all of them.
   const whole =

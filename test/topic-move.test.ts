@@ -17,7 +17,8 @@ const KEYS = { ROCKETMQ_ACCESS_KEY: ADMIN.accessKey, ROCKETMQ_SECRET_KEY: ADMIN.
 async function shop(t: TestContext) {
   const world = new World(t);
   const start = (brokerName: string) => world.broker({ ...ACL_CONF, brokerName }, `/${brokerName}`);
-  const [a, b] = [await start('a'), await start('b')];
+  const a = await start('a');
+  const b = await start('b');
   const gantry = new Gantry(world.namesrvAddr, KEYS);
   const at = (broker: Broker) => world.asker(broker.address, ADMIN);
   const setGroup = (broker: Broker, groupName: string, fields = {}) =>
@@ -191,8 +192,9 @@ test('the way back restores both brokers, and copies only what has changed on th
   );
   const { consumeTimeoutMinute, retryMaxTimes, retryQueueNums } = a.internals.groups.find('shop')!;
   assert.deepEqual([retryMaxTimes, consumeTimeoutMinute, retryQueueNums], [5, 1, 2]);
-  for (const broker of [a, c])
+  for (const broker of [a, c]) {
     assert.doesNotMatch(Buffer.from((await ok(at(broker)('AUTH_LIST_USER'))).body).toString(), /shop/);
+  }
   assert.equal(a.internals.offsets.query('newer', topic, 0), 1);
 });
 

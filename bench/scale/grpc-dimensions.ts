@@ -60,7 +60,8 @@ const manyClients: Dimension = {
   async use({ admin, connectGrpc, count }, round) {
     let waiting = count;
     await each(count, 200, async (i) => {
-      const [wire, name] = [await connectGrpc(`client-${i}`), groupName(Math.floor(i / GROUP_SIZE))];
+      const wire = await connectGrpc(`client-${i}`);
+      const name = groupName(Math.floor(i / GROUP_SIZE));
       await wire.introduce({ name }, { name: TOPIC });
       void until('a message', async () => (await receive(wire, name, 1)) > 0).then(() => waiting--);
     });

@@ -38,8 +38,9 @@ export async function measureScale({ base, divisors, names }: ScaleOptions): Pro
         print(dimension.name, count, phase, ...figures, turn.ms, turn.ownMs);
         const found = faultsOf(smaller.get(phase), cost);
         const grownBytes = phase === 'use' ? peakBytes - smaller.get('create')!.peakBytes : 0;
-        if (grownBytes > (dimension.maxGrowthBytes ?? grownBytes))
+        if (grownBytes > (dimension.maxGrowthBytes ?? grownBytes)) {
           found.push(`it took ${Math.round(grownBytes / 1e6)} MB more`);
+        }
         if (found.length > 0 && turn.where !== undefined) process.stdout.write(`    ${turn.where}\n`);
         faults.push(...found.map((fault) => `${count} ${dimension.name}, ${phase}: ${fault}`));
         smaller.set(phase, cost);

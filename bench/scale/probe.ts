@@ -21,7 +21,8 @@ const SAMPLE_US = 2000;
 if (isMainThread && process.send !== undefined) watch(process.env['GANTRY_BENCH_PROFILE'] !== undefined);
 
 function watch(profiles: boolean): void {
-  const [file, bytes] = [openSync('/proc/thread-self/schedstat', 'r'), Buffer.alloc(80)];
+  const file = openSync('/proc/thread-self/schedstat', 'r');
+  const bytes = Buffer.alloc(80);
   const cpuMs = (): number => Number.parseInt(bytes.toString('latin1', 0, readSync(file, bytes, 0, 80, 0)), 10) / 1e6;
   const nowUs = (): number => Number(process.hrtime.bigint() / 1000n);
   const session = profiles ? new Session() : undefined;
@@ -42,8 +43,9 @@ function watch(profiles: boolean): void {
   const collections: Array<{ atUs: number; ms: number }> = [];
   const originUs = nowUs() - 1000 * performance.now();
   new PerformanceObserver((entries) => {
-    for (const { startTime, duration } of entries.getEntries())
+    for (const { startTime, duration } of entries.getEntries()) {
       if (duration > TICK_MS) collections.push({ atUs: originUs + 1000 * startTime, ms: duration });
+    }
   }).observe({ type: 'gc' });
   session?.connect();
   session?.post('Profiler.enable');

@@ -45,7 +45,8 @@ export async function runDimension(
   const folder = join(base, `${dimension.name}-${count}`);
   mkdirSync(folder);
   const lease = ports.lease();
-  const [namesrvPort, controllerPort] = [await lease.take(), await lease.take()];
+  const namesrvPort = await lease.take();
+  const controllerPort = await lease.take();
   const nameServer = new Server(['namesrv'], folder, 'namesrv', namesrvPort, {
     listenPort: namesrvPort,
     bindAddress: LOOPBACK,
@@ -57,7 +58,9 @@ export async function runDimension(
     controllerStorePath: join(folder, 'controller'),
   });
   const member = async (name: string): Promise<Member> => {
-    const [port, httpPort, grpcPort] = [await lease.take(), await lease.take(), await lease.take()];
+    const port = await lease.take();
+    const httpPort = await lease.take();
+    const grpcPort = await lease.take();
     const proxyFile = join(folder, `${name}-proxy.json`);
     writeFileSync(proxyFile, JSON.stringify({ grpcServerPort: grpcPort, remotingListenPort: grpcPort + 1 }));
     const withProxy = dimension.proxy === 'in the broker' ? ['--enable-proxy', '--proxyConfigPath', proxyFile] : [];
@@ -81,7 +84,8 @@ export async function runDimension(
     });
     return { server, httpPort, grpcPort };
   };
-  const [first, second] = [await member('first'), await member('second')];
+  const first = await member('first');
+  const second = await member('second');
   const proxyPort = await lease.take();
   const proxy = new Server(['proxy', '--host', LOOPBACK], folder, 'proxy', proxyPort, {
     grpcServerPort: proxyPort,

@@ -94,8 +94,9 @@ export class Server {
   }
 
   async #longestTurn(): Promise<LongestTurn> {
-    if (!this.isRunning)
+    if (!this.isRunning) {
       throw new Error(`a server has ended: ${readFileSync(`${this.#files}.log`, 'utf8').slice(-600)}`);
+    }
     this.#child!.send('turn');
     return (await once(this.#child!, 'message'))[0];
   }

@@ -20,7 +20,8 @@ export function faultsOf(small: Cost | undefined, large: Cost, maxTurnMs: number
     ['bytes written', large.writtenBytes / Math.max(MIN_WRITTEN_BYTES, small.writtenBytes), MAX_FACTOR],
     ['memory', (large.peakBytes - IDLE_BYTES) / Math.max(IDLE_BYTES / 4, small.peakBytes - IDLE_BYTES), 10],
   ] as const;
-  for (const [what, factor, limit] of factors)
+  for (const [what, factor, limit] of factors) {
     if (factor > limit) faults.push(`${what} grew by a factor of ${Math.round(factor)}`);
+  }
   return faults;
 }

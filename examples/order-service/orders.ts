@@ -14,10 +14,12 @@ const schema: StandardSchema<Order> = {
     vendor: 'example',
     validate(value) {
       const { id, cents } = (value ?? {}) as Record<string, unknown>;
-      if (typeof id !== 'string' || !/^[\w-]{1,40}$/.test(id))
+      if (typeof id !== 'string' || !/^[\w-]{1,40}$/.test(id)) {
         return { issues: [{ message: 'is no id', path: ['id'] }] };
-      if (!Number.isSafeInteger(cents) || Number(cents) <= 0)
+      }
+      if (!Number.isSafeInteger(cents) || Number(cents) <= 0) {
         return { issues: [{ message: 'must be a positive whole number', path: ['cents'] }] };
+      }
       return { value: { id, cents: Number(cents) } };
     },
   },

@@ -12,7 +12,8 @@ const POLL = { everyMs: 5 };
 
 async function start(t: TestContext, bank: Bank) {
   const broker = await startBroker({ topics: ['orders'] });
-  const [database, errors] = [new Database(), [] as string[]];
+  const database = new Database();
+  const errors = [] as string[];
   const logger = { ...silentLogger, error: (text: string) => void errors.push(text) };
   const service = new OrderService({ namesrvAddr: broker.namesrvAddress, database, bank, logger });
   const url = `http://127.0.0.1:${await service.start(0)}`;

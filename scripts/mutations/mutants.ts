@@ -44,14 +44,16 @@ export function mutantsOf(path: string, source: string): Mutant[] {
     else if (node.type === 'BinaryExpression' || node.type === 'LogicalExpression') {
       const operator = OPERATORS[node.operator];
       const joinsTexts = node.operator === '+' && /['"`]/.test(textOf(node));
-      if (operator !== undefined && !joinsTexts)
+      if (operator !== undefined && !joinsTexts) {
         add(node, `(${textOf(node.left)}) ${operator} (${textOf(node.right)})`);
+      }
     } else if (textOf(node) === 'Math.min') add(node, 'Math.max');
     else if (textOf(node) === 'Math.max') add(node, 'Math.min');
   };
   const visit = (node: AnyNode, isInFunction: boolean): void => {
-    if (node.type === 'TemplateLiteral' || WITHOUT_EFFECT.test(node.type === 'CallExpression' ? textOf(node) : ''))
+    if (node.type === 'TemplateLiteral' || WITHOUT_EFFECT.test(node.type === 'CallExpression' ? textOf(node) : '')) {
       return;
+    }
     if (isInFunction) change(node);
     for (const child of Object.values(node).flat()) {
       if (typeof child?.type === 'string') visit(child, isInFunction || node.type.includes('Function'));

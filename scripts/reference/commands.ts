@@ -88,8 +88,9 @@ function optionsOf(command: Command, help: Help): string[] {
 
 function sectionOf(command: Command): string[] {
   const heading = `${command.parent?.parent ? '###' : '##'} ${pathOf(command)}`;
-  if (command.commands.length > 0)
+  if (command.commands.length > 0) {
     return [heading, plain(command.description()), ...shownIn(command).flatMap(sectionOf)];
+  }
   const help = command.createHelp();
   const [notes = '', examples = ''] = afterword(command).split('Examples:\n');
   // In the help, a remark follows an example after several blanks.

@@ -295,11 +295,12 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
 ];
 
 function codeTable({ codes, rows }: CodeTable): string {
-  if (codes === ErrorCode)
+  if (codes === ErrorCode) {
     return table(
       ['code', 'meaning', 'what to do'],
       rows.map(([names, ...texts]) => [codeList(names), ...texts]),
     );
+  }
   const numbers = (names: string): string =>
     names
       .split(' ')

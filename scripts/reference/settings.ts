@@ -22,15 +22,18 @@ const shown = (value: Setting['default']): string => (value === null || value ==
 function rowOf({ key, text, type, min, max, unit, rocketmq, live, fixed, guard, default: initial }: Setting): string[] {
   // One value of gantryDamagedRecord would read as a word of the sentence.
   const parts = [plain(text.replace(' cut ', ' `cut` '))];
-  if (typeof type !== 'string')
+  if (typeof type !== 'string') {
     parts.push(
       `One of ${type
         .filter((name) => guard?.passes(name) ?? true)
         .map(shown)
         .join(', ')}.`,
     );
-  else if (max !== undefined) parts.push(min === undefined ? `At most ${max}.` : `From ${min} to ${max}.`);
-  else if (min !== undefined && min > 1) parts.push(`At least ${min}.`);
+  } else if (max !== undefined) {
+    parts.push(min === undefined ? `At most ${max}.` : `From ${min} to ${max}.`);
+  } else if (min !== undefined && min > 1) {
+    parts.push(`At least ${min}.`);
+  }
   if (rocketmq !== undefined) parts.push(`RocketMQ's default: ${shown(rocketmq)}.`);
   const change = fixed ? 'fixed' : live ? 'live' : 'restart';
   return [

@@ -59,8 +59,9 @@ function ownModule(filename: string): vm.Module {
 async function foreignModule(specifier: string): Promise<vm.Module> {
   const exported: Record<string, unknown> = standIns.get(specifier) ?? (await import(specifier));
   const copy = (): void => {
-    for (const [name, value] of Object.entries(exported))
+    for (const [name, value] of Object.entries(exported)) {
       module.setExport(name, value === syncBuiltinESMExports ? syncExports : value);
+    }
   };
   const module = new vm.SyntheticModule(Object.keys(exported), () => {
     copies.push(copy);

@@ -58,17 +58,19 @@ export function guardChanges(server: RemotingServer, options: ChangeGuardOptions
   const follow = (request: Request): SuperUsersAnswer => {
     if (request.bodyEnd === request.bodyStart) return { known: users.known };
     const { changed, ...answer } = users.adopt(openUsers(request.bodyCopy(), signers.passwordIn(request)!));
-    const [by, at] = [request.header.get('AccessKey')!, request.channel.remoteAddress];
+    const by = request.header.get('AccessKey')!;
+    const at = request.channel.remoteAddress;
     if (changed.length > 0) audit.changed(by, at, `told the state of the super users ${listText(changed)}`);
     return answer;
   };
   const answer = (request: Request): void =>
     request.respond(ResponseCode.SUCCESS, null, null, isRequired ? toJsonBytes(follow(request)) : null);
-  if (options.users !== undefined)
+  if (options.users !== undefined) {
     server.register(
       RequestCode.GANTRY_SUPER_USERS,
       withBodyLimit(answer, requestRow(RequestCode.GANTRY_SUPER_USERS).maxBodyBytes),
     );
+  }
   if (!isRequired && !trust.namesCertificates) return;
 
   const refusalOf = (request: Request): string | undefined => {

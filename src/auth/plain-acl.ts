@@ -68,11 +68,12 @@ function withTraces(account: Account): Account {
 
 function yamlFiles(fs: FileSystem, path: string): string[] {
   const stat = fs.stat(path);
-  if (stat?.isDirectory)
+  if (stat?.isDirectory) {
     return fs
       .list(path)
       .sort()
       .flatMap((name) => yamlFiles(fs, `${path}/${name}`));
+  }
   return stat !== undefined && /(?<!\/tools)\.ya?ml$/.test(path) ? [path] : [];
 }
 

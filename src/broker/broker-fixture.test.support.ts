@@ -251,13 +251,14 @@ export class BrokerFixture {
     channel: Channel = new FakeChannel(),
   ): Promise<Answer> {
     const handler = this.handlers.get(code);
-    if (handler === undefined)
+    if (handler === undefined) {
       return Promise.resolve({
         code: 3,
         remark: ` request type ${code} not supported`,
         ext: {},
         body: new Uint8Array(0),
       });
+    }
     const request = new FakeRequest(code, fields, body, channel, handler, this);
     request.handle();
     return request.answer;

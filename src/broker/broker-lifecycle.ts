@@ -58,8 +58,9 @@ export class BrokerLifecycle {
       'the waiting pulls': hold,
       'the ordered pops': context.orders,
     };
-    for (const [name, service] of Object.entries(services))
+    for (const [name, service] of Object.entries(services)) {
       if (service !== undefined) this.#services.set(name, service);
+    }
   }
 
   get stopSteps(): number {

@@ -138,12 +138,14 @@ function compareJson(java: JsonValue, ours: JsonValue, where: string, found: Dif
     compareJson(byText(java), byText(ours), where, found);
   } else if (Array.isArray(java) && Array.isArray(ours)) {
     const sorted = (list: JsonValue[]): JsonValue[] => [...list].sort((a, b) => (textOf(a) < textOf(b) ? -1 : 1));
-    const [a, b] = [sorted(java), sorted(ours)];
+    const a = sorted(java);
+    const b = sorted(ours);
     if (a.length !== b.length) found.push({ where, java, ours });
     else for (const [i, value] of a.entries()) compareJson(value, b[i]!, `${where}[${i}]`, found);
   } else if (isObject(java) && isObject(ours)) {
     for (const key of new Set([...Object.keys(java), ...Object.keys(ours)])) {
-      const [a, b] = [java[key], ours[key]];
+      const a = java[key];
+      const b = ours[key];
       if (a === undefined || b === undefined) found.push({ where: `${where}.${key}`, java: a, ours: b });
       else if (!(VARIES.test(key) && typeof a === typeof b && typeof a !== 'object')) {
         compareJson(a, b, `${where}.${key}`, found);
@@ -186,7 +188,8 @@ function compare(exchange: Exchange, ours: Answer): Difference[] {
   compareJson(java.ext ?? {}, ours.ext, 'ext', found);
   const javaBody = bytesOf(java.body);
   if (java.body.base64 !== undefined) {
-    const [a, b] = [essence(javaBody), essence(ours.body)];
+    const a = essence(javaBody);
+    const b = essence(ours.body);
     if (JSON.stringify(a) !== JSON.stringify(b)) found.push({ where: 'messages', java: a, ours: b });
   } else if (javaBody.length === 0 || ours.body.length === 0) {
     if (javaBody.length !== ours.body.length) {

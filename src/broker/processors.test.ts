@@ -23,7 +23,8 @@ async function fill(broker: BrokerFixture, topic: string, count: number, queueId
   context.topics.createInSend(topic, 'TBW102', 'test', 4, 0);
   context.topics.persistIfChanged();
   for (let i = 0; i < count; i++) {
-    const [body, properties] = [Buffer.from(`m${i}`), new Map([['TAGS', `t${i}`]])];
+    const body = Buffer.from(`m${i}`);
+    const properties = new Map([['TAGS', `t${i}`]]);
     await broker.put(messageWith({ topic, queueId, body, properties }));
     broker.clock.advance(1000);
   }

@@ -20,8 +20,9 @@ test('each handler refuses a body beyond the limit of its row', async () => {
 test('a slave refuses each request whose row names a role', async () => {
   const broker = await BrokerFixture.open({ broker: { brokerId: 1 }, store: { brokerRole: 'SLAVE' } });
   broker.registerRest();
-  for (const code of requestCodes(({ role }) => role !== 'any'))
+  for (const code of requestCodes(({ role }) => role !== 'any')) {
     assert.match((await broker.ask(code)).remark!, /slave/, requestName(code));
+  }
 });
 
 test('a silence and its end are in the log of the replica when they are answered', async (t) => {

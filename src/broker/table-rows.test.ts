@@ -25,7 +25,8 @@ for (const [store, layout] of [
   ['550-rdbv2-popkv', 'v2'],
 ] as const) {
   test(`the rows of ${store} are read, and written again byte for byte`, async () => {
-    const [java, ours] = [new TableWorld(), await new TableWorld().start(layout)];
+    const java = new TableWorld();
+    const ours = await new TableWorld().start(layout);
     for (const [path, rows] of Object.entries(GOLDEN[store]!)) await loadRows(java.fs, `${ROOT}/${path}`, rows);
     await java.start(layout);
     assert.deepEqual(java.logger.lines, []);

@@ -84,8 +84,9 @@ export class RemovalCheck implements RetentionFloor {
   /** After a failure, the next check continues with the piece that has failed. */
   async #check({ start, end }: Pick<Removal, 'start' | 'end'>, repaired?: string): Promise<void> {
     const { clock, repair, uploader } = this.#deps;
-    if (this.#checked.start !== start || this.#checked.to >= end)
+    if (this.#checked.start !== start || this.#checked.to >= end) {
       this.#checked = { start, to: start, atMs: clock.monotonic() };
+    }
     const log = await this.#deps.log(end);
     try {
       for await (const piece of log.pieces(this.#checked.to, end)) {
@@ -96,8 +97,9 @@ export class RemovalCheck implements RetentionFloor {
     } catch (error) {
       if (!(error instanceof BucketDamage)) throw error;
       this.#retry.failed();
-      if (error.key !== repaired && (await repair.repairLog(error.key)))
+      if (error.key !== repaired && (await repair.repairLog(error.key))) {
         return await this.#check({ start, end }, error.key);
+      }
       if (uploader.isWriter) repair.note(error);
       throw error;
     }
@@ -166,8 +168,9 @@ export class Scrub {
     for (const { key, text } of report?.problems ?? []) repair.note({ key, message: text });
     const key = manifestKey(manifest);
     // The keys of newer manifests sort first.
-    if (report !== undefined && manifestKey(report.manifest) > key)
+    if (report !== undefined && manifestKey(report.manifest) > key) {
       repair.note(new BucketDamage(bucket.url, key, 'is missing'));
+    }
     await this.#deps.catalog()?.requireStored(bucket);
     return requests;
   }

@@ -211,8 +211,9 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       const log = await this.#logUpTo(this.#deps.store.watermarks.minimum);
       // The writer can read all that it has uploaded. Other brokers can trust the log only up to the catalog's end.
       if (offset >= (this.#deps.uploader.isWriter ? log.manifest.end : catalog.log.to)) this.#refuseIfBehind(catalog);
-      if (offset < catalog.log.from || offset >= log.manifest.start)
+      if (offset < catalog.log.from || offset >= log.manifest.start) {
         return await recordAt(this.#lookUps(log), catalog, offset);
+      }
       // The record's file has expired since this catalog was saved. A newer one has the record if it was repacked.
       await this.#view.refreshAnew();
       return await this.#reading(`${offset}`, undefined, (newer) => recordAt(this.#lookUps(log), newer, offset));
@@ -340,17 +341,20 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     const log = await this.#logUpTo(to);
     // `log.read` would throw REMOVED, which makes the store's readers skip the messages or retry immediately. They must
     // wait for a newer catalog instead, so the error gets another code.
-    if (!log.has(from, to))
+    if (!log.has(from, to)) {
       throw new GantryError('BUCKET', `${log.bucket.url} no longer has the log from ${from} to ${to}`);
+    }
     return log;
   }
 }
 
 function readAdvice(error: unknown): string {
-  if (error instanceof BucketDamage)
+  if (error instanceof BucketDamage) {
     return 'The master rebuilds a lost index. Put any other object back from a copy, or move the groups past it with "gantry reset".';
-  if (!(error instanceof MissingBackup))
+  }
+  if (!(error instanceof MissingBackup)) {
     return 'They continue when the bucket answers. "gantry backup status" tells more.';
+  }
   return (
     'Check gantryBucket and its mount. To give the old messages up instead, give the master an empty prefix, and set ' +
     'gantryBucketTakeOver to the number that "gantry doctor" then names.'

@@ -162,15 +162,17 @@ export class ColdUpkeep {
   /** Does one thing that is due. Returns false if there was none. */
   async #step(): Promise<boolean> {
     const { bucket, clock, repair, store, uploader, view } = this.#deps;
-    const [catalog, manifest] = [view.catalog, uploader.manifest];
+    const catalog = view.catalog;
+    const manifest = uploader.manifest;
     if (typeof catalog === 'string' || manifest === undefined) return false;
     const deletedBelow = (topic: string): number => store.deletedBelow(topic);
     this.#bytesReadBefore = bucket.counts.bytesRead;
     const fork = forkIn(catalog, manifest);
     // The catalog of an earlier version does not say whether a restore has undone one of its deletions.
     const isRestored = catalog.epoch < (manifest.restored?.epoch ?? 0) && store.watermarks.minimum <= catalog.log.from;
-    if (!catalog.listsDeletions && isRestored)
+    if (!catalog.listsDeletions && isRestored) {
       return await this.#followFork(catalog, manifest, Math.min(fork ?? Infinity, catalog.log.from));
+    }
     if (fork !== undefined) return await this.#followFork(catalog, manifest, fork);
     const undeleted = [...catalog.deleted.keys()].filter((topic) => view.isUndeleted(catalog, topic));
     if (undeleted.length > 0) return await this.#undelete(catalog, manifest, undeleted);
@@ -180,8 +182,9 @@ export class ColdUpkeep {
     const isUrgent = hasNewFile ? this.#urgencyOf(catalog, manifest) : undefined;
     // The files from before a failure go first. A sweep or an expiry that keeps failing must not keep the disk full.
     const isOverdue = catalog.log.to + manifest.fileSize <= this.#failedAtEnd;
-    if (isUrgent !== undefined && (isUrgent() || isOverdue))
+    if (isUrgent !== undefined && (isUrgent() || isOverdue)) {
       return await this.#attempt('index', this.#indexNext(catalog, isUrgent));
+    }
     if (catalog.sweeps.length > 0) return await this.#attempt('sweep', this.#sweep(catalog, manifest));
     const isDeleted = (topic: string): boolean =>
       catalog.queuesOf(topic).some(({ last }) => last < deletedBelow(topic));
@@ -246,10 +249,11 @@ export class ColdUpkeep {
     logger.warn(`this store has ${topics.join(', ')} from before their deletion, so ${bucket.url} is indexed again`);
     for (const topic of topics) {
       const { logFrom = catalog.log.from } = catalog.deleted.get(topic)?.packed ?? {};
-      if (logFrom < catalog.log.from)
+      if (logFrom < catalog.log.from) {
         logger.warn(
           `${topic} lacks its messages from ${logFrom} to ${catalog.log.from}, which expired while it was deleted`,
         );
+      }
     }
     return true;
   }
@@ -274,7 +278,8 @@ export class ColdUpkeep {
   async #followRetention(catalog: Catalog): Promise<boolean> {
     const { clock, keepMs, findings, store } = this.#deps;
     const { cleanResourceInterval, gantryRetentionGraceHours, gantryBucketReservedHours } = store.config;
-    const [graceMs, reservedMs] = [gantryRetentionGraceHours * HOUR_MS, gantryBucketReservedHours * HOUR_MS];
+    const graceMs = gantryRetentionGraceHours * HOUR_MS;
+    const reservedMs = gantryBucketReservedHours * HOUR_MS;
     // Before the first section there is nothing to expire.
     const kept =
       catalog.log.end === 0 ? undefined : nextKept(catalog, { nowMs: clock.now(), graceMs, reservedMs, keepMs });
@@ -388,8 +393,9 @@ export class ColdUpkeep {
     this.#seenBy = undefined;
     this.#token = this.#newToken();
     // The view or the uploader reports a missing backup.
-    if (this.#isStopped || error instanceof Ended || error instanceof MissingBackup || reportBroken(failStop, error))
+    if (this.#isStopped || error instanceof Ended || error instanceof MissingBackup || reportBroken(failStop, error)) {
       return;
+    }
     this.#failedAtEnd = uploader.manifest?.end ?? 0;
     if (error instanceof BucketDamage) repair.note(error);
     if (bucket.counts.bytesRead - this.#bytesReadBefore >= MIN_COSTLY_BYTES) this.#retry.failed();

@@ -151,8 +151,9 @@ export class ColdView {
     const { bucket, store } = this.#deps;
     const log = await this.#deps.uploader.log();
     const fork = log && forkIn(catalog, log.manifest);
-    if (fork !== undefined && fork < store.watermarks.minimum)
+    if (fork !== undefined && fork < store.watermarks.minimum) {
       throw new GantryError('BUCKET', `a later master has replaced the log in ${bucket.url} from ${fork} on`);
+    }
   }
 
   /** Stores the writer's draft as the newest catalog, and uses it from then on. @throws as `Catalog.save` */

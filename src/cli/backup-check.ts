@@ -28,8 +28,9 @@ async function printChecks(bucket: Bucket, options: BucketOptions): Promise<void
     if (!options.json) print(safeText(`${check.result.padEnd(9)}${check.name.padEnd(13)}${check.text}`));
   };
   const directory = directoryOfBucket(bucket);
-  if (directory !== undefined && nodeFileSystem.stat(directory) === undefined)
+  if (directory !== undefined && nodeFileSystem.stat(directory) === undefined) {
     warn(`${directory} is missing, and is created now; if a backup was there, remove it again and mount its disk`);
+  }
   for await (const check of checkBucket(bucket, systemRandom)) note(check);
   const canRead = checks.some(({ name, result }) => name === 'list' && result === 'passed');
   const ofKey = canRead ? await checkSecretsKey(bucket, options) : undefined;
@@ -48,8 +49,9 @@ async function checkSecretsKey(bucket: Bucket, options: BucketOptions): Promise<
     const key = secretsKeyOf(options);
     const sealed =
       (await newestManifest(bucket, () => {}))?.tables.filter((table) => table.name.startsWith(SEALED)) ?? [];
-    if (sealed.length === 0)
+    if (sealed.length === 0) {
       return key && { name, result: 'passed', text: 'it is usable; the backup has nothing sealed yet' };
+    }
     for (const table of sealed) openSealed([[table.name, await readTable(bucket, table)]], key);
     return { name, result: 'passed', text: 'it opens the users in the backup' };
   } catch (error) {

@@ -121,8 +121,9 @@ export function troubleOf(row: StatusRow): string | undefined {
   if (state === 'off') return 'gantryBucket is not set';
   if (state === 'refused') return `it does not write to the bucket, because ${problem}`;
   if (problem !== undefined) return problem;
-  if (damagedObjects > 0)
+  if (damagedObjects > 0) {
     return `the backup has ${countOf(damagedObjects, 'lost or corrupt object')}; see "gantry doctor"`;
+  }
   if (unansweredMs > Math.max(maxLagMs, MIN_SILENCE_MS)) {
     return `a request to the bucket has had no answer for ${durationText(unansweredMs)}`;
   }

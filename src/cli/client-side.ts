@@ -26,8 +26,9 @@ export async function findOwnBroker(): Promise<void> {
 }
 
 export function warnOfMappedPort(): void {
-  if (ownBroker !== undefined)
+  if (ownBroker !== undefined) {
     warn(`inside this container, it is unknown whether clients reach the broker at ${ownBroker.advertised}`);
+  }
 }
 
 /** Returns the options of a client that follow from `--timeout`, and from the container that the command runs in. */
@@ -68,8 +69,9 @@ export function withHint(namesrvAddr: string, error: unknown): unknown {
   if (!(error instanceof GantryError)) return error;
   const { code, message } = error;
   if (isRefusal(message)) return refusalWithHint(message);
-  if (code === 'REMOTING_TIMEOUT' || message.includes('TLS handshake did not end'))
+  if (code === 'REMOTING_TIMEOUT' || message.includes('TLS handshake did not end')) {
     return new CommandFailure(`${message}; --timeout waits longer`);
+  }
   if (code !== 'REMOTING_CONNECT' && code !== 'REMOTING_CLOSED') return error;
   if (message.includes(' gives no name servers: ')) return new CommandFailure(`${message}; -n names another one`);
   if (/certificate|TLS|SSL/.test(message)) {
@@ -83,10 +85,12 @@ export function withHint(namesrvAddr: string, error: unknown): unknown {
   const entries = splitEntries(namesrvAddr);
   const isNameServer = entries.some((address) => message.includes(address));
   // The address in the message may be one that was looked up, so it is unknown which kind of server has failed.
-  if (!isNameServer && entries.some(lookupOf))
+  if (!isNameServer && entries.some(lookupOf)) {
     return new CommandFailure(`${message}; the name servers come from ${namesrvAddr}`);
-  if (isNameServer && message.includes(': no answer in '))
+  }
+  if (isNameServer && message.includes(': no answer in ')) {
     return new CommandFailure(`${message}; is its machine up, and can it be reached from here? --timeout waits longer`);
+  }
   const hint = isNameServer
     ? 'is a name server running there, as by "gantry start"? -n names another one'
     : 'the broker tells clients to connect there: is it running, and can it be reached from here (brokerIP1, --advertise)?';
@@ -104,8 +108,9 @@ export function isRefusal(text: string): boolean {
  */
 export function refusalWithHint(text: string): CommandFailure {
   const variables = 'ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY';
-  if (text.includes('username cannot be null'))
+  if (text.includes('username cannot be null')) {
     return new CommandFailure(`the broker asks for a user: set ${variables}`);
+  }
   if (text.includes('has no permission to access')) {
     return new CommandFailure(
       `${text}; an administrator can grant it (docs/operate/security.md), or set ${variables} to another user`,

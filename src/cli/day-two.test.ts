@@ -59,7 +59,9 @@ test('handover shows a preview, moves the master, and has nothing to do on a sla
 test('with --wait-for-replicas, the last slave in sync may go only when another is back', async (t) => {
   const { group, run, start } = await secured(t);
   const add = await controlledGroup(t, group);
-  const [master, slave, lost] = [await add(), await add(), await add()];
+  const master = await add();
+  const slave = await add();
+  const lost = await add();
   await group.until(async () =>
     (await stateOf(group, master, { plan: true })).plan!.candidates.every((one) => one.inSync),
   );

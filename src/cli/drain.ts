@@ -35,8 +35,9 @@ export async function drain(cluster: Cluster, broker: string, options: DrainOpti
   if (!isDraining) say('The drain has begun. It continues after Ctrl-C; --undo ends it.');
   const last = await awaitDrain(cluster, broker, begun, options);
   finish(last);
-  if (!mayGo(last, options))
+  if (!mayGo(last, options)) {
     throw new CommandFailure(`the drain continues, and waits for: ${drainWaitText(last, options)}`);
+  }
   const ignored = last.remains.map(({ count, name }) => `${name} (${countText(count)})`);
   say(`${brokerName} is drained, and may go.${ignored.length > 0 ? ` It still holds ${named(ignored)}.` : ''}`);
 }
@@ -44,11 +45,13 @@ export async function drain(cluster: Cluster, broker: string, options: DrainOpti
 function preview(state: DrainState, options: DrainOptions): void {
   const { address, brokerName, closesInMs, onlyHere = [], remains } = state;
   let stage = 'is not being drained';
-  if (closesInMs !== undefined)
+  if (closesInMs !== undefined) {
     stage = `is being drained, and takes ${closesInMs > 0 ? `sends for ${durationText(closesInMs)} more` : 'no sends'}`;
+  }
   print(safeText(`${brokerName} at ${address} ${stage}.`));
   if (remains.length === 0) print('It holds nothing that is still to be delivered.');
   else printRemains(remains, options);
-  if (onlyHere.length > 0)
+  if (onlyHere.length > 0) {
     print(safeText(`No other broker takes sends for ${countOf(onlyHere.length, 'topic')}: ${named(onlyHere)}.`));
+  }
 }

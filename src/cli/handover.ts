@@ -65,8 +65,9 @@ export async function handOver(cluster: Cluster, options: HandoverOptions): Prom
   const isAwaited = sender !== undefined || (state.forwarding?.forMs ?? options.linger) < options.linger;
   const neededBecause = await whyNeeded(ask, state, wasMaster ? REJOIN_MS : 0);
   finish(!isAwaited && neededBecause === undefined);
-  if (options.yes && sender !== undefined)
+  if (options.yes && sender !== undefined) {
     throw new CommandFailure(`the master has handed over, but ${sender} still sends to ${state.address}`);
+  }
   const rest = isAwaited ? 'and still forwards for clients with an old route' : 'and may be stopped';
   if (neededBecause === undefined) return say(`${state.address} is a slave of ${brokerName}, ${rest}.`);
   say(`${state.address} is a slave of ${brokerName}. Sends will fail if you stop it: ${neededBecause}.`);

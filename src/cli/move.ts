@@ -81,7 +81,8 @@ function namesOf(brokers: readonly MoveBroker[]): string {
 /** For scripts, the stage is "done" once the topic has moved. `isFinished` says whether the sources are out of the route. */
 function jsonOf(plan: MovePlan, stage: MoveStage, remains: readonly Remainder[]): object {
   const { away, caveats, copies, obstacles, orderReasons, sources, targets, topic } = plan;
-  const [from, to] = [sources.map(({ brokerName }) => brokerName), targets.map(({ brokerName }) => brokerName).join()];
+  const from = sources.map(({ brokerName }) => brokerName);
+  const to = targets.map(({ brokerName }) => brokerName).join();
   const changes = copies.flatMap((one) => one.changes.map(changeText));
   const names = { copy: targets.some(takesSends) ? 'close' : 'copy', wait: 'wait', moved: 'done', done: 'done' };
   const state = { stage: names[stage], isFinished: stage === 'done' };
@@ -102,8 +103,10 @@ function jsonOf(plan: MovePlan, stage: MoveStage, remains: readonly Remainder[])
 
 function planLines(plan: MovePlan, { grace }: MoveOptions): string[] {
   const { caveats, copies, obstacles, orderReasons, record, sources, targets, topic } = plan;
-  const [from, to] = [namesOf(sources), namesOf(targets)];
-  const [copied, moved] = [record.stage === 'copy' ? '' : ' (done)', isUnderWay(record) ? '' : ' (done)'];
+  const from = namesOf(sources);
+  const to = namesOf(targets);
+  const copied = record.stage === 'copy' ? '' : ' (done)';
+  const moved = isUnderWay(record) ? '' : ' (done)';
   const how = orderReasons.length > 0 ? `write-only, because ${named(orderReasons)}` : 'for sends and reads';
   const what = record.isBack
     ? 'what has changed since the move'

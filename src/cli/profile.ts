@@ -38,8 +38,9 @@ const MAX_FUNCTIONS = 10;
 export async function profile(given: readonly number[], options: ProfileOptions): Promise<number> {
   if (options.seconds > MAX_PROFILE_SECONDS) usage(`--duration: the most is ${MAX_PROFILE_SECONDS}s`);
   const pids = given.length > 0 ? given : pidsWithSockets().filter(isAlive);
-  if (pids.length === 0)
+  if (pids.length === 0) {
     throw new CommandFailure(`no server has a socket in ${socketFolder()}; run this on its machine, with its TMPDIR`);
+  }
   if (!options.json) process.stderr.write(`gantry: profiling for ${options.seconds} s\n`);
   const failure = (pid: number, error: unknown): Result => ({
     pid,

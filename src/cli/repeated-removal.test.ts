@@ -11,8 +11,9 @@ test('a command that finds nothing to remove says so if an earlier attempt may b
     assert.equal(await run.end(), 1, run.stderr);
     return run.stderr;
   };
-  for (const words of ['topics delete gone', 'groups delete gone', 'transactions commit gone'])
+  for (const words of ['topics delete gone', 'groups delete gone', 'transactions commit gone']) {
     assert.match(await failureOf(words), /no .* gone.*still unconfirmed/);
+  }
   await pair.slaveOf(master);
   assert.doesNotMatch(await failureOf('groups delete gone'), /unconfirmed/);
 });

@@ -30,8 +30,9 @@ export async function warnOfShorterSetting(
     const when = isAtOnce ? await expiryText(cluster, address, settings) : graceText(settings);
     warn(`${address}: this takes away ${what}. ${when}`);
   }
-  if (isFinal && asks && !(await isConfirmed(`Set ${key} to ${value}?`)))
+  if (isFinal && asks && !(await isConfirmed(`Set ${key} to ${value}?`))) {
     throw new CommandFailure('nothing is changed');
+  }
 }
 
 /** Returns what a new value takes away, or undefined if that is nothing. */

@@ -60,8 +60,9 @@ export class LongCrc32 {
       const loaded = this.#load();
       // A bundler or a test runner may have put a stub in the package's place.
       const probe = new Uint8Array(TABLES.buffer, 1);
-      if (loaded(probe, 0xffff0000) !== zlibCrc32(probe, 0xffff0000))
+      if (loaded(probe, 0xffff0000) !== zlibCrc32(probe, 0xffff0000)) {
         throw new Error('it gives another result than zlib');
+      }
       return loaded;
     } catch (error) {
       this.loadFailure = errorText(error).split('\n')[0];

@@ -13,7 +13,8 @@ const STALE = {
 } as const;
 
 function server() {
-  const [lines, clock] = [new CollectingLogger(), new FakeClock()];
+  const lines = new CollectingLogger();
+  const clock = new FakeClock();
   const findings = new StandingFindings(lines, clock);
   return { lines, clock, findings, standing: () => findings.list().map(({ text }) => text) };
 }

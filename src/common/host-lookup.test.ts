@@ -48,7 +48,8 @@ test('callers share a slow look-up, and its late answer serves while the next on
 test('a name that moves is followed, outlasts a DNS that is down, and is forgotten when it is removed', async () => {
   const { askWith } = setUp();
   const got: string[] = [];
-  for (const answer of ['EAI_AGAIN', '127.0.0.2', '127.0.0.3', 'EAI_AGAIN', 'ENOTFOUND', 'EAI_AGAIN'])
+  for (const answer of ['EAI_AGAIN', '127.0.0.2', '127.0.0.3', 'EAI_AGAIN', 'ENOTFOUND', 'EAI_AGAIN']) {
     got.push(await askWith(answer));
+  }
   assert.deepEqual(got, ['EAI_AGAIN', '127.0.0.2', '127.0.0.3', '127.0.0.3', 'ENOTFOUND', 'EAI_AGAIN']);
 });

@@ -53,7 +53,8 @@ export class Latencies {
 
   /** Returns the shortest latency in the window, if all operations in it were slow. */
   slowMs(windowMs: number): number | undefined {
-    let [samples, shortest] = [0, Number.POSITIVE_INFINITY];
+    let samples = 0;
+    let shortest = Number.POSITIVE_INFINITY;
     for (const { atMs, count, least } of this.#buckets) {
       if (least < windowMs * SLOW_SHARE) break;
       samples += count;

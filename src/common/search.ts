@@ -2,7 +2,8 @@
 
 /** Returns the first number in `[from, to)` that is reached, or `to`. Every number after a reached one must be reached. */
 export function firstReached(from: number, to: number, isReached: (n: number) => boolean): number {
-  let [low, high] = [from, to];
+  let low = from;
+  let high = to;
   while (low < high) {
     const middle = low + Math.floor((high - low) / 2);
     if (isReached(middle)) high = middle;
@@ -17,7 +18,8 @@ export async function firstReachedAsync(
   to: number,
   isReached: (n: number) => Promise<boolean>,
 ): Promise<number> {
-  let [low, high] = [from, to];
+  let low = from;
+  let high = to;
   while (low < high) {
     const middle = low + Math.floor((high - low) / 2);
     if (await isReached(middle)) high = middle;

@@ -115,8 +115,9 @@ export class MemoryFileHandle implements FileHandle {
 
 function blocksOf(position: number, length: number): number[] {
   const blocks: number[] = [];
-  for (let at = position - (position % CACHE_BLOCK_BYTES); at < position + length; at += CACHE_BLOCK_BYTES)
+  for (let at = position - (position % CACHE_BLOCK_BYTES); at < position + length; at += CACHE_BLOCK_BYTES) {
     blocks.push(at);
+  }
   return blocks;
 }
 

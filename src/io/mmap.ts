@@ -86,8 +86,9 @@ class MmapMapper implements FileMapper {
       const slot = this.#slot(length);
       if (slot === undefined) return failed('map', 'no addresses are left');
       mmap.async(slot.address, length, READ_WRITE, SHARED_FIXED, fd, position, (failure, address) => {
-        if (failure != null || address === FAILED)
+        if (failure != null || address === FAILED) {
           return failed('map', failure != null ? String(failure) : 'mmap failed');
+        }
         const mapping = this.#mapping(slot, length);
         madvise.async(slot.address, length, options.writable ? POPULATE_WRITE : POPULATE_READ, () => {
           if (!options.lock) return done(undefined, mapping);

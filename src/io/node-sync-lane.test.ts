@@ -99,7 +99,8 @@ test('a thread that dies before it began leaves its sync, and those behind it, t
   const logger = new CollectingLogger();
   const lane = new NodeSyncLane(logger, script('process.exit(1);'));
   await until(() => lane.hasThread);
-  const [first, second] = [handle(5), handle(6)];
+  const first = handle(5);
+  const second = handle(6);
   const outcomes = await Promise.all([sync(lane, first), sync(lane, second)]);
   assert.deepEqual(outcomes, [undefined, undefined]);
   assert.deepEqual([first.pooled, second.pooled], [1, 1]);

@@ -62,7 +62,8 @@ test('a rewrite by root keeps the owner', needsRoot, () => {
 test('a user who cannot keep the group gives its own group no access', needsRoot, () => {
   fs.mkdirSync(`${base}/etc`);
   fs.chownSync(`${base}/etc`, 1234, 1234);
-  const [foreign, shared] = [file('etc/foreign', 0o640), file('etc/shared', 0o640)];
+  const foreign = file('etc/foreign', 0o640);
+  const shared = file('etc/shared', 0o640);
   fs.chownSync(foreign, 1234, 5678);
   fs.chownSync(shared, 0, 1234);
   asUser(1234, () => {

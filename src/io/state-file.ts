@@ -79,7 +79,8 @@ export class StateFile {
    * false once the new text is durable.
    */
   async saveLater(text: string | Buffer, isWanted: () => boolean = () => true): Promise<void> {
-    const [fs, fresh] = [this.#fs, `${this.path}.new`];
+    const fs = this.#fs;
+    const fresh = `${this.path}.new`;
     await withFileAsync(fs, fresh, 'create', async (file) => {
       file.truncateSync(0);
       await writeAt(file, typeof text === 'string' ? Buffer.from(text) : text, 0);
@@ -100,13 +101,16 @@ export class StateFile {
 
   /** The first save leaves no backup. This makes one, so that later saves succeed on a full disk. */
   reserveSpace(): void {
-    const [fs, backup] = [this.#fs, `${this.path}.bak`];
+    const fs = this.#fs;
+    const backup = `${this.path}.bak`;
     if (fs.stat(backup) === undefined) writeWhole(fs, backup, readWhole(fs, this.path) ?? '', true);
   }
 
   /** The two files swap their names. At every moment one of them is intact. */
   #saveOverBackup(content: Buffer): void {
-    const [fs, fresh, backup] = [this.#fs, `${this.path}.tmp`, `${this.path}.bak`];
+    const fs = this.#fs;
+    const fresh = `${this.path}.tmp`;
+    const backup = `${this.path}.bak`;
     fs.rename(backup, fresh);
     withFile(fs, fresh, 'write', (file) => {
       file.writeSync(content, 0, content.length, 0);

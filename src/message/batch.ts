@@ -21,8 +21,9 @@ export class BatchMember {
 
 /** Reads the member at `start`. Returns an error text if it is invalid, otherwise undefined. */
 export function readBatchMember(view: DataView, start: number, end: number, out: BatchMember): string | undefined {
-  if (end - start < BATCH_MEMBER_BYTES)
+  if (end - start < BATCH_MEMBER_BYTES) {
     return `${end - start} bytes are left, a batch member has at least ${BATCH_MEMBER_BYTES}`;
+  }
   const bodyLength = view.getInt32(start + 16);
   const bodyStart = start + 20;
   if (bodyLength < 0 || bodyStart + bodyLength + 2 > end) return `body length ${bodyLength} runs past the batch`;

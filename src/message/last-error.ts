@@ -26,6 +26,7 @@ export function setLastError(properties: Map<string, string>, text: string | und
   properties.delete(PropertyName.LAST_ERROR);
   if (text === undefined || text === '') return;
   const value = lastErrorText(text);
-  if (Buffer.byteLength(propertiesText(properties) + value) + RESERVED_BYTES <= MAX_PROPERTIES_BYTES)
+  if (Buffer.byteLength(propertiesText(properties) + value) + RESERVED_BYTES <= MAX_PROPERTIES_BYTES) {
     properties.set(PropertyName.LAST_ERROR, value);
+  }
 }

@@ -165,8 +165,9 @@ export function readRecord(
   out.propertiesEnd = propertiesEnd;
 
   if (verify === Verify.BODY_CRC) {
-    if (bodyEnd > bodyStart && crc32(bytes, bodyStart, bodyEnd) !== out.bodyCrc)
+    if (bodyEnd > bodyStart && crc32(bytes, bodyStart, bodyEnd) !== out.bodyCrc) {
       return bad(out, 'the body CRC is wrong');
+    }
   } else if (verify === Verify.PROPERTY_CRC) {
     const block = limit - CRC_PROPERTY_BYTES;
     if (block < propertiesStart || !crcPropertyMatches(bytes, block, crc32(bytes, start, block))) {

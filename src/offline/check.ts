@@ -36,15 +36,17 @@ export async function checkStore(
   ];
   if (!store.looksLikeStore) notes.push(`${store.root} has no files of a store`);
   const journal = unfinishedJournal(store);
-  if (journal !== undefined)
+  if (journal !== undefined) {
     notes.push(`a tool was interrupted (${journal}); gantry store undo takes its changes back`);
+  }
   if (report.indexLag > 0) notes.push(`the keys of ${report.indexLag} messages are not in the index`);
   const { lacksLibrary } = store.tables;
   if (lacksLibrary !== undefined) notes.push(`topics, groups and offsets were not read: ${lacksLibrary}`);
   notes.push(...store.tables.notes, ...others.notes);
   if (report.lag === 0 && store.savedQueues.isReadable) {
-    for (const { group, topic, queueId, offset } of limitedOffsets(store).beyond)
+    for (const { group, topic, queueId, offset } of limitedOffsets(store).beyond) {
       notes.push(`${offsetsPath(store)}: offset ${offset} of ${group} is beyond the end of ${topic} queue ${queueId}`);
+    }
   }
   return { ...report, faults, notes };
 }
@@ -62,10 +64,11 @@ export function fileFaults(store: StoreDirectory, logEnd: number): Fault[] {
   for (const path of log.foreign) if (/\/\d{20}$/.test(path)) fault(path, 'it is no file of this log');
   const size = fs.stat(marks.checkpoint.path)?.size || CHECKPOINT_BYTES;
   if (size < CHECKPOINT_BYTES) fault(marks.checkpoint.path, `it has ${size} bytes, not ${CHECKPOINT_BYTES}`);
-  if (log.files.length === 0 && marks.checkpoint.physicMsgTimestamp > 0)
+  if (log.files.length === 0 && marks.checkpoint.physicMsgTimestamp > 0) {
     fault(log.folder, 'it has no files, but the store had messages');
-  else if (marks.knownEnd > logEnd)
+  } else if (marks.knownEnd > logEnd) {
     fault(marks.checkpoint.path, `the log had reached ${marks.knownEnd}, and ends at ${logEnd} now`);
+  }
   fs.stat(`${root}/lock`);
   return distinct([...store.unreadable, ...faults]);
 }
@@ -76,8 +79,9 @@ function derivedFaults(store: StoreDirectory, logEnd: number): Fault[] {
   const faults: Fault[] = [];
   const fault = (path: string, reason: string): unknown => faults.push(store.fault(path, reason));
   const checkSizes = ({ files, odd }: Pick<FileBytes, 'files' | 'odd'>, wanted: number | undefined): void => {
-    for (const { path, size } of files)
+    for (const { path, size } of files) {
       if (size !== (wanted ?? size)) fault(path, `it has ${size} bytes, not ${wanted}`);
+    }
     for (const { file, reason } of odd) fault(file, reason);
   };
   const queueBytes = settings.mappedFileSizeConsumeQueue && Math.ceil(settings.mappedFileSizeConsumeQueue / 20) * 20;
@@ -86,16 +90,19 @@ function derivedFaults(store: StoreDirectory, logEnd: number): Fault[] {
   checkSizes(new FileBytes(fs, `${root}/timerlog`, 1, 0), settings.mappedFileSizeTimerLog);
   for (const { bytes, isBatch, physicalEnd } of store.queues) {
     checkSizes(bytes, isBatch ? settings.mapperFileSizeBatchConsumeQueue : queueBytes);
-    if (marks.isClean && physicalEnd > logEnd)
+    if (marks.isClean && physicalEnd > logEnd) {
       fault(bytes.folder, `it reaches to ${physicalEnd}, and the log to ${logEnd}`);
+    }
   }
   for (const { path, header } of listIndexFiles(fs, root)) {
-    if (marks.isClean && header.unitCount > 0 && header.endPhyOffset >= logEnd)
+    if (marks.isClean && header.unitCount > 0 && header.endPhyOffset >= logEnd) {
       fault(path, `it reaches to ${header.endPhyOffset}, and the log to ${logEnd}`);
+    }
   }
   if (marks.timer.lastTimerLogFlushPos > 0) {
-    if (!fs.list(`${root}/timerlog`).some((name) => /^\d{20}$/.test(name)))
+    if (!fs.list(`${root}/timerlog`).some((name) => /^\d{20}$/.test(name))) {
       fault(`${root}/timerlog`, 'its files are missing');
+    }
     if (!fs.list(root).some((name) => /^timerwheel(\.\d+)?$/.test(name))) fault(`${root}/timerwheel`, 'it is missing');
   }
   return faults;

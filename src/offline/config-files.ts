@@ -69,8 +69,9 @@ export function readConfigFile(fs: FileSystem, path: string): ConfigFile {
       json = found;
       return undefined;
     });
-    if (source === 'backup')
+    if (source === 'backup') {
       fault = logger.texts('warn').at(-1)!.replace(`: ${path}.bak is used instead`, '; its .bak is intact');
+    }
   } catch (error) {
     fault = errorText(error).split(': nothing is started')[0]!.replace(`${path}.bak`, 'its .bak');
   }

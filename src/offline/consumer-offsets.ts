@@ -85,8 +85,9 @@ export function offsetsText(store: StoreDirectory, offsets: readonly GroupOffset
 export function rebuiltOffsets(store: StoreDirectory, spec: OffsetSpec, progress?: Progress): GroupOffset[] {
   const queues = queuesByTopic(store);
   for (const reader of spec.readers ?? []) {
-    if (!queues.has(splitReader(reader).topic))
+    if (!queues.has(splitReader(reader).topic)) {
       throw new GantryError('CONFIG_VALUE', `${reader}: the store has no queue of this topic`);
+    }
   }
   const { readers, popped } = tracesInLog(store, progress);
   const from = spec.since === undefined ? store.log.start : store.times.startOf(spec.since);

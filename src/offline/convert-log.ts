@@ -107,7 +107,8 @@ class LogWriter {
     if (this.#written + this.#buffered + size + BLANK_BYTES > this.#fileBytes) this.#nextFile();
     const at = this.#reserve(size);
     const pos = this.#base + this.#written + at;
-    const [hostBytes, hasCrc] = [record.bornHostEnd - record.bornHostStart, hasPropertyCrc(recordBytes)];
+    const hostBytes = record.bornHostEnd - record.bornHostStart;
+    const hasCrc = hasPropertyCrc(recordBytes);
     if (head > 0) writeEntryHead(this.#view, at, this.records, 0, pos, size);
     this.#buffer.set(recordBytes, at + head);
     placeRecord(

@@ -49,8 +49,9 @@ function checkCanConvert(store: StoreDirectory): void {
   requireLogFiles(store);
   checkCanBuild(store, hasTimer(store) ? ['queues', 'index', 'timer'] : ['queues', 'index']);
   requireNoRowTransactions(store);
-  if (!marks.isClean)
+  if (!marks.isClean) {
     throw new GantryError('STORE_DAMAGED', `${root} was not shut down gracefully; start and stop its broker`);
+  }
   if (fs.list(`${root}/compaction/compactionLog`).length > 0) {
     throw new GantryError('CONFIG_UNSUPPORTED', `${root} has compacted topics, whose logs cannot be converted`);
   }
@@ -105,7 +106,8 @@ async function build(
 
 function copyTree(store: StoreDirectory, name: string, target: string): void {
   const fs = store.writableFs;
-  const [from, to] = [`${store.root}/${name}`, `${target}/${name}`];
+  const from = `${store.root}/${name}`;
+  const to = `${target}/${name}`;
   const stat = fs.stat(from);
   if (stat?.isDirectory) for (const child of fs.list(from)) copyTree(store, `${name}/${child}`, target);
   else if (stat !== undefined) {
@@ -122,10 +124,12 @@ async function check(store: StoreDirectory, copy: StoreDirectory, progress: Prog
   const ends = new Map(copy.queues.map(({ topic, queueId, maxOffset }) => [`${topic} queue ${queueId}`, maxOffset]));
   for (const { topic, queueId, maxOffset } of store.queues) {
     const name = `${topic} queue ${queueId}`;
-    if ((ends.get(name) ?? 0) < maxOffset)
+    if ((ends.get(name) ?? 0) < maxOffset) {
       throw new GantryError('STORE_DAMAGED', `${name} would end before ${maxOffset}`);
+    }
   }
   const [fault] = (await checkStore(copy, progress && { progress })).faults;
-  if (fault !== undefined)
+  if (fault !== undefined) {
     throw new GantryError('STORE_DAMAGED', `the copy fails its check: ${fault.file}: ${fault.reason}`);
+  }
 }

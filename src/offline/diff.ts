@@ -79,14 +79,16 @@ class Side {
     while (this.topic === undefined && this.cursor.next()) {
       const { topic, record } = this.cursor;
       const isReadable = isCounted(record.sysFlag) && record.physicalOffset >= this.#store.marks.deleted.endOf(topic);
-      if (topic === (wanted ?? topic) && (strict || (isReadable && (topic === wanted || !isInternalTopic(topic)))))
+      if (topic === (wanted ?? topic) && (strict || (isReadable && (topic === wanted || !isInternalTopic(topic))))) {
         this.topic = topic;
+      }
     }
   }
 }
 
 export function diffStores(leftStore: StoreDirectory, rightStore: StoreDirectory, options: DiffOptions): DiffCounts {
-  const [left, right] = [new Side('onlyLeft', leftStore, options), new Side('onlyRight', rightStore, options)];
+  const left = new Side('onlyLeft', leftStore, options);
+  const right = new Side('onlyRight', rightStore, options);
   const pairing = new Pairing(options);
   while (left.topic !== undefined || right.topic !== undefined) {
     const [side, other] = left.time <= right.time ? [left, right] : [right, left];
@@ -151,8 +153,9 @@ function differingFields(one: LogCursor, other: LogCursor, strict: boolean): str
   const fields: string[] = [...CONTENT, ...(strict ? PLACE : [])].filter((name) => a[name] !== b[name]);
   if (Buffer.compare(a.body, b.body) !== 0) fields.push('body');
   for (const name of new Set([...a.properties.keys(), ...b.properties.keys()])) {
-    if (name !== CRC_PROPERTY_NAME && a.properties.get(name) !== b.properties.get(name))
+    if (name !== CRC_PROPERTY_NAME && a.properties.get(name) !== b.properties.get(name)) {
       fields.push(`property ${name}`);
+    }
   }
   return fields;
 }

@@ -32,8 +32,9 @@ export function copyRange(fs: FileSystem, from: Place | undefined, to: Place, le
     for (let done = 0; done < length; done += BLOCK_BYTES) {
       const block = Buffer.alloc(Math.min(BLOCK_BYTES, length - done));
       if (from !== undefined) readAt(fs, from.path, from.byte + done, block);
-      if (!block.equals(readAt(fs, to.path, to.byte + done, Buffer.alloc(block.length))))
+      if (!block.equals(readAt(fs, to.path, to.byte + done, Buffer.alloc(block.length)))) {
         file.writeSync(block, 0, block.length, to.byte + done);
+      }
     }
   });
 }

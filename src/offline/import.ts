@@ -48,21 +48,23 @@ export async function importMessages(
   const { root, log, tables } = store;
   const settings = { ...settingsOf(store), mappedFileSizeCommitLog: log.fileBytes };
   const parts: Part[] = settings.messageIndexEnable ? ['queues', 'index'] : ['queues'];
-  if (store.isReplicated)
+  if (store.isReplicated) {
     throw new GantryError(
       'CONFIG_UNSUPPORTED',
       `other brokers have the log of ${root}; send the messages to the master instead`,
     );
+  }
   checkCanBuild(store, parts);
   const trial = new Encoder(store, settings);
   source.each((message) => trial.encode(message, () => 0));
   const result = { messages: trial.messages, queues: [...trial.queues.values()] };
   const { faults, lag, end } = await checkStore(store, { progress, thorough: true });
-  if (faults.length > 0 || lag > 0)
+  if (faults.length > 0 || lag > 0) {
     throw new GantryError(
       'STORE_DAMAGED',
       `${root} is corrupt, or its queues lag; run gantry store repair --dry-run first`,
     );
+  }
   if (!write || result.messages === 0) return result;
 
   const journal = await journaled(store, 'import', async (changes) => {

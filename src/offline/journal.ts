@@ -63,7 +63,8 @@ export class Journal {
 
   /** Swaps a part of the store for what was built in `staging`. */
   install(name: string): void {
-    const [built, path] = [`${this.staging}/${name}`, `${this.#store.root}/${name}`];
+    const built = `${this.staging}/${name}`;
+    const path = `${this.#store.root}/${name}`;
     if (this.#fs.stat(built) === undefined) return this.setAside(path);
     this.move(built, path);
   }
@@ -244,8 +245,9 @@ function undoStep(fs: FileSystem, entry: Extract<Entry, { path: string }>, resol
   } else if (entry.op === 'create') {
     removeDurably(fs, path);
   } else {
-    if (entry.op === 'keep')
+    if (entry.op === 'keep') {
       copyRange(fs, { path: resolve(entry.copy), byte: 0 }, { path, byte: entry.byte }, entry.length);
+    }
     changeFile(fs, path, (file) => {
       if (entry.op === 'append') file.truncateSync(entry.byte);
       file.truncateSync(entry.size);
@@ -267,13 +269,15 @@ function readEntries(fs: FileSystem, folder: string): Array<Entry & { at: number
     .slice(0, -1);
   if (lines.at(-1)?.includes('\0')) lines.pop();
   // Refuse an empty journal that has old files: undoing removes the folder, and those files would be lost.
-  if (lines.length === 0 && fs.list(`${folder}/old`).length > 0)
+  if (lines.length === 0 && fs.list(`${folder}/old`).length > 0) {
     throw new GantryError('STORE_DAMAGED', `${path} is missing or empty`);
+  }
   let end = 0;
   return lines.map((line, i) => {
     const entry = parseEntry(line);
-    if (entry === undefined)
+    if (entry === undefined) {
       throw new GantryError('STORE_DAMAGED', `${path}: line ${i + 1} is corrupt; nothing was undone`);
+    }
     const at = end;
     end += Buffer.byteLength(line) + 1;
     return { ...entry, at };

@@ -27,14 +27,17 @@ export function logObstacle(
   if (unreadable !== undefined) return `make ${unreadable.file} readable first`;
   const [ofFolder] = log.folderFaults;
   if (ofFolder !== undefined) return `${ofFolder.file}: ${ofFolder.reason}`;
-  if (log.files.length === 0 && faults.some(({ of }) => of !== 'config'))
+  if (log.files.length === 0 && faults.some(({ of }) => of !== 'config')) {
     return `${log.folder} has no log files: mount its disk, or name it with --storePathCommitLog`;
-  if (log.headBytes > 0 && faults.some(({ of }) => of === 'log'))
+  }
+  if (log.headBytes > 0 && faults.some(({ of }) => of === 'log')) {
     return 'this is a DLedger log: copy it from another member';
+  }
   if (damage.every(({ isTail }) => isTail)) return undefined;
   if (store.isReplicated) return 'other brokers have the same log: copy the corrupt file from one of them';
-  if (hitsBatchQueue(store, damage))
+  if (hitsBatchQueue(store, damage)) {
     return 'records of a batch queue cannot be replaced: restore the file from a copy, or export the intact messages';
+  }
   if (skipDamaged) return undefined;
   return 'intact records follow the corruption: restore the file from a copy, or discard the corrupt messages with --skip-damaged';
 }
@@ -94,9 +97,9 @@ function fileSteps(store: StoreDirectory, end: number): Step[] {
   for (let base = log.start; base < end || files.has(base); base += fileBytes) {
     const path = log.pathOf(base);
     const size = files.get(base)?.size;
-    if (size === undefined)
+    if (size === undefined) {
       steps.push({ text: `create the missing file ${path}`, run: (journal) => journal.create(path, fileBytes) });
-    else if (size !== fileBytes) {
+    } else if (size !== fileBytes) {
       const resize = (journal: Journal): void => {
         journal.keep(path, fileBytes, Math.max(0, size - fileBytes));
         changeFile(fs, path, (file) => file.truncateSync(fileBytes));
@@ -116,7 +119,8 @@ function noteSteps({ fs, root }: StoreDirectory, removed: readonly string[]): St
   const noted = Object.entries(note?.files ?? {});
   const kept = noted.filter(([folder, base]) => !removed.includes(`${folder}/${segmentName(base)}`));
   if (kept.length === noted.length) return [];
-  const [path, content] = [folderNotePath(root), JSON.stringify({ ...note, files: Object.fromEntries(kept) })];
+  const path = folderNotePath(root);
+  const content = JSON.stringify({ ...note, files: Object.fromEntries(kept) });
   return [
     { text: `take the files after the log's end out of ${path}`, run: (journal) => journal.replace(path, content) },
   ];

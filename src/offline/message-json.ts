@@ -53,8 +53,9 @@ export function messageFromJson(line: string, now: number): CopiedMessage {
   const unknown = Object.keys(json).find((name) => !FIELDS.has(name));
   if (unknown !== undefined) refuse(`the field ${JSON.stringify(unknown.slice(0, 50))} is unknown`);
   const topic = textOf(json, 'topic');
-  if (!/^[\w%|$+.@-]+$/.test(topic) || !canBeFolder(topic))
+  if (!/^[\w%|$+.@-]+$/.test(topic) || !canBeFolder(topic)) {
     refuse('"topic" is not a valid name: use ASCII letters, digits, _ and -');
+  }
   const numbers = Object.entries(NUMBERS).map(([name, [min, limit]]) => {
     const given = json[name] ?? (name.endsWith('Timestamp') ? now : 0);
     const value = typeof given !== 'object' && /^-?\d+$/.test(String(given)) ? Number(given) : Number.NaN;
@@ -106,8 +107,9 @@ function propertiesOf(json: JsonValue): Map<string, string> {
   if (!isJsonObject(json)) refuse('"properties" must be an object');
   const properties = new Map(Object.keys(json).map((name) => [name, textOf(json, name)]));
   for (const [name, value] of properties) {
-    if (name.includes('\x01') || `${name}${value}`.includes('\x02'))
+    if (name.includes('\x01') || `${name}${value}`.includes('\x02')) {
       refuse('a property has the separator U+0001 or U+0002');
+    }
   }
   return properties;
 }

@@ -102,11 +102,14 @@ function settingsFor(store: StoreDirectory, to: QueueKind): Migration['settings'
     storeType: STORE_TYPES[to],
     rocksdbCQDoubleWriteEnable: false,
   };
-  if (layout === 'v2' || known.configManagerVersion === 'v2') settings['configManagerVersion'] = 'v2';
-  else if (to === 'rocksdb' && (layout === 'single' || known.useSingleRocksDBForAllConfigs))
+  if (layout === 'v2' || known.configManagerVersion === 'v2') {
+    settings['configManagerVersion'] = 'v2';
+  } else if (to === 'rocksdb' && (layout === 'single' || known.useSingleRocksDBForAllConfigs)) {
     settings['useSingleRocksDBForAllConfigs'] = true;
-  if (known.enableLmq ?? (hasLightFile || store.queues.some(({ topic }) => isLightQueue(topic))))
+  }
+  if (known.enableLmq ?? (hasLightFile || store.queues.some(({ topic }) => isLightQueue(topic)))) {
     settings['enableLmq'] = true;
+  }
   if (to === 'file') settings['mappedFileSizeConsumeQueue'] = settingsOf(store).mappedFileSizeConsumeQueue;
   else {
     if (known.useSeparateStorePathForRocksdbCQ) settings['useSeparateStorePathForRocksdbCQ'] = true;
@@ -163,10 +166,8 @@ async function compare(store: StoreDirectory, staging: string, progress?: Progre
     for (const old of store.queues) {
       // The broker crashed before it had removed the queues of a deleted topic.
       if (old.physicalEnd <= marks.deleted.endOf(old.topic) && marks.deleted.endOf(old.topic) > 0) continue;
-      const [from, to] = [
-        old.firstFrom(log.start),
-        marks.isClean ? old.end : old.firstFrom(Math.max(limit, log.start)),
-      ];
+      const from = old.firstFrom(log.start);
+      const to = marks.isClean ? old.end : old.firstFrom(Math.max(limit, log.start));
       if (!old.isBatch && to > 0) compareQueue(old, copies.get(queueName(old)), from, to, given.messageDelayLevel);
       done += to - from;
       progress?.(done, total);
@@ -181,8 +182,9 @@ function compareQueue(old: QueueFiles, copy: QueueFiles | undefined, from: numbe
   const name = queueName(old);
   if (copy === undefined || copy.end < to) refuse(`${name} ends at ${to}, and by the log at ${copy?.end ?? 0}`);
   for (const { ordinal: queueOffset, field } of differences(old, copy, from, to)) {
-    if (field === 'record' || old.topic !== SCHEDULE_TOPIC)
+    if (field === 'record' || old.topic !== SCHEDULE_TOPIC) {
       refuse(`${name} offset ${queueOffset} has another ${field} than the log gives it`);
+    }
     // If the broker's own delay levels were given, a difference only means that the levels were changed after the
     // message was stored. If they were not given, ask the user for them.
     if (levels === undefined) {

@@ -21,7 +21,8 @@ export function otherDatabases({ fs, root }: StoreDirectory): string[] {
 
 /** Reads every row, so that RocksDB checks the checksum of every block. */
 export async function checkOtherDatabases(store: StoreDirectory): Promise<{ faults: Fault[]; notes: string[] }> {
-  const [faults, notes]: [Fault[], string[]] = [[], []];
+  const faults: Fault[] = [];
+  const notes: string[] = [];
   for (const path of otherDatabases(store)) {
     try {
       await reading(store, path, (database) => {

@@ -22,7 +22,7 @@ export interface RebuildOptions extends OffsetSpec {
 
 /** Returns the files and folders of a part, relative to the store's directory. */
 function pathsOf(store: StoreDirectory, part: Part): string[] {
-  if (part === 'queues')
+  if (part === 'queues') {
     return [
       'consumequeue',
       'batchconsumequeue',
@@ -31,6 +31,7 @@ function pathsOf(store: StoreDirectory, part: Part): string[] {
       'gantry/queue-sides.json',
       'gantry/queue-database-damaged',
     ];
+  }
   if (part === 'index') return ['index'];
   if (part === 'offsets') return [offsetsPath(store).slice(store.root.length + 1)];
   const snapshots = store.fs.list(store.root).filter((name) => /^timerwheel\.\d+$/.test(name));
@@ -44,14 +45,16 @@ export function checkCanBuild(
   kinds: readonly QueueKind[] = queueKindsOf(store),
 ): void {
   if (parts.includes('queues') || parts.includes('offsets')) store.requireLibrary();
-  if (parts.includes('offsets') && !parts.includes('queues') && !store.savedQueues.isReadable)
+  if (parts.includes('offsets') && !parts.includes('queues') && !store.savedQueues.isReadable) {
     throw new GantryError('STORE_DAMAGED', `${store.savedQueues.databasePath} cannot be read; add --queues`);
+  }
   if (parts.includes('index')) requireSettings(store, ['maxHashSlotNum', 'maxIndexNum']);
   if (parts.includes('timer')) requireSettings(store, ['mappedFileSizeTimerLog']);
   if (!parts.includes('queues')) return;
   if (kinds.includes('file')) requireSettings(store, ['mappedFileSizeConsumeQueue']);
-  if ([...store.topics.keys()].some((topic) => store.isBatchTopic(topic)))
+  if ([...store.topics.keys()].some((topic) => store.isBatchTopic(topic))) {
     requireSettings(store, ['mapperFileSizeBatchConsumeQueue']);
+  }
   if (settingsOf(store).enableConsumeQueueExt) requireSettings(store, ['mappedFileSizeConsumeQueueExt']);
 }
 
@@ -60,8 +63,9 @@ export function requireLogFiles(store: StoreDirectory): void {
   const { log } = store;
   store.requireFolders();
   const [fault] = [...store.unreadable.filter(({ of }) => of === 'log'), ...log.faults];
-  if (fault !== undefined)
+  if (fault !== undefined) {
     throw new GantryError('STORE_DAMAGED', `${fault.file}: ${fault.reason}; run gantry store repair --dry-run first`);
+  }
   if (log.files.length === 0) throw new GantryError('STORE_DAMAGED', `${log.folder} has no log files`);
 }
 
@@ -71,14 +75,16 @@ export async function buildInto(store: StoreDirectory, target: string, options: 
   const { parts, progress, move } = options;
   requireLogFiles(store);
   // After a crash, queues may reach beyond the log.
-  if (move === undefined || store.marks.isClean)
+  if (move === undefined || store.marks.isClean) {
     for (const queue of store.queues) log.knownEnd = Math.max(log.knownEnd, queue.physicalEnd);
+  }
   const config = settingsOf(store);
   // A move keeps light queues even if the broker no longer fills them.
   if (move !== undefined) config.enableMultiDispatch ||= store.queues.some(({ topic }) => isLightQueue(topic));
   const input = { fs, clock, config, log, target, progress };
   const notes: string[] = [];
-  const [queues, index] = [parts.includes('queues'), parts.includes('index')];
+  const queues = parts.includes('queues');
+  const index = parts.includes('index');
   if (queues || index) {
     const hasTopic = (topic: string): boolean => {
       if (isLightQueue(topic) || store.hasTopic(topic)) return true;
@@ -98,13 +104,15 @@ export async function buildInto(store: StoreDirectory, target: string, options: 
     // A topic without messages needs a folder of its own, too. Otherwise two topics that have shared a folder would
     // still seem to share it.
     for (const { kind, owner, topic } of queues ? store.sharedFolders : []) {
-      for (const name of [owner, topic])
+      for (const name of [owner, topic]) {
         makeDirectoryDurably(withTopicFolders(fs, target, true), `${target}/${kind}/${name}`);
+      }
     }
     notes.push(`the log has ${countOf(built.records, 'record')}`, ...built.notes);
   }
-  if (parts.includes('timer'))
+  if (parts.includes('timer')) {
     notes.push(`the timer holds ${countOf(await buildTimer(input, config, store.marks.timer), 'message')}`);
+  }
   if (parts.includes('offsets')) {
     const text = offsetsText(store, rebuiltOffsets(store, options, progress));
     makeDirectoryDurably(fs, `${target}/config`);
@@ -136,6 +144,7 @@ export function installPart(store: StoreDirectory, journal: Journal, part: Part)
 
 /** Sets aside the files in `gantry/` that describe the log, which has changed. Without them, a start checks the log. */
 export function dropOwnMarks({ root }: StoreDirectory, journal: Journal): void {
-  for (const name of ['durable', 'queue-bounds.json', 'skip.json', 'skip.json.bak'])
+  for (const name of ['durable', 'queue-bounds.json', 'skip.json', 'skip.json.bak']) {
     journal.setAside(`${root}/gantry/${name}`);
+  }
 }

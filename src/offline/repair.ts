@@ -56,10 +56,12 @@ export function planRepair(store: StoreDirectory, report: StoreReport, options: 
       rebuild(store.reread(settings), journal, { parts, progress: options.progress });
     plan.steps.push({ text: `build again from the log: ${parts.join(', ')}`, run });
   }
-  if (hasLoss || faults.some(({ file }) => file === store.marks.checkpoint.path))
+  if (hasLoss || faults.some(({ file }) => file === store.marks.checkpoint.path)) {
     plan.steps.push(marksStep(store, end));
-  if (store.lacksLibrary === undefined && (hasLoss || limitedOffsets(store).beyond.length > 0))
+  }
+  if (store.lacksLibrary === undefined && (hasLoss || limitedOffsets(store).beyond.length > 0)) {
     plan.steps.push(offsetsStep(store));
+  }
   const ofCompaction = faults.filter(({ file }) => file.startsWith(`${store.root}/compaction/compaction`));
   if (ofCompaction.length > 0) {
     plan.steps.push({
@@ -105,19 +107,23 @@ function planConfig(store: StoreDirectory, { steps, advice }: RepairPlan): void 
     if (fault === undefined) continue;
     const replace = (text: string, content: Uint8Array | string): unknown =>
       steps.push({ text, run: (journal) => journal.replace(path, content) });
-    if (store.unreadable.some(({ file, reason }) => file === path && reason !== IS_FOLDER))
+    if (store.unreadable.some(({ file, reason }) => file === path && reason !== IS_FOLDER)) {
       advice.push(`make ${path} readable`);
-    else if (json !== undefined) replace(`restore ${path} from its .bak`, readWhole(fs, `${path}.bak`)!);
-    else if (isRenewed || isOldCopy(store, path)) steps.push(setAsideStep(path), setAsideStep(`${path}.bak`));
-    else if (path === `${root}/config/topics.json` && store.queues.length > 0) {
+    } else if (json !== undefined) {
+      replace(`restore ${path} from its .bak`, readWhole(fs, `${path}.bak`)!);
+    } else if (isRenewed || isOldCopy(store, path)) {
+      steps.push(setAsideStep(path), setAsideStep(`${path}.bak`));
+    } else if (path === `${root}/config/topics.json` && store.queues.length > 0) {
       const queues = store.queues.filter(({ topic }) => !isLightQueue(topic) && !isInternalTopic(topic));
       replace(
         `write ${path} from the queues; permissions, attributes and unused queues are not restored`,
         topicsWith(undefined, queues),
       );
-    } else if (path === offsetsPath(store))
+    } else if (path === offsetsPath(store)) {
       advice.push(`restore ${path} from a copy, or run gantry store rebuild --offsets`);
-    else advice.push(`restore ${path} from a copy, or remove it and its .bak to begin with an empty table`);
+    } else {
+      advice.push(`restore ${path} from a copy, or remove it and its .bak to begin with an empty table`);
+    }
   }
 }
 
@@ -151,16 +157,18 @@ function marksStep(store: StoreDirectory, end: number): Step {
       const { time = 0 } = store.reread().logEnd();
       const page = new Uint8Array(4096);
       // The checkpoint holds three times, and then three offsets.
-      for (const [i, value] of marks.checkpoint.values.entries())
+      for (const [i, value] of marks.checkpoint.values.entries()) {
         writeI64(viewOf(page), 8 * i, Math.max(0, Math.min(value, i < 3 ? time : end)));
+      }
       journal.replace(marks.checkpoint.path, page);
       const deleted = readConfigFile(fs, `${root}/gantry/deleted-topics.json`);
       const ends = Object.entries(deleted.json?.['ends'] ?? {}).map(([topic, at]) => [
         topic,
         Math.min(end, Number(at)),
       ]);
-      if (ends.length > 0)
+      if (ends.length > 0) {
         journal.replace(deleted.path, JSON.stringify({ version: 1, ends: Object.fromEntries(ends) }));
+      }
     },
   };
 }

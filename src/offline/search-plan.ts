@@ -64,8 +64,9 @@ export class SearchPlan {
 
   #looksSound({ bytes, last, first, topic, queueId }: QueueFiles): boolean {
     const { log } = this.#store;
-    if (bytes.odd.length > 0 || bytes.foreign.length > 0 || last === undefined || (first > 0 && log.start === 0))
+    if (bytes.odd.length > 0 || bytes.foreign.length > 0 || last === undefined || (first > 0 && log.start === 0)) {
       return false;
+    }
     const cursor = new LogCursor(log);
     if (last.physicalOffset < log.start) return true;
     return (

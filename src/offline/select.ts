@@ -90,8 +90,9 @@ export class MessageFinder {
         this.#plan.startOfLast(count * step, to) ??
         new LogCursor(this.#store.log).seek((record) => record.physicalOffset >= near);
       let part: StoredMessage[] = [];
-      for (const message of this.#within([Math.max(start, from), to]))
+      for (const message of this.#within([Math.max(start, from), to])) {
         if (part.push(message) > 2 * count) part = part.slice(-count);
+      }
       found = part.concat(found);
       to = from;
     }
@@ -134,8 +135,9 @@ export class MessageFinder {
       if (record.sysFlag & SysFlag.INNER_BATCH) return true;
       const { bytes } = cursor;
       if (this.#needle && !bytes.subarray(record.topicStart, record.propertiesEnd).includes(this.#needle)) continue;
-      if (!body || record.sysFlag & SysFlag.COMPRESSED || body(bytes.subarray(record.bodyStart, record.bodyEnd)))
+      if (!body || record.sysFlag & SysFlag.COMPRESSED || body(bytes.subarray(record.bodyStart, record.bodyEnd))) {
         return true;
+      }
     }
     return false;
   }
@@ -149,8 +151,9 @@ export class MessageFinder {
 
   #unpack(stored: StoredMessage): StoredMessage[] {
     const { decompress, onPacked } = this.#options;
-    if (decompress === undefined || (stored.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) === 0)
+    if (decompress === undefined || (stored.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) === 0) {
       return [stored];
+    }
     try {
       const body = decompress(stored.body, stored.sysFlag);
       const sysFlag = stored.sysFlag & ~(SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK);
@@ -182,7 +185,8 @@ function hasContent(message: StoredMessage, { tag, key, id, property = [], body 
   if (id !== undefined && id !== message.messageId && id !== message.offsetMessageId) return false;
   if (
     !property.every(({ name, value }) => (value === undefined ? properties.has(name) : properties.get(name) === value))
-  )
+  ) {
     return false;
+  }
   return body?.(Buffer.from(message.body)) ?? true;
 }

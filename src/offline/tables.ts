@@ -167,10 +167,11 @@ function requireEntries(field: string, json: JsonObject, copy: JsonObject | unde
   // Fields that are null are not written, and the order of fields may change.
   const plain = (entry: JsonObject = {}): unknown => parseJson(toJson(entry), { exactLongs: true });
   for (const [key, entry] of entriesOf(json, field)) {
-    if (!isDeepStrictEqual(plain(entry), plain(copied.get(key))))
+    if (!isDeepStrictEqual(plain(entry), plain(copied.get(key)))) {
       throw new GantryError(
         'STORE_DAMAGED',
         `the entry ${JSON.stringify(key)} of ${field} would change in its new place`,
       );
+    }
   }
 }

@@ -40,8 +40,9 @@ export function pauseOf({ initial, max, multiplier }: Exponential, failures: num
 
 /** Returns a group's pauses, of which the last is repeated, or undefined if it has the default ones. */
 export function ownRetryDelays(group: Group): readonly number[] | undefined {
-  if (group.groupRetryPolicy.type === 'EXPONENTIAL')
+  if (group.groupRetryPolicy.type === 'EXPONENTIAL') {
     return [...new Set(Array.from({ length: MAX_FITTED_PAUSES }, (_, failures) => retryDelayMs(group, failures)))];
+  }
   const steps = stepsOf(group);
   return steps === STEPS_MS || steps.join() === STEPS_MS.join() ? undefined : steps;
 }

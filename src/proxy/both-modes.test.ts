@@ -176,7 +176,7 @@ test("a client's properties are listed with its connection, and refused beyond t
   }
 });
 
-for (const mode of ['local', 'cluster'])
+for (const mode of ['local', 'cluster']) {
   test(`a client is asked for its stack, to verify a message, and to reconnect at a stop (${mode} mode)`, async (t) => {
     const { world, proxy, options, producer } = await open(t, mode, 'NORMAL');
     await producer.send({ topic, body: Buffer.from('first') });
@@ -204,3 +204,4 @@ for (const mode of ['local', 'cluster'])
     await proxy.close();
     assert.ok((await next()).reconnectEndpointsCommand);
   });
+}

@@ -116,7 +116,8 @@ test('a transaction is ended by the id that its half message was given, also twi
     const { messageId, transactionId } = entries![0]!;
     return { topic: { name: 'payments' }, messageId, transactionId };
   };
-  const [kept, dropped] = [await half('kept'), await half('dropped')];
+  const kept = await half('kept');
+  const dropped = await half('dropped');
   await ask(client, 'EndTransaction', { ...dropped, resolution: TransactionResolution.ROLLBACK });
   await ask(client, 'EndTransaction', { ...kept, resolution: TransactionResolution.COMMIT });
   await ask(client, 'EndTransaction', { ...kept, resolution: TransactionResolution.COMMIT });
@@ -310,7 +311,8 @@ test('clients see the certificate that the settings name', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'gantry-proxy-tls-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const { cert, key } = selfSignedCertificate(Date.now());
-  const [tlsCertPath, tlsKeyPath] = [join(folder, 'cert.pem'), join(folder, 'key.pem')];
+  const tlsCertPath = join(folder, 'cert.pem');
+  const tlsKeyPath = join(folder, 'key.pem');
   writeFileSync(tlsCertPath, cert);
   writeFileSync(tlsKeyPath, key);
   const world = await openProxyWorld(t, { tlsTestModeEnable: false, tlsCertPath, tlsKeyPath });

@@ -32,8 +32,9 @@ test('a push consumer of an orderly group gets only its assigned queue, and a si
   const { client, world } = await open(t, topic, 'FIFO', 3);
   for (const group of [GROUP, 'simple']) await world.createGroup(group, { consumeMessageOrderly: true });
   for (const e of [0, 1, 2]) await store(world, `q${e}`, { e });
-  for (const id of [1, 0, 2])
+  for (const id of [1, 0, 2]) {
     assert.deepEqual(bodiesOf((await client.receive(topic, { id, autoRenew: true })).messages), [`q${id}`]);
+  }
   const all = await client.receive(topic, { id: 0, group: 'simple' });
   assert.deepEqual(bodiesOf(all.messages).sort(), ['q0', 'q1', 'q2']);
 });
@@ -41,9 +42,11 @@ test('a push consumer of an orderly group gets only its assigned queue, and a si
 test('a client of a group that is ordered by key never gets two messages that must follow each other', async (t) => {
   const { client, world } = await open(t, topic, 'FIFO');
   await world.createGroup(GROUP, { consumeMessageOrderly: true, attributes: { '+gantry.order': 'key' } });
-  for (const body of ['a1', 'b1', 'c1', 'a2', 'a3'])
+  for (const body of ['a1', 'b1', 'c1', 'a2', 'a3']) {
     await store(world, body, { i: `__SHARDINGKEY\u0001${body[0]}\u0002` });
-  const [first, second] = [(await client.receive(topic)).messages, (await client.receive(topic)).messages];
+  }
+  const first = (await client.receive(topic)).messages;
+  const second = (await client.receive(topic)).messages;
   assert.deepEqual([bodiesOf(first), bodiesOf(second)], [['a1'], ['b1', 'c1']], 'a batch needs a confirmation');
   for (const message of [...first, ...second]) await client.ack(message);
   await world.createGroup(GROUP, { consumeMessageOrderly: true, attributes: { '-gantry.order': '' } });

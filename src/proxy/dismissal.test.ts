@@ -21,7 +21,8 @@ test('an isolated proxy closes all connections, refuses new ones for a moment, a
     });
   }
   const namesrvAddr = `127.0.0.1:${await nameServer.listen('127.0.0.1', 0)}`;
-  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const clock = new FakeClock();
+  const logger = new CollectingLogger();
   const deps = { clock, ...onlyLogging(logger), random: new SeededRandom(1) };
   const reach = { ...deps, namesrvAddr, clusterName: 'C', refreshMs: 20_000, heartbeatMs: 20_000 };
   const proxy = await GrpcProxy.start({ ...deps, host: '127.0.0.1', port: 0, brokers: () => clusterBrokers(reach) });

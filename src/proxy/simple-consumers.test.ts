@@ -50,7 +50,8 @@ for (const where of ['beside a broker', 'alone']) {
 
 test("the brokers learn a member's filter from its receives, so another member leaves it its messages", async (t) => {
   const { port, a, b, sendToB } = await twoBrokers(t, 'alone');
-  const [one, other] = [new TestCaller(t, port, 'one'), new TestCaller(t, port, 'other')];
+  const one = new TestCaller(t, port, 'one');
+  const other = new TestCaller(t, port, 'other');
   for (const client of [one, other]) await client.join(topic);
   const forOne = one.receive(topic, { expression: 'paid', brokerName: 'broker-b' });
   const forOther = other.receive(topic, { expression: 'refund', brokerName: 'broker-a' });

@@ -161,7 +161,7 @@ test('a topic whose only broker is down is not called missing, but a deleted one
   assert.equal((await newcomer.route(topic)).status.code, Code.INTERNAL_SERVER_ERROR);
 });
 
-for (const where of ['beside it', 'alone'])
+for (const where of ['beside it', 'alone']) {
   test(`a request that waits at a deposed master ends when another one is elected (proxy ${where})`, async (t) => {
     // No controller elects here, and a name server refuses a second master that says that its role is fixed.
     t.mock.method(Tenure.prototype, 'fields', () => ({}));
@@ -188,6 +188,7 @@ for (const where of ['beside it', 'alone'])
     assert.equal(stored(next), 1);
     for (const channel of paused.broker.server.channels) channel.close('the test is over');
   });
+}
 
 test('message groups keep their brokers while one of these elects a master', async (t) => {
   const nameServer = await nameServerOf(t);

@@ -106,8 +106,9 @@ for (const way of ['directly', 'by the stream alone']) {
       await peer.call(34, sent++);
     }
     assert.equal(peer.frames.length, sent);
-    for (const [i, { opaque, body }] of peer.frames.entries())
+    for (const [i, { opaque, body }] of peer.frames.entries()) {
       assert.ok(opaque === i && body.equals(bodyOf(i)), `${i}`);
+    }
     await until(() => channel!.unsentBytes === 0);
     assert.deepEqual([server.budget.unsent.bytes, channel!.inFlight], [0, 0]);
     assert.equal(server.traffic().get(peer.address)?.bytesOut, peer.socket.bytesRead);

@@ -75,7 +75,8 @@ test('what was found out about a layout is forgotten when one more of its bytes 
 });
 
 test('headers of one length and different shapes are all known', () => {
-  const [layouts, view] = [new HeaderLayouts(), new HeaderView()];
+  const layouts = new HeaderLayouts();
+  const view = new HeaderView();
   const texts = [header(1, { b: 'T9', e: '10' }), header(1, { b: 'T10', e: '9' })];
   const known = [...texts, ...texts].map(
     (text) => contents(Buffer.from(text), view, layouts) && view.layout !== undefined,

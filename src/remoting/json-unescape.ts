@@ -80,8 +80,9 @@ export function unescapeInto(buffer: Uint8Array, start: number, end: number, tar
       target[out++] = 0x80 | (unit & 0x3f);
     } else {
       let low = 0;
-      if (unit < 0xdc00 && i + 6 <= end && buffer[i] === BACKSLASH && buffer[i + 1] === 0x75)
+      if (unit < 0xdc00 && i + 6 <= end && buffer[i] === BACKSLASH && buffer[i + 1] === 0x75) {
         low = unitAt(buffer, i + 2);
+      }
       if (low < 0xdc00 || low > 0xdfff) {
         target[out++] = QUESTION_MARK;
         continue;

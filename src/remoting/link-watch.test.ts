@@ -9,7 +9,8 @@ import { LinkWatch } from './link-watch.ts';
 import { RemotingClient } from './remoting-client.ts';
 import { RemotingServer } from './server.ts';
 
-const [ECHO, HOLD] = [30, 31];
+const ECHO = 30;
+const HOLD = 31;
 
 function watched() {
   const clock = new FakeClock(0);

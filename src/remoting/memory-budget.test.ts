@@ -9,7 +9,9 @@ import type { Responder } from './types.ts';
 
 const MIB = 1024 * 1024;
 const NOBODY = { granted() {}, evicted() {} };
-const [ANSWER, DEFER, LONG_ANSWER] = [30, 31, 32];
+const ANSWER = 30;
+const DEFER = 31;
+const LONG_ANSWER = 32;
 /** The budget of `served` has room for one of these at a time. */
 const long = (code: number): Buffer => requestFrame(code, 1, null, Buffer.alloc(MIB / 2, 7));
 
@@ -95,17 +97,19 @@ for (const reading of ['onread', 'data'] as const) {
     buffers.clear();
     slow!.write(Buffer.from([7]));
     for (const peer of others) await peer.answer(2);
-    for (const { frames } of others)
+    for (const { frames } of others) {
       assert.deepEqual(
         frames.flatMap(({ code, opaque }) => [code, opaque]),
         [0, 1, 0, 2],
       );
+    }
     assert.equal([...buffers].filter(({ length }) => length > MIB / 2).length, 1);
   });
 
   test(`a peer that stalls in a long request is closed, but only when another one waits (${reading})`, async (t) => {
     const { budget, clock, connect, logger } = await served(t, reading);
-    const [stalled, honest] = [await connect(), await connect()];
+    const stalled = await connect();
+    const honest = await connect();
     stalled.write(long(ANSWER).subarray(0, 100));
     await until(() => budget.claims === 1);
     clock.advance(60_000);
@@ -124,7 +128,8 @@ for (const reading of ['onread', 'data'] as const) {
 
 test('a long request keeps its room until it is answered', async (t) => {
   const { budget, connect, deferred } = await served(t, 'onread');
-  const [first, second] = [await connect(), await connect()];
+  const first = await connect();
+  const second = await connect();
   first.write(long(DEFER));
   await until(() => deferred.length === 1);
   second.write(long(ANSWER));
@@ -140,7 +145,8 @@ test('peers whose answers pile up are not read on once all together hold too muc
     request.channel.reserveOutput!(MIB / 4);
     waiting.push(request.defer());
   });
-  const [greedy, other] = [await connect(), await connect()];
+  const greedy = await connect();
+  const other = await connect();
   greedy.write(Buffer.concat(Array.from({ length: 20 }, (_, i) => requestFrame(LONG_ANSWER, i))));
   await until(() => waiting.length > 0);
   await other.call(ANSWER, 1);

@@ -15,7 +15,9 @@ import { clientOptionsOf, serverOptionsOf } from './socket-settings.ts';
 import type { TlsDialer } from './tls.ts';
 import type { Responder } from './types.ts';
 
-const [ECHO, HOLD, LEAVE] = [30, 31, 32];
+const ECHO = 30;
+const HOLD = 31;
+const LEAVE = 32;
 
 async function open(t: TestContext, text: string, tls?: TlsDialer) {
   const settings = readBrokerSettings({ file: { path: 'broker.conf', text } });

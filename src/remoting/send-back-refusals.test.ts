@@ -16,10 +16,12 @@ function sendBack(language: string, opaque: number, extFields: Record<string, st
 }
 
 test('a Go client gets no answer to a send-back that is refused, since it would take that for success', async (t) => {
-  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const clock = new FakeClock();
+  const logger = new CollectingLogger();
   const server = new RemotingServer({ clock, logger });
   server.register(RequestCode.CONSUMER_SEND_MSG_BACK, (request) => {
-    const [code, how] = [request.header.int('code'), request.header.get('how')];
+    const code = request.header.int('code');
+    const how = request.header.get('how');
     const responder = how === 'now' ? request : how === 'deferred' ? request.defer() : request.hold();
     responder.respond(code, 'read-only');
   });
@@ -28,7 +30,8 @@ test('a Go client gets no answer to a send-back that is refused, since it would 
     peer.socket.destroy();
     return stop(server, clock);
   });
-  const [refused, taken] = [String(ResponseCode.NO_PERMISSION), String(ResponseCode.SUCCESS)];
+  const refused = String(ResponseCode.NO_PERMISSION);
+  const taken = String(ResponseCode.SUCCESS);
   for (const how of ['now', 'deferred', 'held']) peer.write(sendBack('GO', 1, { code: refused, how }));
   // Without a code, the handler throws.
   peer.write(sendBack('GO', 2, {}));

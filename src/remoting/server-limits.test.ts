@@ -134,7 +134,8 @@ for (const reading of ['onread', 'data'] as const) {
           handled.push(`${request.channel.remoteAddress} ${request.opaque}`);
           request.respond(0);
         });
-        const [holder, other] = [await RawPeer.open(port), await RawPeer.open(port)];
+        const holder = await RawPeer.open(port);
+        const other = await RawPeer.open(port);
         for (const size of [100, 300_000]) {
           handled.length = 0;
           kept = undefined;
@@ -203,7 +204,8 @@ for (const reading of ['onread', 'data'] as const) {
           most = Math.max(most, inTurn);
           inTurn = 0;
         });
-        const [flood, other] = [await RawPeer.open(port), await RawPeer.open(port)];
+        const flood = await RawPeer.open(port);
+        const other = await RawPeer.open(port);
         const frames = Buffer.concat(Array.from({ length: 1000 }, (_, i) => requestFrame(CODE, i, null, null, true)));
         const mostOf = async (): Promise<number> => {
           const goal = handled + 1000;
@@ -254,7 +256,8 @@ for (const reading of ['onread', 'data'] as const) {
           request.respond(0);
         });
         server.holdWhile(() => pressed);
-        const [flood, other] = [await RawPeer.open(port), await RawPeer.open(port)];
+        const flood = await RawPeer.open(port);
+        const other = await RawPeer.open(port);
         const floods = (): number => handled.get(flood.address) ?? 0;
         const frame = requestFrame(CODE, 0, null, Buffer.alloc(50_000), true);
         const sendFlood = (frames: number): void => flood.write(Buffer.concat(Array(frames).fill(frame)));

@@ -80,8 +80,9 @@ export class ServerRequests {
       const version = toJson(page['dataVersion'] ?? null);
       // After each change of the table, paging must begin again at the first page. So a table that keeps changing can
       // only be read in one piece.
-      if (count > 0 && version !== dataVersion)
+      if (count > 0 && version !== dataVersion) {
         return parseJson((await this.ask(address, table.request, null)).body) as JsonObject;
+      }
       dataVersion = version;
       const parts = table.maps.map((name) => page[name]).map((part) => (isJsonObject(part) ? part : {}));
       for (const [i, name] of table.maps.entries()) Object.assign(maps[name]!, parts[i]);

@@ -133,8 +133,9 @@ export class RemotingServer {
 
   /** Yields the entries of `traffic` one by one. Connections may come and go meanwhile. @internal */
   *eachTraffic(): Generator<[address: string, Traffic]> {
-    for (const channels of [this.#loopbacks, this.#channels])
+    for (const channels of [this.#loopbacks, this.#channels]) {
       for (const { remoteAddress, traffic } of channels) yield [remoteAddress, { ...traffic }];
+    }
   }
 
   /** The number of requests that wait for their answer, on all connections. */

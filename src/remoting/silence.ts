@@ -12,7 +12,8 @@ export type Silence = 'absent' | 'unreachable' | 'slow' | 'refusing';
 /** `reason` is the text of an error of remoting. */
 export function silenceOf(reason: string): Silence {
   if (/\bECONNREFUSED\b/.test(reason)) return 'absent';
-  if (/did not answer request|TLS handshake did not end|no connection to \S+ within|took longer than/.test(reason))
+  if (/did not answer request|TLS handshake did not end|no connection to \S+ within|took longer than/.test(reason)) {
     return 'slow';
+  }
   return /cannot connect to|nothing has arrived/.test(reason) && !reason.includes('TLS') ? 'unreachable' : 'refusing';
 }

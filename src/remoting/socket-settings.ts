@@ -56,7 +56,8 @@ function isGivenAs(settings: Settings | undefined, key: string, value: boolean):
 }
 
 function buffers(settings: Settings | undefined, sendKey: string, receiveKey: string): { tune?: SocketTuner } {
-  const [send, receive] = [given(settings, sendKey) ?? 0, given(settings, receiveKey) ?? 0];
+  const send = given(settings, sendKey) ?? 0;
+  const receive = given(settings, receiveKey) ?? 0;
   return send > 0 || receive > 0 ? { tune: bufferSizes(send, receive) } : {};
 }
 

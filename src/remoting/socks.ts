@@ -14,9 +14,12 @@ export interface SocksProxy {
 }
 
 const VERSION = 5;
-const [NO_LOGIN, PASSWORD_LOGIN] = [0, 2];
+const NO_LOGIN = 0;
+const PASSWORD_LOGIN = 2;
 const CONNECT = 1;
-const [IPV4, HOST_NAME, IPV6] = [1, 3, 4];
+const IPV4 = 1;
+const HOST_NAME = 3;
+const IPV6 = 4;
 const MAX_TEXT_BYTES = 255;
 /** As in RocketMQ, this range also stands for all host names. */
 const EVERYWHERE = '0.0.0.0/0';

@@ -30,7 +30,8 @@ export class TextMask {
 
   /** `free` has 0xff for each free byte of `text`. The text must be at least four bytes long. */
   constructor(text: Uint8Array, free: Uint8Array) {
-    const [textView, freeView] = [viewOf(text), viewOf(free)];
+    const textView = viewOf(text);
+    const freeView = viewOf(free);
     const runAt = (at: number): number[] => [textView.getFloat64(at, true), textView.getFloat64(at + 8, true)];
     // Two doubles are equal if and only if their bytes are equal, except for zeros and NaN. So bytes that read as one
     // of those form no run, and `every(Boolean)` excludes them.
@@ -61,8 +62,9 @@ export class TextMask {
     const runs = this.#runs;
     for (let i = 0; i < runStarts.length; i++) {
       const at = start + runStarts[i]!;
-      if (bytes.getFloat64(at, true) !== runs[2 * i] || bytes.getFloat64(at + 8, true) !== runs[2 * i + 1])
+      if (bytes.getFloat64(at, true) !== runs[2 * i] || bytes.getFloat64(at + 8, true) !== runs[2 * i + 1]) {
         return false;
+      }
     }
     const words = this.#words;
     for (let i = 0; i < words.length; i += 3) {

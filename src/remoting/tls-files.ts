@@ -160,7 +160,8 @@ export class TlsFiles {
     if (certPath === undefined) return undefined;
     const { validFrom, validTo } = new X509Certificate(String(cert));
     const now = this.#deps.clock.now();
-    const [fromMs, toMs] = [Date.parse(validFrom), Date.parse(validTo)];
+    const fromMs = Date.parse(validFrom);
+    const toMs = Date.parse(validTo);
     if (now > toMs) return `the certificate ${certPath} expired on ${timeText(toMs)}`;
     return now < fromMs ? `the certificate ${certPath} is not valid before ${timeText(fromMs)}` : undefined;
   }

@@ -6,7 +6,8 @@ import { RawPeer, requestFrame, stop } from './raw-peer.test.support.ts';
 import { RemotingServer } from './server.ts';
 
 test('an unsupported request code is logged once, whoever refuses it, and a flood of codes is not', async (t) => {
-  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const clock = new FakeClock();
+  const logger = new CollectingLogger();
   const server = new RemotingServer({ clock, logger });
   server.register(RequestCode.ADD_BROKER, (request) => request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED));
   const peer = await RawPeer.open(await server.listen('127.0.0.1', 0));

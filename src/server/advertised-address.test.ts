@@ -98,7 +98,8 @@ test('addresses with ports', () => {
 });
 
 test('IPv6 is opened only if clients are to come by it', () => {
-  const [six, four] = [local('eth0', 'fd00::5'), local('eth0', '10.0.0.4')];
+  const six = local('eth0', 'fd00::5');
+  const four = local('eth0', '10.0.0.4');
   assert.equal(listenAddress('0.0.0.0', undefined, [lo, six]), '::');
   assert.equal(listenAddress('0.0.0.0', 'FD00:0::5', [four, six]), '::');
   assert.equal(listenAddress('0.0.0.0', undefined, [four, six]), '0.0.0.0');

@@ -115,8 +115,9 @@ function suggestion({ container, controller, namesrv, broker, grpc }: ServerFact
   if (controller !== undefined && namesrv === undefined) {
     return `brokers with enableControllerMode=true and controllerAddr=${controller}`;
   }
-  if (grpc !== undefined && broker === undefined)
+  if (grpc !== undefined && broker === undefined) {
     return 'a producer of rocketmq-client-nodejs, with this address as its endpoints';
+  }
   if (broker === undefined) return `${gantry} broker -n ${namesrv}`;
   const address = namesrv ?? broker.namesrvAddrs[0];
   if (address === undefined) return `${gantry} broker -n HOST:9876, since no name server knows of this broker`;

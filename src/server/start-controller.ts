@@ -40,8 +40,9 @@ export function controllerSettings(options: ControllerCommandOptions): Settings 
     add('controllerDLegerSelfId', 'n0', 'the default');
     add('controllerStorePath', store ?? defaultFolder('./gantry-controller', 'controller'), '--store');
   } else {
-    if (port !== undefined)
+    if (port !== undefined) {
       throw new GantryError('CONFIG_VALUE', `--port: set it in the list of peers in ${configFile}`);
+    }
     add('bindAddress', host, '--host');
     add('controllerStorePath', store, '--store');
   }

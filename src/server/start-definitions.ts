@@ -24,8 +24,9 @@ export async function planDefinitions(
   const { AdminRequests, routesAt } = await import('../client/index.ts');
   const { MASTER_ID, RemotingClient } = await import('../remoting/index.ts');
   const entries = await loadDefinitions(path, { fs: nodeFileSystem, environment, stream: createReadStream });
-  if (isSlaveRole(settings.value('brokerRole')))
+  if (isSlaveRole(settings.value('brokerRole'))) {
     throw new GantryError('CONFIG_VALUE', '--definitions needs a master; a slave copies what its master has');
+  }
   return async (nameServer, names, logger) => {
     const deps = { clock: systemClock, logger, findings: loggedFindings(logger) };
     const credentials =
@@ -44,8 +45,9 @@ export async function planDefinitions(
       isAlone && !entry.brokers?.some((name) => names.includes(name)) ? { ...entry, brokers: undefined } : entry,
     );
     try {
-      if (!(await waitFor(systemClock, areElected, { limitMs: MAX_ELECTION_MS, everyMs: 100 })))
+      if (!(await waitFor(systemClock, areElected, { limitMs: MAX_ELECTION_MS, everyMs: 100 }))) {
         throw new GantryError('NO_ROUTE', `${path} cannot be applied, since a broker group has no master`);
+      }
       const scope = { requests, masters, nowMs: systemClock.now(), caller: credentials?.accessKey };
       const { changes, risks } = await applyFile(scope, placed);
       for (const risk of risks) logger.warn(risk);

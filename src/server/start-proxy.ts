@@ -118,12 +118,14 @@ async function openBeside(
     });
     running.push(() => proxy.close());
     // On a developer's machine, port 8080 is left free for other programs.
-    if (isPublicProxy(settings) || settings.isGiven('remotingListenPort'))
+    if (isPublicProxy(settings) || settings.isGiven('remotingListenPort')) {
       await openSecondPort(proxy, settings, logger);
+    }
     return formatAddress(host, proxy.port);
   } catch (error) {
-    if (!(error instanceof GantryError) || error.code !== 'PORT_TAKEN' || settings.isGiven('grpcServerPort'))
+    if (!(error instanceof GantryError) || error.code !== 'PORT_TAKEN' || settings.isGiven('grpcServerPort')) {
       throw error;
+    }
     logger.warn(`${errorText(error)}: gRPC clients are not served; --proxy-port names another one`);
     return undefined;
   }

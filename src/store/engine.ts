@@ -262,7 +262,8 @@ export class Engine {
     const isNoted = this.#noteLostEnd();
     if (isNoted) markBoot(fs, config.storePathRootDir);
     this.lostEnd.showsOnlySynced(isNoted && showsOnlySynced(config));
-    const [dispatched, recordAt] = [() => dispatcher.dispatched, (offset: number) => this.reader.recordAt(offset)];
+    const dispatched = () => dispatcher.dispatched;
+    const recordAt = (offset: number) => this.reader.recordAt(offset);
     this.#rows = await openRows({ ...this.#deps, log: this.log, isCleanStart: report.clean, dispatched, recordAt });
     if (this.#rows !== undefined) {
       for (const floor of [this.#rows.trans, this.#rows.timer]) this.retention.addFloor(floor);

@@ -43,7 +43,8 @@ export async function* candidatesOfKey(
   for (const { dispatched } = dispatcher; ; await nextTurn(clock)) {
     const trouble = index.trouble ?? log.syncFailure?.message;
     if (trouble !== undefined) throw new GantryError('IO', `the index may lack keys: ${trouble}`);
-    if (dispatcher.indexed >= Math.min(dispatched, dispatcher.dispatched))
+    if (dispatcher.indexed >= Math.min(dispatched, dispatcher.dispatched)) {
       return yield* index.allCandidates(topic, key);
+    }
   }
 }

@@ -115,7 +115,8 @@ export async function loadStore(config: MessageStoreConfig, deps: StoreDependenc
   const { logger, findings, failStop, recordEvent } = reportersOf(deps);
   const root = config.storePathRootDir;
   const fs = withTopicFolders(deps.fs ?? nodeFileSystem, root, true);
-  const [list, fileSize] = [logFoldersOf(config), config.mappedFileSizeCommitLog];
+  const list = logFoldersOf(config);
+  const fileSize = config.mappedFileSizeCommitLog;
   const limits = () => diskLimits(config, fs.partitionBytes(root));
   const folders = new LogFolders({ fs, clock, logger, root, list, fileSize, limits });
   // The parser starts its threads only if there is much to parse.

@@ -52,8 +52,11 @@ async function drain(store: MessageStore, topic: string): Promise<string[]> {
     const records = await new Promise<Buffer>((resolve, reject) => {
       const step = (error?: Error): void => {
         if (error !== undefined) return reject(error);
-        if (!store.select({ topic, queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter: ALL }, result, step))
+        if (
+          !store.select({ topic, queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter: ALL }, result, step)
+        ) {
           return;
+        }
         const bytes = Buffer.alloc(result.totalBytes);
         if (store.copyRecords(result, bytes, 0, step)) resolve(bytes);
       };
@@ -144,8 +147,9 @@ test('a truncate that is no record boundary changes nothing; one that is cuts lo
           result,
           step,
         )
-      )
+      ) {
         resolve();
+      }
     };
     step();
   });

@@ -326,8 +326,9 @@ export class MessageStore {
   putBatch(batch: LongBatch, result: PutResult): void {
     result.status = batch.status;
     result.reason = batch.reason;
-    if (result.status === PutMessageStatus.PUT_OK)
+    if (result.status === PutMessageStatus.PUT_OK) {
       result.status = this.#guard.check(batch.request, result, this.#turns.asked);
+    }
     if (result.status === PutMessageStatus.PUT_OK) result.status = this.#appender.appendEncoded(batch, result);
     batch.release();
     if (result.status !== PutMessageStatus.PUT_OK) return;
@@ -476,8 +477,9 @@ export class MessageStore {
   /** Returns the store time of the message at a queue offset, or -1 if there is none. */
   messageStoreTimestamp(topic: string, queueId: number, offset: number): Promise<number> {
     const compacted = this.#compactedPart(topic, queueId);
-    if (compacted === undefined || offset >= this.minOffsetInLog(topic, queueId))
+    if (compacted === undefined || offset >= this.minOffsetInLog(topic, queueId)) {
       return this.#readers.storeTimestamp(topic, queueId, offset);
+    }
     return compacted.reads.firstWith('queueOffset', offset).then((unit) => unit?.storeTimestamp ?? -1);
   }
 

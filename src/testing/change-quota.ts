@@ -20,6 +20,7 @@ export async function changeQuota(master: Broker, resource: string, limits?: Quo
   const code = limits === undefined ? RequestCode.GANTRY_DELETE_QUOTA : RequestCode.GANTRY_SET_QUOTA;
   const body = Buffer.from(JSON.stringify(limits ?? {}));
   const response = await channel.ask(code, { resource }, body).finally(() => channel.close());
-  if (response.code !== ResponseCode.SUCCESS)
+  if (response.code !== ResponseCode.SUCCESS) {
     throw new BrokerError(`the quota of ${resource}`, master.address, response);
+  }
 }

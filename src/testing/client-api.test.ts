@@ -62,8 +62,9 @@ test("a Map of properties and the official client's names work", async (t) => {
 
 test('a slip that does no harm is a warning, given once', async (t) => {
   const { broker, producer, reading, warnings } = await start(t);
-  for (let i = 0; i < 2; i++)
+  for (let i = 0; i < 2; i++) {
     await producer.send({ topic: 'T', body: 'x', key: 'k', flag: '5' } as OutgoingMessage & never);
+  }
   assert.equal((await broker.messages('T'))[0]!.flag, 5);
   new PullConsumer({ ...reading, autocommit: false } as never);
   assert.deepEqual(warnings(), [

@@ -118,8 +118,9 @@ test('a transaction is open with its checks, rolled back, committed or parked, a
   const check = async (): Promise<LocalTransactionState> => 'UNKNOW';
   const producer = await started(new TransactionProducer({ ...base, group: 'P', topics: ['T'], check }));
   const outcomes = { open: 'UNKNOW', back: 'ROLLBACK_MESSAGE', done: 'COMMIT_MESSAGE' } as const;
-  for (const [key, outcome] of Object.entries(outcomes))
+  for (const [key, outcome] of Object.entries(outcomes)) {
     await producer.sendInTransaction({ topic: 'T', body: key, keys: [key] }, async () => outcome);
+  }
   const states = async () => (await Promise.all(Object.keys(outcomes).map(fate))).map(({ state }) => state).join();
   await until(async () => (await states()) === 'transaction-open,rolled-back,visible');
   await server.advance('10s');

@@ -19,7 +19,10 @@ const topics = {
   later: { attributes: { 'message.type': 'DELAY' } },
   paid: { attributes: { 'message.type': 'TRANSACTION' } },
 };
-const [DELAY, TRANSACTION, COMMIT, OK] = [3, 4, 1, 20_000];
+const DELAY = 3;
+const TRANSACTION = 4;
+const COMMIT = 1;
+const OK = 20_000;
 
 for (const isReal of [false, true]) {
   const name = `a gRPC client and the test's clock work with ${isReal ? 'the real' : 'the simulated'} RocksDB`;

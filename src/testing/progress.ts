@@ -141,8 +141,9 @@ async function retriesOn(broker: Broker, group: string): Promise<number> {
   // The timer counts a message only once it has read it from its topic.
   const lists = timer.position === undefined ? [] : [read(broker, TIMER_TOPIC, 0, timer.position.queueOffset)];
   const timed = timer.metrics.count(topic);
-  for (const queueId of queuesOf(broker, SCHEDULE_TOPIC))
+  for (const queueId of queuesOf(broker, SCHEDULE_TOPIC)) {
     lists.push(read(broker, SCHEDULE_TOPIC, queueId, schedule.offsets.of(queueId + 1)));
+  }
   const waiting = (await Promise.all(lists)).flat();
   return timed + waiting.filter(({ properties }) => properties.get(PropertyName.REAL_TOPIC) === topic).length;
 }

@@ -42,9 +42,11 @@ export class RunningHandlers {
         const unfinished = [...committed.keys()].flatMap(
           (queueId) => pop.account.of({ group, queueId, topic })?.unfinished ?? [],
         );
-        for (const one of unfinished)
-          if (one.isLeased && one.isHeld(clock.now()) && one.dueMs <= targetMs && one.holder?.isOpen)
+        for (const one of unfinished) {
+          if (one.isLeased && one.isHeld(clock.now()) && one.dueMs <= targetMs && one.holder?.isOpen) {
             text += `${one.offset}+${one.count} `;
+          }
+        }
       }
     }
     return text;

@@ -174,8 +174,9 @@ async function open(
   const masters = (): Broker[] =>
     [...groups.values()].flatMap((group) => masterOf(group.filter(({ state }) => state === 'running'))?.broker ?? []);
   // The first master has all warnings about the options. The others would add that the topics spread, which is meant.
-  for (const [at, master] of masters().entries())
+  for (const [at, master] of masters().entries()) {
     await createTopicsAndGroups(master, namesrvAddress, options, at === 0 ? warnings : silentLogger);
+  }
   // Wait until the slaves have copied topics and groups. That takes two rounds, since the first may have begun before
   // they were created.
   for (const _round of [1, 2]) await Promise.all(members.map(({ broker }) => broker.internals.role.synchronized()));

@@ -55,8 +55,9 @@ export class TestClock implements MovableClock {
   nextMs(leastDelay = 0): number {
     checkArgument('leastDelay', leastDelay, is.number());
     let next = Number.POSITIVE_INFINITY;
-    for (const { at, delay, interval } of this.#pending)
+    for (const { at, delay, interval } of this.#pending) {
       if (interval === 0 && delay >= leastDelay) next = Math.min(next, at);
+    }
     return Math.max(0, next - this.monotonic());
   }
 

@@ -212,8 +212,9 @@ export abstract class TestHelpers {
    */
   async advance(duration: number | string): Promise<void> {
     const { clock } = this.#deps;
-    if (!('advance' in clock && 'nextMs' in clock))
+    if (!('advance' in clock && 'nextMs' in clock)) {
       throw new TypeError('the clock that this broker was given has no advance()');
+    }
     const ms = toMs(duration);
     await this.#deps.elected(WAIT_MS);
     await travel(clock as MovableClock, ms, this.#deps.masters());

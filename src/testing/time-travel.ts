@@ -75,8 +75,9 @@ async function quiet(brokers: readonly Broker[], patience: { leftMs: number }): 
     if (
       now !== last ||
       brokers.some(({ internals: context }) => context.timer.readsRows || context.transactions.rows?.isChecking)
-    )
+    ) {
       turns = 0;
+    }
     last = now;
   }
 }

@@ -75,8 +75,9 @@ async function tryAll(calls: readonly Call[], values: readonly unknown[] = WRONG
     const [, , good] = call;
     const paths = places(good);
     for (const path of paths) {
-      for (const wrong of values)
+      for (const wrong of values) {
         await attempt(call, replaced(good, path, wrong), `${shown(wrong)} as ${path.join('.')}`);
+      }
     }
     if (paths.length === 0 || runs === 0) continue;
     const changes = fc.array(fc.tuple(fc.constantFrom(...paths), anyWrong), { minLength: 1, maxLength: 3 });
@@ -468,8 +469,9 @@ test('the test broker outlives wrong values', async (t) => {
     [null, Number.NaN, {}, 7n, Symbol('wrong')],
     0,
   );
-  for (const group of [undefined, 1, {}])
+  for (const group of [undefined, 1, {}]) {
     await assert.rejects(broker.waitUntilConsumed(group as never), /^GantryError: group is/);
+  }
 });
 
 test('startBroker refuses wrong values, or starts a broker that works', async (t) => {

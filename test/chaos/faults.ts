@@ -125,13 +125,15 @@ async function replaceAll({ brokers, healed, master }: Scene): Promise<void> {
 /** Follows docs/operate/upgrade.md. Name server and controllers come first or last, and the proxy at its next restart. */
 async function upgrade({ brokers, healed, master, random, servers }: Scene): Promise<void> {
   for (const server of servers.all) server.program = GANTRY;
-  const [others, members] = [[servers.namesrv, ...servers.controllers], servers.groups.flat()];
+  const others = [servers.namesrv, ...servers.controllers];
+  const members = servers.groups.flat();
   const slavesFirst = [...members.filter((broker) => broker !== master), master];
   for (const server of random.int(2) === 0 ? [...others, ...slavesFirst] : [...slavesFirst, ...others]) {
     const handover = ['cluster', 'handover', '-n', servers.namesrv.addr, '-b', server.addr, '--yes'];
     // The witness never stops sending to a former master, so the command must not wait for that.
-    if (members.includes(server) && brokers.length > 2)
+    if (members.includes(server) && brokers.length > 2) {
       await run(process.execPath, [GANTRY, ...handover, '--wait-for-replicas', '1m', '--linger', '0s']);
+    }
     await down([server], atOnce, 'SIGTERM');
     await healed();
   }
@@ -143,7 +145,9 @@ async function storm(scene: Scene): Promise<void> {
   const candidates = [master, ...peers(scene)];
   const victims = new Set([0, 1, 2].map(() => candidates[random.int(candidates.length)]!));
   const blows = [...victims].map(async (victim) => {
-    const [kind, beforeMs, ms] = [random.int(3), random.int(300), random.int(4000)];
+    const kind = random.int(3);
+    const beforeMs = random.int(300);
+    const ms = random.int(4000);
     await delay(beforeMs);
     if (kind === 0) await down([victim], () => delay(ms / 2));
     else if (kind === 1) await paused(victim, () => delay(ms));

@@ -14,8 +14,13 @@ export function setDiskFull(full: boolean): void {
 /** As on a real disk, bytes that a file already has room for can be written again. */
 function failure(fd: number, length: unknown, position: unknown): Error | undefined {
   if (!isFull || fd <= LAST_STANDARD_STREAM) return undefined;
-  if (typeof length === 'number' && typeof position === 'number' && position + length <= 512 * fs.fstatSync(fd).blocks)
+  if (
+    typeof length === 'number' &&
+    typeof position === 'number' &&
+    position + length <= 512 * fs.fstatSync(fd).blocks
+  ) {
     return undefined;
+  }
   return Object.assign(new Error('ENOSPC: no space left on device, write'), {
     code: 'ENOSPC',
     errno: -28,

@@ -9,7 +9,8 @@ const LOOK_MS = 50;
 const hangs = (): boolean => fs.existsSync('disk-hangs');
 
 for (const name of ['fsync', 'fdatasync'] as const) {
-  const [inPool, blocking] = [fs[name], fs[`${name}Sync`]];
+  const inPool = fs[name];
+  const blocking = fs[`${name}Sync`];
   const later = (fd: number, done: fs.NoParamCallback): void => {
     if (hangs()) setTimeout(later, LOOK_MS, fd, done);
     else inPool(fd, done);

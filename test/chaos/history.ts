@@ -66,17 +66,20 @@ export class History {
 
   received(group: Group, body: Uint8Array, nowMs: number): void {
     const entry = this.find(body);
-    if (entry === undefined)
+    if (entry === undefined) {
       return this.#note(`${group} got what was never sent`, Buffer.from(body).toString().slice(0, 40));
+    }
     const { id, dueMs = 0, key, number = 0, topic } = entry;
     if (!READS[group].includes(topic)) this.#note(`${group} got a message of another topic`, id);
-    if (topic === 'tx' && entry.verdict !== 'commit')
+    if (topic === 'tx' && entry.verdict !== 'commit') {
       this.#note(`${group} got a transaction that was not committed`, id);
+    }
     if (dueMs > nowMs) this.#note(`${group} got a timed message early`, `${id} by ${dueMs - nowMs} ms`);
     if (key !== undefined) {
       const highest = this.#highest.get(`${group} ${key}`) ?? -1;
-      if (number > highest + 1)
+      if (number > highest + 1) {
         this.#note(`${group} got a FIFO message before an earlier one`, `${key} ${number} after ${highest}`);
+      }
       this.#highest.set(`${group} ${key}`, Math.max(highest, number));
     }
     const got = this.got.get(group)!;

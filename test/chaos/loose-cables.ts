@@ -33,8 +33,9 @@ export function cutOff(ports: readonly number[]): void {
 
 /** Ends all connections that this process has dialled, as a firewall does that forgets them. */
 export function resetConnections(): void {
-  for (const socket of dialled.keys())
+  for (const socket of dialled.keys()) {
     socket.destroy(Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' }));
+  }
 }
 
 function hold(socket: Socket): void {

@@ -59,8 +59,9 @@ async function dropOut({ currentMaster, healed, master }: Scene): Promise<void> 
     await currentMaster().machine!.dropOut(ms);
     await delay(ms + 2000);
     await healed();
-    if (SHORT_DROP_OUTS_MS.includes(ms))
+    if (SHORT_DROP_OUTS_MS.includes(ms)) {
       assert.equal(currentMaster().name, master.name, `a drop-out of ${ms} ms has caused an election`);
+    }
   }
 }
 

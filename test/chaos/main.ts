@@ -73,8 +73,9 @@ const command = new Command('npm run chaos --')
 const options = command.opts<Options>();
 const hasMachines = options.machines === true;
 const modes = command.args.length > 0 ? (command.args as Mode[]) : hasMachines ? MACHINE_MODES : MODES;
-if (hasMachines && (options.upgradeFrom !== undefined || !modes.every((mode) => MACHINE_MODES.includes(mode))))
+if (hasMachines && (options.upgradeFrom !== undefined || !modes.every((mode) => MACHINE_MODES.includes(mode)))) {
   command.error(`--machines is for the modes ${MACHINE_MODES.join(' and ')}, without --upgrade-from`);
+}
 const obstacle = hasMachines ? whyNoMachines() : undefined;
 if (obstacle !== undefined) command.error(obstacle);
 const commit = options.upgradeFrom === 'release' ? RELEASES.at(-1)!.commit : options.upgradeFrom;
@@ -83,8 +84,9 @@ const firstProgram = commit === undefined ? undefined : (await build(commit)).bi
 const plans = Array.from({ length: options.seeds }, (_, n) => options.seed + n).flatMap((seed) =>
   modes.map((mode) => planOf(mode, seed)),
 );
-if (options.jobs > MAX_JOBS_WITH_START && plans.some(({ mode }) => mode === 'start'))
+if (options.jobs > MAX_JOBS_WITH_START && plans.some(({ mode }) => mode === 'start')) {
   command.error(`the mode start allows at most ${MAX_JOBS_WITH_START} jobs`);
+}
 const results: Result[] = [];
 await Promise.all(Array.from({ length: options.jobs }, (_, job) => work(job)));
 report();
@@ -92,8 +94,9 @@ report();
 function planOf(mode: Mode, seed: number): Plan {
   if (!MODES.includes(mode)) command.error(`${mode} is not one of ${MODES.join(', ')}`);
   const faults = options.faults ?? dealFaults({ mode, hasMachines }, seed, options.steps);
-  for (const name of faults)
+  for (const name of faults) {
     if (!faultNames({ mode, hasMachines }).includes(name)) command.error(`${mode} has no fault ${name}`);
+  }
   const settings = Object.fromEntries((options.set ?? []).map((pair) => pair.split(/=(.*)/s, 2)));
   const groups = options.groups ?? (mode === 'start' ? 2 : 2 - (seed % 2));
   if (firstProgram !== undefined && mode === 'start') command.error('--upgrade-from needs modes other than start');
@@ -105,8 +108,9 @@ async function work(job: number): Promise<void> {
   const firstPort = FIRST_PORT + job * PORTS_PER_JOB;
   // Starts are what takes most of the CPU, so the jobs don't begin together.
   await delay(job * 5000);
-  for (let plan = plans.shift(); plan !== undefined; plan = plans.shift())
+  for (let plan = plans.shift(); plan !== undefined; plan = plans.shift()) {
     results.push(await runSeed(plan, `${firstPort}-${firstPort + PORTS_PER_JOB - 1}`));
+  }
 }
 
 async function runSeed(plan: Plan, ports: string): Promise<Result> {

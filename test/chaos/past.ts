@@ -52,8 +52,9 @@ export class Past {
     if (!this.#hasUsers) return;
     const body = JSON.stringify({ username: 'application', password: 'chaos-application-1', userType: 'Normal' });
     // Earlier versions copy no users, so their operators create each on all members.
-    for (const addr of firstProgram === undefined ? [master] : this.#brokers.map((broker) => broker.addr))
+    for (const addr of firstProgram === undefined ? [master] : this.#brokers.map((broker) => broker.addr)) {
       await this.#requests.ask(addr, 'AUTH_CREATE_USER', { username: 'application' }, { body });
+    }
   }
 
   /** Returns one line for each thing that a broker does not know. In a healthy group, any of them could lead now. */
@@ -95,8 +96,9 @@ export class Past {
   /** Fills two files of the log, and has all brokers remove them, as retention does after three days. */
   async #expire(mode: Mode, master: string): Promise<void> {
     const minimum = 2 * LOG_FILE_BYTES;
-    while ((await logRange(this.#requests, master)).end <= minimum)
+    while ((await logRange(this.#requests, master)).end <= minimum) {
       await this.#send(master, 'filler', 'f'.repeat(FILLER_BYTES));
+    }
     const then = new Date(Date.now() - AGE_MS);
     await this.#onAll('the expiry of two files', async (addr, at) => {
       const folder = logFolder(mode, this.#brokers[at]!, at);

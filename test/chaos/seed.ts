@@ -177,21 +177,24 @@ async function expectFindings({ namesrvAddr }: Servers, name: string, fromMs: nu
 async function untilHealthy({ all, namesrvAddr }: Servers, after: string): Promise<string[]> {
   let last: string[] = [];
   for (const endMs = Date.now() + HEAL_MS; ; await delay(1000)) {
-    for (const { name, death } of all)
+    for (const { name, death } of all) {
       if (death !== undefined) throw new Error(`${name} has ended by itself:\n${death}`);
+    }
     const findings = await askDoctor(namesrvAddr);
     if (findings.length === 0) return last;
     last = [...new Set(findings.map(({ id }) => id))];
-    if (Date.now() > endMs)
+    if (Date.now() > endMs) {
       throw new Error(`not healthy ${HEAL_MS / 1000} s after ${after}: ${findings.map(({ text }) => text).join(' ')}`);
+    }
   }
 }
 
 async function compareStores({ controllers, groups, proxy, requests, supervisor }: Servers): Promise<void> {
   const ends = await Promise.all(groups.map((brokers) => commonLogEnd(requests, brokers)));
   // Without the controllers, no election follows the stop of a master.
-  for (const servers of supervisor ? [[supervisor]] : [[proxy, ...controllers], groups.flat()])
+  for (const servers of supervisor ? [[supervisor]] : [[proxy, ...controllers], groups.flat()]) {
     await Promise.all(servers.map((server) => server.stop('SIGTERM')));
+  }
   for (const [at, brokers] of groups.entries()) problems.push(...(await storeProblems(plan.mode, brokers, ends[at]!)));
 }
 

@@ -132,7 +132,8 @@ async function startTogether(dir: string, plan: Plan, portRange: string): Promis
     }),
   );
   await supervisor.start();
-  const [grpcAddr, all] = [`${HOST}:${ports.proxy}`, [supervisor, ...groups.flat()]];
+  const grpcAddr = `${HOST}:${ports.proxy}`;
+  const all = [supervisor, ...groups.flat()];
   return {
     namesrv: supervisor,
     namesrvAddr: supervisor.addr,

@@ -11,12 +11,14 @@ function failover(resumeMs: number) {
   const history = new History();
   const times = Array.from({ length: 300 }, (_, n) => 100 * n);
   const deliver = (entry: Sent, atMs: number, groups = GROUPS): void => {
-    for (const group of groups)
+    for (const group of groups) {
       if (READS[group].includes(entry.topic)) history.received(group, Buffer.from(bodyOf(entry)), atMs);
+    }
   };
   for (const ms of times.filter((ms) => ms < 10_000 || ms >= resumeMs)) {
-    for (const by of ['remoting', 'grpc'] as const)
+    for (const by of ['remoting', 'grpc'] as const) {
       deliver(Object.assign(history.add({ topic: 'single', by }, ms), { ackedMs: ms }), ms);
+    }
   }
   const beats = times
     .filter((ms) => ms < 10_000 || ms >= 13_000)

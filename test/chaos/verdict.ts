@@ -80,10 +80,12 @@ export class Verdict {
   longestGap(by: Protocol): { ms: number; fromMs: number } {
     const sent = [...this.#history.sent.values()].filter((entry) => entry.by === by && entry.topic === 'single');
     const acks = sent.flatMap(({ ackedMs }) => ackedMs ?? []).sort((a, b) => a - b);
-    const [firstMs, lastMs] = [sent[0]?.sentMs ?? 0, sent.at(-1)?.sentMs ?? 0];
+    const firstMs = sent[0]?.sentMs ?? 0;
+    const lastMs = sent.at(-1)?.sentMs ?? 0;
     let longest = { ms: 0, fromMs: 0 };
     for (const span of this.#served) {
-      const [beginMs, endMs] = [Math.max(span[0], firstMs), Math.min(span[1], lastMs)];
+      const beginMs = Math.max(span[0], firstMs);
+      const endMs = Math.min(span[1], lastMs);
       const times = [beginMs, ...acks.filter((ms) => ms > beginMs && ms < endMs), endMs];
       for (const [at, toMs] of times.slice(1).entries()) {
         const away = by === 'grpc' ? this.#proxyAway().find(([from, to]) => times[at]! < to && toMs > from) : undefined;
@@ -108,15 +110,18 @@ export class Verdict {
       const nextMs = this.#episodes[at + 1]?.fromMs ?? Number.POSITIVE_INFINITY;
       const isLong = ([beginMs, endMs]: Span): boolean =>
         Math.min(endMs, nextMs) - Math.max(beginMs, fromMs) > MAX_EXTRA_GAP_MS;
-      if (!this.#served.some(isLong))
+      if (!this.#served.some(isLong)) {
         yield `no master served steadily after ${name}, so gaps cannot be judged; is the machine too busy?`;
+      }
     }
-    if (this.#hasMachines && this.longestOutageMs > MAX_OUTAGE_MS)
+    if (this.#hasMachines && this.longestOutageMs > MAX_OUTAGE_MS) {
       yield `the group took no messages for ${this.longestOutageMs} ms`;
+    }
     for (const by of ['remoting', 'grpc'] as const) {
       const { ms, fromMs } = this.longestGap(by);
-      if (ms > (this.#hasMachines ? MAX_SILENT_GAP_MS : MAX_EXTRA_GAP_MS))
+      if (ms > (this.#hasMachines ? MAX_SILENT_GAP_MS : MAX_EXTRA_GAP_MS)) {
         yield `the ${by} producer was not served for ${ms} ms from ${this.#when(fromMs)}, while a master was`;
+      }
     }
     for (const group of GROUPS) {
       const lost = this.#history.missing(group).map(({ id, sentMs }) => `${id}, sent ${this.#when(sentMs)}`);

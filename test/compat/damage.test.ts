@@ -118,9 +118,11 @@ async function assertKeys(fs: MemoryFileSystem, minimum: number, end: number): P
       if (key === null || key === '') continue;
       const found = await candidates(index, message.topic, key, 0, Number.MAX_SAFE_INTEGER, 'K');
       const note = `${message.topic} ${key} at ${message.physicalOffset}`;
-      if (there) assert.ok(found.includes(message.physicalOffset), `${note} is not found`);
-      else if (message.physicalOffset >= end)
+      if (there) {
+        assert.ok(found.includes(message.physicalOffset), `${note} is not found`);
+      } else if (message.physicalOffset >= end) {
         assert.ok(!found.includes(message.physicalOffset), `${note} is still there`);
+      }
     }
   }
 }

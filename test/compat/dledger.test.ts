@@ -27,7 +27,8 @@ async function assertHasQueues(store: MessageStore, manifest: GoldenManifest): P
 }
 
 test("Java's DLedger store opens with all its records, and its index is built again byte for byte", async () => {
-  const [fs, manifest] = [goldenDisk('550-dledger'), goldenManifest('550-dledger')];
+  const fs = goldenDisk('550-dledger');
+  const manifest = goldenManifest('550-dledger');
   const units = (): Buffer => {
     const bytes = Buffer.alloc(65_536);
     fs.open(`${ROOT}/dledger-n0/index/${'0'.repeat(20)}`, 'read').readSync(bytes, 0, bytes.length, 0);
@@ -46,7 +47,8 @@ test("Java's DLedger store opens with all its records, and its index is built ag
 });
 
 test('entries that Java has cut but not erased do not come back', async () => {
-  const [disk, { messages, brokerConf }] = [goldenDisk('550-dledger'), goldenManifest('550-dledger')];
+  const disk = goldenDisk('550-dledger');
+  const { messages, brokerConf } = goldenManifest('550-dledger');
   disk.removeTree(`${ROOT}/dledger-n0/index`);
   const end = messages.at(-1)!.physicalOffset + messages.at(-1)!.storeSize;
   const path = (base: number) => `${ROOT}/dledger-n0/data/${String(base).padStart(20, '0')}`;
@@ -66,7 +68,8 @@ test('entries that Java has cut but not erased do not come back', async () => {
 
 for (const name of ['550-plain-clean', '550-pool-propcrc']) {
   test(`${name} keeps its queues when it is converted to DLedger and back`, async () => {
-    const [fs, manifest] = [goldenDisk(name), goldenManifest(name)];
+    const fs = goldenDisk(name);
+    const manifest = goldenManifest(name);
     await convert(fs, manifest, ROOT, '/entries', 'n0');
     await convert(fs, manifest, '/entries', '/plain');
     for (const settings of [{ storePathRootDir: '/entries', ...MEMBER }, { storePathRootDir: '/plain' }]) {
@@ -79,7 +82,8 @@ for (const name of ['550-plain-clean', '550-pool-propcrc']) {
 }
 
 test('a conversion that fails leaves nothing behind', async () => {
-  const [fs, manifest] = [goldenDisk('550-plain-clean'), goldenManifest('550-plain-clean')];
+  const fs = goldenDisk('550-plain-clean');
+  const manifest = goldenManifest('550-plain-clean');
   const before = fs.list('/');
   fs.fail({ operation: 'write', path: '/data/', skip: 1, code: 'DISK_FULL' });
   await assert.rejects(convert(fs, manifest, ROOT, '/entries', 'n0'), { code: 'DISK_FULL' });

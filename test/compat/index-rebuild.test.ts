@@ -25,8 +25,9 @@ async function rebuilt(manifest: GoldenManifest): Promise<Uint8Array[]> {
     indexMsgTimestamp: 0,
   });
   for (const message of manifest.messages) {
-    if (!index.beginMessage(message.physicalOffset))
+    if (!index.beginMessage(message.physicalOffset)) {
       assert.fail(`offset ${message.physicalOffset} was taken for known`);
+    }
     if ((message.sysFlag & SYS_TRANSACTION) === SYS_ROLLBACK) continue;
     const seeds = topicSeeds(message.topic);
     const put = (seed: number, key: string): void => {

@@ -297,8 +297,9 @@ test('the check of a migration names the tier, the way back, and files that are 
   assert.equal(check(plain).findings[0]!.severity, 'warning');
   fs.remove(FIRST_LOG);
   assert.match(check().findings[0]!.text, /lacks 1 file/);
-  for (const end of ['', '.bak'])
+  for (const end of ['', '.bak']) {
     writeWhole(fs, `/j/store/config/tieredStoreMetadata.json${end}`, '{"topicMetadataTable":7}');
+  }
   assert.match(check().findings[0]!.text, /topicMetadataTable/);
   await assert.rejects(takeOver(t, fs), { code: 'CONFIG_FILE' });
 });

@@ -125,8 +125,9 @@ export async function read(
           result,
           ready,
         )
-      )
+      ) {
         resolve(true);
+      }
     });
     if (done) break;
   }

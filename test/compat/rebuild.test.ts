@@ -32,8 +32,9 @@ for (const name of FILE_STORES) {
     // Filter bits need the expressions of the consumers of that time; without them ext units are shorter and lie elsewhere.
     const withBits = name === '550-ext' ? ['GoldenExt'] : [];
     for (const files of [rebuilt, expected]) {
-      for (const path of [...files.keys()])
+      for (const path of [...files.keys()]) {
         if (withBits.some((topic) => path.includes(`/${topic}/`))) files.delete(path);
+      }
     }
     assert.ok(expected.size > 0);
     assertSameFiles(rebuilt, expected);

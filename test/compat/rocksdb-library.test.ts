@@ -43,8 +43,9 @@ for (const [golden, folder, what] of [
       const db = open(path);
       assert.throws(() => open(path), { code: 'STORE_LOCKED' });
       const batch = new WriteBatch();
-      for (const family of db.families)
+      for (const family of db.families) {
         db.scanSync(family, {}, (key, value) => batch.put(family, key, value).count > 0);
+      }
       await Promise.all([db.write(batch, 'no-wal'), db.flush(), ...db.families.map((family) => db.compact(family))]);
       assert.deepEqual(rowsOf(db), found);
       await db.close();
@@ -73,10 +74,12 @@ test('a damaged or missing file is named as damage', withLibrary(), async (t) =>
 
 test('a damaged WAL is named and costs one block; a torn end is no damage', withLibrary(), async (t) => {
   for (const isTorn of [false, true]) {
-    const [path, damageLogger] = [`${folderOf(t)}/db`, new CollectingLogger()];
+    const path = `${folderOf(t)}/db`;
+    const damageLogger = new CollectingLogger();
     const db = open(path);
-    for (let i = 0; i < 200; i++)
+    for (let i = 0; i < 200; i++) {
       await db.write(new WriteBatch().put(db.families[0]!, Buffer.from([i]), Buffer.alloc(1000, 1)), 'wal');
+    }
     await db.syncWal();
     await db.close();
     const name = readdirSync(path).find((file) => file.endsWith('.log'))!;

@@ -10,7 +10,8 @@ import { goldenDisk, ROOT, storeConfig } from './open-store.ts';
 
 for (const name of ['497-plain-crash', '550-ext', '550-features', '550-ipv6', '550-writewithoutmmap']) {
   test(`${name}: two passes read the whole log and find no damage`, async (t) => {
-    const [clock, logger] = [new FakeClock(1_796_500_000_000), new CollectingLogger()];
+    const clock = new FakeClock(1_796_500_000_000);
+    const logger = new CollectingLogger();
     const config = {
       ...storeConfig(goldenManifest(name).brokerConf),
       gantryCheckPauseMillis: 0,

@@ -98,8 +98,9 @@ for (const name of [...NAMES, '514-plain-crash', '533-plain-crash', '550-plain-c
     const { clock, broker } = await open(name, timerCheckpoint.lastReadTimeMs);
     const { store, timer } = broker.context;
     const before = new Map<string, number>();
-    for (const { topic, queueId } of store.queues())
+    for (const { topic, queueId } of store.queues()) {
       before.set(`${topic}/${queueId}`, store.maxOffsetInQueue(topic, queueId));
+    }
     const waiting = messages.filter(
       ({ topic, properties }) =>
         topic === TIMER_TOPIC && Number(properties['TIMER_OUT_MS']) >= timerCheckpoint.lastReadTimeMs,

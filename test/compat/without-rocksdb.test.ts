@@ -15,7 +15,8 @@ const PROGRAM = `${import.meta.dirname}/../../src/bin/gantry.js`;
 async function start(t: TestContext, lines: readonly string[], golden?: string) {
   const root = mkdtempSync(`${tmpdir()}/gantry-no-rocksdb-`);
   t.after(() => rmSync(root, { recursive: true }));
-  const [conf, store] = [`${root}/broker.conf`, `${root}/store`];
+  const conf = `${root}/broker.conf`;
+  const store = `${root}/store`;
   const sizes = Object.entries(golden === undefined ? {} : goldenManifest(golden).brokerConf)
     .filter(([key]) => /^(mappedFileSize|maxHash|maxIndex)/.test(key))
     .map((pair) => pair.join('='));

@@ -130,5 +130,6 @@ async function play(t: TestContext, fault: (typeof FAULTS)[number]): Promise<voi
   for (const { group } of models) await mq.waitUntilConsumed(group, { timeoutMs: 30_000 });
 }
 
-for (const fault of FAULTS)
+for (const fault of FAULTS) {
   test(`every view of the lag equals the model, with ${fault} in the middle`, (t) => play(t, fault));
+}

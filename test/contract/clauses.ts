@@ -30,8 +30,9 @@ export const CLAUSES: Readonly<Record<string, (trial: Trial) => Promise<void>>> 
     const isOwed = (job: Job, at: number) => !job.hasSucceeded || (kind.commitsOffsets && isBehindHeld(job, at));
     await trial.eventually(() => assert.equal(held.runs.length, 1));
     await trial.sleep(3000);
-    if (!kind.hidesPopped || order !== 'none')
+    if (!kind.hidesPopped || order !== 'none') {
       await trial.eventually(async () => assert.equal(await stage.lag(name), jobs.filter(isOwed).length));
+    }
     held.isHeld = false;
     await trial.untilDone();
     await trial.eventually(async () => assert.equal(await stage.lag(name), 0));
@@ -79,8 +80,9 @@ export const CLAUSES: Readonly<Record<string, (trial: Trial) => Promise<void>>> 
     if (order === 'none' || kind.reported?.[order] !== undefined) return;
     for (const [at, job] of jobs.entries()) {
       const before = jobs.slice(0, at).findLast((other) => other[order] === job[order]);
-      if (before !== undefined)
+      if (before !== undefined) {
         assert.ok(before.runs.at(-1)!.endedMs <= job.runs[0]!.beganMs, `${job.body} has overtaken ${before.body}`);
+      }
     }
   },
 };

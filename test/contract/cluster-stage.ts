@@ -39,8 +39,9 @@ export async function clusterStage(access: ClusterAccess): Promise<Stage> {
         consumeMessageOrderly: order !== 'none',
         attributes: order === 'key' ? { '+gantry.order': order } : {},
       };
-      for (const address of masters)
+      for (const address of masters) {
         await requests.ask(address, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { body: JSON.stringify(group) });
+      }
       for (const { address } of brokers) {
         await admin.createTopic(name, {
           brokerAddr: address,

@@ -97,16 +97,18 @@ scenario('a broker refuses the receipt handles of another', { mode: 'single' }, 
   const address = addressOf(await s.master());
   const place = { consumerGroup: 'G', topic: TOPIC, queueId: 0, offset: 0, invisibleTime: 1000 };
   const refusal = /is from broker-b, but this is broker-a/;
-  for (const name of ['ACK_MESSAGE', 'CHANGE_MESSAGE_INVISIBLETIME'] as const)
+  for (const name of ['ACK_MESSAGE', 'CHANGE_MESSAGE_INVISIBLETIME'] as const) {
     await assert.rejects(requests.ask(address, name, { ...place, extraInfo: '0 1 1000 0 0 broker-b 0 0' }), refusal);
+  }
   const acks = [{ b: 'AQ==', c: 'G', it: 1000, pt: 1, q: 0, r: '0', rq: 0, so: 0, t: TOPIC }];
   const body = JSON.stringify({ brokerName: 'broker-b', acks });
   await assert.rejects(requests.ask(address, 'BATCH_ACK_MESSAGE', null, { body }), refusal);
 });
 
 scenario('an update that ends order by key without naming it is reported', { mode: 'single' }, async (s) => {
-  for (const group of ['meant', 'unmeant'])
+  for (const group of ['meant', 'unmeant']) {
     await createGroup(s, group, { consumeMessageOrderly: true, attributes: { '+gantry.order': 'key' } });
+  }
   await createGroup(s, 'meant', { attributes: { '-gantry.order': '' } });
   assert.deepEqual(await s.operator.doctor(), []);
   for (let i = 0; i < 2; i++) await createGroup(s, 'unmeant');

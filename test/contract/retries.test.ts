@@ -50,8 +50,9 @@ scenario(
   async (s) => {
     const shop = await Shop.open(s);
     await shop.add(['a 1', 'a 2']);
-    for (const hours of [1, 100])
+    for (const hours of [1, 100]) {
       await shop.work(`waits-${hours}`, { order: 'key', retryDelayMs: hours * HOUR_MS }, () => assert.fail());
+    }
     await s.sees('successors-expire');
     const found = (await s.findings()).filter(({ id }) => id === 'successors-expire');
     assert.deepEqual(
@@ -64,8 +65,9 @@ scenario(
 scenario('the finding also covers successors that arrive behind a copy', { mode: 'single' }, async (s) => {
   const shop = await Shop.open(s, 2, '+gantry.keep=2h');
   await shop.add(['a 1']);
-  for (const order of ['key', 'queue'] as const)
+  for (const order of ['key', 'queue'] as const) {
     await shop.work(order, { order, retryDelayMs: 24 * HOUR_MS }, () => assert.fail());
+  }
   const warned = async () =>
     (await s.findings()).flatMap(({ figures, id }) => (id === 'successors-expire' ? figures['group'] : [])).sort();
   await s.time.sleep(3000);
@@ -204,7 +206,8 @@ scenario(
     };
     const work = (group: string, more = {}, own: object = config) =>
       shop.work(group, { order: 'key', ...more }, () => assert.fail(), own);
-    const [following, ignoring] = [await work('follows', { retryPolicy: 'group' }), await work('ignores')];
+    const following = await work('follows', { retryPolicy: 'group' });
+    const ignoring = await work('ignores');
     await work('own', { maxReconsumeTimes: 5, retryDelayMs: 500 });
     await work('usual', {}, {});
     await s.time.sleep(700);

@@ -81,7 +81,8 @@ export class PowerCutRun {
   }
 
   async run(): Promise<void> {
-    const [store, conf] = [join(this.#disk.folder, 'store'), join(this.#dir, 'broker.conf')];
+    const store = join(this.#disk.folder, 'store');
+    const conf = join(this.#dir, 'broker.conf');
     const settings = {
       storePathRootDir: store,
       brokerIP1: '127.0.0.1',
@@ -128,7 +129,8 @@ export class PowerCutRun {
   }
 
   async #loadAndCut({ senders, size, pauseMs }: (typeof LOADS)[number]): Promise<void> {
-    const [sending, reading] = [new RawConnection(ADDRESS), new RawConnection(ADDRESS)];
+    const sending = new RawConnection(ADDRESS);
+    const reading = new RawConnection(ADDRESS);
     const repeat = async (step: () => Promise<unknown>, pause: number): Promise<void> => {
       for (;;) {
         await step();

@@ -51,7 +51,8 @@ async function passes(seed: number): Promise<boolean> {
 }
 
 async function main(): Promise<number> {
-  const [first, runs] = [Number(values.from), Number(values.runs)];
+  const first = Number(values.from);
+  const runs = Number(values.runs);
   let failed = 0;
   for (let seed = first; seed < first + runs; seed++) if (!(await passes(seed))) failed++;
   console.log(`${runs - failed} passed, ${failed} failed`);

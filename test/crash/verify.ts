@@ -99,8 +99,9 @@ export class Verifier {
       const limit = systemClock.monotonic() + VISIBLE_WITHIN_MS;
       while (queue.next < wanted && this.#faults.length === 0) {
         await this.#drain(queue);
-        if (systemClock.monotonic() > limit)
+        if (systemClock.monotonic() > limit) {
           this.#fault(`a send after the restart does not appear in ${nameOf(queue)}`);
+        }
       }
       this.#judge();
     }

@@ -48,7 +48,8 @@ test('each field missing, mistyped or too long, and each body that is none, is a
   const answers = await askAll({ broker: server.address, namesrv: server.namesrvAddress }, 20_000);
   const wrong: string[] = [];
   for (const { name } of badRequests()) {
-    const [ours, theirs] = [answers.get(name)!, java[name]];
+    const ours = answers.get(name)!;
+    const theirs = java[name];
     const said = (answer: RecordedAnswer | undefined): string => `${answer?.code} ${answer?.remark}`;
     if (!isSame(name, ours, theirs)) wrong.push(`${name}: ${said(ours)}   Java: ${said(theirs)}`);
   }

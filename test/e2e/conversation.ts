@@ -239,8 +239,9 @@ async function sends(a: Speaker): Promise<void> {
     '%DLQ%G',
     '%RETRY%',
     'ü',
-  ])
+  ]) {
     await send(`to topic "${name.length > 40 ? name.length : name}"`, to(name));
+  }
   await send('with a default topic that is not', to('New1', { c: 'None' }));
   await send('with a default topic that is no default', to('New2', { c: 'T' }));
   await send('to a new topic with many queues', to('New3', { d: '64' }));
@@ -420,14 +421,16 @@ async function offsets(a: Speaker): Promise<void> {
     ['at 0', 0],
     ['below 0', -1],
     ['far ahead', 4_000_000_000_000],
-  ] as const)
-    for (const boundaryType of ['', 'lower', 'UPPER', 'odd'])
+  ] as const) {
+    for (const boundaryType of ['', 'lower', 'UPPER', 'odd']) {
       await a.say(`offset by time ${name} "${boundaryType}"`, C.SEARCH_OFFSET_BY_TIMESTAMP, {
         topic: 'Seen',
         queueId: 0,
         timestamp,
         ...(boundaryType === '' ? {} : { boundaryType }),
       });
+    }
+  }
   await a.say('offset by time of an empty queue', C.SEARCH_OFFSET_BY_TIMESTAMP, {
     topic: 'Seen',
     queueId: 3,
@@ -501,8 +504,9 @@ async function sendBacks(a: Speaker): Promise<void> {
 }
 
 async function pops(a: Speaker): Promise<void> {
-  for (let i = 0; i < 4; i++)
+  for (let i = 0; i < 4; i++) {
     await a.ask(C.SEND_MESSAGE_V2, sendFields('Popped', { e: '0', i: props({ TAGS: 'A' }) }), `p${i}`);
+  }
   const POP = {
     consumerGroup: 'G',
     topic: 'Popped',

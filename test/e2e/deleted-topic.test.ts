@@ -51,8 +51,9 @@ test('a deleted topic’s folders do not keep everything else from being made du
     // Folders are made when the first 4 KiB of a queue are written; the topic goes between two flushes, and while one is under way.
     for (let round = 0; round < 3; round++) {
       for (let queueId = 0; queueId < 4; queueId++) {
-        for (let i = 0; i < 300; i++)
+        for (let i = 0; i < 300; i++) {
           assert.equal(await ask(RequestCode.SEND_MESSAGE_V2, send('Brief', queueId), 'x'), 0);
+        }
       }
       await until(() => store.watermarks.dispatched === store.watermarks.wrote);
       if (round > 0) clock.advance(FLUSH_MS);

@@ -184,14 +184,16 @@ export class HostileFrames {
     const names = Object.keys(fields);
     for (let changes = 1 + this.#random.int(3); changes > 0; changes--) {
       const name = names.length === 0 || this.#random.int(8) === 0 ? this.#pick(NAMES) : this.#pick(names);
-      if (this.#random.int(6) === 0) delete fields[name];
-      else
+      if (this.#random.int(6) === 0) {
+        delete fields[name];
+      } else {
         Object.defineProperty(fields, name, {
           value: this.#value(),
           enumerable: true,
           configurable: true,
           writable: true,
         });
+      }
     }
     return { code, ext: shortHold(fields), body };
   }

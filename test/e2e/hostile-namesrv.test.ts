@@ -56,7 +56,9 @@ test('a name server under floods of garbage, registrations and questions answers
   const deps = { fs: new MemoryFileSystem({ directories: ['/ns'] }), clock, ...onlyLogging(logger) };
   const server = await NameServer.start({ host: '127.0.0.1', port: 0, kvConfigPath: '/ns/kv.json', deps });
   const open = (): Promise<WirePeer> => WirePeer.open(server.address);
-  const [honest, registering, asking] = [await open(), await open(), await open()];
+  const honest = await open();
+  const registering = await open();
+  const asking = await open();
   const own = registration('honest', 3, '10.0.0.2');
   assert.equal((await honest.call(RequestCode.REGISTER_BROKER, 1, own.ext, own.body)).code, ResponseCode.SUCCESS);
   const cluster = async (opaque: number): Promise<string> =>

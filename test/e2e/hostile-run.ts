@@ -26,7 +26,8 @@ const frames = Number(values.frames);
 const port = Number(values.port);
 const dist = dirname(dirname(import.meta.dirname));
 const store = mkdtempSync(join(tmpdir(), 'gantry-hostile-'));
-const [broker, namesrv] = [`127.0.0.1:${port}`, `127.0.0.1:${port + 1}`];
+const broker = `127.0.0.1:${port}`;
+const namesrv = `127.0.0.1:${port + 1}`;
 
 const MIB = 1024 * 1024;
 const MARKS = 200;
@@ -97,7 +98,8 @@ try {
       `${report.waits.length} requests of others: p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, longest ${at(1)} ms`,
   );
   console.log(`messages of others ${report.messages.join(' ')}, read again ${read.join(' ')}`);
-  const [first, second] = [memory.slice(MARKS / 10, MARKS / 2), memory.slice(MARKS / 2)];
+  const first = memory.slice(MARKS / 10, MARKS / 2);
+  const second = memory.slice(MARKS / 2);
   const growth = middle(second) - middle(first);
   const isFlat = growth <= FLAT_BYTES;
   console.log(

@@ -212,8 +212,9 @@ class WellBehaved {
     const waiting = new Map<number, (frame: Frame) => void>();
     peer.onFrame = (frame) => {
       const taker = waiting.get(frame.opaque);
-      if (taker === undefined)
+      if (taker === undefined) {
         return complain(this.#report, `${this.#topic} got frame ${frame.opaque}, which it did not ask for`);
+      }
       waiting.delete(frame.opaque);
       taker(frame);
     };
@@ -227,8 +228,9 @@ class WellBehaved {
       peer.write(jsonRequest(code, opaque, ext, body));
       await until(() => answer !== undefined || peer.closed);
       this.#report.waits.push(performance.now() - began);
-      if (answer === undefined)
+      if (answer === undefined) {
         throw new Error(`the connection ${local} of ${this.#topic} was closed`, { cause: peer.fault });
+      }
       return answer;
     };
     do {
@@ -241,11 +243,13 @@ class WellBehaved {
         );
       });
       for (const answer of await Promise.all(sends)) {
-        if (answer.code !== 0)
+        if (answer.code !== 0) {
           complain(this.#report, `${this.#topic}: a send was answered ${answer.code} ${answer.remark}`);
+        }
       }
-      while (this.#read < this.#sent)
+      while (this.#read < this.#sent) {
         this.#verify(await call(RequestCode.PULL_MESSAGE, pullFields(this.#topic, this.#read)));
+      }
     } while (more() && this.#report.faults.length === 0);
     this.#report.messages[this.#index] = this.#read;
     await peer.close();

@@ -122,7 +122,8 @@ test('after a group gets more retry queues every failed message comes back', asy
   await inWorld({ clock }, async ({ server, admin, consume }) => {
     await admin.createTopic('R', { readQueueNums: 1, writeQueueNums: 1 });
     await admin.createSubscriptionGroup('G', { retryQueueNums: 1, retryMaxTimes: 16, consumeEnable: true });
-    const [failed, back] = [new Set<string>(), new Set<string>()];
+    const failed = new Set<string>();
+    const back = new Set<string>();
     await consume('G', ['R'], {
       seen: (message) => {
         (message.reconsumeTimes === 0 ? failed : back).add(message.text());

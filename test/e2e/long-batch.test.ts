@@ -53,11 +53,12 @@ for (const flushDiskType of ['ASYNC_FLUSH', 'SYNC_FLUSH'] as const) {
         const other = await WirePeer.open(server.address);
         peer.write(Buffer.concat([smallFrame(1), batchFrame(2), smallFrame(3), batchFrame(4, ONEWAY), smallFrame(5)]));
         // The others go on, in whatever place they get.
-        for (let i = 1; i <= 20; i++)
+        for (let i = 1; i <= 20; i++) {
           assert.equal(
             (await other.call(RequestCode.GET_MAX_OFFSET, i, { topic: 'Orders', queueId: '0' })).code,
             ResponseCode.SUCCESS,
           );
+        }
         const answers = [];
         for (const opaque of [1, 2, 3, 5]) answers.push(await peer.answer(opaque));
         assert.deepEqual(

@@ -89,8 +89,9 @@ describe('a message that is sent twice', () => {
   it('is another message if its content differs, also after a restart', async () => {
     const sendAll = async (sender: Sender, traceparent: string): Promise<void> => {
       const usual = { UNIQ_KEY: 'A1', z: '1', a: '2', traceparent };
-      for (const more of [{}, { KEYS: 'k' }, { TAGS: 't' }, { a: '1', z: '2' }])
+      for (const more of [{}, { KEYS: 'k' }, { TAGS: 't' }, { a: '1', z: '2' }]) {
         await sender.send({ ...usual, ...more });
+      }
       await sender.ask(SEND, fields(usual), 'another body');
     };
     const before = await Sender.open();

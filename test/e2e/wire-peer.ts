@@ -55,7 +55,8 @@ export function jsonRequest(code: number, opaque: number, ext: Fields = {}, body
 export function binaryRequest(code: number, opaque: number, ext: Fields = {}, body?: Uint8Array, flag = 0): Buffer {
   const pieces: Buffer[] = [];
   for (const [key, value] of Object.entries(ext)) {
-    const [name, text] = [Buffer.from(key), Buffer.from(String(value))];
+    const name = Buffer.from(key);
+    const text = Buffer.from(String(value));
     if (name.length > 0x7fff) continue;
     const lengths = Buffer.alloc(6);
     lengths.writeInt16BE(name.length, 0);

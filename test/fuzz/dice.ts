@@ -27,7 +27,8 @@ export class Dice extends SeededRandom {
     let result = Buffer.from(bytes);
     for (let count = 1 + this.int(3); count > 0; count--) {
       const at = this.int(result.length + 1);
-      const [before, after] = [result.subarray(0, at), result.subarray(at)];
+      const before = result.subarray(0, at);
+      const after = result.subarray(at);
       const kind = this.int(6);
       if (kind === 0) result[at]! ^= 1 << this.int(8);
       else if (kind === 1) result[at] = this.pick(EDGES);

@@ -78,7 +78,8 @@ function integer(prefix: number, bits: number, value: number): number[] {
 
 /** Returns whether the damaged block was refused. */
 export function fuzzHpack(dice: Dice): boolean {
-  const [encoder, decoder] = [new RandomEncoder(dice), new HeaderDecoder()];
+  const encoder = new RandomEncoder(dice);
+  const decoder = new HeaderDecoder();
   const values = ['', ...dice.times(8, () => dice.bytes(dice.int(dice.pick([10, 10, 300]))).toString('latin1'))];
   const headersOf = (): Header[] => dice.times(8, () => [dice.pick([...READ_NAMES, 'a', 'other']), dice.pick(values)]);
   // Other bytes lie on both sides of a block, as in a socket's chunk.

@@ -73,8 +73,9 @@ function conversationOf(dice: Dice): Conversation {
   const echoes = new Map<number, Buffer>();
   const open: Buffer[][] = [];
   for (let id = 1, calls = 1 + dice.int(4); calls > 0 || open.length > 0; ) {
-    if (dice.oneIn(10))
+    if (dice.oneIn(10)) {
       frames.push(dice.oneIn(2) ? frame(PING, 0, 0, dice.bytes(8)) : frame(0x77, 0xff, id, dice.bytes(9)));
+    }
     if (calls > 0 && (open.length === 0 || dice.oneIn(3))) {
       const messages = dice.times(4, () => dice.bytes(dice.int(dice.pick([10, 10, 300, 300, 300, 200_000]))));
       echoes.set(id, Buffer.concat(messages.map(framed)));
@@ -158,7 +159,8 @@ export async function fuzzHttp2(dice: Dice): Promise<boolean> {
   for (let count = 1 + dice.int(3); count > 0; count--) damage(dice, frames);
   let isRefused = false;
   await play(dice, frames, dice.pick([WIDE, 300_000]), async (peer) => {
-    const [faults, resets] = [await peer.faults(), await peer.resets()];
+    const faults = await peer.faults();
+    const resets = await peer.resets();
     assert.ok(faults.length <= 1 && !faults.includes(Fault.NO_ERROR));
     assert.equal(peer.socket.writableEnded, faults.length === 1);
     isRefused = faults.length + resets.length > 0;

@@ -10,7 +10,8 @@ const { positionals, values } = parseArgs({
   options: { seeds: { type: 'string', default: '100000' }, first: { type: 'string', default: '1' } },
 });
 const names = positionals.length > 0 ? positionals : Object.keys(FUZZERS);
-const [first, seeds] = [Number(values.first), Number(values.seeds)];
+const first = Number(values.first);
+const seeds = Number(values.seeds);
 if (names.some((name) => !(name in FUZZERS)) || !Number.isInteger(first) || !(seeds >= 1)) {
   console.error(`usage: npm run fuzz:grpc -- [${Object.keys(FUZZERS).join('|')}]... [--seeds N] [--first N]`);
   process.exit(2);

@@ -39,7 +39,8 @@ for (const method of ['appended', 'commit', 'trim'] as const) {
   test(`a broker that fails in ${method} refuses sends until its restart, and another broker goes on`, async (t) => {
     const logger = new CollectingLogger();
     const options = { topics: ['T'], storeConfig: { flushDiskType: 'SYNC_FLUSH' } } as const;
-    const [server, other] = [await startBroker({ ...options, logger }), await startBroker(options)];
+    const server = await startBroker({ ...options, logger });
+    const other = await startBroker(options);
     t.after(() => Promise.all([server.stop(), other.stop()]));
     await server.publish('T', { body: 'before' });
     const bug = t.mock.method(CommitLog.prototype, method, function (this: CommitLog) {

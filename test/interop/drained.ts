@@ -31,7 +31,8 @@ export function drained(rows: readonly Row[]): Drained {
   let inQueues = 0;
   for (const row of rows) {
     if (row['queue'] === undefined) continue;
-    const [min, max] = [Number(row['min']), Number(row['max'])];
+    const min = Number(row['min']);
+    const max = Number(row['max']);
     for (let offset = min; offset < max; offset++) {
       assert.ok(result.has(`${row['queue']}:${offset}`), `${row['queue']} lacks offset ${offset} of ${min} to ${max}`);
     }

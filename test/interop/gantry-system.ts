@@ -72,8 +72,9 @@ export class GantrySystem implements System {
     options.spawned?.(brokerAddr);
     await untilReady(child, 'is registered', async () => await isRegistered(namesrvAddr, brokerAddr));
     // The proxy opens its port after the broker has registered.
-    if (grpcPort !== undefined || options.brokers !== undefined)
+    if (grpcPort !== undefined || options.brokers !== undefined) {
       await untilReady(child, 'is ready', async () => child.hasLogged('is ready'));
+    }
     return {
       kind: 'gantry',
       namesrvAddr,

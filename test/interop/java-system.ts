@@ -160,8 +160,9 @@ export class JavaSystem implements System {
     const dir = join(this.#dir, `${name}-${++this.#started}`);
     mkdirSync(join(dir, 'conf'), { recursive: true });
     // RocketMQ 4 does not start without these.
-    for (const server of ['namesrv', 'broker'])
+    for (const server of ['namesrv', 'broker']) {
       writeFileSync(join(dir, `conf/logback_${server}.xml`), '<configuration/>');
+    }
     return dir;
   }
 

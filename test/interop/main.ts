@@ -67,15 +67,17 @@ async function main(): Promise<number> {
     if (tools.java !== undefined && chosen.some((suite) => suite.hasJavaProxy === true || isProxied(suite))) {
       tools.java = withJavaProxy(tools.java, print);
     }
-    for (const suite of chosen)
+    for (const suite of chosen) {
       if (suite.needs.every((need) => tools.missing[need] === undefined)) await suite.prepare?.(print);
+    }
     const ports = new Ports();
     const options = { dir, sutKind: values.system as SystemKind, tools, ports, filters, print };
     await useClassArchives(tools, options);
     const waiting = values.prepare ? [] : [...chosen];
     const lane = async (): Promise<void> => {
-      for (let suite = waiting.shift(); suite !== undefined; suite = waiting.shift())
+      for (let suite = waiting.shift(); suite !== undefined; suite = waiting.shift()) {
         results.push(await runSuite(suite, options));
+      }
     };
     await Promise.all(Array.from({ length: Math.max(1, Number(values.lanes) || 1) }, lane));
   } catch (error) {

@@ -40,7 +40,8 @@ test('a leased port goes to nobody else although no server listens on it', async
 
 test('neighbouring blocks stay together when lanes take ports at once, also at the end of the range', async () => {
   const ports = new Ports(RANGE, 4);
-  const [one, two] = [ports.lease(), ports.lease()];
+  const one = ports.lease();
+  const two = ports.lease();
   assert.deepEqual(await Promise.all([one.take(3), two.take(), two.take(2)]), [20_902, 20_917, 20_922]);
   await assert.rejects(two.take(), /no free ports/);
   await Promise.all([one.release(), two.release()]);

@@ -106,8 +106,9 @@ export class StockGroups {
   /** Returns the id of the last message. */
   async send(topic: string, indexes: readonly number[], tags = 'wanted'): Promise<string> {
     let msgId = '';
-    for (const index of indexes)
+    for (const index of indexes) {
       ({ msgId } = await this.#producer.send({ topic, tags, body: `m${index}`, properties: { index: String(index) } }));
+    }
     return msgId;
   }
 

@@ -54,7 +54,8 @@ test('a request that hangs is named long before it times out, also on a quiet br
   const server = await startBroker({ config: { gantryBucket: 'file:///bucket' } });
   t.after(() => server.stop());
   const snapshot = await brokerSnapshot(server.broker.internals);
-  const [clock, bucket] = [new FakeClock(), new MemoryBucket()];
+  const clock = new FakeClock();
+  const bucket = new MemoryBucket();
   const { config, fs, random, store } = server.broker.internals;
   const rest = { ...onlyLogging(silentLogger), term: () => 0, tables: () => [], settings: {} };
   const uploader = new Uploader({ bucket, clock, config, fs, random, store, ...rest });

@@ -19,7 +19,8 @@ test('capacity uses the busiest hour and the real size of queues and index, also
   const gantry = new Gantry(broker.namesrvAddress);
   const keys = Array.from({ length: 10 }, (_, i) => `key-${i}`);
   const wrote = (): number => broker.broker.internals.store.watermarks.wrote;
-  let [count, peakAtMs] = [0, 0];
+  let count = 0;
+  let peakAtMs = 0;
   for (const files of [1, 1, 6, 1, 1]) {
     if (files === 6) peakAtMs = broker.broker.internals.clock.now();
     const end = (Math.floor(wrote() / FILE_BYTES) + files) * FILE_BYTES;

@@ -84,8 +84,9 @@ test('messages in queues that are taken away are named, and stay in the lag', as
   await consumer.start();
   await consumer.subscribe('orders');
   await consumer.close();
-  for (const queue of await producer.publishQueues('orders'))
+  for (const queue of await producer.publishQueues('orders')) {
     await producer.send({ topic: 'orders', body: 'x' }, { queue });
+  }
   await broker.messages('orders');
   broker.broker.internals.offsets.commit('test', 'billing', 'orders', 3, 1);
   assert.match((await gantry('topics set orders --queues 3')).stderr, /^gantry: The keys of orders move[^\n]*\n$/);

@@ -99,7 +99,8 @@ test('a shell completes commands, options and their choices', async () => {
 });
 
 test('stores of three Java versions are ready to move, and what is not ready is named', async () => {
-  const [store, conf] = [`${base}/store`, `${base}/broker.conf`];
+  const store = `${base}/store`;
+  const conf = `${base}/broker.conf`;
   for (const name of ['497-plain-clean', '533-plain-crash', '550-features']) {
     rmSync(store, { recursive: true, force: true });
     unpack(nodeFileSystem, store, goldenFiles(name));

@@ -21,6 +21,7 @@ test('the last error of a dead letter is printed as text', async (t) => {
   await broker.publish('T', { body: 'x', keys: 'k' });
   await broker.waitUntilConsumed('G', PATIENT);
   const gantry = new Gantry(broker.namesrvAddress);
-  for (const words of ['dead-letters read G', 'trace k'])
+  for (const words of ['dead-letters read G', 'trace k']) {
     assert.match(await gantry.run(words), /last error:? +UnrecoverableError: no\\n\\u001b\[2Jcard/);
+  }
 });

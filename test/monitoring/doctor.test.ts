@@ -105,8 +105,9 @@ class Patient {
 
 test('a broker with messages that wait as they should is healthy', async (t) => {
   const patient = await new Patient(t).start();
-  for (const properties of ['KEYS=a,', 'DELAY=1,', 'DELAY=18,', 'TIMER_DELAY_SEC=900,'])
+  for (const properties of ['KEYS=a,', 'DELAY=1,', 'DELAY=18,', 'TIMER_DELAY_SEC=900,']) {
     await patient.send(1, properties);
+  }
   await patient.pass(70);
   await patient.pull(2);
   await patient.send(1, 'TRAN_MSG=true,PGROUP=P,');
@@ -318,8 +319,9 @@ test('messages in a queue that takes sends and cannot be read', async (t) => {
 test("a proxy's finding, or a namespace, stands for as long as heartbeats repeat it", async (t) => {
   const patient = await new Patient(t).start();
   const finding = { id: 'namespace-ignored', severity: 'warning', text: 'It separates nothing.', advice: 'Rename.' };
-  for (const gantryFindings of ['{', '[null, {"text": 1}]', JSON.stringify([finding])])
+  for (const gantryFindings of ['{', '[null, {"text": 1}]', JSON.stringify([finding])]) {
     assert.equal((await heartbeat(patient, { gantryFindings })).code, 0);
+  }
   await patient.has('proxy-reports', /^The proxy at 127.0.0.1 reports: It separates nothing\.$/);
   await patient.pass(91);
   await heartbeat(patient, { ns: 'shop' });

@@ -58,8 +58,9 @@ test('a bucket that hangs makes the age of an old message unknown, and nothing e
 test('a disk whose reads hang makes the ages of its messages unknown', async (t) => {
   const world = await withGroupBehind(t);
   const { store } = world.broker.internals;
-  for (const read of ['recordAt', 'messageStoreTimestamp', 'offsetInQueueByTime'] as const)
+  for (const read of ['recordAt', 'messageStoreTimestamp', 'offsetInQueueByTime'] as const) {
     t.mock.method(store, read, never);
+  }
   assert.equal((await brokerSnapshot(world.broker.internals)).log.firstMs, undefined);
   assert.deepEqual(await agesOf(world), { Old: undefined, New: undefined });
 });
@@ -105,7 +106,9 @@ for (const part of ['replica', 'name server'] as const) {
 }
 
 test('the waits for a name server, a controller and a replica that hang overlap', async () => {
-  const [namesrv, broker, leader] = ['127.0.0.1:1', '127.0.0.1:2', '127.0.0.1:3'];
+  const namesrv = '127.0.0.1:1';
+  const broker = '127.0.0.1:2';
+  const leader = '127.0.0.1:3';
   const hung = { given: '127.0.0.1:4', named: '127.0.0.1:5', controller: '127.0.0.1:6', replica: '127.0.0.1:7' };
   const settings = `enableControllerMode=true\ncontrollerAddr=${leader};${hung.controller}\nnamesrvAddr=${hung.named}`;
   const bodies: Record<number, unknown> = {

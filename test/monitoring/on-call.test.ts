@@ -78,8 +78,9 @@ for (const [name, jump] of Object.entries(JUMPS)) {
       await until(() => fates().catch(() => undefined));
       const state = when === 'on a lone broker' ? 'skipped-by-reset' : 'unknown';
       assert.deepEqual(await fates(), ['passed', state, state, 'passed']);
-      if (when === 'on a lone broker')
+      if (when === 'on a lone broker') {
         assert.match(await gantry.run('events --group G'), /jumped .*\n.* past 2 messages .* offsets 1 to 2/);
+      }
       await client.pull(2);
       assert.deepEqual(await fates(), ['passed', state, 'passed', 'passed']);
     });
@@ -97,7 +98,9 @@ test('a seek among fetched messages leaves those before it unknown, and a repeat
 
 test('the message at which a listener hangs is still the one that is named after a restart of the broker', async (t) => {
   const { gantry, push, send, server } = await setUp(t);
-  const [, odd] = [await send('first'), await send('odd'), await send('third')];
+  await send('first');
+  const odd = await send('odd');
+  await send('third');
   const handled = new Set<string>();
   let release = (): void => {};
   const hang = new Promise<void>((resolve) => {

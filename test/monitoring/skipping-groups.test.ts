@@ -11,8 +11,10 @@ import { RequestCode } from '../../src/remoting/index.ts';
 import { Gantry } from './gantry.ts';
 
 test("the command that doctor prints resets a gateway's session, which is in no table of groups", async (t) => {
-  const [group, light] = [new Group(t), { enableLmq: true, enableMultiDispatch: true }];
-  const [session, room] = ['%LMQ%device', '%LMQ%room'];
+  const group = new Group(t);
+  const light = { enableLmq: true, enableMultiDispatch: true };
+  const session = '%LMQ%device';
+  const room = '%LMQ%room';
   const commit = { consumerGroup: session, topic: room, queueId: 0 };
   const first = await group.start({}, light);
   await group.send(first, { INNER_MULTI_DISPATCH: room });

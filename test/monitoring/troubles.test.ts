@@ -160,8 +160,9 @@ async function diagnoses(trouble: Trouble, isBusy: boolean): Promise<Record<stri
     // Only pops declare a time. An operator's comes first, so a hang is reported within a long invisible time too.
     const pops = kind === 'pop' || kind === 'simple' || kind === 'fifo';
     if (trouble === 'longJob' && !pops) context.subscriptions.change(kind, ALL_TOPICS, { handlerMs: 300_000 });
-    if ((trouble === 'hang' || trouble === 'slow') && pops)
+    if ((trouble === 'hang' || trouble === 'slow') && pops) {
       context.subscriptions.change(kind, ALL_TOPICS, { handlerMs: 60_000 });
+    }
   }
   const all: Application[] = [];
   const launch = (): Application => {
@@ -174,8 +175,9 @@ async function diagnoses(trouble: Trouble, isBusy: boolean): Promise<Record<stri
     return application;
   };
   const step = async (): Promise<void> => {
-    for (const one of [clock, ...all.filter(({ isKilled }) => !isKilled).map((running) => running.clock)])
+    for (const one of [clock, ...all.filter(({ isKilled }) => !isKilled).map((running) => running.clock)]) {
       one.advance(STEP_MS);
+    }
     // A request and its answer each take a turn of the event loop.
     for (let turn = 0; turn < 12; turn++) await setImmediate();
   };

@@ -10,7 +10,8 @@ import { Gantry } from './gantry.ts';
 /** broker-a has 3 messages, all read. broker-b has 5, and does not know the group. */
 async function twoMasters(t: TestContext) {
   const group = new Group(t);
-  const [a, b] = [await group.start({ brokerName: 'broker-a' }), await group.start({ brokerName: 'broker-b' })];
+  const a = await group.start({ brokerName: 'broker-a' });
+  const b = await group.start({ brokerName: 'broker-b' });
   for (const broker of [a, a, a, b, b, b, b, b]) assert.equal(await group.send(broker), 0);
   await group.until(() => b.internals.store.maxOffsetInQueue(TOPIC, 0) === 5);
   position(a, GROUP, TOPIC, 3);

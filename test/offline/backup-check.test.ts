@@ -25,7 +25,8 @@ test('passwords are sealed before their upload, and only their key restores them
     return join(base, name);
   };
   const url = pathToFileURL(join(base, 'bucket')).href;
-  const [key, other] = ['k'.repeat(44), 'o'.repeat(44)];
+  const key = 'k'.repeat(44);
+  const other = 'o'.repeat(44);
   mkdirSync(join(base, 'store/config/users'), { recursive: true });
   const start = (keyFile: string): Promise<Broker> =>
     Broker.start({

@@ -54,18 +54,21 @@ for (const name of ROUNDS > 0 ? FILE_STORES : ['550-ext', '550-features']) {
           const mustBeNamed =
             way === 'folder' ||
             (store.marks.isClean && (way === 'truncated' || way === 'foreign') && path !== 'checkpoint');
-          if (mustBeNamed)
+          if (mustBeNamed) {
             assert.ok(
               said.some((text) => text.startsWith(dirname(`${ROOT}/${path}`))),
               said.join(),
             );
+          }
           assert.deepEqual(fingerprint(store), before);
 
           const readable = messagesOf(store).map(({ offsetMessageId }) => offsetMessageId);
           const { advice } = await repair(store);
-          if (advice.length === 0) await assertSound(store);
-          else
+          if (advice.length === 0) {
+            await assertSound(store);
+          } else {
             assert.match(advice[0]!, /other brokers have the same log|has no log files|batch queue|json from a copy/);
+          }
           const kept = new Set(messagesOf(store).map(({ offsetMessageId }) => offsetMessageId));
           // A record with a flipped topic or queue is readable, but damaged.
           assert.ok(readable.filter((id) => !kept.has(id)).length <= (way === 'bit-flipped' ? 1 : 0));
@@ -106,7 +109,8 @@ test('200 flipped bits in the checked fields of records are each named by file a
       89 + bodyLength + random.int(topic.length),
     ];
     const { file, byte } = store.log.faultAt(physicalOffset, '');
-    const [at, mask] = [byte + places[n % 4]!, 1 << random.int(8)];
+    const at = byte + places[n % 4]!;
+    const mask = 1 << random.int(8);
     flip(store.writableFs, file, at, mask);
     const { faults } = await checkStore(store.reread());
     assert.deepEqual([faults[0]?.file, faults[0]?.byte], [file, byte], `byte ${at - byte}, mask ${mask}`);

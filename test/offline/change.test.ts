@@ -73,8 +73,9 @@ test('lost timer files and consumer offsets come back from the log', async () =>
   const { timerSlots, popRecords } = await checkStore(store);
   const popped = savedOffsets(store).filter(({ topic }) => topic === 'GoldenPop');
   assert.ok(timerSlots > 0 && popRecords > 0 && popped.length > 0);
-  for (const name of ['timerlog', 'timerwheel', 'config/consumerOffset.json', 'config/consumerOffset.json.bak'])
+  for (const name of ['timerlog', 'timerwheel', 'config/consumerOffset.json', 'config/consumerOffset.json.bak']) {
     store.writableFs.removeTree(`${ROOT}/${name}`);
+  }
   await rebuilt(store, 'timer', 'offsets');
   const after = await checkStore(store.reread());
   assert.deepEqual([after.faults, after.timerSlots], [[], timerSlots]);
@@ -138,7 +139,8 @@ test('two log files with swapped names get their own again, and topics come back
   const store = plain.open();
   const fs = store.writableFs;
   const before = fingerprint(store, 'commitlog');
-  const [a, b] = [store.log.pathOf(0), store.log.pathOf(65_536)];
+  const a = store.log.pathOf(0);
+  const b = store.log.pathOf(65_536);
   fs.rename(a, '/spare');
   fs.rename(b, a);
   fs.rename('/spare', b);

@@ -56,7 +56,8 @@ for (const [name, layouts] of [
 
 test('a dry run changes nothing, there and back gives the same files, and undo restores each byte', async () => {
   const store = plain.open();
-  const [before, queues] = [fingerprint(store), fingerprint(store, 'consumequeue/')];
+  const before = fingerprint(store);
+  const queues = fingerprint(store, 'consumequeue/');
   assert.equal((await migrateStore(store, { to: 'rocksdb', write: false })).isNeeded, true);
   assert.deepEqual(fingerprint(store), before);
   await moved(store, 'rocksdb');
@@ -97,8 +98,9 @@ async function agedStore(settings: object = {}): Promise<StoreDirectory> {
     subscriptionGroup: { subscriptionGroupTable: { G: { groupName: 'G' } }, forbiddenTable: { G: { Old: 4 } } },
     lmqConsumerOffset: { offsetTable: { 'Young@G': { 0: 77 }, '%LMQ%Young@G': { 0: 70 } } },
   };
-  for (const [name, json] of Object.entries(tables))
+  for (const [name, json] of Object.entries(tables)) {
     writeWhole(fs, `${ROOT}/config/${name}.json`, JSON.stringify(json));
+  }
   return new StoreDirectory(fs, ROOT, given);
 }
 

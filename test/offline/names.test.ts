@@ -77,11 +77,12 @@ test('a start reports topics that have shared a folder, and separates them, wher
     const bench = benchOn(fs);
     fs.powerOffAfter(steps);
     isOver = (await bench.open().catch(() => undefined)) !== undefined;
-    if (isOver)
+    if (isOver) {
       assert.match(
         bench.findings().join(),
         /topics-shared-a-folder: .*the topics orders and Orders have shared a folder/,
       );
+    }
     fs.powerCut(new SeededRandom(steps));
     await bench.open();
     await assertOwnMessages(bench, mixed.sizes);

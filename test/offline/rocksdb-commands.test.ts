@@ -36,8 +36,9 @@ test('without the library the log is read, nothing is changed, and each command 
   const none = { GANTRY_ROCKSDB_LIBRARY: `${base}/none` };
   assert.match(run(0, `store cat ${store.root} -t GoldenOne -o 5 -n 1 --json`, none), /"queueOffset":5/);
   for (const line of ['store inspect', 'store verify']) assert.match(run(0, `${line} ${store.root}`, none), /install/);
-  for (const line of ['store rebuild --write', 'store migrate --to file --write', 'migrate --check'])
+  for (const line of ['store rebuild --write', 'store migrate --to file --write', 'migrate --check']) {
     assert.match(run(1, `${line} ${store.root}`, none), /install/);
+  }
   assert.deepEqual(fingerprint(store), before);
 });
 

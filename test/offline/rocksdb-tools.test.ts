@@ -40,7 +40,8 @@ async function changeRows({ writableFs: fs }: StoreDirectory, folder: string, ch
 const flipUnit =
   (at: number): Change =>
   (batch, database) => {
-    const [family, key] = [database.family('default'), unitKey('GoldenOne', 0, 5)];
+    const family = database.family('default');
+    const key = unitKey('GoldenOne', 0, 5);
     const value = Buffer.from(database.getSync(family, key)!);
     value[at]! ^= 1;
     batch.put(family, key, value);
@@ -49,8 +50,9 @@ const flipUnit =
 for (const [name, source] of Object.entries({ rocksDb, combine, v2: golden('550-rdbv2-popkv'), single: plain })) {
   const open = async (): Promise<StoreDirectory> => {
     const store = await simulated(source);
-    if (name === 'single')
+    if (name === 'single') {
       await migrateStore(store.reread({ useSingleRocksDBForAllConfigs: true }), { to: 'rocksdb', write: true });
+    }
     return store.reread();
   };
 
@@ -62,15 +64,18 @@ for (const [name, source] of Object.entries({ rocksDb, combine, v2: golden('550-
     const { faults, lag, notes, units } = await checkStore(store);
     assert.deepEqual([faults, lag, notes, units], [[], 0, [], queues.reduce((sum, one) => sum + one.maxOffset, 0)]);
     assert.ok(store.queues.some(({ topic }) => store.topics.has(topic)) && savedOffsets(store).length > 0);
-    for (const { topic, queueId: queue, maxOffset } of store.queues)
+    for (const { topic, queueId: queue, maxOffset } of store.queues) {
       assert.equal(messagesOf(store, { topic, queue, offset: 1 }).length, maxOffset - 1);
+    }
     assert.deepEqual(fingerprint(store), before);
   });
 
   test(`${name}: convert, rebuild and import keep the kind of store, and are undone`, async () => {
     const store = await open();
     const kindOf = ({ savedQueues, tables }: StoreDirectory): unknown => [savedQueues.kinds, tables.layout];
-    const [before, content, kind] = [fingerprint(store), contentOf(store), kindOf(store)];
+    const before = fingerprint(store);
+    const content = contentOf(store);
+    const kind = kindOf(store);
     await convertStore(store, '/copy', { dLegerSelfId: 'n0' });
     const copy = new StoreDirectory(store.writableFs, '/copy');
     assert.deepEqual(

@@ -73,8 +73,9 @@ test('no tool changes a store that lacks a folder, or has one file twice', async
   const refusals = async (reason: RegExp): Promise<void> => {
     const before = packed(nodeFileSystem, `${home}/store/consumequeue`);
     assert.match(await gantry.run(`migrate --check -c ${conf}`, 1), reason);
-    for (const words of ['repair', 'repair --skip-damaged --write', 'rebuild --write'])
+    for (const words of ['repair', 'repair --skip-damaged --write', 'rebuild --write']) {
       assert.match(await gantry.run(`store ${words} ${store}`, 1), reason);
+    }
     assert.deepEqual(packed(nodeFileSystem, `${home}/store/consumequeue`), before);
   };
   renameSync(folders[1]!, `${home}/away`);

@@ -70,18 +70,23 @@ export function oneOfEachPart({ targets }: Golden, random: Random): string[] {
 export function damage(fs: FileSystem, path: string, way: Way, random: Random): void {
   const bytes = readWhole(fs, path)!;
   const at = random.int(usedBytes(bytes));
-  if (way === 'truncated') writeWhole(fs, path, bytes.subarray(0, at));
-  else if (way === 'zeroed')
+  if (way === 'truncated') {
+    writeWhole(fs, path, bytes.subarray(0, at));
+  } else if (way === 'zeroed') {
     overwrite(fs, path, at - (at % 512), new Uint8Array(Math.min(512, bytes.length - at + (at % 512))));
-  else if (way === 'bit-flipped') flip(fs, path, at, 1 << random.int(8));
-  else if (way === 'renamed') fs.rename(path, `${path}.old`);
-  else if (way === 'foreign')
+  } else if (way === 'bit-flipped') {
+    flip(fs, path, at, 1 << random.int(8));
+  } else if (way === 'renamed') {
+    fs.rename(path, `${path}.old`);
+  } else if (way === 'foreign') {
     writeWhole(
       fs,
       path,
       bytes.subarray(0, 65_536).map(() => random.int(256)),
     );
-  else fs.remove(path);
+  } else {
+    fs.remove(path);
+  }
   if (way === 'folder') fs.makeDirectory(path);
 }
 

@@ -31,7 +31,8 @@ async function objectsOf(gantry: Package): Promise<Record<string, object>> {
   try {
     await producer.start();
     const message = { topic: 'T', body: 'x' };
-    const [result, batch] = [await producer.send(message), await producer.sendBatch([message])];
+    const result = await producer.send(message);
+    const batch = await producer.sendBatch([message]);
     const error = await producer.send({ ...message, topic: '?' }).catch((thrown) => thrown);
     for (const consumer of consumers) {
       consumer.subscribe('T');
@@ -49,15 +50,17 @@ async function objectsOf(gantry: Package): Promise<Record<string, object>> {
 function unassignable(object: object): string[] {
   const names = Object.isExtensible(object) ? [] : ['*'];
   for (let owner = object; owner !== null; owner = Object.getPrototypeOf(owner)) {
-    for (const [name, { set, writable }] of Object.entries(Object.getOwnPropertyDescriptors(owner)))
+    for (const [name, { set, writable }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
       if (!writable && set === undefined) names.push(name);
+    }
   }
   return names;
 }
 
 export function assignments({ current, released }: Subject): Check[] {
   const run = async () => {
-    const [before, now] = [Object.entries(await objectsOf(released)), await objectsOf(current)];
+    const before = Object.entries(await objectsOf(released));
+    const now = await objectsOf(current);
     const breaks = before.flatMap(([kind, object]) =>
       unassignable(now[kind]!)
         .filter((name) => !unassignable(object).includes(name))

@@ -82,7 +82,8 @@ function* settingPromises(old: Map<string, Setting>, today: Map<string, Setting>
     if (before.live) yield [`live change of ${name}`, after.live === true];
     const isAsWide =
       (after.min ?? -Infinity) <= (before.min ?? -Infinity) && (after.max ?? Infinity) >= (before.max ?? Infinity);
-    const [types, typesBefore] = [[after.type].flat(), [before.type].flat()];
+    const types = [after.type].flat();
+    const typesBefore = [before.type].flat();
     yield [
       `values of ${name}`,
       isAsWide && (after.type === 'text' || typesBefore.every((type) => types.includes(type))),

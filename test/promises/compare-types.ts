@@ -38,7 +38,8 @@ export interface EntryPair {
 }
 
 /** The compiler's CheckFlags, which its API does not export. A mapped type can add or remove `readonly`. */
-const [READONLY, MAPPED] = [1 << 3, 1 << 18];
+const READONLY = 1 << 3;
+const MAPPED = 1 << 18;
 
 const opposite = (use: Use): Use => (use === 'receives' ? 'supplies' : 'receives');
 export const isOptional = (symbol: TsSymbol): boolean => (symbol.flags & SymbolFlags.Optional) !== 0;
@@ -115,7 +116,8 @@ class Comparison {
     const now = new Map(checker.getExportsOfModule(current).map((symbol) => [symbol.name, symbol]));
     for (const exported of checker.getExportsOfModule(released)) {
       const { name } = exported;
-      const [before, after] = [resolved(exported), now.has(name) ? resolved(now.get(name)!) : undefined];
+      const before = resolved(exported);
+      const after = now.has(name) ? resolved(now.get(name)!) : undefined;
       const isValue = (before.flags & SymbolFlags.Value) !== 0 && !isTypeOnly(checker, exported);
       if (isValue) this.#constructible.add(name);
       for (const meaning of isValue ? [SymbolFlags.Value, SymbolFlags.Type] : [SymbolFlags.Type]) {
@@ -126,7 +128,8 @@ class Comparison {
         } else if (meaning === SymbolFlags.Value) {
           this.#compare(this.#typeOf(before), this.#typeOf(after), 'receives', name);
         } else {
-          const [old, today] = [checker.getDeclaredTypeOfSymbol(before), checker.getDeclaredTypeOfSymbol(after)];
+          const old = checker.getDeclaredTypeOfSymbol(before);
+          const today = checker.getDeclaredTypeOfSymbol(after);
           this.#compare(old, today, 'receives', name);
           this.#compare(old, today, 'supplies', name);
           // A program can fake methods of a class, as with `Pick<Producer, 'send'>`.
@@ -213,7 +216,8 @@ class Comparison {
   /** `path` leads to the types, and `place` is their own name if they have one. */
   #pair(old: Type, today: Type, use: Use, path: string, place: string): void {
     const checker = this.#checker;
-    const [olds, todays] = [membersOf(old, use), membersOf(today, use)];
+    const olds = membersOf(old, use);
+    const todays = membersOf(today, use);
     if (today.flags & TypeFlags.Any && olds.some((type) => isObject(type) && !this.#isForeign(type))) {
       this.#report(path, 'untyped', `it was ${checker.typeToString(old)}`);
     }
@@ -257,7 +261,8 @@ class Comparison {
       if (checker.typeToString(type) === checker.typeToString(other)) return Infinity;
       if (this.#isForeign(type)) return Number(this.#familyOf(type) === this.#familyOf(other));
       if (hasCall(type) !== hasCall(other)) return 0;
-      const [own, others] = [this.#propertiesOf(type), this.#propertiesOf(other)];
+      const own = this.#propertiesOf(type);
+      const others = this.#propertiesOf(other);
       let score = own.size === 0 || others.size === 0 ? 0.5 : 0;
       for (const [key, symbol] of own) {
         const match = others.get(key);
@@ -328,9 +333,11 @@ class Comparison {
       if (!isReadonly(before) && isReadonly(after) && before.flags & (SymbolFlags.Property | SymbolFlags.Accessor)) {
         this.#report(path, 'readonly', 'it can no longer be assigned');
       }
-      if (use === 'receives' && isOptional(after) && !isOptional(before))
+      if (use === 'receives' && isOptional(after) && !isOptional(before)) {
         this.#report(path, 'optional', 'it was required');
-      else this.#compare(this.#typeOf(before), this.#typeOf(after), use, path);
+      } else {
+        this.#compare(this.#typeOf(before), this.#typeOf(after), use, path);
+      }
     }
     for (const index of checker.getIndexInfosOfType(old)) {
       const after = indexes.find(({ keyType }) => checker.isTypeAssignableTo(index.keyType, keyType));
@@ -377,7 +384,8 @@ class Comparison {
       this.#report(place, 'signature', 'it has fewer parameters');
     }
     for (let i = 0; i < count && (i < today.parameters.length || today.hasRestParameter); i++) {
-      const [before, after] = [checker.getParameterType(old, i)!, checker.getParameterType(today, i)!];
+      const before = checker.getParameterType(old, i)!;
+      const after = checker.getParameterType(today, i)!;
       this.#compare(before, after, opposite(use), `${place}(${i})`);
     }
     this.#compare(checker.getReturnTypeOfSignature(old)!, checker.getReturnTypeOfSignature(today)!, use, `${place}()`);

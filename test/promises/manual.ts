@@ -79,8 +79,9 @@ async function runExamples(subject: Subject, chosen: readonly Example[], folder:
     const run = new Run(process.execPath, [file], { cwd: folder, env: { HOME: folder }, timeoutMs: 80_000 });
     await until(() => run.hasEnded || prints?.test(run.stdout), { everyMs: 20 });
     const code = await run.stop('SIGKILL');
-    if (prints === undefined ? code !== 0 : !prints.test(run.stdout))
+    if (prints === undefined ? code !== 0 : !prints.test(run.stdout)) {
       breaks.push({ id: `example ${name}`, detail: run.output });
+    }
     await server.stop();
   }
   return breaks;

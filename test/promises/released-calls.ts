@@ -125,14 +125,16 @@ const CLIENT_CALLS: Calls = {
     assert.ok((await world.send({}, { keys: ['order-1', undefined] })).keys.includes('order-1'));
   },
   async 'methods of the admin client as callbacks'(world) {
-    const [admin, names] = [await world.admin(), ['first', 'second']];
+    const admin = await world.admin();
+    const names = ['first', 'second'];
     for (const method of [
       admin.createTopic,
       admin.createSubscriptionGroup,
       admin.deleteSubscriptionGroup,
       admin.deleteTopic,
-    ])
+    ]) {
       await Promise.all(names.map(method as (name: string) => Promise<void>, admin));
+    }
   },
   async 'numbers in place of queues and names'({ client }) {
     const share = client.allocateAveragely as (id: unknown, items: unknown[], ids: unknown[]) => unknown[];
@@ -234,7 +236,8 @@ export function releasedCalls({ current, release, released }: Subject): Check[] 
   const calls = CALLS[release.commit] ?? {};
   const run: Check['run'] = async () => {
     assert.deepEqual(await failuresOf(calls, released), [], 'these calls fail in their own release');
-    const [before, after] = [await servicesOf(released), await servicesOf(current)];
+    const before = await servicesOf(released);
+    const after = await servicesOf(current);
     const missing = before.filter((name) => !after.includes(name)).map((name) => ({ id: `removed context.${name}` }));
     return {
       compared: Object.keys(calls).length + before.length,

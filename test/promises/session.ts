@@ -146,17 +146,20 @@ class Recorder implements Session {
     if (code === 2) return;
     this.facts.set('exit code of "config set flushDiskType SYNC_FLUSH"', String(code));
     const [{ value }] = JSON.parse((await this.run('config get flushDiskType --json')).stdout);
-    if (code === 0 && value !== 'SYNC_FLUSH')
+    if (code === 0 && value !== 'SYNC_FLUSH') {
       this.wrongResults.push({ id: 'config set exits with 0 while the old value is in force' });
+    }
   }
 
   async metrics(port: number): Promise<void> {
     const page = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
-    for (const [, name, type] of page.matchAll(/^# TYPE (\S+) (\w+)/gm))
+    for (const [, name, type] of page.matchAll(/^# TYPE (\S+) (\w+)/gm)) {
       this.facts.set(`type of the metric ${name}`, type!);
+    }
     for (const [, name, labels] of page.matchAll(/^(\w+)\{(.*)\} /gm)) {
-      for (const [, label] of labels!.matchAll(/(\w+)="[^"]*"/g))
+      for (const [, label] of labels!.matchAll(/(\w+)="[^"]*"/g)) {
         this.facts.set(`label ${label} of the metric ${name}`, 'present');
+      }
     }
   }
 

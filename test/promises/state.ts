@@ -138,8 +138,9 @@ export async function storeSettled(
   const sent = [];
   for (let i = 0; i < 3; i++) {
     const message = { body: `message ${i}`, keys: `key-${i % 2}`, tags: 'new', properties: { amount: String(i) } };
-    for (const topic of topics.filter((name) => name !== 'chats'))
+    for (const topic of topics.filter((name) => name !== 'chats')) {
       sent.push(await producer.send({ ...message, topic }));
+    }
   }
   await producer.send({ topic: 'orders', body: 'compressed '.repeat(1000) });
   await producer.sendBatch(['first', 'second'].map((body) => ({ topic: 'orders', body })));
@@ -257,8 +258,9 @@ export async function readCopiedFacts(deployment: Deployment, address: string): 
   const { subscriptionGroupTable } = await deployment.json(address, 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG');
   for (const group of GROUPS) note(facts, `group ${group}`, subscriptionGroupTable[group]);
   const { offsetTable } = await deployment.json(address, 'GET_ALL_CONSUMER_OFFSET');
-  for (const key of ['orders@billing', 'jobs@workers', 'steps@in-order'])
+  for (const key of ['orders@billing', 'jobs@workers', 'steps@in-order']) {
     note(facts, `offsets of ${key}`, offsetTable[key]);
+  }
   note(facts, 'request modes', await deployment.json(address, 'GET_ALL_MESSAGE_REQUEST_MODE'));
   for (const topic of [...topics, ...LIGHT_QUEUES].filter((name) => name !== 'expired')) {
     note(

@@ -54,7 +54,9 @@ class Upgrade {
   }
 
   async #fill(): Promise<state.Facts> {
-    const [deployment, clients, layout] = [this.#deployment, this.#clients, this.#layout];
+    const deployment = this.#deployment;
+    const clients = this.#clients;
+    const layout = this.#layout;
     await (layout.hasBucket ? this.#repackOldMessages() : this.#expireOldMessages());
     await state.storeSettled(deployment, clients, layout.needsRocksDb ? ['batches', 'latest'] : []);
     // In early releases each replica keeps its own users and settings, and any replica can be elected after the upgrade.
@@ -97,7 +99,8 @@ class Upgrade {
 
   /** Leaves messages that are older than the bucket keeps its log, in objects of their own topic. */
   async #repackOldMessages(): Promise<void> {
-    const [deployment, clients] = [this.#deployment, this.#clients];
+    const deployment = this.#deployment;
+    const clients = this.#clients;
     await deployment.start(this.#subject.released, -200 * HOUR_MS);
     await state.storeOldMessages(clients, { 'gantry.keep': '30d' });
     await this.#moveToColdTier();
@@ -149,8 +152,9 @@ class Upgrade {
     facts.set('next id of the controller', next.ext['nextBrokerId']!);
     for (const { address, name } of deployment.brokers) {
       const { epochList } = await deployment.json(address, 'GET_BROKER_EPOCH_CACHE');
-      for (const { epoch, startOffset } of epochList)
+      for (const { epoch, startOffset } of epochList) {
         facts.set(`start of epoch ${epoch} in ${name}`, String(startOffset));
+      }
     }
     return facts;
   }
@@ -165,7 +169,8 @@ class Upgrade {
   }
 
   async #open(before: state.Facts): Promise<Break[]> {
-    const [deployment, { current }] = [this.#deployment, this.#subject];
+    const deployment = this.#deployment;
+    const { current } = this.#subject;
     if (this.#layout.hasBucket) await this.#command('restore', '--from', this.#bucketUrl(), 'restored');
     await deployment.start(current, 2 * state.WAIT_MS);
     await this.#untilReplicasAgree();

@@ -34,11 +34,14 @@ async function underController(t: TestContext, site: Group) {
 }
 
 test('a learner raises no alarm, takes over alone when the first site is lost, and hands back', async (t) => {
-  const [first, second] = [new Group(t), new Group(t)];
+  const first = new Group(t);
+  const second = new Group(t);
   const { start } = await underController(t, first);
-  const [master, learner] = [await start(), await start({ asyncLearner: true })];
-  for (const properties of [{}, {}, { TIMER_DELAY_SEC: '3600' }])
+  const master = await start();
+  const learner = await start({ asyncLearner: true });
+  for (const properties of [{}, {}, { TIMER_DELAY_SEC: '3600' }]) {
     await first.until(async () => (await first.send(master, properties)) === 0);
+  }
   await first.pull(master, 0);
   await first.ask(master, RequestCode.UPDATE_CONSUMER_OFFSET, {
     consumerGroup: GROUP,

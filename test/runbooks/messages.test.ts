@@ -46,7 +46,9 @@ follow(
 for (const kind of ['orderlyHandler', 'handler'] as const) {
   follow('Consumer lag', `one message that blocks a queue (${kind})`, async (book, t) => {
     const { fate, push, send, server } = await brokerFor(book, t);
-    const [first] = [await send('first'), await send('odd'), await send('third')];
+    const first = await send('first');
+    await send('odd');
+    await send('third');
     const handled = new Set<string>();
     let release = (): void => {};
     await push({
@@ -93,7 +95,8 @@ follow('Misconfigured consumers', 'members that differ, and a FIFO topic without
     consumer.subscribe('T', tags);
     return started(consumer);
   };
-  const [old] = [await join('old', 'paid'), await join('new', 'paid || refund')];
+  const old = await join('old', 'paid');
+  await join('new', 'paid || refund');
   await book.sees('subscriptions-differ');
   assert.match(await book.run('gantry groups show GROUP'), /paid \|\| refund/);
   await old.close();
@@ -209,8 +212,9 @@ follow('Stuck transactions', 'a producer that does not know their outcomes', asy
   const { own, server, started, trace } = await brokerFor(book, t, { config });
   let answer: 'COMMIT_MESSAGE' | 'UNKNOW' = 'UNKNOW';
   const producer = await started(new TransactionProducer({ ...own, group: 'PID_pay', check: async () => answer }));
-  for (const key of ['paid', 'failed', 'parked'])
+  for (const key of ['paid', 'failed', 'parked']) {
     await producer.sendInTransaction({ topic: 'T', body: key, keys: [key] }, async () => 'UNKNOW');
+  }
   const reaches = (key: string, state: string) =>
     until(async () => (await trace(key)).state === state || void (await server.advance(30_000)));
   const choose = async (listed: string, key: string): Promise<void> => {

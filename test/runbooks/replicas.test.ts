@@ -42,7 +42,8 @@ async function pairFor(book: Runbook, t: TestContext) {
   const config = { controllerAddr: controller.address, brokerName: 'g', brokerIP1: '127.0.0.1' };
   const start = (listenPort = 0, before?: Broker): Promise<Broker> =>
     group.start({ ...config, listenPort }, { enableControllerMode: true, haMaxTimeSlaveNotCatchup: 2000 }, before);
-  const [master, slave] = [await start(), await start()];
+  const master = await start();
+  const slave = await start();
   await group.until(() => slave.internals.role.isInSyncSet);
   const restartController = (isEmpty: boolean): Promise<Controller> =>
     startController(isEmpty ? new MemoryFileSystem({ clock: systemClock }) : disk, portOf(controller));
@@ -211,7 +212,8 @@ follow('Replicas diverged', 'a slave that has messages which its master lacks', 
     await broker.until(/boot success|Ctrl-C stops it/);
     return broker;
   };
-  const [asMaster, asSlave] = ['brokerRole=SYNC_MASTER', 'brokerRole=SLAVE\nbrokerId=1'];
+  const asMaster = 'brokerRole=SYNC_MASTER';
+  const asSlave = 'brokerRole=SLAVE\nbrokerId=1';
   book.use({ namesrvAddress });
   // The slave has served as master for a while, with the same first message.
   let master = await start('master', asMaster);

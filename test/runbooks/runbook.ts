@@ -84,7 +84,8 @@ export class Runbook {
   configure(name: string, settings = ''): void {
     const own = `storePathRootDir=${base}/${name}\nbrokerIP1=127.0.0.1\ndiskMaxUsedSpaceRatio=95\n`;
     writeFileSync(`${base}/${name}.conf`, `${SMALL_STORE}${own}${settings}\n`);
-    const [folder, file] = [`${base}/${name}`, `${name}.conf`];
+    const folder = `${base}/${name}`;
+    const file = `${name}.conf`;
     Object.assign(this.names, { DIRECTORY: folder, '/var/lib/gantry': folder, 'broker.conf': file });
   }
 

@@ -94,8 +94,9 @@ export class Site {
 
   /** From now on the first name server hears nothing of these brokers, and takes them for lost. */
   async makeStale(...hosts: string[]): Promise<void> {
-    for (const host of hosts)
+    for (const host of hosts) {
       await this.gantry.run(`config set namesrvAddr ${this.nameServers[1]} -b ${this.addressOf(host)}`);
+    }
   }
 
   /** Waits until a command succeeds, and its JSON meets the condition. */

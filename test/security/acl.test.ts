@@ -68,8 +68,9 @@ test('wrong, truncated, oversized and reused signatures are refused, also after 
   ];
   for (const change of changes) {
     for (let i = 0; i < 4; i++) await ok(nobody(SEND, good, 'body'));
-    for (let i = 0; i < 3; i++)
+    for (let i = 0; i < 3; i++) {
       await refused(nobody(SEND, { ...good, ...change }, 'body'), /^check signature failed.$/);
+    }
     await refused(nobody(SEND, good, 'bodY'), /check signature/);
   }
 });
@@ -266,8 +267,9 @@ test('a start that would be open or locked for all is refused', async (t) => {
 });
 
 test('a public address without access control gets a warning', () => {
-  for (const host of ['0.0.0.0', '::', 'broker.example'])
+  for (const host of ['0.0.0.0', '::', 'broker.example']) {
     assert.match(exposureWarning(host, false)!, /authenticationEnabled/);
+  }
   for (const host of ['127.0.0.2', '::1', 'localhost']) assert.equal(exposureWarning(host, false), undefined);
   assert.equal(exposureWarning('0.0.0.0', true), undefined);
 });

@@ -26,7 +26,8 @@ import {
 } from './world.ts';
 
 const NO_PERMISSION = 16;
-const [OK, UNAUTHORIZED] = [20000, 40100];
+const OK = 20000;
+const UNAUTHORIZED = 40100;
 const HALF = { f: 4, g: Date.now(), i: 'TRAN_MSG\x01true\x02PGROUP\x01secret\x02UNIQ_KEY\x01AB\x02' };
 const PULL = { consumerGroup: 'shop', topic: 'orders', queueId: 0, queueOffset: 0, maxMsgNums: 1, bname: 'a' };
 const POP = { ...PULL, queueId: -1, invisibleTime: 60_000, pollTime: 600_000 };
@@ -136,17 +137,19 @@ for (const way of ['broker', 'local proxy', 'cluster proxy'] as const) {
 
   test(`at a ${way}, only producers with a right to its topic are asked about a transaction, or end it`, async (t) => {
     const { admin, connect, context, secret, world } = await setUp(t, way, { transactionCheckMax: 1000 });
-    const [shop, owner] = [connect(SHOP), connect(ADMIN)];
+    const shop = connect(SHOP);
+    const owner = connect(ADMIN);
     await join(shop, 'shop', 'producer', 'secret');
     await join(owner, 'owner', 'producer', 'secret');
     await until(() => context.producers.find('secret')?.size === 2);
     const { offset, queueOffset } = await secret(HALF);
     const end = { producerGroup: 'secret', tranStateTableOffset: queueOffset, commitLogOffset: offset, bname: 'a' };
-    for (const commitOrRollback of [8, 12])
+    for (const commitOrRollback of [8, 12]) {
       assert.match(
         (await shop('END_TRANSACTION', { ...end, commitOrRollback, topic: 'orders' })).remark!,
         /Topic:secret/,
       );
+    }
     await until(() => owner.bodies.length >= 4);
     assert.deepEqual(shop.bodies, []);
     await grant(admin, 'Topic:secret', 'Pub');
@@ -206,8 +209,9 @@ for (const way of ['local proxy', 'cluster proxy'] as const) {
     await until(() => context.pop.waiting.size === 1 && context.offsets.find('shop', 'orders')?.pulled.has(0));
     await deleteShop();
     await ok(admin('SEND_MESSAGE_V2', sendFields('orders'), 'later'));
-    for (const replies of await Promise.all(waiting))
+    for (const replies of await Promise.all(waiting)) {
       assert.deepEqual([replies[0]!.status!.code, replies.some(({ message }) => message)], [UNAUTHORIZED, false]);
+    }
   });
 
   test(`at a ${way}, another user's client id doesn't bring the checks of its transactions`, async (t) => {
@@ -243,7 +247,8 @@ test("a broker that keeps users only for its proxy checks that proxy's clients",
 
 test('a reply goes to the user who has sent the request, whoever else claims its client id', async (t) => {
   const { admin, connect, deleteShop } = await setUp(t, 'broker');
-  const [shop, other] = [connect(SHOP), connect(ADMIN)];
+  const shop = connect(SHOP);
+  const other = connect(ADMIN);
   const properties = (id: string) => `REPLY_TO_CLIENT\x01asker\x02CORRELATION_ID\x01${id}\x02`;
   const reply = (id: string) =>
     admin('SEND_REPLY_MESSAGE_V2', { ...sendFields('DefaultCluster_REPLY_TOPIC'), i: properties(id) }, 'answer');

@@ -9,7 +9,8 @@ test('a list is deleted only if every name is allowed and valid', async (t) => {
   const world = new World(t);
   const broker = await world.broker(ACL_CONF);
   const { groups, offsets, topics } = broker.internals;
-  const [admin, shop] = [world.asker(broker.address, ADMIN), world.asker(broker.address, SHOP)];
+  const admin = world.asker(broker.address, ADMIN);
+  const shop = world.asker(broker.address, SHOP);
   await createShop(admin);
   await createTopic(admin, 'orders2');
   for (const groupName of ['shop1', 'shop2', 'other']) {

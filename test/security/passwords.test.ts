@@ -103,7 +103,8 @@ test('the inner user is replaced one server at a time, and a server that lags be
   const confOf = (inner: Credentials) => ({ ...ACL_CONF, ...usersOf(inner), gantryHaLoginRequired: true });
   const startMaster = (inner: Credentials) => world.broker({ ...confOf(inner), brokerRole: 'ASYNC_MASTER' });
   const startSlave = (inner: Credentials) => world.broker({ ...confOf(inner), brokerRole: 'SLAVE', brokerId: 1 }, '/s');
-  let [master, slave] = [await startMaster(ADMIN), await startSlave(ADMIN)];
+  let master = await startMaster(ADMIN);
+  let slave = await startSlave(ADMIN);
   const operator = () => world.asker(master.address, OPERATOR);
   const expectWhole = async (): Promise<void> => {
     const { ext } = await ok(operator()('SEND_MESSAGE_V2', sendFields('orders'), 'x'));

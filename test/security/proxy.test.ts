@@ -5,7 +5,8 @@ import { RawClient } from '../../src/proxy/grpc-client.test.support.ts';
 import { clusterBrokers, GrpcProxy, localBrokers } from '../../src/proxy/index.ts';
 import { ACL_CONF, ADMIN, createShop, ok, SHOP, sendFields, settingsOf, signed, World } from './world.ts';
 
-const [OK, UNAUTHORIZED] = [20000, 40100];
+const OK = 20000;
+const UNAUTHORIZED = 40100;
 const METHODS =
   'QueryRoute QueryAssignment SendMessage EndTransaction RecallMessage ReceiveMessage AckMessage PullMessage ' +
   'ChangeInvisibleDuration ForwardMessageToDeadLetterQueue UpdateOffset GetOffset QueryOffset SyncLiteSubscription';

@@ -129,7 +129,8 @@ function outcome(asked: ReturnType<Ask>): Promise<number | 'closed'> {
 
 test("DLedger's port serves only the allowed addresses, certificates and signatures", async (t) => {
   const world = new World(t);
-  const [SERVED, REFUSED] = [3, 16];
+  const SERVED = 3;
+  const REFUSED = 16;
   const named = { ...ACL_CONF, gantryHaTrustedSubjects: 'CN=broker-1' };
   for (const [conf, credentials, own, expected] of [
     [{ gantryHaAllowedAddresses: '192.0.2.1, 127.0.0.1' }, undefined, 'app.pem', SERVED],

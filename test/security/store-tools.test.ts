@@ -17,7 +17,8 @@ function newFolder(t: TestContext): string {
 }
 
 test('config explain shows no password', async (t) => {
-  const [configFile, key] = [`${newFolder(t)}/broker.conf`, 'innerClientAuthenticationCredentials'];
+  const configFile = `${newFolder(t)}/broker.conf`;
+  const key = 'innerClientAuthenticationCredentials';
   writeFileSync(configFile, `${key}=${JSON.stringify(ADMIN)}\n`);
   assert.equal(JSON.parse(await explain(key, { configFile, json: true })).value, '(hidden)');
   assert.equal((await explain(key, { configFile })).includes(ADMIN.secretKey), false);

@@ -13,11 +13,9 @@ import { RemotingServer, selfSignedCertificate } from '../../src/remoting/index.
 import { RawPeer, requestFrame, stop } from '../../src/remoting/raw-peer.test.support.ts';
 import { mutualTls, ok, pem, settingsOf, showing, World } from './world.ts';
 
-const [OURS, OTHER, EXPIRED] = [
-  selfSignedCertificate(Date.now()),
-  selfSignedCertificate(Date.now()),
-  selfSignedCertificate(1e12),
-];
+const OURS = selfSignedCertificate(Date.now());
+const OTHER = selfSignedCertificate(Date.now());
+const EXPIRED = selfSignedCertificate(1e12);
 const FILES = { 'tls.server.keyPath': '/conf/key', 'tls.server.certPath': '/conf/cert' };
 const MUTUAL = {
   ...FILES,

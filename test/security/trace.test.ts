@@ -8,7 +8,8 @@ import { ACL_CONF, ADMIN, createShop, ok, SHOP, sendFields, World } from './worl
 test('a trace leaves out the topics and groups of others, and says so', async (t) => {
   const world = new World(t);
   const { address } = await world.broker(ACL_CONF);
-  const [admin, shop] = [world.asker(address, ADMIN), world.asker(address, SHOP)];
+  const admin = world.asker(address, ADMIN);
+  const shop = world.asker(address, SHOP);
   await createShop(admin);
   const ids = new Map<string, string>();
   for (const topic of ['orders', 'secret']) {
@@ -30,9 +31,11 @@ test('a trace leaves out the topics and groups of others, and says so', async (t
   assert.deepEqual(namesIn(own), [['orders', 'shop', 'shop']]);
   assert.match(own.notes.join(), /Groups on which the user has neither Sub nor Get/);
   assert.match((await trace(shop, { key: 'k', topic: 'secret' })).notes.join(), /Sub or Get on Topic:secret/);
-  for (const key of [ids.get('secret')!, 'absent'])
+  for (const key of [ids.get('secret')!, 'absent']) {
     assert.match((await trace(shop, { key })).notes.join(), /Topics on which the user has neither Sub nor Get/);
+  }
   assert.deepEqual((await trace(admin, { key: 'absent' })).notes, []);
-  for (const more of [{}, { topic: 'orders' }])
+  for (const more of [{}, { topic: 'orders' }]) {
     assert.deepEqual((await trace(shop, { key: ids.get('secret')!, ...more })).messages, []);
+  }
 });

@@ -387,8 +387,9 @@ describe('a file that fails', () => {
       await small.start().catch((error) => assert.ok(error instanceof PowerLost));
       small.powerCut(seed);
       await small.start();
-      for (let n = 0; n < 100; n += 9)
+      for (let n = 0; n < 100; n += 9) {
         assert.equal((await query(small.world, small.store, 'T', `k${n}`)).length, 1, `seed ${seed}: k${n}`);
+      }
     }
   });
 

@@ -71,12 +71,14 @@ class History {
     Object.assign(rebuilt, { fs: copy });
     await rebuilt.open();
     await rebuilt.store.close();
-    const [ours, theirs] = [queueFiles(fs), queueFiles(copy)];
+    const ours = queueFiles(fs);
+    const theirs = queueFiles(copy);
     // A file that a power cut has left without any unit counts as missing, since a rebuild does not make it.
     for (const [path, hex] of ours) if (!theirs.has(path) && /^0*$/.test(hex)) ours.delete(path);
     assert.deepEqual([...ours.keys()], [...theirs.keys()]);
-    for (const [path, hex] of theirs)
+    for (const [path, hex] of theirs) {
       assert.ok(ours.get(path) === hex, `${path}\nis     ${ours.get(path)}\nrebuilt ${hex}`);
+    }
     await this.#bench.open();
   }
 

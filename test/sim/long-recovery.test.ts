@@ -110,8 +110,9 @@ test('a part of the log that is damaged after an interrupted start has checked i
 });
 
 test('histories in which most starts are interrupted', async () => {
-  for (const seed of [79, 93])
+  for (const seed of [79, 93]) {
     await runHistory(seed, { severalFolders: false, recovery: true, retention: true, queues: 'switching' });
+  }
   // In this one, a torn unit lies behind those that the interrupted start has put again.
   await runHistory(1122, { recovery: true, retention: true });
 });

@@ -235,7 +235,8 @@ export class Model {
       while (j < this.log.length && lost.has(this.log[j]!.position)) j++;
       if (j === i) continue;
       const entries = this.log.slice(i, j);
-      const [first, last] = [entries[0]!, entries.at(-1)!];
+      const first = entries[0]!;
+      const last = entries.at(-1)!;
       const records = found.records.filter(
         ({ position }) => position >= first.position && position < last.position + last.size,
       );

@@ -80,8 +80,9 @@ const mode = MODES.find((name) => name === values.mode);
 if (values.mode !== undefined && mode === undefined) throw new Error(`--mode ${values.mode}`);
 if (values.episode !== undefined && !values.brokers) throw new Error('--episode needs --brokers');
 const { damage } = values;
-if (damage !== undefined && damage !== 'refuse' && damage !== 'cut' && damage !== 'skip')
+if (damage !== undefined && damage !== 'refuse' && damage !== 'cut' && damage !== 'skip') {
   throw new Error(`--damage ${damage}`);
+}
 // A start does not check again what an interrupted one has checked, so it would not see all of the damage.
 if (damage !== undefined && values.recovery) throw new Error('--damage does not go with --recovery');
 const options: HistoryOptions = {
@@ -120,8 +121,9 @@ const run = async (seed: number, more: HistoryOptions): Promise<object> => {
 const runOne = async (seed: number, more: HistoryOptions): Promise<object> => {
   if (values.calm) return await runCalmHistory(seed, more.trace, mode);
   if (values.brokers) return await runBrokersHistory(seed, more.trace, mode);
-  if (values.bucket)
+  if (values.bucket) {
     return { ...(await runBucketHistory(seed, more.trace)), ...(await runColdHistory(seed, more.trace)) };
+  }
   if (values.cold) return await runColdHistory(seed, more.trace);
   if (values.dledger) return await runLedgerHistory(seed, more.trace);
   if (values.raft) return runRaftHistory(seed, more.trace);
@@ -136,8 +138,9 @@ const runOne = async (seed: number, more: HistoryOptions): Promise<object> => {
 async function nextSeed(first: number): Promise<number> {
   const { episode } = values;
   if (episode === undefined) return first;
-  for (let seed = first; seed < first + MAX_PASSED_OVER; seed++)
+  for (let seed = first; seed < first + MAX_PASSED_OVER; seed++) {
     if ((await episodesOf(seed, mode)).some((name) => name.includes(episode))) return seed;
+  }
   throw new Error(`--episode ${episode}: none of ${MAX_PASSED_OVER} seeds draws it`);
 }
 
@@ -155,8 +158,9 @@ if (values.seed !== undefined) {
     seed = await nextSeed(seed);
     ran++;
     try {
-      for (const [name, n] of Object.entries(await run(seed, options)))
+      for (const [name, n] of Object.entries(await run(seed, options))) {
         totals[name] = name.startsWith('most ') ? Math.max(totals[name] ?? 0, n) : (totals[name] ?? 0) + n;
+      }
     } catch (error) {
       failed++;
       console.log(`seed ${seed} fails: ${error instanceof Error ? error.message : String(error)}`);

@@ -130,8 +130,9 @@ class History {
   async run(): Promise<PopReport> {
     const runs = 1 + this.#random.int(4);
     for (let run = 0; run < runs; run++) {
-      if (this.#random.int(3) === 0)
+      if (this.#random.int(3) === 0) {
         this.#world.fs.powerOffAfter(this.#random.int(this.#random.int(3) === 0 ? 60 : 1500));
+      }
       await this.#untilDown(() => this.#start());
       const steps = 8 + this.#random.int(30);
       for (let i = 0; i < steps && !this.#world.fs.isDown; i++) await this.#untilDown(() => this.#step());

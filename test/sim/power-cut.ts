@@ -143,8 +143,9 @@ class History {
     try {
       for (let run = 0; run < runs; run++) {
         await this.#oneRun();
-        if (this.#opening.recoverySaveMs === 0)
+        if (this.#opening.recoverySaveMs === 0) {
           for (let n = this.#world.random.int(5); n > 0; n--) await this.#oneRun(true);
+        }
       }
       await this.#lastRun();
     } catch (error) {
@@ -280,8 +281,9 @@ class History {
         Object.assign(this.#config, advised);
         return await this.#open(false);
       }
-      if (!(error instanceof GantryError) || error.code !== 'STORE_FILE_SIZE' || this.#settings === undefined)
+      if (!(error instanceof GantryError) || error.code !== 'STORE_FILE_SIZE' || this.#settings === undefined) {
         throw error;
+      }
       assert.match(error.message, /mappedFileSizeConsumeQueue|maxHashSlotNum/, error.message);
       this.#trace(`refused: ${error.message}`);
       this.#between.claimsHold = false;
@@ -306,8 +308,9 @@ class History {
     await this.#world.settle(store.close(), 'the store closes');
     this.#noteGivenUp();
     const hasDatabase = store.config.storeType === 'defaultRocksDB' || store.config.rocksdbCQDoubleWriteEnable;
-    if (hasDatabase && this.#troubles.derivedFailed && this.#world.fs.stat(`${ROOT}/abort`) !== undefined)
+    if (hasDatabase && this.#troubles.derivedFailed && this.#world.fs.stat(`${ROOT}/abort`) !== undefined) {
       throw new PowerLost('RocksDB remembers a failed write, so the stop is no clean one');
+    }
     this.#count(store);
     this.#store = undefined;
     this.#model.promise(this.#model.end, this.#model.end);
@@ -353,8 +356,9 @@ class History {
     // From here on a kill promises no more than the power cut left.
     this.#model.writtenTo = this.#model.durableTo;
     this.report.powerCuts++;
-    if (this.#extra !== undefined && this.#between.claimsHold && !this.#model.isBeingCut)
+    if (this.#extra !== undefined && this.#between.claimsHold && !this.#model.isBeingCut) {
       checkProgress(this.#world.fs, this.#model);
+    }
   }
 
   /** The log may begin later than before. */
@@ -438,10 +442,13 @@ class History {
     const drafts: Draft[] = [];
     for (let i = 0; i < count; i++) {
       const now = world.clock.now();
-      if (this.#uniform) drafts.push(uniformDraft(world.random, this.#nextId++, queueId, now));
-      else if (!batch && this.#extra?.int(6) === 0)
+      if (this.#uniform) {
+        drafts.push(uniformDraft(world.random, this.#nextId++, queueId, now));
+      } else if (!batch && this.#extra?.int(6) === 0) {
         drafts.push(longDraft(world.random, this.#nextId++, topic, queueId, now));
-      else drafts.push(draft(world.random, this.#nextId++, topic, queueId, now));
+      } else {
+        drafts.push(draft(world.random, this.#nextId++, topic, queueId, now));
+      }
     }
     const wait = world.random.int(10) > 0 || onEnd !== undefined;
     const result = this.#result;

@@ -56,7 +56,8 @@ export function readSide(fs: FileSystem, side: string, key: string): ConsumeQueu
   const last = database.getSync(database.family('offset'), boundKey(topic, Number(id), 'max'))?.readBigInt64BE(8) ?? -1;
   const units: ConsumeQueueUnit[] = [];
   database.scanSync(database.family('default'), unitRange(topic, Number(id), 0, Number(last) + 1), (row, value) => {
-    const [position, tagsCode] = [Number(value.readBigInt64BE(0)), Number(value.readBigInt64BE(12))];
+    const position = Number(value.readBigInt64BE(0));
+    const tagsCode = Number(value.readBigInt64BE(12));
     return units.push({ queueOffset: queueOffsetOfKey(row), position, size: value.readInt32BE(8), tagsCode }) > 0;
   });
   void database.close();

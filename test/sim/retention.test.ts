@@ -442,15 +442,17 @@ describe('a reader keeps an expired file alive for ever', () => {
       else if (small.store.copyRecords(result, bytes, 0, copy)) answer = `${result.count} records`;
     };
     const step = (error?: Error): void => {
-      if (error !== undefined) answer = error.message;
-      else if (
+      if (error !== undefined) {
+        answer = error.message;
+      } else if (
         small.store.select(
           { topic: 'T', queueId: 0, offset: first, maxMessages: 2, maxBytes: 1 << 20, filter: ALL },
           result,
           step,
         )
-      )
+      ) {
         copy();
+      }
     };
     step();
     await idle(small);
@@ -478,12 +480,14 @@ describe('a reader keeps an expired file alive for ever', () => {
       await small.sendMany(6, () => ({ body: THIRD_OF_A_FILE }));
       await pass(small, 2000, 1000);
       await small.drain();
-      if (round === 0) handles = small.fs.openHandles;
-      else
+      if (round === 0) {
+        handles = small.fs.openHandles;
+      } else {
         assert.ok(
           small.fs.openHandles <= handles + 1,
           `round ${round}: ${small.fs.openHandles} open, ${handles} at first`,
         );
+      }
     }
     await small.stop();
     assert.equal(small.fs.openHandles, 0);

@@ -8,7 +8,9 @@ import { LOG_FILE_BYTES, ROOT } from './engine.ts';
 import { runHistory } from './power-cut.ts';
 import { SmallStore } from './small-store.ts';
 
-const [A, B, C] = ['/a/log', '/b/log', '/c/log'];
+const A = '/a/log';
+const B = '/b/log';
+const C = '/c/log';
 const THREE = { storePathCommitLog: `${C}, ${A}/,${B}` };
 const NOTE = `${ROOT}/gantry/log-folders.json`;
 const NOTHING_EXPIRES = { deleteWhen: '', fileReservedTime: 1_000_000 };
@@ -177,8 +179,9 @@ test('an empty replica begins at a later file of its master, copies into all fol
   const replica = await storeOf(0, { brokerRole: 'SLAVE' });
   const { store, world } = replica;
   await world.settle(store.replication.beginAt(4 * LOG_FILE_BYTES), 'the log begins later');
-  for (const { path, file } of [4, 5, 6].map((file) => ({ file, path: `${[A, B, C][file % 3]}/${nameOf(file)}` })))
+  for (const { path, file } of [4, 5, 6].map((file) => ({ file, path: `${[A, B, C][file % 3]}/${nameOf(file)}` }))) {
     assert.equal(store.appendRaw(file * LOG_FILE_BYTES, master.bytesOf(path)), undefined);
+  }
   await world.until(() => store.maxOffsetInQueue('T', 0) === 7, 'the copies are dispatched');
   await replica.expectQueue(4, 7);
   assert.deepEqual(

@@ -127,7 +127,8 @@ export class Tables {
     const table = this.#tables[random.int(this.#tables.length || 1)];
     if (table === undefined) return undefined;
     const { path } = table.manager;
-    const [main, backup] = [readWhole(fs, path), readWhole(fs, `${path}.bak`)];
+    const main = readWhole(fs, path);
+    const backup = readWhole(fs, `${path}.bak`);
     if (main === undefined || backup === undefined) return undefined;
     const kind = random.int(3);
     if (kind === 0) fs.remove(path);

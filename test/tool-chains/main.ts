@@ -58,12 +58,14 @@ class Project {
 
   async create(tarball: string): Promise<this> {
     const { from } = this.#manager;
-    if (from !== undefined)
+    if (from !== undefined) {
       await succeed('npm', ['install', '--prefix', join(scratch, 'tools'), from], { env: ENVIRONMENT });
+    }
     cpSync(PROGRAMS, this.folder, { recursive: true });
     const pages = PAGES.map((page) => readFileSync(page, 'utf8')).join('');
-    for (const [, name, text] of pages.matchAll(/<!-- file: (\S+) -->\n```\w+\n([\s\S]*?)```/g))
+    for (const [, name, text] of pages.matchAll(/<!-- file: (\S+) -->\n```\w+\n([\s\S]*?)```/g)) {
       this.#write(name!, text!);
+    }
     this.#write('package.json', '{ "name": "shop", "private": true }\n');
     // This must succeed with the manager's defaults, under which pnpm fails over an install script.
     await this.add(`gantry@file:${tarball}`);
@@ -160,7 +162,8 @@ const words = process.argv.slice(2);
 const counts = { passed: 0, failed: 0 };
 assert.ok(existsSync('dist/lib/gantry.js'), 'the package is not built');
 // npm 10 runs `prepare` in spite of --ignore-scripts, and would build again. So a copy without that script is packed.
-const [staged, manifest] = [join(scratch, 'package'), JSON.parse(readFileSync('package.json', 'utf8'))];
+const staged = join(scratch, 'package');
+const manifest = JSON.parse(readFileSync('package.json', 'utf8'));
 for (const path of manifest.files) cpSync(path, join(staged, path), { recursive: true });
 delete manifest.scripts.prepare;
 writeFileSync(join(staged, 'package.json'), JSON.stringify(manifest));

@@ -9,7 +9,8 @@ const CHANGES = `${PATH}.changes`;
 
 /** Returns a table that is large enough for its changes to be appended. `reopen` reads the files as after a kill. */
 async function largeTable() {
-  const [fs, logger] = [new MemoryFileSystem(), new CollectingLogger()];
+  const fs = new MemoryFileSystem();
+  const logger = new CollectingLogger();
   fs.makeDirectory('/store');
   const reopen = (): EntryTable => {
     const table = new EntryTable(

@@ -97,9 +97,11 @@ export class ChangeFile {
 
   /** Returns the save that appends the changes, or undefined if the table must be written whole. */
   append(done: SliceDone): Save | undefined {
-    const [base, keys] = [this.#base, this.#keys];
-    if (base === undefined || keys === undefined || base.bytes < MIN_TABLE_BYTES || this.#length > base.bytes)
+    const base = this.#base;
+    const keys = this.#keys;
+    if (base === undefined || keys === undefined || base.bytes < MIN_TABLE_BYTES || this.#length > base.bytes) {
       return undefined;
+    }
     this.#keys = new Set();
     let isCancelled = false;
     const failed = (error: unknown): void => {

@@ -358,8 +358,9 @@ export abstract class ConfigManager {
         return done(asIoError(error), false);
       }
       const { bytes } = save.mark;
-      if (this.#changeFile === undefined && bytes >= MIN_PAUSE_BYTES)
+      if (this.#changeFile === undefined && bytes >= MIN_PAUSE_BYTES) {
         this.#pausedUntil = this.deps.clock.monotonic() + Math.min(MAX_PAUSE_MS, bytes / PAUSE_BYTES_PER_MS);
+      }
       done(failure, overtaken);
     });
     return save;

@@ -79,9 +79,11 @@ export async function sortedInTurns(clock: Clock, names: readonly string[]): Pro
     if (slice.step()) await slice.next();
     if (to - from <= SORTED_AT_ONCE) return names.slice(from, to).sort();
     const middle = (from + to) >> 1;
-    const [left, right] = [await sorted(from, middle), await sorted(middle, to)];
+    const left = await sorted(from, middle);
+    const right = await sorted(middle, to);
     const merged: string[] = [];
-    let [i, k] = [0, 0];
+    let i = 0;
+    let k = 0;
     while (i < left.length && k < right.length) {
       const count = merged.push(left[i]! <= right[k]! ? left[i++]! : right[k++]!);
       if (count % SORTED_AT_ONCE === 0 && slice.step()) await slice.next();

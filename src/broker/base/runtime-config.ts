@@ -87,8 +87,9 @@ export class RuntimeConfig {
     const isHidden = (name: string): boolean => settings.knows(name) && settings.setting(name).isHidden;
     const values = new Map(settings.entries());
     for (const table of this.#options.tables) {
-      for (const [name, value] of Object.entries(table))
+      for (const [name, value] of Object.entries(table)) {
         if (value !== null && !isHidden(name)) values.set(name, String(shownValue(name, value)));
+      }
     }
     // As in RocketMQ, the default is the number of processors. mqadmin exportMetrics reads that number from here.
     if (!values.has('clientCallbackExecutorThreads')) {
@@ -169,8 +170,9 @@ export class RuntimeConfig {
     settings.apply(atOnce);
     this.dataVersion.next(nowMs);
     const failure = later.length === 0 ? 'in effect until the next start, but not saved' : 'not saved';
-    if (atOnce.length > 0)
+    if (atOnce.length > 0) {
       logger.info('settings are changed', Object.fromEntries(atOnce.map(({ key, value }) => [key, value])));
+    }
     const isOfGroup = from === FROM_MASTER || from === FROM_STORE || isSlave?.() !== true;
     const notInStore = changes.filter(
       ({ effect, key }) => effect !== 'now' || !isOfGroup || MACHINE_SETTINGS.includes(key),

@@ -113,7 +113,8 @@ class TrafficItem {
 
   rate(span: number, of: Measure): TrafficRate {
     const list = this.#samples[span]!;
-    const [first, last] = [list[0], list.at(-1)];
+    const first = list[0];
+    const last = list.at(-1);
     if (first === undefined || last === undefined) return { avgpt: 0, sum: 0, tps: 0 };
     const sum = last[of] - first[of];
     const requests = last.requests - first.requests;
@@ -319,8 +320,9 @@ export class TrafficStats {
 
   /** Counts a message delivered by a delay level. `bytes`: size in its real topic. */
   delivered(topic: string, queueId: number, bytes: number): void {
-    if (this.#source.config.enableDetailStat)
+    if (this.#source.config.enableDetailStat) {
       addTo(this.#queueGets.of(`${SCHEDULE_TOPIC}@${queueId}@${SCHEDULE_CONSUMER}`), bytes);
+    }
     addTo(this.gets.of(`${SCHEDULE_TOPIC}@${SCHEDULE_CONSUMER}`), bytes);
     addTo(this.puts.of(topic), bytes);
   }
@@ -335,8 +337,9 @@ export class TrafficStats {
   acknowledged(topic: string, group: string, messages: number): void {
     const key = this.groupKey(topic, group);
     // Clients can name any group, so unknown ones get no key.
-    if (this.acks.has(key) || key.includes(LIGHT_QUEUE_PREFIX) || this.#source.hasOffsets(key))
+    if (this.acks.has(key) || key.includes(LIGHT_QUEUE_PREFIX) || this.#source.hasOffsets(key)) {
       this.acks.add(key, messages);
+    }
     this.#brokerAcks.add(this.#source.clusterName, messages);
   }
 

@@ -35,8 +35,9 @@ export class CompactedCopier {
     this.#check = check;
     this.copy = inherited;
     // The previous writer may have ended before it had replaced a stale copy.
-    if (inherited?.topics.some((topic) => mayPredate(inherited, deps.compacted?.deletedBelow(topic) ?? 0)))
+    if (inherited?.topics.some((topic) => mayPredate(inherited, deps.compacted?.deletedBelow(topic) ?? 0))) {
       this.#isStale = true;
+    }
   }
 
   topicDeleted(topic: string): void {

@@ -53,7 +53,8 @@ export function pieceOf(
 }
 
 export function* cutInSteps({ bytes, start, fileEnd, limit }: Window, verify: Verify): Steps<Cut | number> {
-  const [reader, record] = [new LogReader(), new RecordView()];
+  const reader = new LogReader();
+  const record = new RecordView();
   const windowEnd = start + bytes.length;
   const cut: Cut = { end: start, storedEnd: start, last: start, newestMs: 0, damage: undefined };
   reader.setWindow(bytes, start, bytes.length, fileEnd);

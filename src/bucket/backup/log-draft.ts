@@ -141,7 +141,8 @@ export class LogDraft {
       if (failure === undefined) this.#add(oldest.prepared);
     };
     try {
-      let [at, small] = [this.end, this.#small];
+      let at = this.end;
+      let small = this.#small;
       for (let limit = limitAt(at); limit > at && failure === undefined; limit = limitAt(at)) {
         const prepared = await this.#prepare(at, limit, small);
         this.#check();

@@ -27,14 +27,16 @@ type Listed = NonNullable<ReturnType<typeof rangeOfKey>> & { readonly key: strin
 export async function rebuildPage({ bucket, manifest }: BucketLog, page: Page): Promise<Uint8Array | undefined> {
   const { fileSize } = manifest;
   const folders = page.level > 1 ? [PAGES] : [];
-  for (let at = page.start - (page.start % fileSize); page.level === 1 && at < page.end; at += fileSize)
+  for (let at = page.start - (page.start % fileSize); page.level === 1 && at < page.end; at += fileSize) {
     folders.push(pieceFolder(at));
+  }
   const listed: Listed[] = [];
   for (const folder of folders) {
     for await (const { key, size } of listAll(bucket, folder)) {
       const range = rangeOfKey(key);
-      if (range?.level === page.level - 1 && range.end <= page.end && range.writer <= page.writer)
+      if (range?.level === page.level - 1 && range.end <= page.end && range.writer <= page.writer) {
         listed.push({ ...range, key, size });
+      }
     }
   }
   // Where objects begin at one place, a later writer has replaced an earlier one, or a merged piece the small ones.

@@ -75,7 +75,8 @@ export class TableDraft {
   /** Reads the tables that have changed. */
   async copy(): Promise<void> {
     const { clock, store } = this.#deps;
-    const [timeMs, cuts] = [clock.now(), this.#cuts];
+    const timeMs = clock.now();
+    const cuts = this.#cuts;
     const before = this.#read;
     const read: typeof before = new Map();
     for (const source of this.#deps.tables()) {

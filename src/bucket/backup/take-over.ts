@@ -94,8 +94,9 @@ export async function takeOver(
   if (found?.refusal !== undefined) throw found.refusal;
   // Another master has claimed the same epoch, and has written in it. Readers tell by the epoch whether a fork is newer
   // than what they know, so this master needs a later one.
-  if (found !== undefined && epochOf(found.head.writer) === epochOf(writer))
+  if (found !== undefined && epochOf(found.head.writer) === epochOf(writer)) {
     return await takeOver(deps, deposed, check);
+  }
   const { minimum, committed } = store.watermarks;
   const empty = { writer, start: minimum, end: minimum, gaps: [], log: [] };
   if (found === undefined) {
@@ -193,8 +194,9 @@ async function chooseAfterRestore(
   const isMember = end === undefined || (isProven && keptEnd > (await afterFiller(store, end)));
   if (config.gantryBucketTakeOver === epoch) return isMember ? undefined : end;
   const override = `set gantryBucketTakeOver=${epoch}.`;
-  if (isRehearsal)
+  if (isRehearsal) {
     throw new Refusal('this store was restored for a rehearsal', `If it is to replace the original, ${override}`);
+  }
   if (isMember) return undefined;
   if (restored !== undefined) {
     if (refusal !== undefined) throw refusal;

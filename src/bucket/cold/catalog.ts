@@ -215,8 +215,9 @@ export class Catalog {
     // Old catalogs are removed, so the PUT of a writer that is far behind can succeed. The listing reveals this case,
     // because it contains a higher number.
     const numbers = await catalogNumbers(bucket);
-    if (!isNew || numbers.at(-1) !== this.number)
+    if (!isNew || numbers.at(-1) !== this.number) {
       throw new GantryError('BUCKET', `${key} in ${bucket.url} is outdated`);
+    }
     try {
       for (const old of numbers.slice(0, -KEPT_CATALOGS)) await bucket.delete(CATALOGS + digits(old));
     } catch (error) {
@@ -232,8 +233,9 @@ export class Catalog {
 
   /** @throws BucketDamage if the bucket has neither this catalog nor a later one, and BucketError. */
   async requireStored(bucket: Bucket): Promise<void> {
-    if (((await catalogNumbers(bucket)).at(-1) ?? 0) < this.number)
+    if (((await catalogNumbers(bucket)).at(-1) ?? 0) < this.number) {
       throw new BucketDamage(bucket.url, CATALOGS + digits(this.number), 'is missing', true);
+    }
   }
 
   find(topic: string, queueId: number): ColdQueue | undefined {
@@ -313,8 +315,9 @@ export class Catalog {
     this.deleted.delete(topic);
     if (packed === undefined) return;
     this.packs.set(topic, packed.chain);
-    for (const queue of packed.queues)
+    for (const queue of packed.queues) {
       this.#set({ ...queue, end: queue.packedEnd, last: packed.chain.to - 1, lastMs: 0 });
+    }
   }
 
   #sweepAll({ folder, end }: Chain): void {
@@ -336,10 +339,12 @@ export class Catalog {
 
   #saved(): Saved {
     const { storeId, epoch, nextId, nextPack, log, sweeps } = this;
-    const [deleted, kept] = [[...this.deleted], [...this.kept]];
+    const deleted = [...this.deleted];
+    const kept = [...this.kept];
     const queues: Saved['queues'] = [];
-    for (const q of this.queues())
+    for (const q of this.queues()) {
       queues.push([q.topic, q.queueId, q.id, q.first, q.packedEnd, q.end, q.last, q.lastMs]);
+    }
     return { storeId, epoch, nextId, nextPack, log, packs: [...this.packs], queues, sweeps, deleted, kept };
   }
 }

@@ -14,7 +14,8 @@ test('an extract has its records however the window is divided, also a record th
     units.writeUInt32BE(length, i * UNIT_BYTES + UnitField.SIZE);
   }
   for (const partBytes of [97, 32_768, window.length]) {
-    const [extract, pages] = [new Extract(new Units(units)), new Pages()];
+    const extract = new Extract(new Units(units));
+    const pages = new Pages();
     for (let at = 0; at < window.length; at += partBytes) {
       assert.ok(!extract.isWhole);
       extract.fill(window.subarray(at, at + partBytes), at, pages);

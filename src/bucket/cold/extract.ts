@@ -92,7 +92,8 @@ export class Extract {
   /** Returns a copy of the records [first, end). A view would change under its reader when the pages are used again. */
   copy(first: number, end: number): Uint8Array {
     assert(this.hasPages, 'an extract is read only while it has its pages');
-    const [from, to] = [this.#starts[first]!, this.#starts[end]!];
+    const from = this.#starts[first]!;
+    const to = this.#starts[end]!;
     const bytes = Buffer.allocUnsafe(to - from);
     for (let at = from; at < to; ) {
       const inPage = at % PAGE_BYTES;

@@ -194,7 +194,8 @@ class FileIndexer {
   }
 
   #take(bytes: Uint8Array, start: number): void {
-    const [record, properties] = [this.#record, this.#properties];
+    const record = this.#record;
+    const properties = this.#properties;
     if (!isCounted(record.sysFlag)) return;
     const topic = this.#topic(bytes, record.topicStart, record.topicEnd);
     properties.scan(bytes, record.propertiesStart, record.propertiesEnd);

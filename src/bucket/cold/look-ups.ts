@@ -58,14 +58,16 @@ async function recordInLog(deps: LookUpDependencies, position: number): Promise<
   const limit = Math.min(range[1], position - (position % deps.fileSize) + deps.fileSize);
   if (position + MIN_RECORD_BYTES > limit) return undefined;
   const aligned = position - (position % NEIGHBOURHOOD_BYTES);
-  const [from, to] = [Math.max(aligned, range[0]), Math.min(aligned + NEIGHBOURHOOD_BYTES + MIN_RECORD_BYTES, limit)];
+  const from = Math.max(aligned, range[0]);
+  const to = Math.min(aligned + NEIGHBOURHOOD_BYTES + MIN_RECORD_BYTES, limit);
   const around = await deps.cache.load(`log ${deps.writer} ${from} ${to}`, () => deps.readLog(from, to));
   // The caller may name any offset, so more is fetched only if a record begins there whose own physical-offset field
   // matches.
   const view = viewOf(around.subarray(position - from));
   const size = view.getInt32(0);
-  if (size < MIN_RECORD_BYTES || position + size > limit || peekI64(view, PHYSICAL_OFFSET_AT) !== position)
+  if (size < MIN_RECORD_BYTES || position + size > limit || peekI64(view, PHYSICAL_OFFSET_AT) !== position) {
     return undefined;
+  }
   return position + size <= to
     ? Uint8Array.from(around.subarray(position - from, position - from + size))
     : await deps.readLog(position, position + size);
@@ -146,7 +148,8 @@ async function collect(
     if (unit.position(0) >= query.below || unit.time(0) < query.begin) continue;
     const bytes = await section.record(unit, 0);
     const time = storeTimeIn(viewOf(bytes), 0);
-    if (time >= query.begin && time <= query.end && hasKey(bytes, query.topic, query.key, query.type))
+    if (time >= query.begin && time <= query.end && hasKey(bytes, query.topic, query.key, query.type)) {
       found.push(bytes);
+    }
   }
 }

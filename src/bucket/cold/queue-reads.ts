@@ -85,7 +85,8 @@ export class QueueReads {
     // extracts of the topic's slower queues, and each of them would cost the GET of a whole window again.
     if (isSequential) cache.finish(place.key);
     return await this.#windows.read(window, queue, catalog.queuesOf(queue.topic), (extract) => {
-      const [from, end] = [extract.units.queueOffset(0), extract.units.end(extract.units.length - 1)];
+      const from = extract.units.queueOffset(0);
+      const end = extract.units.end(extract.units.length - 1);
       if (this.#places.size >= MAX_PLACES) this.#places.clear();
       const { folder } = chainOf(catalog, queue, offset);
       const reached: Place = { epoch, folder, section: section.number, key, from, end, nextKey: undefined };
@@ -160,7 +161,8 @@ async function unitsIn(section: Section, catalog: Catalog, queue: ColdQueue): Pr
 function runOf(extract: Extract, { offset, filter, maxMessages, maxBytes }: GetRequest, maxRunBytes: number): OlderRun {
   const { units } = extract;
   const records: OlderRecord[] = [];
-  let [count, bytes] = [0, 0];
+  let count = 0;
+  let bytes = 0;
   const hasRoom = (): boolean => count === 0 || (count < maxMessages && bytes < maxBytes && bytes < maxRunBytes);
   let i = units.firstWith((k) => units.end(k) > offset);
   while (i < units.length && hasRoom()) {

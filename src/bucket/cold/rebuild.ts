@@ -25,8 +25,10 @@ export async function rebuildSection(
     }
     return undefined;
   };
-  const [before, after] = [await intactFrom(number - 1, -1), await intactFrom(number + 1, 1)];
-  const [first, end] = [before === undefined ? chain.first : before.number + 1, after?.number ?? chain.end];
+  const before = await intactFrom(number - 1, -1);
+  const after = await intactFrom(number + 1, 1);
+  const first = before === undefined ? chain.first : before.number + 1;
+  const end = after?.number ?? chain.end;
   // The indexer works on a copy of the catalog as it was after the section before.
   const past = draft.draft();
   Object.assign(past.log, { end: first, to: before?.head.to ?? chain.from, newest: before?.head.newest ?? 0 });

@@ -20,8 +20,9 @@ export interface IndexedLog {
 export async function indexedLog(log: BucketLog, firstOpen: number): Promise<IndexedLog> {
   const { bucket, manifest } = log;
   const catalog = await Catalog.load(bucket);
-  if (catalog?.storeId !== manifest.storeId || forkIn(catalog, manifest) !== undefined)
+  if (catalog?.storeId !== manifest.storeId || forkIn(catalog, manifest) !== undefined) {
     return { readableTo: 0, openFrom: Infinity };
+  }
   const readableTo = catalog.log.to === catalog.log.from ? 0 : catalog.log.to;
   const halves = catalog.find(ROCKSDB_TRANS_HALF_TOPIC, 0);
   if (halves === undefined || firstOpen >= halves.end) return { readableTo, openFrom: Infinity };

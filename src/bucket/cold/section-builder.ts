@@ -242,8 +242,9 @@ export class SectionBuilder {
       for (let i = from; i < to; i++) {
         const place = runs[this.#owners.view.getUint32(4 * i)]!.next++;
         places[i] = place;
-        for (let k = 0; k < UNIT_BYTES; k += 4)
+        for (let k = 0; k < UNIT_BYTES; k += 4) {
           target.setInt32(place * UNIT_BYTES + k, source.getInt32(i * UNIT_BYTES + k));
+        }
       }
     });
     return places;

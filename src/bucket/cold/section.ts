@@ -106,7 +106,8 @@ export class Section {
     passes: (section: Section) => boolean | Promise<boolean>,
     isFirst?: (section: Section) => boolean | Promise<boolean>,
   ): Promise<Section | undefined> {
-    let [low, high] = [chain.first, chain.end];
+    let low = chain.first;
+    let high = chain.end;
     let found: Section | undefined;
     for (let next = guess, step = 1; low < high; step *= 2) {
       const number = Math.min(Math.max(next, low), high - 1);
@@ -202,7 +203,8 @@ export class Section {
 
   /** Fetches one record. It is not cached. */
   record(units: Units, i: number): Promise<Uint8Array> {
-    const [from, to] = [units.at(i), units.at(i) + units.size(i)];
+    const from = units.at(i);
+    const to = units.at(i) + units.size(i);
     if (this.head.recordBytes === 0) return this.#deps.readLog(this.head.from + from, this.head.from + to);
     return this.#fetch(this.#layout.records + from, this.#layout.records + to);
   }

@@ -33,7 +33,8 @@ export interface Window {
 export function windowAt(section: Section, topic: readonly Units[], at: number): Window {
   const { windows } = section.head;
   const number = windows.findIndex((end) => at < end);
-  const [from, to] = [windows[number - 1] ?? 0, windows[number]!];
+  const from = windows[number - 1] ?? 0;
+  const to = windows[number]!;
   const parts = Math.ceil((to - from) / MAX_DENSE_WINDOW_BYTES);
   if (parts === 1 || bytesOf(topic.map((units) => units.within(from, to))) <= MAX_DENSE_WINDOW_BYTES) {
     return { section, from, to };
@@ -124,8 +125,9 @@ export class Windows {
         for (const extract of extracts) extract.fill(bytes, at, this.#pages);
       });
       // A later master may have replaced the log since it was indexed, and may have a filler in the place of a record.
-      if (!extracts.every(({ isWhole }) => isWhole))
+      if (!extracts.every(({ isWhole }) => isWhole)) {
         throw new GantryError('BUCKET', `the log in the bucket lacks records that ${window.section.key} lists`);
+      }
       for (const [i, { queue }] of parts.entries()) this.#keep(extractKey(window, queue), extracts[i]!);
       return new Map(parts.map(({ queue }, i) => [queue.id, extracts[i]!]));
     } finally {
@@ -158,7 +160,8 @@ export class Windows {
 
 /** Returns the range that covers the records of all lists, counted like `Units.at`. No list may be empty. */
 export function spanOf(lists: readonly Units[]): [from: number, to: number] {
-  let [from, to] = [Infinity, 0];
+  let from = Infinity;
+  let to = 0;
   for (const units of lists) {
     from = Math.min(from, units.at(0));
     to = Math.max(to, units.at(units.length - 1) + units.size(units.length - 1));

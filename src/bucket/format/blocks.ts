@@ -129,8 +129,9 @@ class BlockReader {
 
   finish(): void {
     if (this.#failure !== undefined) throw this.#failure.error;
-    if (this.#next < this.#end)
+    if (this.#next < this.#end) {
       throw new BucketDamage(this.#url, this.#key, `is truncated: it ends before byte ${this.#end}`);
+    }
   }
 
   /** `bytes` are a block and its sum. */

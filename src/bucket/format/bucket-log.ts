@@ -118,7 +118,8 @@ export class BucketLog {
     const piece = await this.#index.firstAfter(log, start, timeMs);
     if (piece === undefined) return end;
     const bytes = await this.read(piece.start, piece.start + piece.stored);
-    const [view, record] = [viewOf(bytes), new RecordView()];
+    const view = viewOf(bytes);
+    const record = new RecordView();
     let at = 0;
     while (readFrame(bytes, view, at, bytes.length, Verify.STRUCTURE, record) === RecordOutcome.RECORD) {
       if (record.storeTimestamp > timeMs) break;
@@ -127,8 +128,9 @@ export class BucketLog {
     if (at > 0 || piece.start % this.#manifest.fileSize !== 0) return piece.start + at;
     // The filler before that record was written with it. With the filler, a topic that was deleted after `timeMs` would
     // seem to have been deleted within the log.
-    for await (const before of this.pieces(piece.start - 1, piece.start))
+    for await (const before of this.pieces(piece.start - 1, piece.start)) {
       return before.start + before.stored - BLANK_BYTES;
+    }
     return piece.start;
   }
 

@@ -139,8 +139,9 @@ export function firstForkAfter({ forks }: Manifest, epoch: number): number {
 export function encodeDocument(value: unknown): Uint8Array {
   const json = deflateRawSync(JSON.stringify(value));
   const bytes = Buffer.concat([Buffer.alloc(HEAD_BYTES), json]);
-  for (const [i, field] of [MAGIC, FORMAT_VERSION, json.length, crc32(json)].entries())
+  for (const [i, field] of [MAGIC, FORMAT_VERSION, json.length, crc32(json)].entries()) {
     bytes.writeInt32BE(field, 4 * i);
+  }
   return bytes;
 }
 
@@ -151,7 +152,8 @@ export function encodeDocument(value: unknown): Uint8Array {
 export function documentBytes(url: string, key: string, bytes: Uint8Array): number {
   const view = viewOf(bytes);
   if (bytes.length < HEAD_BYTES || view.getInt32(0) !== MAGIC) throw new BucketDamage(url, key, 'has no valid head');
-  const [version, length] = [view.getInt32(4), view.getInt32(8)];
+  const version = view.getInt32(4);
+  const length = view.getInt32(8);
   if (version !== FORMAT_VERSION) {
     const text = `${key} in ${url} has version ${version} of the format, and this Gantry knows only ${FORMAT_VERSION}`;
     throw new GantryError('CONFIG_UNSUPPORTED', text);

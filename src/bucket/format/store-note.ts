@@ -57,7 +57,8 @@ function noteOf(json: unknown): StoreNote | undefined {
  * @throws GantryError IO, DISK_FULL
  */
 export function adoptStoreNote(fs: FileSystem, root: string, json: unknown): void {
-  const [theirs, ours] = [noteOf(json), readStoreNote(fs, root)];
+  const theirs = noteOf(json);
+  const ours = readStoreNote(fs, root);
   if (theirs === undefined) return;
   const same = ours?.storeId === theirs.storeId ? ours : undefined;
   if (same !== undefined && same.restored === undefined && same.writer >= theirs.writer) return;

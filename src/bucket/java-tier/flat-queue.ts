@@ -93,11 +93,13 @@ export class FlatQueue {
     const start = unitOffset(units, 0);
     const segment = this.#segmentOf(start, unitSize(units, 0));
     if (segment === undefined) return leaveOut(offset, `its unit in ${file.path} names no record`);
-    let [count, end] = [1, start + unitSize(units, 0)];
+    let count = 1;
+    let end = start + unitSize(units, 0);
     // After a crash of the Java broker, the flat log may hold records twice. The units name only the later copies, so
     // there can be gaps.
     for (; count < wanted; count++) {
-      const [position, size] = [unitOffset(units, count * CQ_UNIT_BYTES), unitSize(units, count * CQ_UNIT_BYTES)];
+      const position = unitOffset(units, count * CQ_UNIT_BYTES);
+      const size = unitSize(units, count * CQ_UNIT_BYTES);
       const fits = position + size - start <= Math.min(maxBytes, MAX_RUN_BYTES);
       if (position < end || !fits || this.#segmentOf(position, size) !== segment) break;
       end = position + size;
@@ -106,7 +108,8 @@ export class FlatQueue {
     const bytes = await readFile(fs, segment.path, start - segment.base, end - start);
     const records: OlderRecord[] = [];
     for (let i = 0; i < count; i++) {
-      const [position, size] = [unitOffset(units, i * CQ_UNIT_BYTES), unitSize(units, i * CQ_UNIT_BYTES)];
+      const position = unitOffset(units, i * CQ_UNIT_BYTES);
+      const size = unitSize(units, i * CQ_UNIT_BYTES);
       const record = bytes.subarray(position - start, position - start + size);
       const fault = this.#place(record, position);
       if (fault === undefined) records.push({ bytes: record, queueOffset: offset + i, count: 1 });
@@ -124,8 +127,9 @@ export class FlatQueue {
     if (this.first >= this.end) return undefined;
     const head = viewOf(await readFile(fs, segment.path, position - segment.base, headBytes));
     const size = head.getInt32(0);
-    if (peekI64(head, PHYSICAL_OFFSET_AT) !== position || this.#segmentOf(position, size) === undefined)
+    if (peekI64(head, PHYSICAL_OFFSET_AT) !== position || this.#segmentOf(position, size) === undefined) {
       return undefined;
+    }
     const bytes = await readFile(fs, segment.path, position - segment.base, size);
     return this.#place(bytes, position) === undefined && queueOffsetOf(bytes) >= this.first ? bytes : undefined;
   }
@@ -147,7 +151,8 @@ export class FlatQueue {
 
   /** Checks a record, and gives it its physical offset. Returns what is wrong with it, if anything. */
   #place(bytes: Uint8Array, position: number): string | undefined {
-    const [view, record] = [viewOf(bytes), new RecordView()];
+    const view = viewOf(bytes);
+    const record = new RecordView();
     const outcome = readRecord(bytes, view, 0, bytes.length, Verify.BODY_CRC, record);
     if (outcome === RecordOutcome.BAD) return record.reason;
     const isNamed = outcome === RecordOutcome.RECORD && record.totalSize === bytes.length;

@@ -185,8 +185,9 @@ export class JavaTier implements OlderMessages {
     const { config, fs, store } = this.#deps;
     const queues = this.#topics.get(topic);
     // The tier's index has no tags.
-    if (queues === undefined || type === 'T' || [...queues.values()].every((queue) => queue.first >= queue.end))
+    if (queues === undefined || type === 'T' || [...queues.values()].every((queue) => queue.first >= queue.end)) {
       return [];
+    }
     const candidates = [];
     for (const file of this.#index) {
       const found = await this.#told(
@@ -203,10 +204,12 @@ export class JavaTier implements OlderMessages {
       if (records.size >= maxCount) break;
       const bytes = await this.#told(queues.get(queueId)?.recordAt(position) ?? Promise.resolve(undefined));
       if (bytes === undefined || !hasKey(bytes, topic, key, type)) continue;
-      const [offset, time] = [queueOffsetOf(bytes), storeTimeIn(viewOf(bytes), 0)];
+      const offset = queueOffsetOf(bytes);
+      const time = storeTimeIn(viewOf(bytes), 0);
       // The tier also has messages that are still in the log, where the store has found them already.
-      if (time >= begin && time <= end && offset < store.older.localMin(topic, queueId))
+      if (time >= begin && time <= end && offset < store.older.localMin(topic, queueId)) {
         records.set(`${queueId} ${offset}`, bytes);
+      }
     }
     return [...records.values()].reverse();
   }
@@ -215,7 +218,8 @@ export class JavaTier implements OlderMessages {
   async #expire(): Promise<void> {
     const { clock, config, findings, reserveHours } = this.#deps;
     if (this.#list.json === undefined) return this.#lacksList();
-    let [messages, lastExpiry] = [0, 0];
+    let messages = 0;
+    let lastExpiry = 0;
     let failure: unknown;
     for (const [topic, queues] of this.#topics) {
       const own = reserveHours(topic) ?? this.#list.topics.get(topic)?.reserveHours ?? -1;
@@ -227,8 +231,9 @@ export class JavaTier implements OlderMessages {
           failure ??= error;
         });
         messages += queue.end - queue.first;
-        if (queue.first < queue.end)
+        if (queue.first < queue.end) {
           lastExpiry = Math.max(lastExpiry, queue.listed.log.at(-1)!.endTime + hours * HOUR_MS);
+        }
       }
     }
     if (failure !== undefined) this.#unreadable(failure);
@@ -251,7 +256,8 @@ export class JavaTier implements OlderMessages {
   /** Without the list, nothing is known about the tier's files. So nobody may be advised to remove them. */
   #lacksList(): void {
     const { config, fs, findings, store } = this.#deps;
-    const [folder, path] = [`${tierFolder(config)}/${config.brokerName}`, tierListPath(store.config.storePathRootDir)];
+    const folder = `${tierFolder(config)}/${config.brokerName}`;
+    const path = tierListPath(store.config.storePathRootDir);
     const hasFiles = fs.stat(folder) !== undefined;
     findings.raise({
       id: hasFiles ? 'java-tier-unreadable' : 'java-tier',
@@ -274,8 +280,9 @@ export class JavaTier implements OlderMessages {
   #restore(topic: string): void {
     if (!this.#deletedAlone.includes(topic)) return;
     this.#deleted.delete(topic);
-    for (const queue of this.#all)
+    for (const queue of this.#all) {
       if (queue.listed.topic === topic) innerMap(this.#topics, topic).set(queue.listed.queueId, queue);
+    }
     this.#saveNote();
   }
 

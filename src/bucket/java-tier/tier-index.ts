@@ -40,7 +40,8 @@ export function openIndexFiles(fs: FileSystem, root: string): IndexFile[] {
 export async function candidatesIn(fs: FileSystem, file: IndexFile, slots: number, text: string): Promise<Candidate[]> {
   const read = async (position: number, length: number) => viewOf(await readFile(fs, file.path, position, length));
   const header = await read(0, HEADER_BYTES);
-  const [beginTime, items] = [peekI64(header, 4), header.getInt32(24)];
+  const beginTime = peekI64(header, 4);
+  const items = header.getInt32(24);
   const itemsAt = HEADER_BYTES + SLOT_BYTES * slots;
   if (file.isCompacted && fs.stat(file.path)?.size !== itemsAt + items * COMPACTED_ITEM_BYTES) {
     throw new GantryError('IO', `${file.path} is corrupt, or does not fit tieredStoreIndexFileMaxHashSlotNum=${slots}`);
@@ -52,7 +53,8 @@ export async function candidatesIn(fs: FileSystem, file: IndexFile, slots: numbe
     if (hash < 0) continue;
     const take = (view: DataView, at: number): void => {
       if (view.getInt32(at) !== hash) return;
-      const [topicId, queueId] = [view.getInt32(at + 4), view.getInt32(at + 8)];
+      const topicId = view.getInt32(at + 4);
+      const queueId = view.getInt32(at + 8);
       const time = beginTime + 1000 * view.getInt32(at + 24);
       found.push({ topicId, queueId, position: peekI64(view, at + 12), time });
     };

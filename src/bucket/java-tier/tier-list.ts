@@ -94,7 +94,8 @@ export function listOf(fs: FileSystem, json: JsonObject, settings: TierSettings)
     const segments = Object.values(objectIn(objectIn(json, table), path)).map((entry): Segment => {
       const base = numberIn(entry, 'baseOffset', 0);
       const name = `${shortHash(String(base))}${segmentName(base)}`;
-      const [size, endTime] = [numberIn(entry, 'size', 0), numberIn(entry, 'endTimestamp', -Infinity)];
+      const size = numberIn(entry, 'size', 0);
+      const endTime = numberIn(entry, 'endTimestamp', -Infinity);
       return { path: `${folder}/${path}/${kind}/${name}`, base, size, endTime };
     });
     segments.sort((a, b) => a.base - b.base);

@@ -44,8 +44,9 @@ export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): P
     );
     const end = young?.number ?? chain.end;
     const last = end > chain.first ? await soundSection(deps, chain, end - 1) : undefined;
-    if (last !== undefined)
+    if (last !== undefined) {
       return { topic, last, kept: [], removal: await removalOf(chain, last, catalog.queuesOf(topic)) };
+    }
   }
   const chain = catalog.log;
   let newest = 0;
@@ -101,8 +102,9 @@ export async function expire(
   const chain = topic === undefined ? draft.log : draft.packs.get(topic)!;
   if (kept.length > 0) {
     const repacker = new Repacker(deps, draft, kept);
-    for (let number = chain.first; number <= last.number; number++)
+    for (let number = chain.first; number <= last.number; number++) {
       await repacker.add(await Section.open(deps, chain, number));
+    }
     await repacker.finish();
   }
   for (const { topic: name, queueId, to } of removal.moves) draft.find(name, queueId)!.first = to;

@@ -85,7 +85,9 @@ export class Repacker {
 
   /** Copies one topic's records in the order of the log. `bytes` has them from `base` on. */
   async #copy(parts: readonly Part[], bytes: Uint8Array, base: number): Promise<void> {
-    const [record, properties, view] = [this.#record, this.#properties, viewOf(bytes)];
+    const record = this.#record;
+    const properties = this.#properties;
+    const view = viewOf(bytes);
     const { topic } = parts[0]!.queue;
     const seeds = topicSeeds(topic);
     const order = parts.flatMap((part) =>

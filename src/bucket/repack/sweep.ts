@@ -18,8 +18,9 @@ export async function sweep(bucket: Bucket, catalog: Catalog, pause: () => Promi
       await pause();
       if (!Number.isNaN(number)) await bucket.delete(key);
     }
-    if (!used.has(folder))
+    if (!used.has(folder)) {
       await removeStrays(bucket, catalog, folder === LOG_FOLDER ? PACK_FOLDERS : folder, used, pause);
+    }
   }
 }
 

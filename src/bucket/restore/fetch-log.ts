@@ -207,7 +207,8 @@ export class LogFetch {
 /** Divides the part [from, to) of these pieces into ranges of at most `bytes` stored bytes. */
 async function* rangesOf(pieces: AsyncIterable<Piece>, from: number, to: number, bytes: number): AsyncGenerator<Range> {
   for await (const piece of pieces) {
-    const [pieceEnd, lastStored] = [Math.min(piece.end, to), Math.min(piece.start + piece.stored, to)];
+    const pieceEnd = Math.min(piece.end, to);
+    const lastStored = Math.min(piece.start + piece.stored, to);
     for (let start = Math.max(piece.start, from), end = start; start < pieceEnd; start = end) {
       const storedEnd = Math.min(lastStored, start - ((start - piece.start) % bytes) + bytes);
       end = storedEnd < lastStored ? storedEnd : pieceEnd;

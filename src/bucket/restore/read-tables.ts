@@ -15,11 +15,12 @@ type Tables = Map<string, Uint8Array>;
 export async function readTables(bucket: Bucket, of: Manifest, newest: Manifest, logEnd: number): Promise<Tables> {
   const tables: Tables = new Map();
   for (const table of of.tables) tables.set(table.name, await readTable(bucket, table));
-  if (of.progressAt > logEnd)
+  if (of.progressAt > logEnd) {
     saveEnds(
       tables,
       [...endsOf(tables.get(DELETED))].filter(([, end]) => end < logEnd),
     );
+  }
   if (of === newest) return tables;
   // A broker ignores the epochs that begin past the end of its log, so the newest list of epochs is safe to use.
   const epochs = await readIfSound(bucket, newest, EPOCHS);

@@ -80,7 +80,8 @@ export class Origin {
   async send(count: number, topic = 'T', store: MessageStore = this.store): Promise<void> {
     for (let i = 0; i < count; i++) {
       this.clock.jump(1000);
-      const [body, host] = [Buffer.alloc(400, `${this.clock.now()}`), hostField('127.0.0.1', 1)];
+      const body = Buffer.alloc(400, `${this.clock.now()}`);
+      const host = hostField('127.0.0.1', 1);
       const fields = {
         topic,
         topicBytes: Buffer.from(topic),

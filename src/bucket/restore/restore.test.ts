@@ -87,8 +87,9 @@ test('after a kill or a power cut at any step, no broker starts on the half, and
     if (keepsGantryOut) assert.throws(() => refuseHalfChangedStore(left, ROOT), /only half restored/);
     const hasData =
       left.list(ROOT).includes('config') || left.list(`${ROOT}/commitlog`).some((name) => /^\d/.test(name));
-    if (hasData && !(keepsJavaOut && keepsGantryOut))
+    if (hasData && !(keepsJavaOut && keepsGantryOut)) {
       assert.ok(left.stat(`${ROOT}/index`), `half after ${steps} steps`);
+    }
     if (!hasData || keepsGantryOut) {
       const again = await origin.restore(left).catch((error) => assert.match(error.message, /is complete/));
       if (again && again.resumedBytes > 0) resumed++;
@@ -141,7 +142,8 @@ test('an attempt with another point in time gives the same log and checksums as 
   await origin.upload();
   const lost = origin.keys('log/').at(-10);
   for (const untilMs of [earlier, later]) {
-    const [fs, fresh] = [origin.newDisk(), origin.newDisk()];
+    const fs = origin.newDisk();
+    const fresh = origin.newDisk();
     bucket.before = (_, key) => (key === lost ? Promise.reject(new BucketError('away', 'away')) : undefined);
     await assert.rejects(origin.restore(fs, { rangeBytes: 1500 }), { fault: 'away' });
     bucket.before = undefined;
@@ -214,7 +216,8 @@ test('missing, cut and altered pieces are all named, and the log before or behin
   objects.delete(missing);
   objects.set(cut, objects.get(cut)!.subarray(0, 100));
   objects.get(altered)![300]! ^= 1;
-  const [before, behind] = [origin.newDisk(), origin.newDisk()];
+  const before = origin.newDisk();
+  const behind = origin.newDisk();
   const { message } = await origin
     .restore(before, { rangeBytes: 1500 })
     .then(assert.fail as () => never, (error: Error) => error);

@@ -136,7 +136,8 @@ async function firstEntryFile({ end, from, log, newest }: RestorePlan): Promise<
     return head !== undefined && headBytesAt(viewOf(head), 0) === 0;
   };
   if (!(await isPlain(from))) return 0;
-  let [plain, entries] = [from / fileSize, Math.ceil(end / fileSize)];
+  let plain = from / fileSize;
+  let entries = Math.ceil(end / fileSize);
   while (entries - plain > 1) {
     const middle = (plain + entries) >>> 1;
     if (await isPlain(middle * fileSize)) plain = middle;
@@ -157,7 +158,8 @@ function requireRoom(fs: FileSystem, work: WorkDirectory, { from, end }: Restore
   let folder = work.onlyLogFolder;
   if (folder === undefined || work.state !== undefined) return;
   while (fs.stat(folder) === undefined && folder.includes('/')) folder = folder.slice(0, folder.lastIndexOf('/'));
-  const [total, used] = [fs.partitionBytes(folder), fs.usedFraction(folder)];
+  const total = fs.partitionBytes(folder);
+  const used = fs.usedFraction(folder);
   if (total < 0 || used < 0 || end - from <= total * (1 - used)) return;
   const lack = `the log has ${bytesText(end - from)}, and ${folder} has room for ${bytesText(total * (1 - used))}`;
   throw new GantryError('DISK_FULL', `${lack}; --recent fetches only the newest part`);

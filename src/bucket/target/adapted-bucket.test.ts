@@ -8,7 +8,8 @@ import { MemoryBucket, type MemoryProvider } from './memory-bucket.test.support.
 import { providerWith } from './provider.test.support.ts';
 
 function world(condition: MemoryProvider['condition'], delayMs: () => number, random = new SeededRandom(1)) {
-  const [clock, objects] = [new FakeClock(), new Map<string, Uint8Array>()];
+  const clock = new FakeClock();
+  const objects = new Map<string, Uint8Array>();
   const provider = providerWith(clock, condition, delayMs);
   const client = (listsLate = false) => {
     const server = Object.assign(new MemoryBucket(objects), { provider });

@@ -32,8 +32,9 @@ export function awsProfile(
 /** Returns undefined unless EKS or ECS has given this container a role. The library reads the other variables itself. */
 export function awsContainerRole(options: AwsOptions): CredentialsService | undefined {
   const { env } = options;
-  if (env['AWS_WEB_IDENTITY_TOKEN_FILE'])
+  if (env['AWS_WEB_IDENTITY_TOKEN_FILE']) {
     return service('the web identity', (aws) => aws.fromTokenFile(clientOf(options)));
+  }
   if (!env['AWS_CONTAINER_CREDENTIALS_FULL_URI'] && !env['AWS_CONTAINER_CREDENTIALS_RELATIVE_URI']) return undefined;
   return service("the container's agent", (aws) =>
     aws.fromHttp({ logger: silentLogger, maxRetries: 1, timeout: 5000 }),

@@ -49,8 +49,9 @@ export function instanceRole(
   deps: CredentialsDependencies,
 ): CredentialsService {
   const service = METADATA_SERVICES[cloud];
-  if (service === undefined)
+  if (service === undefined) {
     throw new Error(`gantryBucketInstanceRole is one of ${Object.keys(METADATA_SERVICES).join(', ')}`);
+  }
   const ofAws = cloud === 'aws' ? deps.env['AWS_EC2_METADATA_SERVICE_ENDPOINT'] : undefined;
   const server = endpointOf(endpoint || ofAws || service.endpoint, 'the address of a metadata service');
   const fetch = async (): Promise<S3Credentials> => {
@@ -64,8 +65,9 @@ export function instanceRole(
     let { path } = service;
     if (path.endsWith('/')) {
       const { status, text } = await ask(server, 'GET', path, headers, '', deps);
-      if (status !== 200 || !/^[\w+=,.@-]+$/.test(text))
+      if (status !== 200 || !/^[\w+=,.@-]+$/.test(text)) {
         throw new Error(`it names no role of this instance (HTTP ${status})`);
+      }
       path += text;
     }
     return credentialsIn(await ask(server, 'GET', path, headers, '', deps));
@@ -76,7 +78,8 @@ export function instanceRole(
 /** Returns undefined unless Alibaba's ACK (RRSA) or Tencent's TKE has given this pod a role. */
 export function podRole(endpoint: string | undefined, deps: CredentialsDependencies): CredentialsService | undefined {
   const { clock, env, fs } = deps;
-  const [ofAlibaba, ofTencent] = [env['ALIBABA_CLOUD_OIDC_TOKEN_FILE'], env['TKE_WEB_IDENTITY_TOKEN_FILE']];
+  const ofAlibaba = env['ALIBABA_CLOUD_OIDC_TOKEN_FILE'];
+  const ofTencent = env['TKE_WEB_IDENTITY_TOKEN_FILE'];
   const file = ofAlibaba || ofTencent;
   if (!file) return undefined;
   const server = endpointOf(endpoint || (ofAlibaba ? 'https://sts.aliyuncs.com' : 'https://sts.tencentcloudapi.com'));

@@ -73,12 +73,14 @@ export function profileOf(text: string, profile: string): Record<string, string>
   let section = 'default';
   for (const line of text.split('\n').map((one) => one.trim())) {
     const equals = line.indexOf('=');
-    if (line.startsWith('['))
+    if (line.startsWith('[')) {
       section = line
         .slice(1, line.indexOf(']'))
         .trim()
         .replace(/^profile\s+/, '');
-    else if (section === profile && equals > 0) values.set(line.slice(0, equals).trim(), line.slice(equals + 1));
+    } else if (section === profile && equals > 0) {
+      values.set(line.slice(0, equals).trim(), line.slice(equals + 1));
+    }
   }
   return Object.fromEntries(values);
 }

@@ -32,11 +32,9 @@ async function setUp(t: TestContext, service: Service) {
     assert.equal((given.flat()[0] as { host?: string }).host, '127.0.0.1');
     return Reflect.apply(connect, this, given);
   });
-  const [s3, clock, home] = [
-    await startFakeS3(),
-    new FakeClock(Date.now()),
-    mkdtempSync(join(tmpdir(), 'gantry-home-')),
-  ];
+  const s3 = await startFakeS3();
+  const clock = new FakeClock(Date.now());
+  const home = mkdtempSync(join(tmpdir(), 'gantry-home-'));
   const state = { requests: 0, issued: 0, isDown: false, hangs: false };
   const issue = (): Keys => {
     const id = `key${++state.issued}`;
@@ -288,7 +286,8 @@ test('a missing right makes the broker ask for new credentials at most once a mi
 test('a service that hangs is given up, and closing does not wait for it', async (t) => {
   const { clock, state, open } = await setUp(t, OF_AWS);
   state.hangs = true;
-  const [first, second] = [open({ instanceRole: 'aws' }), open({ instanceRole: 'aws' })];
+  const first = open({ instanceRole: 'aws' });
+  const second = open({ instanceRole: 'aws' });
   const ends = [
     assert.rejects(first.list(''), { message: /was closed/ }),
     assert.rejects(second.list(''), { message: /no answer for/ }),

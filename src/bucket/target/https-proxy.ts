@@ -43,7 +43,8 @@ function covers(entry: string, { hostname, port }: URL): boolean {
   const address = hostname.replace(/^\[|\]$/g, '');
   const [, network = '', bits] = /^(.+)\/(\d+)$/.exec(entry) ?? [];
   if (isIP(address) !== 0 && isIP(network) === isIP(address)) {
-    const [list, family] = [new BlockList(), isIP(address) === 4 ? 'ipv4' : 'ipv6'] as const;
+    const list = new BlockList();
+    const family = isIP(address) === 4 ? 'ipv4' : 'ipv6';
     list.addSubnet(network, Math.min(Number(bits), family === 'ipv4' ? 32 : 128), family);
     return list.check(address, family);
   }

@@ -19,7 +19,8 @@ const BYTES = Buffer.from('some bytes');
 
 async function setUp(t: TestContext, switches: Partial<FakeS3>, access: BucketAccess = {}, variables = {}) {
   const s3 = Object.assign(await startFakeS3(), switches);
-  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const clock = new FakeClock();
+  const logger = new CollectingLogger();
   const deps = {
     fs: new MemoryFileSystem(),
     clock,
@@ -142,10 +143,12 @@ test('HTTPS goes through the proxy, and an error names the proxy without its pas
 test('NO_PROXY exempts domains, addresses, networks and ports, and plain HTTP takes no proxy', () => {
   const isDirect = (server: string, NO_PROXY: string): boolean =>
     proxyFor(new URL(server), { https_proxy: 'http://proxy.test', NO_PROXY }) === undefined;
-  for (const list of ['*', 'b.test', '.b.test', '*.b.test', 'x, A.B.TEST', 'b.test:443'])
+  for (const list of ['*', 'b.test', '.b.test', '*.b.test', 'x, A.B.TEST', 'b.test:443']) {
     assert.ok(isDirect('https://a.b.test', list), list);
-  for (const list of ['', ',', 'ab.test', 'b.test:9000', '10.0.0.0/8'])
+  }
+  for (const list of ['', ',', 'ab.test', 'b.test:9000', '10.0.0.0/8']) {
     assert.ok(!isDirect('https://a.b.test', list), list);
+  }
   assert.ok(isDirect('https://127.0.0.2:9000', '127.0.0.0/8') && isDirect('https://[::1]', '::1'));
   assert.ok(!isDirect('https://127.0.0.2', '127.0.0.1,::/0,10.0.0.0/99') && isDirect('http://a.b.test', ''));
   assert.throws(() => proxyFor(new URL('https://a.test'), { HTTPS_PROXY: 'socks5://me:hush@b.test' }), {

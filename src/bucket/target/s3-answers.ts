@@ -54,7 +54,8 @@ export function quoted(value: unknown, secrets: readonly string[] = []): string 
 export function failureOf({ status, headers, body }: HttpAnswer, secrets: readonly string[]): S3Failure {
   const error = elementOf(body, 'Error');
   const said = (value: unknown): string => quoted(value, secrets);
-  const [code, message] = [said(error?.['Code']), said(error?.['Message'])];
+  const code = said(error?.['Code']);
+  const message = said(error?.['Message']);
   const region = said(headers['x-amz-bucket-region'] ?? error?.['Region']);
   const isMisplaced = status < 400 || code === 'AuthorizationHeaderMalformed';
   const parts = [`HTTP ${status}`, code && ` ${code}`, message && ` (${message})`];
@@ -91,7 +92,8 @@ export function listPageOf(body: Buffer, prefix: string): S3Page | undefined {
   let last = '';
   for (const entry of (result['Contents'] as unknown[] | undefined) ?? []) {
     if (!isRecord(entry)) return undefined;
-    const [key, size] = [textOf(entry['Key']), textOf(entry['Size'])];
+    const key = textOf(entry['Key']);
+    const size = textOf(entry['Size']);
     if (!key.startsWith(prefix) || !/^\d{1,15}$/.test(size)) return undefined;
     last = key;
     // This leaves out the folder markers of web consoles, and hidden files.

@@ -270,8 +270,9 @@ export class S3Client {
     const failure = answer.status >= 300 ? failureOf(answer, secrets) : undefined;
     const value = call.read(answer, failure?.code ?? '');
     if (value !== undefined) return { value };
-    if (failure === undefined)
+    if (failure === undefined) {
       return failed('away', `the answer of ${this.#address.server.host} is truncated or not S3's`);
+    }
     if (!failure.isAboutCredentials) return failed(failure.fault, failure.text);
     const hasOther = await this.#credentials.hasOtherThan(credentials);
     return failed('refusing', `${failure.text}; the credentials are ${this.#credentials.origin}`, hasOther);
@@ -320,7 +321,8 @@ function partOf(answer: HttpAnswer, { start, length }: ByteRange): Uint8Array | 
 
 /** Hashes in steps. Node could do it in a thread, but would first copy the whole body. */
 async function hashOf(algorithm: string, parts: readonly Uint8Array[], clock: Clock): Promise<Buffer> {
-  const [hash, share] = [createHash(algorithm), loopShare(clock)];
+  const hash = createHash(algorithm);
+  const share = loopShare(clock);
   for (const slice of slicesOf(parts)) {
     hash.update(slice);
     await share();

@@ -95,8 +95,9 @@ export class Connection {
       const size = 4 + bytes.readInt32BE(at);
       // The top byte of the header's length is 0 for JSON, so any other encoding is refused here too.
       const headerBytes = bytes.readUInt32BE(at + 4);
-      if (size > MAX_FRAME_BYTES || 8 + headerBytes > size)
+      if (size > MAX_FRAME_BYTES || 8 + headerBytes > size) {
         throw new Error('the answer is no frame with a JSON header');
+      }
       if (at + size > filled) {
         needed = size;
         break;

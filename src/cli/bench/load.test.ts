@@ -25,7 +25,8 @@ async function loadFor(t: TestContext, send: Partial<SendShape>, handle: (reques
     socket.on('data', (chunk) => {
       input = Buffer.concat([input, chunk]);
       while (input.length >= 8 && input.length >= 4 + input.readInt32BE(0)) {
-        const [end, headerEnd] = [4 + input.readInt32BE(0), 8 + input.readInt32BE(4)];
+        const end = 4 + input.readInt32BE(0);
+        const headerEnd = 8 + input.readInt32BE(4);
         const { opaque, extFields } = JSON.parse(input.toString('utf8', 8, headerEnd));
         const answer = (code = 0, body: Buffer = Buffer.alloc(0)): void => {
           const header = Buffer.from(JSON.stringify({ code, opaque, remark: `remark ${code}` }));
@@ -97,8 +98,9 @@ test('a server that closes, speaks another protocol or answers twice ends the lo
       /belongs to no request/,
     ],
   ];
-  for (const [fault, reason] of faults)
+  for (const [fault, reason] of faults) {
     assert.match(String((await runLoad(await loadFor(t, {}, fault))).failure), reason);
+  }
 });
 
 test('sends that are never answered are reported', async (t) => {

@@ -38,7 +38,8 @@ test('a further setting goes only to the servers that know it', () => {
 test('each group has a prefix of its own in the bucket', () => {
   const spec = { hosts: ['a1', 'a2', 'b1', 'b2'], replicas: 2, settings: { gantryBucket: 's3://all/mq/' } };
   const buckets = serversOf('broker', spec).map(({ settings }) => settings['gantryBucket']);
-  const [a, b] = ['s3://all/mq', 's3://all/mq/brokers/broker-b'];
+  const a = 's3://all/mq';
+  const b = 's3://all/mq/brokers/broker-b';
   assert.deepEqual(buckets, [a, a, b, b]);
 });
 
@@ -77,7 +78,8 @@ test('the files hold one private password, and a second run keeps them', async (
   await succeed(words);
   assert.equal(readdirSync(join(base, 'made/a1')).length, 7);
   const password = /SECRET_KEY="(.{20,})"/.exec(readFileSync(join(base, 'made/a1/client.env'), 'utf8'))![1]!;
-  const [again, forced] = [new Run(words), new Run([...words, '--force'])];
+  const again = new Run(words);
+  const forced = new Run([...words, '--force']);
   assert.deepEqual([await again.end(), await forced.end()], [1, 1]);
   assert.match(again.stderr, /^gantry: made is not empty.*\n$/);
   assert.match(forced.stderr, /needs GANTRY_ADMIN_PASSWORD/);
@@ -99,8 +101,10 @@ test('the servers log in as the user of GANTRY_CLUSTER_USER, and no unit holds u
   assert.equal(await new Run(words, { GANTRY_CLUSTER_USER: 'admin' }).end(), 1);
   assert.equal(await new Run(words, { GANTRY_CLUSTER_USER: 'cluster-2' }).end(), 0);
   const read = (name: string): string => readFileSync(join(base, 'rotated/a1', name), 'utf8');
-  for (const name of ['broker.conf', 'namesrv.conf', 'rmq-proxy.json'])
+  for (const name of ['broker.conf', 'namesrv.conf', 'rmq-proxy.json']) {
     assert.match(read(name), /accessKey\W+cluster-2/);
-  for (const kind of ['broker', 'namesrv', 'proxy'])
+  }
+  for (const kind of ['broker', 'namesrv', 'proxy']) {
     assert.match(read(`gantry-${kind}.service`), /^DefaultDependencies=no$.*^Conflicts=shutdown.target$/ms);
+  }
 });

@@ -236,8 +236,9 @@ function metricsSettings(kind: ServerKind, first: number | undefined): SettingTe
 
 function warningsOf(spec: ClusterSpec, controllers: readonly string[]): string[] {
   const warnings = weakenedSettings(spec.replicas, spec.settings);
-  if (controllers.length < 3)
+  if (controllers.length < 3) {
     warnings.push('no master is elected while a controller is unavailable; three can spare one');
+  }
   if (spec.secrets === undefined) warnings.push('whoever reaches these ports can read and change all; see --acl');
   return [...warnings, ...pathWarnings(spec)];
 }

@@ -177,7 +177,8 @@ function bucketForecast({ bucket, atMs, bootMs }: BrokerSnapshot, bytesPerDay: n
   if (bucket === undefined || bucket.state === 'standby') return undefined;
   const { url, bytes, coldBytes, behindBytes, counts } = bucket;
   const perDay = (count: number): number => Math.round((count * DAY_MS) / Math.max(1, atMs - bootMs));
-  const [writesPerDay, readsPerDay] = [perDay(counts.puts + counts.lists), perDay(counts.gets)];
+  const writesPerDay = perDay(counts.puts + counts.lists);
+  const readsPerDay = perDay(counts.gets);
   return { url, bytes, bytesPerDay, coldBytes, behindBytes, writesPerDay, readsPerDay };
 }
 

@@ -88,6 +88,7 @@ async function read(cluster: Cluster, group: string, { count }: { count: number 
   const messages = ends.flat().sort((a, b) => a.storeTimestamp - b.storeTimestamp);
   printMessages(messages.slice(-count), cluster.options.json);
   const all = sumBy(queues, ({ minOffset, maxOffset }) => maxOffset - minOffset);
-  if (all > count)
+  if (all > count) {
     quietLogger.warn(`these are the newest ${count} of ${countText(all)} dead letters; --count shows more`);
+  }
 }

@@ -99,9 +99,11 @@ async function list(cluster: Cluster, options: ListOptions): Promise<void> {
   const shown = events.slice(-count);
   if (cluster.options.json) printJson(shown);
   else if (shown.length > 0) print(shown.map(eventLines).join('\n'));
-  if (events.length > count) warn(`these are the newest ${count} of ${events.length} events; --count shows more`);
-  else if (!open && completeSinceMs > (sinceMs ?? 0))
+  if (events.length > count) {
+    warn(`these are the newest ${count} of ${events.length} events; --count shows more`);
+  } else if (!open && completeSinceMs > (sinceMs ?? 0)) {
     warn(`the history is full, so events before ${timeText(completeSinceMs)} may be missing`);
+  }
   expectAll();
   if (shown.length > 0) return;
   if (!cluster.options.json) print('No events.');
@@ -121,10 +123,12 @@ async function acknowledge(cluster: Cluster, ids: string[], options: Choice & { 
   else print([...events.map(eventLines), `${countOf(events.length, 'event')} acknowledged.`].join('\n'));
   expectAll();
   const unknown = ids.filter((id) => !events.some((event) => event.id === id));
-  if (unknown.length > 0)
+  if (unknown.length > 0) {
     throw new CommandFailure(`no such loss waits: ${unknown.join(', ')}; see "gantry events --unacknowledged"`);
-  if (events.length === 0 && (group ?? topic) !== undefined)
+  }
+  if (events.length === 0 && (group ?? topic) !== undefined) {
     throw new CommandFailure('no such loss waits; see "gantry events --unacknowledged"');
+  }
 }
 
 function eventLines(event: RecordedEvent): string {

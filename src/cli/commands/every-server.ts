@@ -20,9 +20,11 @@ export async function askAll<T>(
   const failed = [];
   for (const [i, result] of (await Promise.allSettled(addresses.map(ask))).entries()) {
     const address = addresses[i]!;
-    if (result.status === 'fulfilled') answers.push({ address, value: result.value });
-    else
+    if (result.status === 'fulfilled') {
+      answers.push({ address, value: result.value });
+    } else {
       failed.push({ address, error: failureLine(withHint(clientAddress(cluster.options.namesrvAddr), result.reason)) });
+    }
   }
   return { answers, failed };
 }

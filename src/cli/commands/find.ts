@@ -70,8 +70,9 @@ async function find(cluster: Cluster, topic: string, key: string | undefined, op
           .map((one) => cluster.read(one, offset, offset + 1));
   const messages = (await Promise.all(searches)).flat();
   const traces: MessageTrace[] = [];
-  for (const wanted of key === undefined ? messages.map(({ msgId }) => msgId) : [key])
+  for (const wanted of key === undefined ? messages.map(({ msgId }) => msgId) : [key]) {
     traces.push(await traceOf(cluster, queues[0]!, wanted));
+  }
   const fates = traces.flatMap((trace) => trace.messages);
   const notes = new Set(traces.flatMap((trace) => trace.notes.map(({ brokerName, text }) => `${brokerName}: ${text}`)));
   for (const note of notes) warn(note);
@@ -81,10 +82,11 @@ async function find(cluster: Cluster, topic: string, key: string | undefined, op
   const showsAll = options.all === true || !(cluster.options.json || options.published);
   const outside = fates.filter(({ state }) => state !== 'visible');
   const shown = outside.filter(({ state }) => showsAll || state === 'scheduled');
-  if (shown.length < outside.length)
+  if (shown.length < outside.length) {
     warn(
       `left out as not published: ${countOf(outside.length - shown.length, 'message')}; "gantry find --all" prints such ones`,
     );
+  }
   for (const { brokerName, offsetMsgId } of shown.slice(-count)) {
     const queue = queues.find((one) => one.brokerName === brokerName);
     const found =

@@ -83,8 +83,9 @@ test('every time and every duration is read alike', () => {
   assert.deepEqual(pathsOf(withFlags(/--(since|until) (?!<time>)|--(timeout|interval) (?!<duration>)/)), []);
   const read = ({ parseArg }: Option, text: string): unknown => parseArg!(text, undefined);
   for (const { path, option } of withFlags(/<time>/)) {
-    for (const text of ['2026-01-31T08:15Z', '2026-01-31 16:15 +0800', '1769847300000'])
+    for (const text of ['2026-01-31T08:15Z', '2026-01-31 16:15 +0800', '1769847300000']) {
       assert.equal(read(option, text), 1_769_847_300_000, `${path} ${option.flags}`);
+    }
     assert.ok(Number(read(option, '2h')) < Number(read(option, '30m')), `${path} ${option.flags}`);
   }
   for (const { path, option } of withFlags(/<duration>/)) {

@@ -223,8 +223,9 @@ async function unsubscribe(cluster: Cluster, group: string, topic: string): Prom
     const count = await unsubscribeGroup(cluster, address, group, topic);
     if (count !== undefined) unread.set(address, count);
   });
-  if (unread.size === 0)
+  if (unread.size === 0) {
     throw new CommandFailure(`group ${group} has no subscription to ${topic}; see "gantry lag ${group}"`);
+  }
 }
 
 async function remove(cluster: Cluster, group: string, { offsets }: { offsets: boolean }): Promise<void> {

@@ -50,17 +50,19 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
   const [failure] = asked.filter((one) => one.status === 'rejected');
   if (answered.length === 0) throw failure!.reason;
   const brokers = await clusterLag(cluster, answered, Date.now(), group);
-  if (byQueue && brokers.every(({ groups }) => groups.length === 0))
+  if (byQueue && brokers.every(({ groups }) => groups.length === 0)) {
     throw new CommandFailure(`there is no group ${group}; see "gantry groups"`);
+  }
   if (topic !== undefined) {
     const queues = await Promise.all(brokers.map(({ address }) => cluster.queuesAt(address, topic)));
     if (queues.flat().length === 0) throw new CommandFailure(`there is no topic ${topic}; see "gantry topics"`);
   }
   for (const { brokerName, groups } of brokers) {
-    if (groups.some((one) => one.hasUncountedJobs))
+    if (groups.some((one) => one.hasUncountedJobs)) {
       warn(`${brokerName} has not counted the jobs that run or wait for a retry, so their lag is unknown`);
-    else if (groups.some((one) => one.hasUncountedRetries))
+    } else if (groups.some((one) => one.hasUncountedRetries)) {
       warn(`${brokerName} is still counting its delayed messages, so RETRYING may be too low`);
+    }
   }
   const all = brokers.flatMap(({ brokerName, groups }) => lagRows({ broker: { name: brokerName }, groups }, byQueue));
   const chosen = all.flatMap((row) => {
@@ -87,8 +89,9 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
     lagColumns(byQueue, rows),
   );
   const unknown = chosenBrokers.filter((_, i) => asked[i]!.status === 'rejected').map(({ brokerName }) => brokerName);
-  if (failure !== undefined)
+  if (failure !== undefined) {
     throw new CommandFailure(`the lag on ${unknown.join(', ')} is unknown: ${failureLine(failure.reason)}`);
+  }
 }
 
 /** Chooses one broker of each name, and says on stderr for which names the figures are out of date or missing. */
@@ -96,8 +99,9 @@ async function brokersToCount(cluster: Cluster): Promise<Array<{ brokerName: str
   const { servingBrokers, withoutMaster } = await import('../../client/index.ts');
   const { PROMPT_MS } = await import('../../monitoring/survey/index.ts');
   const address = cluster.onlyAddress;
-  if (address !== undefined)
+  if (address !== undefined) {
     return [{ brokerName: (await cluster.within(PROMPT_MS).settings(address)).get('brokerName') ?? address, address }];
+  }
   const routes = await cluster.routes(PROMPT_MS);
   const serving = servingBrokers(routes.brokers);
   if (serving.length === 0) throw cluster.noneKnown('master');

@@ -106,6 +106,7 @@ async function cancel(cluster: Cluster, topic: string, msgId: string, { yes }: {
   const addresses = [...new Set((await cluster.queues(topic)).map(({ address }) => address))];
   const { cancelMessage } = await loadOperations();
   const fields = { topic, msgId, apply: yes === true };
-  if ((await askEach(cluster, addresses, cancelMessage, fields, describe)).length === 0)
+  if ((await askEach(cluster, addresses, cancelMessage, fields, describe)).length === 0) {
     throw new CommandFailure(`no message of ${topic} has the id ${msgId}; see "gantry trace"`);
+  }
 }

@@ -127,10 +127,11 @@ async function set(cluster: Cluster, text: string, flags: Record<string, unknown
     named.map((name) => [name, options[name] === 'default' ? null : options[name]]),
   );
   const unfit = named.find((name) => attempt(() => changedQuota(kind, {}, { [name]: null })) === undefined);
-  if (unfit !== undefined)
+  if (unfit !== undefined) {
     usage(
       `--${unfit.replace(/[A-Z]/, (letter) => `-${letter.toLowerCase()}`)} does not apply to a ${kind.toLowerCase()}`,
     );
+  }
   const { reviewQuota, saveQuota } = await loadOperations();
   const result = await askAll(cluster, await cluster.addresses(), (address) =>
     saveQuota(cluster, address, resource, change),
@@ -156,8 +157,9 @@ async function remove(cluster: Cluster, text: string): Promise<void> {
   const { resource } = checked(() => quotaResource(text));
   const result = await askAll(cluster, await cluster.addresses(), (address) => deleteQuota(cluster, address, resource));
   const changed = result.answers.filter(({ value }) => value).map(({ address }) => address);
-  if (changed.length === 0 && result.failed.length === 0)
+  if (changed.length === 0 && result.failed.length === 0) {
     throw new CommandFailure(`there is no quota of ${resource}; see "gantry quotas"`);
+  }
   if (cluster.options.json) printJson({ changed, failed: result.failed });
   else for (const address of changed) print(safeText(`${address}: the quota of ${resource} is deleted`));
   expectAll(result);

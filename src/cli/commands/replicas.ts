@@ -210,8 +210,9 @@ async function elect(cluster: Cluster, brokerName: string, options: ControllerOp
 async function acknowledge(cluster: Cluster, brokerName: string, options: ControllerOption): Promise<void> {
   const leader = await leaderFor(cluster, brokerName, [], options);
   const [found] = await setsOf(cluster, brokerName, { controller: leader });
-  if (found!.set.gantryUncleanAtMs === undefined)
+  if (found!.set.gantryUncleanAtMs === undefined) {
     throw new CommandFailure(`the controller has no unclean election of ${brokerName} on record`);
+  }
   const { acknowledgeElection } = await loadOperations();
   await changeEach(cluster, [leader], `the unclean election of ${brokerName} is acknowledged`, (address) =>
     acknowledgeElection(cluster, address, brokerName),

@@ -50,8 +50,9 @@ export function addReset(program: Command): void {
 
 async function reset(cluster: Cluster, group: string, topic: string, options: ResetOptions): Promise<void> {
   if ((options.to ?? options.offset) === undefined) usage('--to or --offset is needed; see --help');
-  if ((options.to ?? 0) > Date.now())
+  if ((options.to ?? 0) > Date.now()) {
     quietLogger.warn(`${timeText(options.to)} is in the future, so the reset skips every message that waits now`);
+  }
   const spec = { group, topic, to: options.to, queue: options.queue, offset: options.offset };
   const { applyReset, broadcastRisks, expectMasters, planReset, resetTotals } = await loadOperations();
   if (cluster.onlyAddress === undefined) await expectMasters(cluster, await cluster.routes(), topic);
@@ -62,8 +63,9 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
     await cluster.queues(topic);
     throw new CommandFailure(`${group} reads no such queue of ${topic}`);
   }
-  if (spec.offset !== undefined && plan.moves.length > 1)
+  if (spec.offset !== undefined && plan.moves.length > 1) {
     throw new CommandFailure('--offset moves one queue: name it with --queue and --broker');
+  }
   const warnings = broadcastRisks(plan, true);
   for (const text of new Set([...plan.risks, ...warnings])) warn(text);
   const moves = options.yes ? await applyReset(cluster, plan) : plan.moves;

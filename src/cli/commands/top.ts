@@ -67,19 +67,23 @@ async function top(cluster: Cluster, { count, interval }: TopOptions): Promise<n
   const { signal, leave } = untilQuit(isLive);
   try {
     for (let poll = 1; !signal.aborted; poll++) {
-      if (cluster.options.json) printJson(reports);
-      else if (isLive)
+      if (cluster.options.json) {
+        printJson(reports);
+      } else if (isLive) {
         stdout.write(
           CLEAR +
             screenOf(reports)
               .split('\n', stdout.rows || undefined)
               .join('\n'),
         );
-      else print(`${screenOf(reports)}\n`);
+      } else {
+        print(`${screenOf(reports)}\n`);
+      }
       if (!isLive && poll >= (count ?? 1)) break;
       await setTimeout(1000 * Math.min(interval, MAX_INTERVAL_S), undefined, { signal }).catch(() => {});
-      if (!signal.aborted)
+      if (!signal.aborted) {
         reports = await cluster.reports().catch((error) => [{ address: 'name server', error: failureLine(error) }]);
+      }
     }
   } finally {
     leave();

@@ -44,7 +44,8 @@ If the command is interrupted, run it again: until it has ended, the target may 
 }
 
 async function move(cluster: Cluster, topic: string, options: MoveOptions): Promise<void> {
-  if (options.to === undefined && !options.back && !options.finish)
+  if (options.to === undefined && !options.back && !options.finish) {
     usage('--to, --back or --finish is needed; see --help');
+  }
   await (await import('../move.ts')).moveTopic(cluster, topic, options);
 }

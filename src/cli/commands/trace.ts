@@ -98,14 +98,16 @@ async function clientEvents(cluster: Cluster, msgId: string, traceTopic: string)
     .queryMessage(traceTopic, msgId, { maxNum: MAX_TRACE_MESSAGES })
     .catch((error) => {
       // The default topic exists only with traceTopicEnable.
-      if (error.code !== 'NO_ROUTE' || traceTopic !== TRACE_TOPIC)
+      if (error.code !== 'NO_ROUTE' || traceTopic !== TRACE_TOPIC) {
         quietLogger.warn(`${traceTopic} was not read: ${failureLine(error)}`);
+      }
       return [];
     });
-  if (messages.length >= MAX_TRACE_MESSAGES)
+  if (messages.length >= MAX_TRACE_MESSAGES) {
     quietLogger.warn(
       `a broker returns only the newest ${MAX_TRACE_MESSAGES} trace messages, so early events may be missing`,
     );
+  }
   const rows = messages.flatMap(({ body }) =>
     Buffer.from(body)
       .toString()

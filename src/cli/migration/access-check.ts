@@ -11,7 +11,8 @@ const ADVICE = 'See docs/reference/access-control.md. Clients without a valid us
 
 export async function checkAccess(root: string, settings: Settings | undefined): Promise<Remark[]> {
   if (settings === undefined) return [];
-  const [folder, logger] = [`${root}/config`, new CollectingLogger()];
+  const folder = `${root}/config`;
+  const logger = new CollectingLogger();
   const remark = (severity: Remark['severity'], text: string): Remark => {
     return { id: 'access-control', severity, text: `${text}.`, advice: ADVICE };
   };
@@ -29,7 +30,8 @@ export async function checkAccess(root: string, settings: Settings | undefined):
 
 /** Returns a disk on which only plain_acl.yml and its like come from the real one. */
 function withCopyInMemory(folder: string): FileSystem {
-  const [real, memory] = [nodeFileSystem, new MemoryFileSystem({ clock: systemClock, directories: ['/store/config'] })];
+  const real = nodeFileSystem;
+  const memory = new MemoryFileSystem({ clock: systemClock, directories: ['/store/config'] });
   const isOfStore = (path: unknown): path is string =>
     typeof path === 'string' && (path === folder || /^\/(users|acls)(\/|\.|$)/.test(path.replace(folder, '')));
   const inMemory = (path: unknown): unknown => (isOfStore(path) ? path.replace(folder, '/store/config') : path);

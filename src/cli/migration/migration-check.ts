@@ -116,16 +116,19 @@ function* mismatchedSettings(
     tableLayout,
     queues,
   } = inspection;
-  if (queues.length > 0 && !queueLayout(settings).sides.includes(STORE_TYPES[kind]))
+  if (queues.length > 0 && !queueLayout(settings).sides.includes(STORE_TYPES[kind])) {
     yield warning(
       `The queues are in ${KIND_NAMES[kind]}. With these settings, a start builds the other kind from the log.`,
     );
-  if (tableLayout !== layoutOf(settings))
+  }
+  if (tableLayout !== layoutOf(settings)) {
     yield warning(`With these settings, a start moves topics, groups and offsets to ${PLACES[layoutOf(settings)]}.`);
+  }
   if (
     isDatabase(fs, `${root}/kvStore`) &&
     !all.value('popConsumerKVServiceInit') &&
     !all.value('popConsumerKVServiceEnable')
-  )
+  ) {
     yield warning('The pops under way in RocksDB (kvStore) need popConsumerKVServiceInit=true.');
+  }
 }

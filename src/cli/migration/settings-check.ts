@@ -62,7 +62,8 @@ export function checkSettings({ configFile }: { configFile?: string }): Settings
   const otherDefaults = BROKER_TABLES.flatMap((table) => table.settings)
     .filter(({ key, rocketmq, state }) => rocketmq !== undefined && state === 'honoured' && !settings.isGiven(key))
     .map((setting) => `${setting.key}=${setting.default ?? ''} (RocketMQ: ${setting.rocketmq})`);
-  if (configFile !== undefined && otherDefaults.length > 0)
+  if (configFile !== undefined && otherDefaults.length > 0) {
     add('note', `These defaults differ: ${otherDefaults.join(', ')}`);
+  }
   return { settings, verdicts, findings };
 }

@@ -68,8 +68,9 @@ export function prepareMqadmin(program: Command, args: readonly string[], toolsF
   program.hook('postAction', (_program, command) => {
     const { brokerAddr, clusterName, json } = command.opts();
     const created = CREATED[command.name()];
-    if (created && !json)
+    if (created && !json) {
       print(safeText(`create ${created} to ${brokerAddr ?? clusterName ?? 'all brokers'} success.`));
+    }
   });
   return [name, ...rest];
 }

@@ -69,8 +69,9 @@ async function writeLines(messages: Iterable<StoredMessage>, path: string | unde
 
 export async function importStore(directory: string, source: string, options: ImportOptions): Promise<void> {
   const stat = statSync(source, { throwIfNoEntry: false });
-  if (stat?.isFile())
+  if (stat?.isFile()) {
     return await copyInto(directory, options, (progress) => linesSource(nodeFileSystem, source, Date.now(), progress));
+  }
   if (!stat?.isDirectory()) throw new CommandFailure(`${source} is neither a file nor a store`);
   const from = await openStore(source, {});
   requireOutside(from, directory);

@@ -69,8 +69,9 @@ export function foldersOf({ log }: StoreDirectory): Remark[] {
 }
 
 export function* libraryOf({ lacksLibrary }: Inspection, severity: Remark['severity']): Iterable<Remark> {
-  if (lacksLibrary !== undefined)
+  if (lacksLibrary !== undefined) {
     yield { id: 'rocksdb', severity, text: 'What the store has in RocksDB cannot be read here.', advice: lacksLibrary };
+  }
 }
 
 export function* lastStopOf({ isClean }: Inspection): Iterable<Remark> {

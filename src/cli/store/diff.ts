@@ -20,7 +20,8 @@ export async function diff(
   other: string,
   options: StoreOptions & { topic?: string; strict?: boolean; count: number },
 ): Promise<void> {
-  const [left, right] = [await openStore(directory, options), await openStore(other, {})];
+  const left = await openStore(directory, options);
+  const right = await openStore(other, {});
   const faults = new FaultNotes();
   const differences: Difference[] = [];
   const onDifference = (one: Difference): unknown => differences.length < options.count && differences.push(one);

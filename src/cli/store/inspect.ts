@@ -24,8 +24,9 @@ export async function inspect(
     groups: whole.groups.filter(isWanted),
     foreignFiles: store.foreignFiles(),
   };
-  if (options.topic !== undefined && found.queues.length === 0)
+  if (options.topic !== undefined && found.queues.length === 0) {
     throw new CommandFailure(found.lacksLibrary ?? `the store has no queue of ${options.topic}`);
+  }
   if (options.json) printJson(found);
   else {
     const inFull = options.all || options.topic !== undefined;

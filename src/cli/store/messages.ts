@@ -38,8 +38,9 @@ export async function grep(
   options: Options & { regexp?: boolean; ignoreCase?: boolean },
 ): Promise<void> {
   const bytes = Buffer.from(text);
-  if (!options.regexp && !options.ignoreCase)
+  if (!options.regexp && !options.ignoreCase) {
     return await cat(directory, { ...options, body: (body) => body.includes(bytes) });
+  }
   let pattern: RegExp;
   try {
     pattern = new RegExp(options.regexp ? text : text.replace(/[^\w\s]/g, '\\$&'), options.ignoreCase ? 'i' : '');
@@ -119,8 +120,9 @@ class MessagePrinter {
 
   end(): void {
     if (this.#count === 0) process.stderr.write('No message was found.\n');
-    if (this.#packed !== undefined && (this.#showedPacked || this.#options.body))
+    if (this.#packed !== undefined && (this.#showedPacked || this.#options.body)) {
       process.stderr.write(`note: some bodies were taken as they are stored: ${this.#packed}\n`);
+    }
     const { since, until, scan } = this.#options;
     const assumed = scan || (since ?? until) === undefined ? 0 : this.#store.times.assumedBytes;
     if (assumed > 0) {

@@ -69,8 +69,9 @@ function nextStep({ sides, leader, reader }: QueueLayout, to: QueueSide): Step |
     };
     return { number: 1, text: 'write both kinds of queues', settings: { ...both, ...ledBy(leader) } };
   }
-  if (leader !== to || reader !== to)
+  if (leader !== to || reader !== to) {
     return { number: 2, text: `take offsets and reads from ${SIDE_NAMES[to]}`, settings: ledBy(to) };
+  }
   return {
     number: 3,
     text: `write only ${SIDE_NAMES[to]}`,

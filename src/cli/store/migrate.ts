@@ -10,8 +10,9 @@ import { openStore, type StoreOptions, withLock, withProgress } from './open.ts'
 import { DRY_RUN, printEach, printJournal, printSettings } from './output.ts';
 
 export async function migrate(directory: string | undefined, options: StoreOptions & OnlineOptions): Promise<void> {
-  if ((directory === undefined) === (options.broker === undefined))
+  if ((directory === undefined) === (options.broker === undefined)) {
     usage('name either the directory of a stopped store, or a running broker with -b');
+  }
   if (directory === undefined) return await (await import('./migrate-online.ts')).migrateOnline(options);
   const { to, yes: write = false } = options;
   if (to === 'rocksdb') requireRocksDbLibrary('--to rocksdb');

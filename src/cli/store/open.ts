@@ -23,8 +23,9 @@ export interface StoreOptions extends Partial<Record<(typeof NUMBERS)[number], s
 /** @throws CommandFailure if the directory is not a store. */
 export async function openStore(directory: string, options: StoreOptions): Promise<StoreDirectory> {
   const store = await openDirectory(directory, options);
-  if (!store.looksLikeStore)
+  if (!store.looksLikeStore) {
     throw new CommandFailure(`${directory} is no store: it has no commitlog and no checkpoint`);
+  }
   return store;
 }
 
@@ -71,12 +72,14 @@ export async function givenSettings(directory: string, options: StoreOptions): P
     const text = options[name];
     if (text === undefined) continue;
     const least = name === 'maxIndexNum' ? 2 : 1;
-    if (!/^\d{1,9}$/.test(text) || Number(text) < least)
+    if (!/^\d{1,9}$/.test(text) || Number(text) < least) {
       throw new CommandFailure(`--${name} ${text} is no number from ${least} to 999999999`);
+    }
     given[name] = Number(text);
   }
-  for (const name of ['storePathCommitLog', 'readOnlyCommitLogStorePaths'] as const)
+  for (const name of ['storePathCommitLog', 'readOnlyCommitLogStorePaths'] as const) {
     if (options[name] !== undefined) given[name] = resolveFolders(options[name]);
+  }
   if (messageDelayLevel !== undefined) given.messageDelayLevel = messageDelayLevel;
   return given;
 }
@@ -126,8 +129,9 @@ export function requireOutside({ root, log }: StoreDirectory, path: string): voi
 }
 
 export function requireEmpty(path: string): void {
-  if (existsSync(path) && readdirSync(path).length > 0)
+  if (existsSync(path) && readdirSync(path).length > 0) {
     throw new CommandFailure(`${path} is not empty; choose a new folder`);
+  }
 }
 
 /** Resolves symbolic links, even in a path whose last parts do not exist yet. */

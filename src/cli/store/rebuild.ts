@@ -32,10 +32,11 @@ export async function rebuildStore(directory: string, options: Options): Promise
       const order = { parts, readers, since, progress };
       requireLogFiles(store);
       checkCanBuild(store, parts);
-      if (write)
+      if (write) {
         return await journaled(store, 'rebuild', async (changes) =>
           notes.push(...(await rebuild(store, changes, order))),
         );
+      }
       if (to === undefined) return undefined;
       requireOutside(store, to);
       requireEmpty(to);

@@ -96,8 +96,9 @@ export async function restore(directory: string, options: RestoreCommandOptions)
 
 export function bucketOf(options: RestoreCommandOptions): Bucket {
   const url = options.from ?? settingsOf(options)('gantryBucket');
-  if (url === undefined)
+  if (url === undefined) {
     throw new CommandFailure('name the bucket with --from, or a file that has gantryBucket with -c');
+  }
   const deps = { fs: nodeFileSystem, clock: systemClock, random: systemRandom, env: process.env };
   return openBucket(url, accessOf(settingsOf(options)), deps);
 }

@@ -18,7 +18,8 @@ export async function rehearseStart(store: StoreDirectory, hasSettings: boolean)
   const isPlain = log.headBytes === 0 && allFolders(log.folders).join() === `${store.root}/commitlog`;
   const hasFolders = store.given.storePathCommitLog != null || store.given.enableDLegerCommitLog === true;
   if (!isPlain && !hasFolders) return [untried('the log is not in its usual form and folder', NAME_SETTINGS)];
-  let [isChecked, firstChange] = [false, ''];
+  let isChecked = false;
+  let firstChange = '';
   const fs = unchangeable(nodeFileSystem, (path) => {
     firstChange ||= path;
     throw new GantryError('IO', `${path} is not changed by a check`);

@@ -34,7 +34,8 @@ export function printReport(report: StoreReport): void {
     ({ file }) => counts.set(file, (counts.get(file) ?? 0) + 1).get(file)! <= FAULTS_PER_FILE,
   );
   printEach('corrupt', shown.map(faultText), 'red');
-  if (shown.length < report.faults.length)
+  if (shown.length < report.faults.length) {
     print(`These files have ${report.faults.length - shown.length} more faults, which --json lists.`);
+  }
   if (shown.length === 0) print(paint('green', 'Nothing is corrupt.'));
 }

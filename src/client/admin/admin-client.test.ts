@@ -30,11 +30,12 @@ test('without a master, a slave is asked for the members of a group, its progres
   cluster.addresses.set('a', { 1: cluster.broker.address });
   assert.notEqual(await admin.consumerConnection('G'), undefined);
   await Promise.all([admin.consumerProgress('G'), admin.topicStats('T')]);
-  for (const code of [RequestCode.GET_CONSUME_STATS, RequestCode.GET_TOPIC_STATS_INFO])
+  for (const code of [RequestCode.GET_CONSUME_STATS, RequestCode.GET_TOPIC_STATS_INFO]) {
     assert.deepEqual(
       cluster.brokers.map((broker) => broker.of(code).length),
       [1, 1],
     );
+  }
 });
 
 test('a change that leaves out a broker without a master warns of it', async (t) => {

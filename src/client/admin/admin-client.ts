@@ -90,8 +90,9 @@ export class AdminClient extends Closable {
   /** With the time limit 0, that of the client's settings holds. */
   readonly #requests = new AdminRequests(async (address, code, ext, body, timeoutMs) => {
     const response = await this.client.invokeBroker(address, code, ext, body, timeoutMs || undefined);
-    if (response.code === ResponseCode.SUCCESS && response.remark?.includes(NOT_REPLICATED))
+    if (response.code === ResponseCode.SUCCESS && response.remark?.includes(NOT_REPLICATED)) {
       this.client.logger.warn(`${address}: ${response.remark}`);
+    }
     return response;
   }, 0);
   readonly #view = viewOf(this.client, this.#requests);
@@ -322,8 +323,9 @@ export class AdminClient extends Closable {
     if (spec.to > this.client.clock.now() + MAX_CLOCK_SKEW_MS) {
       this.client.warn(`the reset of ${group} to ${timeText(spec.to)}, which is in the future, skips all that waits`);
     }
-    if ((await this.#finder.route(topic)).logicQueues.length > 0)
+    if ((await this.#finder.route(topic)).logicQueues.length > 0) {
       this.client.warn(`${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`);
+    }
     const masters = await this.#finder.masters(topic);
     if (isDryRun) {
       const steps = await Promise.all(masters.map((address) => previewReset(this.#requests, address, spec)));
@@ -358,8 +360,9 @@ export class AdminClient extends Closable {
     const { address, offset } = decodeOffsetMessageId(id);
     const response = await this.#broker(`message ${id}`, address, 'VIEW_MESSAGE_BY_ID', { offset, topic });
     const [message] = decodeMessages(response.body);
-    if (message === undefined)
+    if (message === undefined) {
       throw new GantryError('FRAME', `${address} answered message ${id} with something that is none`);
+    }
     return received(message, '');
   }
 
@@ -368,8 +371,9 @@ export class AdminClient extends Closable {
     const key = checkArgument('key', wanted, NAME, this.client.warn);
     const options = this.#check('the options of a query', given, QUERY_RULES);
     const messages = await this.#query(topic, key, options, false);
-    if (options.indexType === 'T')
+    if (options.indexType === 'T') {
       return messages.filter(({ properties }) => properties.get(PropertyName.TAGS) === key);
+    }
     return messages.filter((message) => message.keys.includes(key) || message.msgId === key);
   }
 
@@ -433,7 +437,8 @@ export class AdminClient extends Closable {
     const messages: ReceivedMessage[] = [];
     const more = { what: `messages of ${topic} by key`, allowed: [ResponseCode.QUERY_NOT_FOUND] };
     for (const broker of brokers) {
-      const [{ brokerName }, address] = [broker, servingAddress(broker)];
+      const { brokerName } = broker;
+      const address = servingAddress(broker);
       if (address === undefined) continue;
       const response = await this.#requests.ask(address, 'QUERY_MESSAGE', header, more);
       if (response.code === ResponseCode.QUERY_NOT_FOUND) continue;

@@ -48,8 +48,9 @@ export class BrokerFinder {
   async brokersOf(topic: string, warn: Warn = this.#client.warn): Promise<TopicRoute['brokerDatas']> {
     const { brokerDatas } = await this.route(topic);
     for (const name of downGroups(await this.#knownRoutes())) {
-      if (!brokerDatas.some(({ brokerName }) => brokerName === name))
+      if (!brokerDatas.some(({ brokerName }) => brokerName === name)) {
         warn(`${name} is not running and is left out; if it has the topic ${topic}, try again when it is back`);
+      }
     }
     return brokerDatas;
   }
@@ -85,8 +86,9 @@ export class BrokerFinder {
     if (broker === undefined) await this.#view.allNameServers();
     const running = broker === undefined && { brokers: brokersIn(await this.#clusterInfo()) };
     const scope = scopeOf(this.#requests, { ...(await this.#knownRoutes()), ...running }, { broker, cluster });
-    for (const name of scope.leftOut)
+    for (const name of scope.leftOut) {
       this.#client.logger.warn(`${name} has no master and is left out; repeat this change when it is back`);
+    }
     if (scope.masters.length > 0) return scope;
     const which = cluster === undefined ? 'no cluster' : `no cluster ${cluster}`;
     throw new GantryError(

@@ -74,8 +74,9 @@ test('the replay of 1,000 dead letters keeps ids and keys, and a second one send
     assert.deepEqual(message.keys, [sent.get(message.msgId), 'all']);
     assert.deepEqual([message.tags, message.reconsumeTimes, message.flag], ['paid', 0, before.flag]);
     assert.deepEqual(message.body, before.body);
-    for (const name of ['index', 'ORIGIN_MESSAGE_ID', 'RETRY_TOPIC'])
+    for (const name of ['index', 'ORIGIN_MESSAGE_ID', 'RETRY_TOPIC']) {
       assert.equal(message.properties.get(name), before.properties.get(name), name);
+    }
     assert.equal(message.properties.get('DELAY'), undefined);
   }
   assert.equal(await replayDeadLetters({ ...client, group: 'GID_dead', topic: 'Orders' }), 0);

@@ -86,7 +86,8 @@ function messageText({ state, atMs, checks = 0 }: MessageFinding): string {
 
 function groupText(fate: Omit<GroupFinding, 'sinceMs'>, wasDeadLetter: boolean): string {
   const { state, atMs, retry, ahead = 0, client, filter, replay } = fate;
-  const [time, prefix] = [timeText(atMs), retry > 0 ? `retry ${retry}, ` : ''];
+  const time = timeText(atMs);
+  const prefix = retry > 0 ? `retry ${retry}, ` : '';
   const texts: Partial<Record<typeof state, string>> = {
     waiting: `${prefix}${countOf(ahead, 'message')} ahead`,
     'in-flight': `${prefix}in flight${client ? ` at client ${client}` : ''}${atMs ? ` until ${time}` : ''}`,
@@ -108,8 +109,9 @@ export async function askForTrace(broker: Asked, key: string, topic?: string): P
     const unknown = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION];
     const first = await requests.ask(address, 'GANTRY_TRACE_MESSAGE', { key, topic }, { allowed: unknown });
     if (first.code === ResponseCode.SUCCESS) return jsonOf(first);
-    if (topic === undefined && first.code === ResponseCode.NO_PERMISSION)
+    if (topic === undefined && first.code === ResponseCode.NO_PERMISSION) {
       return { brokerName, messages: [], notes: [`${first.remark}`] };
+    }
     if (topic === undefined) return { brokerName, messages: [], notes: [`${OFFSETS_ONLY} Name the topic.`] };
     return { brokerName, messages: await fromOffsets(broker, key, topic), notes: [OFFSETS_ONLY] };
   } catch (error) {
@@ -131,8 +133,9 @@ async function fromOffsets(
   for (const one of decodeMessages(body)) {
     const { messageId: msgId, offsetMessageId: offsetMsgId, properties, queueId, storeTimestamp: atMs } = one;
     // Java's index compares only hashes.
-    if (one.topic !== topic || !(msgId === key || properties.get(PropertyName.KEYS)?.split(' ').includes(key)))
+    if (one.topic !== topic || !(msgId === key || properties.get(PropertyName.KEYS)?.split(' ').includes(key))) {
       continue;
+    }
     names ??= jsonOf<{ groupList?: string[] }>(
       await requests.ask(address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic }),
     ).groupList;

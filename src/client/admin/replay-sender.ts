@@ -82,8 +82,9 @@ export class ReplaySender {
   async #storeForPops(message: ReceivedMessage): Promise<SendResult> {
     const { msgId, queue } = message;
     const { body, code, remark } = await replayForPops(message, (...request) => this.#ask(queue, ...request));
-    if (code !== ResponseCode.SUCCESS)
+    if (code !== ResponseCode.SUCCESS) {
       throw new GantryError('RESPONSE', `${queue.brokerName} has not stored message ${msgId} again: ${remark}`);
+    }
     const { offsetMsgId, queueOffset, topic }: ReplayedMessage = JSON.parse(Buffer.from(body).toString());
     const place = { queue: { topic, brokerName: queue.brokerName, queueId: 0 }, queueOffset, offsetMsgId };
     return { status: 'SEND_OK', msgId, ...place, transactionId: undefined, recallHandle: undefined };
@@ -101,10 +102,11 @@ export class ReplaySender {
     return getOrCreate(this.#targets, `${queue.brokerName} ${origin}`, async () => {
       const { body, code } = await this.#ask(queue, RequestCode.GANTRY_GET_REPLAY_TARGET, { origin });
       const target: ReplayTarget = code === ResponseCode.SUCCESS ? JSON.parse(Buffer.from(body).toString()) : {};
-      if ((target.topic ?? target.isPopped ?? target.refusal) === undefined && queue.topic !== origin)
+      if ((target.topic ?? target.isPopped ?? target.refusal) === undefined && queue.topic !== origin) {
         this.#client.logger.warn(
           `${queue.brokerName} cannot tell whether ${this.#group} reads its retry topic; check that the dead letters of ${origin} arrive`,
         );
+      }
       return target;
     });
   }

@@ -404,8 +404,9 @@ export class ClientInstance {
     if (!this.isRunning) return;
     this.logger.info(now === undefined ? `${brokerName} has no master` : `the master of ${brokerName} is ${now}`);
     this.#masterChanges++;
-    if (before !== undefined && now !== undefined)
+    if (before !== undefined && now !== undefined) {
       void this.#leave(before, `the master of ${brokerName} is ${now} now`);
+    }
     this.#watch?.wake(now === undefined ? undefined : before);
     this.#pauses.wakeAll();
     void this.#followMaster(brokerName);

@@ -128,12 +128,10 @@ test('a server that is cut off is left for another, and still serves if all are'
 });
 
 test('while a master fails, the client turns to a name server that knows its successor', async (t) => {
-  const [one, two, deposed, elected] = [
-    await server('route'),
-    await server('route'),
-    await server('empty'),
-    await server('empty'),
-  ];
+  const one = await server('route');
+  const two = await server('route');
+  const deposed = await server('empty');
+  const elected = await server('empty');
   t.after(() => Promise.all([one, two, elected].map(({ close }) => close())));
   await deposed.close();
   const client = instance(t, [one.address, two.address]);
@@ -148,7 +146,8 @@ test('while a master fails, the client turns to a name server that knows its suc
 });
 
 test('a master that is listed as a slave is given up, although it answers', async (t) => {
-  const [nameServer, broker] = [await server('route'), await server('empty')];
+  const nameServer = await server('route');
+  const broker = await server('empty');
   t.after(() => Promise.all([nameServer.close(), broker.close()]));
   nameServer.master = broker.address;
   const client = instance(t, [nameServer.address]);

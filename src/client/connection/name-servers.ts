@@ -87,7 +87,8 @@ export class NameServers {
   async invoke(code: number, ext: ExtFields | null, body: Uint8Array | null): Promise<RemotingResponse> {
     const addresses = this.addresses.length > 0 ? this.addresses : await this.known();
     const first = this.#turn;
-    let [asked, failed] = [0, 0];
+    let asked = 0;
+    let failed = 0;
     let hedge: Timer | undefined;
     try {
       const { response, turn } = await new Promise<{ response: RemotingResponse; turn: number }>((resolve, reject) => {

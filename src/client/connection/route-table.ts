@@ -189,8 +189,9 @@ export class RouteTable {
   missingBrokers(): Set<string> {
     const names = new Set<string>();
     const since = this.#clock.monotonic() - WATCH_MISSING_MS;
-    for (const { outages } of this.#routes.values())
+    for (const { outages } of this.#routes.values()) {
       for (const [name, outage] of outages) if (outage.since > since) names.add(name);
+    }
     return names;
   }
 
@@ -260,8 +261,9 @@ export class RouteTable {
   brokerAddresses(mastersOnly: boolean): string[] {
     const list = new Set<string>();
     for (const { brokerAddrs } of this.#brokers.values()) {
-      for (const [id, address] of Object.entries(brokerAddrs))
+      for (const [id, address] of Object.entries(brokerAddrs)) {
         if (!mastersOnly || Number(id) === MASTER_ID) list.add(address);
+      }
     }
     return [...list];
   }

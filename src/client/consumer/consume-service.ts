@@ -111,8 +111,9 @@ export class ConsumeService {
       taken.calls.delete(call);
       return;
     }
-    if (call.isAbandoned && context.delayLevelWhenNextConsume === 0)
+    if (call.isAbandoned && context.delayLevelWhenNextConsume === 0) {
       context.delayLevelWhenNextConsume = EXPIRED_DELAY_LEVEL;
+    }
     const failed = messages.slice(failure === undefined ? doneCount(context, messages.length) : 0);
     this.calls.count(taken.queue.topic, messages.length - failed.length, failed.length);
     const again = failed.length === 0 ? [] : await this.#handleFailed(taken, failed, context, failure);

@@ -45,8 +45,9 @@ export abstract class PopMember extends Member {
   /** Returns one target for each known broker of a topic, or the reason why the topic can't be popped. */
   protected popTargets(topic: string): MessageQueue[] | string {
     const names = [...new Set(this.client.routes.subscribeQueues(topic).map((queue) => queue.brokerName))];
-    if (names.some(isLogicBroker))
+    if (names.some(isLogicBroker)) {
       return `${topic} is a static topic, which cannot be popped: read it with a PushConsumer or PullConsumer`;
+    }
     return names.map((brokerName) => ({ topic, brokerName, queueId: ANY_QUEUE }));
   }
 }

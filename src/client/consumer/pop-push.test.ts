@@ -77,8 +77,9 @@ test('messages that are done in one turn are acknowledged with one request', asy
   const { cluster } = await rig(t, {});
   const { broker } = cluster;
   await cluster.until('a pop waits', () => broker.pops.waiting === 1);
-  for (let i = 0; i < 20; i++)
+  for (let i = 0; i < 20; i++) {
     broker.queues.set('T@0', [...(broker.queues.get('T@0') ?? []), record('T', 0, i, 'm', { tags: 'A' })]);
+  }
   broker.pops.wake();
   await cluster.until('all are acknowledged', () => broker.pops.acked.length === 20);
   assert.equal(broker.of(RequestCode.ACK_MESSAGE).length + broker.of(RequestCode.BATCH_ACK_MESSAGE).length, 1);

@@ -247,8 +247,9 @@ export class PopService {
   }
 
   async #admitUnless(isDone: Promise<boolean>, from: PopSource, lease: Lease, knowsLeases: boolean): Promise<void> {
-    if (!(await within(this.#client.clock, START_WITHIN_MS, isDone, false)))
+    if (!(await within(this.#client.clock, START_WITHIN_MS, isDone, false))) {
       return this.#admit(from, [lease], knowsLeases);
+    }
     // This lease may have expired too, while its answer waited for a blocked event loop.
     this.#late.note(lease.message, isDone);
     this.#leases.ack(lease);
@@ -264,11 +265,13 @@ export class PopService {
       // A broker that knows leases keeps the error of a failure, so without one the last attempt has ended in a crash.
       const hasCrashed = knowsLeases && reconsumeTimes > 0 && lastError === undefined;
       // Messages without tries left become dead letters. RocketMQ's client acknowledges them instead, which loses them.
-      if (reconsumeTimes > maxReconsumeTimes)
+      if (reconsumeTimes > maxReconsumeTimes) {
         this.#giveUp(lease, lastError ?? 'the lease expired, as it does when a consumer is killed');
-      else if (hasCrashed && reconsumeTimes === maxReconsumeTimes && this.#options.failsWithErrors)
+      } else if (hasCrashed && reconsumeTimes === maxReconsumeTimes && this.#options.failsWithErrors) {
         suspects.push(lease);
-      else fresh.push(lease);
+      } else {
+        fresh.push(lease);
+      }
     }
     if (suspects.length > 0) this.#admitOneOf(from, suspects);
     const poppedAt = clock.monotonic();
@@ -384,8 +387,9 @@ export class PopService {
     this.calls.count(from.queue.topic, done, leases.length - done);
     for (let at = 0; at < leases.length; at++) {
       const lease = leases[at]!;
-      if (at < done && key === undefined && (lease.isLost || lease.expiresAt <= now || call.hasOutlastedLease))
+      if (at < done && key === undefined && (lease.isLost || lease.expiresAt <= now || call.hasOutlastedLease)) {
         this.#late.note(lease.message, Promise.resolve(true));
+      }
       if (at < done) this.#leases.ack(lease);
       else if (isInterrupted || lease.isLost) this.#leases.giveBack(lease);
       else this.#fail(lease, context.delayLevelWhenNextConsume, failure);

@@ -247,8 +247,9 @@ export class PullConsumer extends Closable<'rebalanced'> {
       { signal: SIGNAL },
       { what: 'the options of messages', warn: this.client.warn },
     );
-    if (!this.#member.wasStarted())
+    if (!this.#member.wasStarted()) {
       this.client.warn(`${this.group}: a loop over the messages ends at once, since the consumer is not started`);
+    }
     while (this.#member.isRunning() && !signal?.aborted) {
       const [message] = await this.#member.take(DEFAULT_POLL_MS, 1, signal);
       if (message !== undefined) yield message;

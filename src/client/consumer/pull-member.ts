@@ -55,8 +55,9 @@ export class PullMember extends QueueMember {
 
   override async subscribe(topic: string, expression: string | MessageSelector): Promise<void> {
     this.checkOpen();
-    if (this.#fixed !== undefined)
+    if (this.#fixed !== undefined) {
       throw new GantryError('CLIENT_STATE', 'queues were assigned by hand: subscribe is not possible');
+    }
     await super.subscribe(topic, expression);
   }
 

@@ -223,7 +223,7 @@ for (const [copy, copyCode] of [
   ['is refused', 13],
   ['reaches no replica', 12],
   ['is not synced', 10],
-] as const)
+] as const) {
   test(`if the send-back fails and the copy ${copy}, the message stays and is tried again here`, async (t) => {
     let tries = 0;
     const { cluster, consumer, got } = await rig(t, {
@@ -246,6 +246,7 @@ for (const [copy, copyCode] of [
     await consumer.close();
     assert.equal(cluster.broker.offsets.get('G@T@0'), 1);
   });
+}
 
 test('a message of the retry topic shows the topic that it was sent to', async (t) => {
   const { cluster, got } = await rig(t, {

@@ -63,8 +63,9 @@ export class RetryPlanner {
         ? (decision?.delayMs ?? (delayLevel === 0 ? this.#delayOf(message, error) : undefined))
         : undefined;
     const delayMs = chosen === undefined ? undefined : Math.min(Math.ceil(chosen), MAX_RETRY_DELAY_MS);
-    if (chosen !== undefined && chosen > MAX_RETRY_DELAY_MS)
+    if (chosen !== undefined && chosen > MAX_RETRY_DELAY_MS) {
       this.#options.warn(`a retry waits at most ${MAX_RETRY_DELAY_MS} ms, which is less than was asked for`);
+    }
     events.emit('handlerFailed', { message, error, outcome, delayMs });
     return { givesUp, delayMs, lastError: error === undefined ? undefined : describeError(error) };
   }

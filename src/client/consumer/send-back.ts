@@ -125,8 +125,9 @@ function levelOf({ givesUp, delayMs }: RetryPlan, otherwise: number): number {
 export function expectDurable({ msgId, status }: SendResult): void {
   // The master may be partitioned, and lose the copy, while the offset is committed at its successor.
   // SLAVE_NOT_AVAILABLE is accepted: it comes from a fixed master, and each further attempt would store another copy.
-  if (status === 'FLUSH_SLAVE_TIMEOUT' || status === 'FLUSH_DISK_TIMEOUT')
+  if (status === 'FLUSH_SLAVE_TIMEOUT' || status === 'FLUSH_DISK_TIMEOUT') {
     throw new GantryError('RESPONSE', `the copy of message ${msgId} is not durable: ${status}`);
+  }
 }
 
 /** Encodes a received message for another topic. */

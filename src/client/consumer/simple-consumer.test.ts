@@ -395,7 +395,8 @@ test('close ends a receive that looks for a route', async (t) => {
 
 test('a broker that is away does not keep from a receive what the others have, and is asked again when it is back', async (t) => {
   const { cluster, consumer } = await rig(t, {}, 'a', 'b');
-  const [away, there] = [cluster.brokers[0]!, cluster.brokers[1]!];
+  const away = cluster.brokers[0]!;
+  const there = cluster.brokers[1]!;
   await consumer.subscribe('T');
   const port = Number(away.address.split(':')[1]);
   await away.close();

@@ -135,9 +135,9 @@ export class SimpleMember extends PopMember {
     const ackAll = (all: readonly ReceivedMessage[]): Promise<void> =>
       this.#telemetry.ack(all, () => this.kernel.ackAll(all));
     const leased = messages.find((message) => this.#loopAt(message) !== undefined);
-    if (leased !== undefined)
+    if (leased !== undefined) {
       await this.#settle(leased, (own) => ackAll(messages.map((one) => (one === leased ? own : one))));
-    else {
+    } else {
       this.checkRunning();
       if (messages.length > 0) await ackAll(messages);
     }
@@ -146,8 +146,9 @@ export class SimpleMember extends PopMember {
 
   async deadLetter(message: ReceivedMessage, reason: unknown): Promise<void> {
     await this.#settle(message, () => {
-      if (message.receiptHandle === undefined)
+      if (message.receiptHandle === undefined) {
         throw new GantryError('MESSAGE', `message ${message.msgId} has no receipt handle: it was not popped`);
+      }
       return new SendBack(this.client, this.group, 0).giveUp(message, describeError(reason));
     });
     await this.ack(message);

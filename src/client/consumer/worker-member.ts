@@ -99,8 +99,9 @@ export class WorkerMember extends PopMember {
     const { retries: planner } = this.#host.shared;
     const warn = (text: string): void => this.client.repeated.once(`${this.group} retries`, `${this.group}: ${text}`);
     if (policy === undefined) {
-      if (retryPolicy === 'group')
+      if (retryPolicy === 'group') {
         warn("retryPolicy 'group' needs Gantry 0.7, and a broker does not tell the group's retries");
+      }
       return;
     }
     const { delaysMs, retries } = policy;

@@ -143,6 +143,7 @@ async function saveAccount(requests: AdminRequests, { before, broker, fields, na
   }));
   if (entries.length > 0) await saveAcl(requests, broker.address, { subject: `User:${name}`, policies });
   // This comes last, because it may change the caller's own password.
-  if (before !== undefined && Object.keys(fields).length > entries.length)
+  if (before !== undefined && Object.keys(fields).length > entries.length) {
     await saveUser(requests, broker.address, 'UPDATE', user);
+  }
 }

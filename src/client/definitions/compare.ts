@@ -44,7 +44,8 @@ export function* differences(brokers: readonly BrokerDefinitions[]): Iterable<Di
   for (const kind of KINDS) {
     for (const name of namesIn(brokers, kind)) {
       const [first, ...others] = holdersOf(brokers, kind, name) as [BrokerDefinitions, ...BrokerDefinitions[]];
-      const [about, subject] = [{ kind, name, address: first.address }, subjectText(kind, name)];
+      const about = { kind, name, address: first.address };
+      const subject = subjectText(kind, name);
       const without = brokers.filter((broker) => !broker[kind].has(name) && needs(broker, kind, name));
       if (without.length > 0) {
         const names = listText(without.map(({ brokerName }) => brokerName));
@@ -68,8 +69,9 @@ function fieldTexts(first: BrokerDefinitions, other: BrokerDefinitions, kind: Ki
   const b = { ...IMPLIED, ...other[kind].get(name) };
   return Object.keys({ ...unmet(a, b), ...unmet(b, a) }).flatMap((field) => {
     if (PLACEMENT.includes(field)) return [];
-    if (field === 'password')
+    if (field === 'password') {
       return a[field] && b[field] ? `${other.brokerName} has another password than ${first.brokerName}` : [];
+    }
     return `${field} is ${valueText(field, a[field])} on ${first.brokerName} and ${valueText(field, b[field])} on ${other.brokerName}`;
   });
 }

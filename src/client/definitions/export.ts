@@ -17,11 +17,13 @@ import {
 /** Where masters differ, the content has the first one's values, and a warning says so. */
 export function exportOf(brokers: readonly BrokerDefinitions[]): { content: object; warnings: string[] } {
   const warnings = Array.from(differences(brokers), ({ text }) => text);
-  for (const name of new Set(brokers.flatMap(({ staticTopics }) => [...staticTopics])))
+  for (const name of new Set(brokers.flatMap(({ staticTopics }) => [...staticTopics]))) {
     warnings.push(`The static topic ${name} is left out.`);
+  }
   for (const { brokerName, lacks, settings } of brokers) {
-    if (lacks.includes('users') && settings.get('aclEnable') === 'true')
+    if (lacks.includes('users') && settings.get('aclEnable') === 'true') {
       warnings.push(`The users in the plain_acl.yml of ${brokerName} are left out.`);
+    }
   }
   const section = (kind: Kind, write: (definition: Definition, name: string) => Definition): object =>
     Object.fromEntries(
@@ -48,8 +50,9 @@ function placement(brokers: readonly BrokerDefinitions[], name: string, warnings
       ({ topics }) =>
         topics.get(name)!['readQueues'] !== readQueues || topics.get(name)!['writeQueues'] !== writeQueues,
     )
-  )
+  ) {
     warnings.push(`The brokers of the topic ${name} have different numbers of queues.`);
+  }
   return {
     ...(readQueues === writeQueues && readQueues !== 0 ? { queues: readQueues } : { readQueues, writeQueues }),
     ...(open.length === 0 && { perm }),

@@ -170,8 +170,9 @@ function attributes(value: YamlValue, known: ReadonlyMap<string, Attribute>): De
 
 function retryDelays(value: YamlValue): unknown {
   if (value.isList) return filledList(value).map((delay) => delay.whole(0));
-  if (!value.isMap)
+  if (!value.isMap) {
     return value.text() === 'default' ? 'default' : value.refuse('retryDelaysMs must be a list, a mapping or default');
+  }
   const names = ['initial', 'max', 'multiplier'];
   const fields = value.fields(names);
   fields.get('max')?.whole(fields.get('initial')?.whole(1) ?? 1);
@@ -182,9 +183,11 @@ function retryDelays(value: YamlValue): unknown {
 
 function secret(value: YamlValue, folder: string, { environment, fs }: FileDependencies): Definition {
   const [source, ...more] = value.isMap ? value.fields().values() : [];
-  if (source === undefined || more.length > 0 || !['env', 'file'].includes(source.name))
+  if (source === undefined || more.length > 0 || !['env', 'file'].includes(source.name)) {
     return value.refuse('a password is a reference: write { env: VARIABLE } or { file: PATH }');
-  const [name, isVariable] = [source.text(), source.name === 'env'];
+  }
+  const name = source.text();
+  const isVariable = source.name === 'env';
   const password = isVariable
     ? environment[name]
     : attempt(() => textOf(readWhole(fs, resolve(folder, name))).split(/\r?\n/)[0]);
@@ -192,8 +195,9 @@ function secret(value: YamlValue, folder: string, { environment, fs }: FileDepen
     const fault = isVariable ? `the variable ${name} is not set` : `the file ${name} is empty or cannot be read`;
     return { secretFault: `${source.place}: ${fault}` };
   }
-  if (password.length > MAX_CREDENTIAL_LENGTH)
+  if (password.length > MAX_CREDENTIAL_LENGTH) {
     source.refuse(`a password has at most ${MAX_CREDENTIAL_LENGTH} characters`);
+  }
   return { password };
 }
 

@@ -103,8 +103,9 @@ export function unkept({ lacks, settings }: BrokerDefinitions, kind: Kind, name:
 export function fitted(definition: Definition, product: Product): Definition {
   if (product === 'Gantry') return definition;
   const shared = only(definition, (field) => field !== 'handlerMinutes' && !field.startsWith(`${ATTRIBUTE}gantry.`));
-  if (product === 'RocketMQ 4')
+  if (product === 'RocketMQ 4') {
     return only(shared, (field) => !field.startsWith(ATTRIBUTE) && !SINCE_5.includes(field));
+  }
   return shared['orderly'] === 'key' ? { ...shared, orderly: 'queue' } : shared;
 }
 

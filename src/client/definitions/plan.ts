@@ -49,8 +49,9 @@ export async function planFile(scope: FileScope, entries: readonly FileEntry[]):
         own.push(change);
       }
     }
-    if (kind === 'topics' && entry.brokers === undefined && own.length + holders.length === 0)
+    if (kind === 'topics' && entry.brokers === undefined && own.length + holders.length === 0) {
       risks.push(`${name} is not created: only a trial broker could take it, and it must be named for that.`);
+    }
     if (kind === 'topics' && own.length > 0) {
       const all = [
         ...brokers.map((broker) => holderOf(broker, kind, name)),
@@ -86,19 +87,23 @@ function faultOf(
   { place, secretFault }: FileEntry,
   isOwn: boolean,
 ): string | undefined {
-  if (kind === 'users' && before === undefined && fields['password'] === undefined)
+  if (kind === 'users' && before === undefined && fields['password'] === undefined) {
     return secretFault ?? `${place}: the new user ${name} needs a password`;
-  if (isOwn && (fields['super'] === false || fields['enabled'] === false))
+  }
+  if (isOwn && (fields['super'] === false || fields['enabled'] === false)) {
     return `${place}: ${name} would lock itself out`;
+  }
   if (kind !== 'topics') return undefined;
   if (broker.staticTopics.has(name)) return `${place}: ${name} is a static topic; see "gantry topics static"`;
   if (broker.systemTopics.has(name)) return `${place}: ${name} belongs to the broker`;
-  if (fields[`${ATTRIBUTE}message.type`] === 'MIXED' && broker.settings.get('enableMixedMessageType') === 'false')
+  if (fields[`${ATTRIBUTE}message.type`] === 'MIXED' && broker.settings.get('enableMixedMessageType') === 'false') {
     return `${place}: the type MIXED needs enableMixedMessageType on ${broker.brokerName}`;
+  }
   const hours = Number(broker.settings.get('fileReservedTime'));
   const keepMs = parseKeep(String(fields[ATTRIBUTE + KEEP_ATTRIBUTE])) ?? 0;
-  if (keepMs > hours * 3_600_000 && !broker.settings.get('gantryBucket'))
+  if (keepMs > hours * 3_600_000 && !broker.settings.get('gantryBucket')) {
     return `${place}: keep is longer than fileReservedTime (${hours} h) on ${broker.brokerName}, which needs gantryBucket`;
+  }
   const fixed = before && prefixed(fields, ATTRIBUTE).find(([key]) => TOPIC_ATTRIBUTES.get(key)?.changeable === false);
   return fixed && `${place}: ${fixed[0]} cannot be changed, since ${name} exists on ${broker.brokerName}`;
 }

@@ -37,8 +37,9 @@ export function parseYaml(text: string, lines: LineCounter, refuse: Refuse): Yam
   const documents: Document[] = [];
   for (const token of tokensOf(text, parser, refuse)) {
     if (token.type === 'error') refuse(token.offset, token.message);
-    if (token.type === 'document' && hasDocument)
+    if (token.type === 'document' && hasDocument) {
       refuse(token.offset, 'a second document begins here; remove the line ---');
+    }
     hasDocument ||= token.type === 'document';
     documents.push(...composer.next(token));
   }
@@ -53,11 +54,12 @@ function* tokensOf(text: string, parser: Parser, refuse: Refuse) {
   for (const lexeme of new Lexer().lex(text)) {
     // A bracket opens a collection, which has several lists of its own.
     room -= lexeme === '{' || lexeme === '[' ? 4 : 1;
-    if (room < 0)
+    if (room < 0) {
       refuse(
         parser.offset,
         'the rest does not fit into memory; split the file, or raise --max-old-space-size in NODE_OPTIONS',
       );
+    }
     yield* parser.next(lexeme);
   }
   yield* parser.end();

@@ -105,8 +105,9 @@ export class YamlValue {
   }
 
   whole(min: number, max: number = 2 ** 31 - 1): number {
-    if (/^0\d/.test(this.text()))
+    if (/^0\d/.test(this.text())) {
       this.refuse(`${this.name} has ${this.text()}; write numbers without separators and leading zeros`);
+    }
     const value = /^-?\d+$/.test(this.text()) ? Number(this.text()) : Number.NaN;
     return value >= min && value <= max
       ? value

@@ -192,8 +192,9 @@ export class Leases {
         sentAt = clock.monotonic();
         return this.#kernel.renew(lease.message, this.#durationMs, timeoutMs);
       });
-      if (isLost ?? sentAt > lease.expiresAt)
+      if (isLost ?? sentAt > lease.expiresAt) {
         this.#lose(lease, 'it has expired, or an operator has moved the message or its group', true);
+      }
       lease.renewAt = sentAt + this.#durationMs / 3;
       lease.expiresAt = sentAt + this.#durationMs;
     } catch (error) {

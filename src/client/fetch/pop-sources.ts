@@ -169,9 +169,11 @@ export class PopSources {
   #fill(): void {
     const { room } = this.#options;
     const sources = this.#sources;
-    if (room() > 0) this.#cancelNotices();
-    else if (this.#options.state !== undefined && sources.length > 0)
+    if (room() > 0) {
+      this.#cancelNotices();
+    } else if (this.#options.state !== undefined && sources.length > 0) {
       this.#noticeTimer ??= this.#client.clock.after(FIRST_NOTICE_MS, () => this.#sendNotices());
+    }
     for (let skipped = 0; skipped < sources.length; ) {
       const free = room() - this.#reserved;
       if (free <= 0) return;
@@ -213,8 +215,9 @@ export class PopSources {
     if (this.#noticeTimer === undefined) return;
     this.#noticeTimer.cancel();
     this.#noticeTimer = undefined;
-    if (this.#sources.length > 1)
+    if (this.#sources.length > 1) {
       for (const source of this.#sources) source.hasBacklog ||= source.takesNotices && source.pops === 0;
+    }
   }
 
   async #takeTurn(source: PopSource, demand: PopDemand): Promise<void> {
@@ -277,8 +280,9 @@ export class PopSources {
       source.wasEmpty = result.messages.length === 0;
       if (source.wasEmpty) demand.missed?.();
       if (result.status === 'POLLING_FULL') return RETRY_MS;
-      if (result.status === 'NOTHING')
+      if (result.status === 'NOTHING') {
         return pollMs > 0 && clock.monotonic() - began < AT_ONCE_MS ? AT_ONCE_PAUSE_MS : 0;
+      }
       this.#noteOrder(source, result, demand);
       popped(source, result, demand);
       return 0;
@@ -316,10 +320,11 @@ export class PopSources {
   #noteOrder(source: PopSource, { order: confirmed, isGroupOrderly }: PopResult, { inOrder }: PopDemand): void {
     const { group, order } = this.#options;
     source.order = confirmed;
-    if (!inOrder && isGroupOrderly)
+    if (!inOrder && isGroupOrderly) {
       this.#client.warn(
         `${group} is an ordered group, but this consumer keeps no order; use a Worker with the option order`,
       );
+    }
     if (order !== 'key' || confirmed === 'key') return;
     const text = `${group}: ${popText(source.queue)} is ordered by queue, so a slow key holds up the others in its queue`;
     this.#client.repeated.once(text, text);

@@ -132,8 +132,12 @@ export function readPullResult(
     bytes += record.storeSize;
     const message = delta === 0 ? record : { ...record, queueOffset: record.queueOffset + delta };
     for (const part of unwrap(message, logger)) {
-      if (part.queueOffset < request.offset || !wantsTag(request.subscription, part.properties.get(PropertyName.TAGS)))
+      if (
+        part.queueOffset < request.offset ||
+        !wantsTag(request.subscription, part.properties.get(PropertyName.TAGS))
+      ) {
         continue;
+      }
       part.properties.set(PropertyName.MIN_OFFSET, minOffset);
       part.properties.set(PropertyName.MAX_OFFSET, maxOffset);
       const topic = request.originalTopic(part);

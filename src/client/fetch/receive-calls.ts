@@ -121,8 +121,9 @@ export class ReceiveCalls {
       maxPollMs: isOnlySource ? leftMs : 0,
       missed: (error) => {
         const isAwaited = calls.some(({ isOver }) => !isOver);
-        if (error === undefined && !isOnlySource && isAwaited)
+        if (error === undefined && !isOnlySource && isAwaited) {
           this.#watches.begin(source, request.inOrder, sourceCount);
+        }
         this.#missed(calls, source, error);
       },
     };
@@ -138,9 +139,11 @@ export class ReceiveCalls {
       if (error === undefined) away.delete(source);
       else {
         away.add(source);
-        if (error instanceof BrokerError || sources.every((one) => away.has(one)))
+        if (error instanceof BrokerError || sources.every((one) => away.has(one))) {
           this.#end(request, Promise.reject(error));
-        else this.#client.warn(`${this.#options.group}: ${errorText(error)}; it receives from the others meanwhile`);
+        } else {
+          this.#client.warn(`${this.#options.group}: ${errorText(error)}; it receives from the others meanwhile`);
+        }
       }
     }
     this.review();
@@ -165,8 +168,9 @@ export class ReceiveCalls {
     const handles = new Set<string | undefined>();
     const end = messages.findIndex(({ receiptHandle }) => handles.add(receiptHandle).size > request.maxMessages);
     if (end >= 0) this.giveBack(messages.splice(end));
-    if (invisibleMs !== request.invisibleMs)
+    if (invisibleMs !== request.invisibleMs) {
       await Promise.all(messages.map((one) => this.#options.kernel.changeInvisibleTime(one, request.invisibleMs)));
+    }
     return messages;
   }
 

@@ -150,8 +150,9 @@ export async function encodeMessage<Call extends boolean = true>(
 ): Promise<EncodedMessage> {
   checkArgument('uniqueKey', uniqueKey, is.text);
   checkArgument('limits', limits, is.object);
-  for (const name of ['maxMessageSize', 'compressOverBytes'] as const)
+  for (const name of ['maxMessageSize', 'compressOverBytes'] as const) {
     checkArgument(name, limits[name] || 0, is.number());
+  }
   return encodeChecked(checkMessage(message, stderrLogger.warn), uniqueKey, limits, system);
 }
 

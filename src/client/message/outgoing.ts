@@ -67,8 +67,9 @@ const TAG: Rule = {
 
 /** Returns the text of a value that has one of its own, such as a number, a Buffer or a database's id object. */
 function textOf(value: unknown): string | undefined {
-  if (typeof value === 'symbol' || typeof value === 'function' || value === null || value === undefined)
+  if (typeof value === 'symbol' || typeof value === 'function' || value === null || value === undefined) {
     return undefined;
+  }
   if (Array.isArray(value)) return value.every((item) => textOf(item) !== undefined) ? String(value) : undefined;
   const text = typeof value.toString === 'function' ? String(value) : undefined;
   return typeof value === 'object' && text?.startsWith('[object ') ? undefined : text;
@@ -175,10 +176,13 @@ export function checkMessage(given: OutgoingMessage, warn: Warn, mayBeDelayed = 
     if (fields[theirs] === undefined) continue;
     const isDelay = ours === 'delayMs' || ours === 'deliverAt';
     const rival = (isDelay ? DELAYS : [ours]).find((name) => fields[name] !== undefined);
-    if (isDelay && !mayBeDelayed)
+    if (isDelay && !mayBeDelayed) {
       warn(`${theirs} in the message is ignored, since a batch or transaction cannot be delayed`);
-    else if (rival === undefined) (fields as Record<string, unknown>)[ours] = fields[theirs];
-    else if (fields[rival] !== fields[theirs]) warn(`${theirs} in the message is ignored, since it has ${rival} too`);
+    } else if (rival === undefined) {
+      (fields as Record<string, unknown>)[ours] = fields[theirs];
+    } else if (fields[rival] !== fields[theirs]) {
+      warn(`${theirs} in the message is ignored, since it has ${rival} too`);
+    }
     delete fields[theirs];
   }
   // With spread syntax, V8 would give each message a hidden class of its own, which slows down all that reads it.
@@ -274,8 +278,9 @@ function copyProperties(
   for (const [name, given] of entries) {
     const value =
       Array.isArray(given) || Buffer.isBuffer(given) || types.isStringObject(given) ? (textOf(given) ?? given) : given;
-    if (!Object.is(value, given))
+    if (!Object.is(value, given)) {
       warn(`the property ${shown(name)} is ${shown(given)}; it must be a string, and is taken as its text`);
+    }
     if (typeof name !== 'string' || typeof value !== 'string') {
       const complaint = `the property ${shown(name)} is ${shown(value)}; names and values must be strings`;
       // For backward compatibility, a bad entry in a Map causes only a warning.

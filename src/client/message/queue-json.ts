@@ -8,8 +8,9 @@ import { type MessageQueue, plainQueue } from './queues.ts';
 function asQueue(value: JsonValue): MessageQueue | undefined {
   if (!isJsonObject(value)) return undefined;
   const { topic, brokerName, queueId } = value;
-  if (typeof topic !== 'string' || typeof brokerName !== 'string' || !Number.isInteger(Number(queueId)))
+  if (typeof topic !== 'string' || typeof brokerName !== 'string' || !Number.isInteger(Number(queueId))) {
     return undefined;
+  }
   return { topic, brokerName, queueId: Number(queueId) };
 }
 

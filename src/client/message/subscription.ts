@@ -72,8 +72,9 @@ export function parseSubscription(
   }
   const all = expression === SUB_ALL || expression.trim() === '';
   const tags = all ? [] : tagsOf(expression);
-  if (!all && tags.length === 0)
+  if (!all && tags.length === 0) {
     throw new GantryError('CONFIG_VALUE', `the subscription "${expression}" of ${topic} names no tag`);
+  }
   return {
     classFilterMode: false,
     codeSet: [...new Set(tags.map(javaStringHash))],

@@ -88,18 +88,21 @@ export class Telemetry {
       parent,
       details,
     });
-    const [active, own] = [propertiesOf(otel, parent), propertiesOf(otel, operation.context)];
+    const active = propertiesOf(otel, parent);
+    const own = propertiesOf(otel, operation.context);
     for (const message of messages) {
       // A context that the program has put into the message stays.
       const given = message.properties?.['traceparent'];
-      if (own && (given === undefined || given === active?.['traceparent']))
+      if (own && (given === undefined || given === active?.['traceparent'])) {
         message.properties = { ...message.properties, ...own };
+      }
     }
     return finish(operation, send(), (result) => {
       if (result === undefined) return undefined;
       operation.span?.setAttribute('messaging.destination.partition.id', String(result.queue.queueId));
-      for (const [name, value] of Object.entries(this.#serverOf(result.queue)))
+      for (const [name, value] of Object.entries(this.#serverOf(result.queue))) {
         operation.span?.setAttribute(name, value!);
+      }
       if (messages.length === 1) operation.span?.setAttribute('messaging.message.id', result.msgId);
       return result.status === 'SEND_OK' ? undefined : result.status;
     });
@@ -125,7 +128,8 @@ export class Telemetry {
   receive(receive: () => Promise<ReceivedMessage[]>): Promise<ReceivedMessage[]> {
     const otel = this.#registry();
     if (otel === undefined) return receive();
-    const [parent, began] = [activeContext(otel), this.#owner.clock.monotonic()];
+    const parent = activeContext(otel);
+    const began = this.#owner.clock.monotonic();
     const begin = (messages: readonly ReceivedMessage[]): Operation => {
       const elapsedMs = this.#owner.clock.monotonic() - began;
       return this.#begin(otel, { type: 'receive', parent, elapsedMs, ...describe(otel, messages) });

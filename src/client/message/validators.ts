@@ -42,8 +42,9 @@ export function checkGroup(group: string): void {
       `the group name has ${group.length} characters, ${MAX_GROUP_LENGTH} are allowed; brokers refuse a longer one, so shorten it`,
     );
   }
-  if (!LEGAL_NAME.test(group))
+  if (!LEGAL_NAME.test(group)) {
     throw new GantryError('CONFIG_VALUE', `the group name "${group}" may only hold % | a-z A-Z 0-9 _ -`);
+  }
 }
 
 /** @throws GantryError MESSAGE */
@@ -54,8 +55,9 @@ export function checkTopic(topic: string): void {
   if (topic.length > limit) {
     throw new GantryError('MESSAGE', `the topic has ${topic.length} characters, ${limit} are allowed`);
   }
-  if (!LEGAL_NAME.test(topic))
+  if (!LEGAL_NAME.test(topic)) {
     throw new GantryError('MESSAGE', `the topic "${topic}" may only hold % | a-z A-Z 0-9 _ -`);
+  }
 }
 
 /** @throws GantryError MESSAGE for a topic that only brokers write to. */
@@ -66,8 +68,9 @@ export function checkSendTopic(topic: string): void {
 
 /** @throws GantryError MESSAGE */
 export function checkUserProperty(name: string, value: string): void {
-  if (RESERVED_PROPERTIES.has(name))
+  if (RESERVED_PROPERTIES.has(name)) {
     throw new GantryError('MESSAGE', `the property name ${name} is reserved by RocketMQ`);
+  }
   checkPropertyText(name, 'property name');
   checkPropertyText(value, `value of the property ${name}`);
 }

@@ -20,9 +20,11 @@ test('ZSTD frames are decoded, with and without a length, and one after the othe
 });
 
 test('a ZSTD frame that is cut off anywhere, or is too large, is refused', () => {
-  for (const frame of [STREAMED, SIZED])
-    for (let length = 1; length < frame.length; length++)
+  for (const frame of [STREAMED, SIZED]) {
+    for (let length = 1; length < frame.length; length++) {
       assert.throws(() => decodeZstd(frame.subarray(0, length), MAX), /truncated/);
+    }
+  }
   assert.throws(() => decodeZstd(STREAMED, LINES.length - 1), /more than/);
   // A window of 1 GiB, and a hundred empty blocks.
   const slow = Buffer.from(`28b52ffd00a0${'000000'.repeat(99)}010000`, 'hex');

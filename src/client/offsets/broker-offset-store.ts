@@ -50,8 +50,9 @@ export class BrokerOffsetStore extends OffsetStore {
     const response = await this.#client.invokeBroker(address, RequestCode.QUERY_CONSUMER_OFFSET, header);
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return undefined;
     expectSuccess(`the offset of ${this.#group} in ${queueText(queue)}`, address, response);
-    if (response.ext['gantryHeld'] === 'true')
+    if (response.ext['gantryHeld'] === 'true') {
       throw new GantryError('RESPONSE', 'a member that is closing still works on it');
+    }
     const offset = Number(response.ext['offset']);
     if (!Number.isSafeInteger(offset)) throw new GantryError('HEADER', `no offset in the answer of ${address}`);
     if (offset < 0) return undefined;

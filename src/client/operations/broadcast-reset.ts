@@ -48,8 +48,9 @@ export async function reviewBroadcast(
     return { moved: 'first', unmoved: await absentMembers(requests, address, group, topic), offsets };
   }
   const told = await requests.memberOffsets(address, group, topic).catch(() => []);
-  for (const [queue, offset] of told.sort(([, a], [, b]) => b - a))
+  for (const [queue, offset] of told.sort(([, a], [, b]) => b - a)) {
     if (queue.brokerName === brokerName) offsets.set(queue.queueId, offset);
+  }
   const absent = await absentMembers(requests, address, group, topic);
   if (online.consumeType !== 'CONSUME_ACTIVELY') return { moved: 'connected', unmoved: absent, offsets };
   const connected = online.connectionSet?.map(({ clientId }) => clientId) ?? [];

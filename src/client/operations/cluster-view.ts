@@ -45,8 +45,9 @@ export class ClusterView {
   async allNameServers(): Promise<readonly string[]> {
     const atMs = this.#deps.clock.monotonic();
     // If no name server answers, the caller's next request says so.
-    if (this.#discovery === undefined || atMs - this.#discovery.atMs > DISCOVERY_PERIOD_MS)
+    if (this.#discovery === undefined || atMs - this.#discovery.atMs > DISCOVERY_PERIOD_MS) {
       this.#discovery = { atMs, done: this.#discover().catch(() => {}) };
+    }
     await this.#discovery.done;
     return this.#addresses();
   }
@@ -165,8 +166,9 @@ export class ClusterView {
     const { invokeAnew } = this.#deps;
     let { brokers } = await this.routes();
     if (invokeAnew === undefined || given.length > 1) return brokers;
-    for (let tries = 0; brokers.length === 0 && tries < MAX_RECONNECTS; tries++)
+    for (let tries = 0; brokers.length === 0 && tries < MAX_RECONNECTS; tries++) {
       ({ brokers } = await routesAt(new AdminRequests(invokeAnew, ANSWER_MS), given[0]!));
+    }
     return brokers;
   }
 }

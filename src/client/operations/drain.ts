@@ -13,8 +13,9 @@ export async function beginDrain(
   { force, grace }: { force?: boolean; grace: number },
 ): Promise<DrainState> {
   const { isDraining, onlyHere = [] } = before;
-  if (!isDraining && onlyHere.length > 0 && !force)
+  if (!isDraining && onlyHere.length > 0 && !force) {
     throw refusal(`sends to ${named(onlyHere)} would fail; give them queues on another broker first, or add --force`);
+  }
   await cluster.ask(await masterOf(cluster, broker), 'GANTRY_DRAIN', { graceMs: grace });
   return drainStateOf(cluster, broker);
 }

@@ -90,10 +90,11 @@ export function groupChange(start: Start, group: string, desired: DesiredGroup):
 
 function orderRisks(group: string, before: GroupOrderKind | false, body: Stored, desired: DesiredGroup): string[] {
   if (before === false || desired.order === false) return [];
-  if (orderOfGroup(body) === false)
+  if (orderOfGroup(body) === false) {
     return [
       `${group} loses its order by ${before}, since its new settings name none. To keep it, add order: '${before}'.`,
     ];
+  }
   const given = attributesOf(body);
   const staysByKey = !given.has(`-${ORDER_ATTRIBUTE}`) && (given.get(`+${ORDER_ATTRIBUTE}`) ?? 'key') === 'key';
   if (before === 'queue' || staysByKey) return [];

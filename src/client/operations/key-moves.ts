@@ -36,8 +36,9 @@ export async function orderOfReader(
 ): Promise<ReaderOrder> {
   const kind = orderOfGroup(stored);
   if (kind !== false) return { kind, reason: `${group} is orderly by ${kind}` };
-  if (members === undefined)
+  if (members === undefined) {
     return { kind: 'unknown', reason: `${group} has no member to ask, and may consume in order` };
+  }
   const ask = async ({ clientId }: { clientId: string }): Promise<string> => {
     const fields = { consumerGroup: group, clientId, jstackEnable: false };
     const asked = requests
@@ -94,11 +95,12 @@ export async function brokerKeyRisks({ masters, others, requests: given }: Scope
     (name) => !isSystemTopic(name) && !isRetryOrDeadLetterTopic(name) && rest.some(({ topics }) => topics.has(name)),
   );
   for (const [at, topic] of shared.entries()) {
-    if (at === MAX_TOPICS || risks.length >= MAX_NAMED)
+    if (at === MAX_TOPICS || risks.length >= MAX_NAMED) {
       return [
         ...risks,
         `The keys of up to ${shared.length - at} more topics move too; their groups were not examined.`,
       ];
+    }
     const places = [...own, ...rest].map((one) => {
       const before = writableIn(one.topics.get(topic));
       return { address: one.address, before, after: own.includes(one) ? 0 : before };

@@ -66,8 +66,9 @@ export async function saveMove(
   record: MoveRecord | undefined,
 ): Promise<Map<string, string>> {
   const fields = { namespace: MOVES_NAMESPACE, key: topic, value: record && JSON.stringify(record) };
-  if (Buffer.byteLength(fields.value ?? '') > MAX_RECORD_BYTES)
+  if (Buffer.byteLength(fields.value ?? '') > MAX_RECORD_BYTES) {
     throw new GantryError('CONFIG_VALUE', `${topic} has too many groups and users for the record of a move (1 MiB)`);
+  }
   const more = { what: `saving the record of the move of ${topic}` };
   return onAny(nameServers, (address) =>
     requests.ask(address, record ? 'PUT_KV_CONFIG' : 'DELETE_KV_CONFIG', fields, more),

@@ -62,7 +62,8 @@ export async function applyReplay<Sent extends { queue: { brokerName: string }; 
   topic: string,
   send: (copy: EncodedMessage, selector?: (queues: readonly MessageQueue[]) => MessageQueue) => Promise<Sent>,
 ): Promise<Sent> {
-  const [copy, key] = [deadLetterCopy(dead, topic), dead.properties.get(PropertyName.SHARDING_KEY)];
+  const copy = deadLetterCopy(dead, topic);
+  const key = dead.properties.get(PropertyName.SHARDING_KEY);
   if (isRetryTopic(topic)) return await send(copy);
   const sent = await send(copy, key === undefined ? undefined : (queues) => selectByShardingKey(queues, key));
   // A broker that takes a copy for a repeated send answers with the original's position, before the dead letter.
@@ -77,10 +78,13 @@ export function deadLetterCopy(message: ReceivedMessage, topic: string): Encoded
   checkArgument('topic', topic, is.text);
   const properties = new Map(message.properties);
   for (const name of DELIVERY_PROPERTIES) properties.delete(name);
-  if (!isRetryTopic(topic)) properties.delete(PropertyName.RETRY_TOPIC);
+  if (!isRetryTopic(topic)) {
+    properties.delete(PropertyName.RETRY_TOPIC);
+  }
   // Two groups can have pop retry topics of the same name. The broker tells their messages apart by this property.
-  else if (message.queue.topic.startsWith(DEAD))
+  else if (message.queue.topic.startsWith(DEAD)) {
     properties.set(PropertyName.ORIGIN_GROUP, message.queue.topic.slice(DEAD.length));
+  }
   return copyOf(message, topic, properties);
 }
 

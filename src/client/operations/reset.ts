@@ -78,7 +78,8 @@ export async function planReset(
     const broadcast = await reviewBroadcast(requests, place, spec, suspectsNew);
     if (broadcast !== undefined) broadcasts.push({ ...broadcast, brokerName: place.brokerName });
     const own = steps.map((step): Move => {
-      const [queue, slowest] = [queues[step.queueId]!, broadcast?.offsets.get(step.queueId)];
+      const queue = queues[step.queueId]!;
+      const slowest = broadcast?.offsets.get(step.queueId);
       return { ...queue, ...(slowest === undefined ? step : byOffsets(queue, slowest, step.to)) };
     });
     for (const risk of await checkMoves(requests, own, spec)) risks.add(risk);
@@ -126,7 +127,9 @@ export async function previewReset(requests: AdminRequests, address: string, spe
 function byOffsets(queue: QueueRange, offset: number | undefined, to: number): QueueReset {
   const { brokerName, maxOffset, minOffset, queueId } = queue;
   const from = Math.max(minOffset, offset ?? 0);
-  const [skipped, repeated, lagAfter] = [Math.max(0, to - from), Math.max(0, from - to), Math.max(0, maxOffset - to)];
+  const skipped = Math.max(0, to - from);
+  const repeated = Math.max(0, from - to);
+  const lagAfter = Math.max(0, maxOffset - to);
   return { brokerName, queueId, hasOffset: offset !== undefined, from, to, skipped, repeated, lagAfter };
 }
 
@@ -137,15 +140,17 @@ export function resetTotals(moves: readonly QueueReset[]): { skipped: number; re
 /** Returns the risks of one broker's moves. @throws GantryError if they can't be made. */
 async function checkMoves(requests: AdminRequests, moves: readonly Move[], { offset }: ResetSpec): Promise<string[]> {
   const { address, brokerName, maxOffset, minOffset, queueId, topic } = moves[0]!;
-  if (offset !== undefined && (offset < minOffset || offset > maxOffset))
+  if (offset !== undefined && (offset < minOffset || offset > maxOffset)) {
     refuse(`${offset} is out of range: queue ${queueId} of ${brokerName} has the offsets ${minOffset} to ${maxOffset}`);
+  }
   const open = (await movedTopics(requests, address, topic)).get(topic);
   if (open === undefined) return [];
   // A group continues in the newest part of a logic queue in which it has an offset, and a reset gives it one in each.
-  if (offset === undefined && moves.some((move) => move.to < move.maxOffset && !open.includes(move.queueId)))
+  if (offset === undefined && moves.some((move) => move.to < move.maxOffset && !open.includes(move.queueId))) {
     refuse(
       `a queue of the static topic ${topic} has moved from ${brokerName}, and a reset cannot go back to the messages there: choose a later time, or read them with a new group`,
     );
+  }
   return [
     `a queue of the static topic ${topic} has moved: queue ids, offsets and counts here are each broker's own, not those that clients see. A group with an offset on the new broker, which a reset there gives it, gets nothing more from the former one; read those messages with a new group`,
   ];
@@ -178,8 +183,9 @@ export async function resetMasters(
       done.set(address, await applyAt(requests, plan, address, isForce));
     } catch (error) {
       // The error keeps its class and its codes, which programs match on.
-      if (done.size > 0 && error instanceof GantryError)
+      if (done.size > 0 && error instanceof GantryError) {
         error.message = `the reset is done only on ${[...done.keys()].map(nameOf).join(', ')}: ${error.message}`;
+      }
       throw error;
     }
   }
@@ -196,10 +202,12 @@ async function applyAt(
   const queue =
     (spec.queue ?? spec.offset) === undefined ? undefined : moves.find((move) => move.address === address)!.queueId;
   // Without this setting, a broker would ignore the queue and move all of them.
-  if (queue !== undefined && (await requests.settings(address)).get('useServerSideResetOffset') !== 'true')
+  if (queue !== undefined && (await requests.settings(address)).get('useServerSideResetOffset') !== 'true') {
     refuse(`${address} can move a single queue only with useServerSideResetOffset=true`);
-  if (settings !== undefined && lacking.includes(address))
+  }
+  if (settings !== undefined && lacking.includes(address)) {
     await applyGroup(requests, groupChange({ address, model: settings }, spec.group, {}));
+  }
   return resetAt(requests, address, { ...spec, queue }, isForce);
 }
 
@@ -237,8 +245,9 @@ function fieldsOf({ group, offset, queue = -1, to = QUEUE_END, topic }: ResetSpe
  */
 export async function expectMasters(requests: AdminRequests, routes: Routes, topic: string): Promise<void> {
   for (const { address, brokerId, brokerName } of servingBrokers(routes.brokers)) {
-    if (brokerId !== MASTER_ID && (await requests.queuesAt(address, topic)).length > 0)
+    if (brokerId !== MASTER_ID && (await requests.queuesAt(address, topic)).length > 0) {
       refuse(`${brokerName} has ${topic}, but no master now: wait for one, or name one broker`);
+    }
   }
 }
 

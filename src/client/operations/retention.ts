@@ -17,10 +17,12 @@ export async function keepRisks(
   if (keep === undefined || before === undefined) return [];
   // A user may be allowed to change the topic, but not to read the broker's settings.
   const settings = await requests.settings(address).catch(() => undefined);
-  if (settings === undefined)
+  if (settings === undefined) {
     return [`${address}: whether the new retention of ${topic} takes messages away is unknown`];
+  }
   const defaultMs = HOUR_MS * Math.max(...hoursIn(settings));
-  const [oldMs, newMs] = [keepOf(attributesOf(before))?.ms ?? defaultMs, parseKeep(keep.split('=')[1]) ?? defaultMs];
+  const oldMs = keepOf(attributesOf(before))?.ms ?? defaultMs;
+  const newMs = parseKeep(keep.split('=')[1]) ?? defaultMs;
   if (!(newMs < oldMs)) return [];
   const timestamp = nowMs - newMs;
   let count = 0;

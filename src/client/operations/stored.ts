@@ -41,7 +41,8 @@ export async function readStarts(
   name: string,
   read: (requests: AdminRequests, address: string) => Promise<Stored | undefined>,
 ): Promise<{ chosen: Holder[]; all: Holder[]; risks: string[] }> {
-  const [quick, risks] = [requests.within(ANSWER_MS), [] as string[]];
+  const quick = requests.within(ANSWER_MS);
+  const risks = [] as string[];
   const readOther = (address: string) =>
     read(quick, address).catch(
       (error) => void risks.push(`how ${address} defines ${name} is unknown: ${errorText(error)}`),

@@ -82,8 +82,9 @@ export async function applyTopicDeletion(
   }
   if (gone.length > 0) {
     const unroute = async (address: string): Promise<void> => {
-      if (clusters === undefined || gone.length < changes.length)
+      if (clusters === undefined || gone.length < changes.length) {
         return removeFromRoute(requests, address, topic, gone);
+      }
       for (const cluster of clusters.get(address)!) await deleteRouteAt(requests, address, topic, cluster);
     };
     await onEvery(nameServers, unroute).catch((error: unknown) => failures.push(error));

@@ -41,11 +41,13 @@ export async function planTopic(
   const { all, chosen, risks } = await readStarts(scope, topic, read);
   const changes: TopicChange[] = [];
   for (const holder of chosen) {
-    if (scope.isNamed || (await takesUnnamed(scope.requests, holder)))
+    if (scope.isNamed || (await takesUnnamed(scope.requests, holder))) {
       changes.push(topicChange(desired.isWhole ? { ...holder, model: undefined } : holder, topic, desired));
+    }
   }
-  if (changes.length === 0)
+  if (changes.length === 0) {
     throw new GantryError('NO_ROUTE', `only a trial broker could take ${topic}, and it must be named for that`);
+  }
   return { changes, risks: [...risks, ...(await topicRisks(scope.requests, changes, all, nowMs))] };
 }
 
@@ -111,12 +113,14 @@ export async function topicRisks(
   });
   const added = places.filter(({ after, before }) => before === 0 && after > 0).map(({ brokerName }) => brokerName);
   const risks: string[] = [];
-  if (added.length > 0 && all.some(({ before, brokerName }) => before && !added.includes(brokerName)))
+  if (added.length > 0 && all.some(({ before, brokerName }) => before && !added.includes(brokerName))) {
     risks.push(`${topic} is added to ${added.join(', ')}, which will take a share of its sends.`);
+  }
   risks.push(...(await keyRisks(requests, topic, places)));
   for (const change of changes) {
-    if (change.after.writeQueueNums > change.after.readQueueNums)
+    if (change.after.writeQueueNums > change.after.readQueueNums) {
       risks.push(`${topic} has more write queues than read queues, so nobody will read some of its messages.`);
+    }
     risks.push(...(await strandingRisks(requests, change)), ...(await keepRisks(requests, change, nowMs)));
   }
   return [...new Set(risks)];
@@ -124,7 +128,8 @@ export async function topicRisks(
 
 async function strandingRisks(requests: AdminRequests, change: TopicChange): Promise<string[]> {
   const { address, after, before, topic } = change;
-  const [old, first] = [Number(before?.['readQueueNums'] ?? 0), after.readQueueNums];
+  const old = Number(before?.['readQueueNums'] ?? 0);
+  const first = after.readQueueNums;
   const queues = first < old ? (await requests.queuesAt(address, topic)).slice(first) : [];
   const stored = sumBy(queues, ({ minOffset, maxOffset }) => maxOffset - minOffset);
   if (stored === 0) return [];

@@ -57,8 +57,9 @@ function takesRights(change: UserChange | 'delete'): boolean {
 
 /** Callers who take their own rights away cannot undo that, and there may be no other user who can. */
 export function refuseLockOut(caller: string | undefined, username: string, change: UserChange | 'delete'): void {
-  if (username === caller && takesRights(change))
+  if (username === caller && takesRights(change)) {
     throw refusal(`${username} would lock itself out; do this as another super user`);
+  }
 }
 
 /**
@@ -91,8 +92,9 @@ export async function saveUser(
 }
 
 export async function createUser(requests: AdminRequests, address: string, user: UserChange): Promise<void> {
-  if (await userAt(requests, address, user.username))
+  if (await userAt(requests, address, user.username)) {
     throw refusal(`the user ${user.username} exists already; "gantry users set" changes it`);
+  }
   await saveUser(requests, address, 'CREATE', user);
 }
 

@@ -6,7 +6,8 @@ import type { Message } from '../message/message-types.ts';
 import { looksLikeTagList } from '../message/subscription.ts';
 
 /** As seconds, these times lie between the years 2001 and 5138. As ms, they lie before 1974. */
-const [MIN_SECONDS, MAX_SECONDS] = [1e9, 1e11];
+const MIN_SECONDS = 1e9;
+const MAX_SECONDS = 1e11;
 
 export function warnOfMistakes({ clock, repeated }: ClientInstance, { topic, tags, deliverAt }: Message): void {
   if (tags !== undefined && looksLikeTagList(tags)) {

@@ -440,8 +440,9 @@ export class Producer extends Closable<'transactionFailed'> {
       const { nameServers, routes } = this.client;
       if (routes.brokerAddresses(false).length === 0) await nameServers.topicRoute(AUTO_CREATE_TOPIC_KEY_TOPIC);
     } catch (error) {
-      if (this.isRunning && isNetworkError(error))
+      if (this.isRunning && isNetworkError(error)) {
         this.client.warn(`${this.group} has started, but no name server answers: ${errorText(error)}`);
+      }
     }
   }
 

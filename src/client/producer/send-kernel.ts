@@ -132,8 +132,9 @@ export class SendKernel {
       const left = deadline - began;
       const changes = client.masterChanges;
       try {
-        if (left <= 0)
+        if (left <= 0) {
           throw new GantryError('REMOTING_TIMEOUT', `the send took longer than ${Math.round(timeoutMs)} ms`);
+        }
         const tryMs = isLast ? left : Math.min(left, this.#timeoutMsPerTry);
         const result = await this.#sendTo(queue, message, tryMs, chosen === undefined);
         this.#faults?.succeeded(queue.brokerName, clock.monotonic() - began);

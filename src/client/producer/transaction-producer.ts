@@ -94,8 +94,9 @@ export class TransactionProducer extends Producer {
   constructor(given: TransactionProducerOptions) {
     const { check, checkRequestHoldMax = 2000, ...options } = checkOptions('a TransactionProducer', given, RULES);
     super(options);
-    if (check === undefined)
+    if (check === undefined) {
       this.client.warn(`${this.group} has no check function, so a transaction whose end gets lost is never delivered`);
+    }
     this.#check = check ?? (async () => 'UNKNOW');
     this.#holdMax = checkRequestHoldMax;
   }

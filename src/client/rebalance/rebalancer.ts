@@ -121,7 +121,8 @@ export class Rebalancer {
     const byTopic = groupBy(this.#owner.assignment(), ({ topic }) => topic);
     for (const [topic, before] of this.#reported) {
       const queues = byTopic.get(topic) ?? [];
-      const [added, removed] = [without(queues, before ?? []), without(before ?? [], queues)];
+      const added = without(queues, before ?? []);
+      const removed = without(before ?? [], queues);
       if (topics.has(topic)) this.#reported.set(topic, queues);
       else this.#reported.delete(topic);
       if (isRetryTopic(topic) || (before !== undefined && added.length + removed.length === 0)) continue;
@@ -185,8 +186,9 @@ export class Rebalancer {
     if (this.#owner.messageModel === 'BROADCASTING') return all;
     if (this.#owner.assignedQueues !== undefined) {
       const assigned = await this.#owner.assignedQueues(topic);
-      if (assigned === undefined)
+      if (assigned === undefined) {
         await this.#warnOfNoShare(topic, all, `no broker says yet what ${this.#owner.group} has of ${topic}`);
+      }
       return assigned;
     }
     const clientIds = await this.#memberIds(topic);
@@ -268,8 +270,9 @@ export class Rebalancer {
     for (const [key, taken] of this.#taken) {
       if (taken.queue.topic !== topic || taken.dropped) continue;
       const idle = now - taken.lastPullAt > PULL_IDLE_MS;
-      if (idle)
+      if (idle) {
         this.#client.logger.error(`${queueText(taken.queue)} was not pulled for ${PULL_IDLE_MS} ms; it is taken again`);
+      }
       if (idle || !wanted.has(key)) gone.push(taken);
     }
     await Promise.all(gone.map((taken) => this.drop(taken)));

@@ -36,8 +36,9 @@ test('two empty controllers wait to be added to an existing one, also while it i
   assert.equal(leaders(added), 'none,none');
 
   const leader = await world.start('n0', three);
-  for (const peers of [two, three])
+  for (const peers of [two, three]) {
     assert.equal((await world.ask(leader, 'UPDATE_CONTROLLER_CONFIG', {}, `controllerDLegerPeers=${peers}`)).code, 0);
+  }
   await world.until(() => leaders(added) === 'n0,n0', 5);
   await leader.stop();
   await world.until(() => /n1,n1|n2,n2/.test(leaders(added)), 10);

@@ -166,8 +166,9 @@ export class Candidates {
   get successor(): number | undefined {
     const set = this.#set;
     const master = this.#alive.find(({ brokerId }) => brokerId === set.masterBrokerId);
-    if (master?.gantryMasterEpoch !== set.masterEpoch || (master.gantryShortMs ?? 0) < yieldAfterMs(set))
+    if (master?.gantryMasterEpoch !== set.masterEpoch || (master.gantryShortMs ?? 0) < yieldAfterMs(set)) {
       return undefined;
+    }
     const cutOff = this.#alive.filter((one) => one !== master && one.gantryReaches !== undefined && !isUnfit(one));
     const hasFollowers = ({ brokerId, gantryMinInSync = 1 }: BrokerHeartbeat): boolean =>
       1 + cutOff.filter(({ gantryReaches }) => gantryReaches!.includes(brokerId)).length >= gantryMinInSync;

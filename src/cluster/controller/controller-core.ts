@@ -200,13 +200,16 @@ export class ControllerCore {
     const force = '"gantry replicas elect" ends the wait, and may lose messages';
     if (set.isRelearned) return `the controller has forgotten who is in sync, and waits for more replicas (${force})`;
     const { absent, incomplete, partial } = new Candidates(set, this.liveness);
-    if (incomplete !== undefined)
+    if (incomplete !== undefined) {
       return `broker ${incomplete} has the newest log, but has not copied the rest of its master's state (${force})`;
-    if (partial !== undefined)
+    }
+    if (partial !== undefined) {
       return `broker ${partial} has the newest log, but lacks old messages that broker ${set.masterLog?.id} has (${force})`;
+    }
     const inSync = electable(set).filter((id) => this.liveness.isAlive(set.brokerName, id));
-    if (inSync.length === 0)
+    if (inSync.length === 0) {
       return `no replica is both alive and in sync; one of the brokers [${electable(set)}] must come back. ${IF_LOST}`;
+    }
     return `the brokers [${inSync}] have restarted, and their logs must be compared with those of [${absent}] (${force})`;
   }
 

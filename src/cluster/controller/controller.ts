@@ -267,8 +267,9 @@ export class Controller {
       if (clock.monotonic() - since < PASSING_TROUBLE_MS) continue;
       this.#masterlessSince.delete(brokerName);
       const set = this.#core.sets.get(brokerName);
-      if (set !== undefined && set.masterBrokerId === undefined)
+      if (set !== undefined && set.masterBrokerId === undefined) {
         logger.warn(`${brokerName} has no master: ${this.#core.whyNoMaster(set)}`);
+      }
     }
   }
 
@@ -313,7 +314,8 @@ export class Controller {
     const brokerName = request.header.required('brokerName');
     return this.#queue.decide((core) => {
       const decision = decide(core);
-      const [result, set] = [REFUSED_ELECTIONS.get(decision.code), core.sets.get(brokerName)];
+      const result = REFUSED_ELECTIONS.get(decision.code);
+      const set = core.sets.get(brokerName);
       if (result && set) this.#options.events?.electionEnded(set.clusterName, brokerName, result);
       return decision;
     });

@@ -68,8 +68,9 @@ test('a master without slaves yields to each eligible replica in turn, and ever 
 });
 
 test('a master does not yield to slaves that could take no sends either', () => {
-  for (const slave of [{ gantryReaches: undefined }, { gantryUnfit: true }, { gantryTrust: 'waiting' } as const])
+  for (const slave of [{ gantryReaches: undefined }, { gantryUnfit: true }, { gantryTrust: 'waiting' } as const]) {
     assert.equal(cutOff(short([1]), 60_000, slave), 1);
+  }
 });
 
 test('a replica that lacks old messages is elected only if no other is', () => {

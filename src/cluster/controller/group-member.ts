@@ -180,8 +180,9 @@ export class GroupMember {
     for (const envelope of messages) send(envelope);
     if (restore !== undefined) core.restore(JSON.parse(restore.state));
     for (const { command } of committed) if (command !== undefined) core.apply(JSON.parse(command));
-    if (log.commit - log.snapshot.index >= ENTRIES_PER_SNAPSHOT)
+    if (log.commit - log.snapshot.index >= ENTRIES_PER_SNAPSHOT) {
       this.#node.compact(JSON.stringify([...core.sets.values()]));
+    }
     for (const waiter of this.#waiters) {
       const done = waiter.term === election.term && waiter.isDone(confirmedRead);
       if (!done && this.isLeader) continue;
@@ -209,8 +210,9 @@ export class GroupMember {
       this.#drain();
     } catch (error) {
       if (reportBroken(failStop, error)) return;
-      if (!isWritten && error instanceof GantryError && error.code === 'DISK_FULL')
+      if (!isWritten && error instanceof GantryError && error.code === 'DISK_FULL') {
         return this.#awaitRoom(write, error);
+      }
       // After a failed sync nobody knows what the file holds.
       this.failure = `the controller cannot save its log, and decides nothing until a restart: ${errorText(error)}`;
       logger.error(this.failure);

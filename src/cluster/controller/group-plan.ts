@@ -32,7 +32,8 @@ export function folderOf(storePath: string, { selfId }: GroupPlan): string {
 function jRaftPeers(settings: Settings): Members {
   const list = (key: string) =>
     parseAddressList(settings.text(key)?.replaceAll(',', ';') ?? '', placeOf(settings, key));
-  const [ids, addresses] = [list('jRaftInitConf'), list('jRaftControllerRPCAddr')];
+  const ids = list('jRaftInitConf');
+  const addresses = list('jRaftControllerRPCAddr');
   if (ids.length !== addresses.length) {
     throw new GantryError('CONFIG_VALUE', 'jRaftControllerRPCAddr needs one address for each member of jRaftInitConf');
   }

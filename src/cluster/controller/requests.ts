@@ -112,7 +112,8 @@ function claimOf({ header, channel }: Request): Claim {
 /** Refuses the request if it names a Gantry broker whose id has passed to another process. */
 function fromOwner(request: Request, decide: Decide): Decide {
   if (request.header.get('gantryRunId') === undefined) return decide;
-  const [brokerName, claim] = [textOf(request.header, 'brokerName'), claimOf(request)];
+  const brokerName = textOf(request.header, 'brokerName');
+  const claim = claimOf(request);
   return (core) => core.refuseDisplaced(brokerName, claim) ?? decide(core);
 }
 

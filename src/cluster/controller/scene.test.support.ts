@@ -26,8 +26,9 @@ export class Scene {
 
   /** Returns the master after all decisions that are due. */
   get master(): number | undefined {
-    for (let change = this.core.failover('b'); change !== undefined; change = this.core.failover('b'))
+    for (let change = this.core.failover('b'); change !== undefined; change = this.core.failover('b')) {
       this.core.apply(change);
+    }
     return this.core.sets.get('b')?.masterBrokerId;
   }
 

@@ -52,7 +52,8 @@ for (const [what, second, reason, conflict] of [
 ] as const) {
   test(`a second ${what} is refused, and its departure leaves the first its route`, async (t) => {
     const { connect, look } = await start(t);
-    const [owner, rival] = [connect({ ...FIRST, ...FIXED }), connect(second)];
+    const owner = connect({ ...FIRST, ...FIXED });
+    const rival = connect(second);
     await owner.register();
     assert.match((await rival.register({}, 9))!, reason);
     assert.equal(await owner.register(), undefined);
@@ -123,7 +124,8 @@ test('a group of the same name under other controllers is refused, whatever its 
 
 test('another cluster does not get a name while its owner restarts', async (t) => {
   const { clock, connect } = await start(t);
-  const [owner, stranger] = [connect(FIRST), connect({ ...SECOND, clusterName: 'D' })];
+  const owner = connect(FIRST);
+  const stranger = connect({ ...SECOND, clusterName: 'D' });
   await owner.register();
   await stranger.register();
   await owner.ask(RequestCode.UNREGISTER_BROKER, {});
@@ -135,7 +137,8 @@ test('another cluster does not get a name while its owner restarts', async (t) =
 
 test('a deposed master does not get the route back when its successor fails, but that of a new group does', async (t) => {
   const { clock, connect, look } = await start(t);
-  const [deposed, successor] = [connect(FIRST), connect(SECOND)];
+  const deposed = connect(FIRST);
+  const successor = connect(SECOND);
   await deposed.register({}, 1);
   clock.advance(5000);
   await successor.register({}, 2);

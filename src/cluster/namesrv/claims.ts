@@ -143,8 +143,9 @@ export class Claims {
    */
   notifyHolder({ brokerAddr, clusterName }: BrokerIdentity): void {
     for (const { isAdmitted, who } of [...this.#claims.values()]) {
-      if (isAdmitted && who.runId !== undefined && who.brokerAddr === brokerAddr && who.clusterName === clusterName)
+      if (isAdmitted && who.runId !== undefined && who.brokerAddr === brokerAddr && who.clusterName === clusterName) {
         who.channel.close('another peer has unregistered its broker');
+      }
     }
   }
 
@@ -165,8 +166,9 @@ export class Claims {
     return claims.flatMap((later, at) =>
       claims.slice(0, at).flatMap((earlier) => {
         const kind = clashOf(earlier.who, later.who);
-        if (kind === undefined || earlier.seenAt < later.firstAt || !(earlier.isAdmitted || later.isAdmitted))
+        if (kind === undefined || earlier.seenAt < later.firstAt || !(earlier.isAdmitted || later.isAdmitted)) {
           return [];
+        }
         if (kind === 'brokerId' && isSuccession(earlier.who, later.who)) return [];
         const [first, second] = earlier.isAdmitted ? [earlier, later] : [later, earlier];
         return { kind, first: partyOf(first.who), second: partyOf(second.who), isRefused: !second.isAdmitted };

@@ -55,7 +55,9 @@ test('a name server that has lost touch with a master sends its clients away, un
   const { broker, clock, connect, isMarked } = await started(t);
   const master = await broker(0, '10.0.0.1:10911');
   await master.heartbeat();
-  const [asking, unused, tool] = [await connect(), await connect(), await connect()];
+  const asking = await connect();
+  const unused = await connect();
+  const tool = await connect();
   await asking.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: 'T' }, null, 1000);
   await tool.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, null, null, 1000);
   clock.advance(4000);

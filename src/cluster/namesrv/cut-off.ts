@@ -92,7 +92,8 @@ export class CutOff {
     else if (code === RequestCode.GET_ROUTEINFO_BY_TOPIC && use !== 'broker') this.#uses.set(channel, 'routes');
     else if (use === undefined) this.#uses.set(channel, 'other');
     if (use !== 'broker' || (code !== RequestCode.BROKER_HEARTBEAT && code !== RequestCode.UNREGISTER_BROKER)) return;
-    const [address, brokerName] = [header.get('brokerAddr') ?? '', header.get('brokerName') ?? ''];
+    const address = header.get('brokerAddr') ?? '';
+    const brokerName = header.get('brokerName') ?? '';
     const now = this.#options.clock.monotonic();
     const leaseMs = header.intOr('gantryLeaseMs', 0);
     if (code === RequestCode.UNREGISTER_BROKER) {
@@ -120,8 +121,9 @@ export class CutOff {
   #disconnected(channel: Channel): void {
     if (this.#uses.get(channel) !== 'broker') return;
     const now = this.#options.clock.monotonic();
-    for (const [address, lease] of this.#leases)
+    for (const [address, lease] of this.#leases) {
       if (lease.channel === channel && now < lease.silentAt) this.#leases.delete(address);
+    }
   }
 
   #hasMaster(brokerName: string, now: number): boolean {

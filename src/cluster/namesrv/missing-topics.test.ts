@@ -11,12 +11,14 @@ function connection(remoteAddress: string): Channel & { drop(): void } {
 
 test('a stock consumer is known by its retry topic, and a producer is not named', () => {
   const missing = new MissingTopics(new FakeClock());
-  const [consumer, producer] = [connection('c:1'), connection('p:1')];
+  const consumer = connection('c:1');
+  const producer = connection('p:1');
   missing.asked(consumer, '%RETRY%billing', false, undefined);
   missing.asked(connection('proxy:1'), 'DefaultHeartBeatSyncerTopic', false, 'CID_DefaultHeartBeatSyncerTopic');
   const proxy = connection('proxy:2');
-  for (const topic of ['%RETRY%px', 'DefaultHeartBeatSyncerTopic', 'DefaultHeartBeatSyncerTopic', 'typo', 'typo'])
+  for (const topic of ['%RETRY%px', 'DefaultHeartBeatSyncerTopic', 'DefaultHeartBeatSyncerTopic', 'typo', 'typo']) {
     missing.asked(proxy, topic, false, undefined);
+  }
   missing.asked(consumer, 'looked-up-once', false, undefined);
   for (const topic of ['ordres', 'TBW102', 'DefaultCluster_REPLY_TOPIC', 'no name', '%DLQ%billing']) {
     for (const channel of [consumer, consumer, producer, producer]) missing.asked(channel, topic, false, undefined);
@@ -29,7 +31,8 @@ test('a stock consumer is known by its retry topic, and a producer is not named'
 
 test('a topic is no longer listed when it exists, or its consumer has stopped asking or has gone', () => {
   const clock = new FakeClock();
-  const [missing, channel] = [new MissingTopics(clock), connection('c:1')];
+  const missing = new MissingTopics(clock);
+  const channel = connection('c:1');
   const count = (exists = false): number => missing.list(() => exists).length;
   missing.asked(channel, 'ordres', false, 'billing');
   assert.deepEqual([count(), count(true)], [1, 0]);

@@ -150,8 +150,9 @@ export class NamesrvProcessor {
     const topic = header.get('topic');
     const mark = this.#deps.cutOff?.hasDoubt ? { gantryCutOff: true } : undefined;
     let route = topic === undefined ? undefined : this.#routes.pickupTopicRoute(topic);
-    if (topic !== undefined && this.#deps.productRoutes === undefined)
+    if (topic !== undefined && this.#deps.productRoutes === undefined) {
       this.#missing.asked(request.channel, topic, route !== undefined, header.get('gantryConsumerGroup'));
+    }
     if (route === undefined) {
       const remark = `No topic route info in name server for the topic: ${topic ?? null}${FAQ_HINT}`;
       const { productRoutes } = this.#deps;
@@ -217,8 +218,9 @@ export class NamesrvProcessor {
       channelId: channel.id,
     };
     this.#watch(channel);
-    if (this.#isOvertaken(request, who.brokerAddr))
+    if (this.#isOvertaken(request, who.brokerAddr)) {
       return request.respond(ResponseCode.SYSTEM_ERROR, 'this broker has since registered over a newer connection');
+    }
     const claimant = claimantOf(request, registration);
     let responder: Responding = request;
     let isDecided = false;

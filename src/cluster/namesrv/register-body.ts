@@ -186,8 +186,9 @@ function readCompressed(body: Uint8Array, peerVersion: number): RegisteredTables
   for (let left = cursor.int(); left > 0; left--) tables.topics.push(shortTopic(cursor.block().toString('utf8')));
   tables.filterServers = texts(parseJson(cursor.block()));
   if (peerVersion < PeerVersion.V5_0_0) return tables;
-  for (let left = cursor.int(); left > 0; left--)
+  for (let left = cursor.int(); left > 0; left--) {
     tables.queueMappings.push(queueMapping('', parseJson(cursor.block())));
+  }
   return tables;
 }
 

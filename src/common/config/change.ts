@@ -68,8 +68,9 @@ export function remarkOnPassing(
   file: { readonly path: string; readonly isShared?: boolean; readonly isTemporary?: boolean } | undefined,
 ): string[] {
   if (keys.length === 0) return [];
-  if (file === undefined || file.isShared === true)
+  if (file === undefined || file.isShared === true) {
     return [`in force only until the ${server} stops, since it has no file of its own: ${keys.join(', ')}`];
+  }
   if (file.isTemporary !== true) return [];
   return [`kept only until a new container replaces ${file.path}, so change its source too: ${keys.join(', ')}`];
 }

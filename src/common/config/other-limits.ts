@@ -28,10 +28,12 @@ export function otherLimits(servers: readonly Settings[], changed?: readonly str
   for (const pair of PAIRS) {
     const ofBroker = broker.number(pair.broker) * pair.scale;
     const ofProxy = proxy.number(pair.proxy) || Number.POSITIVE_INFINITY;
-    if (isRaised(broker, pair.broker) && ofBroker > ofProxy)
+    if (isRaised(broker, pair.broker) && ofBroker > ofProxy) {
       texts.push(`${own(broker, pair.broker)} for gRPC clients beyond the proxy's ${other(proxy, pair.proxy)}`);
-    if (isRaised(proxy, pair.proxy) && ofProxy > ofBroker)
+    }
+    if (isRaised(proxy, pair.proxy) && ofProxy > ofBroker) {
       texts.push(`${own(proxy, pair.proxy)} beyond the broker's ${other(broker, pair.broker)}`);
+    }
   }
   const size = 'maxMessageSize';
   const largest = [broker, proxy].find((one) => isRaised(one, size) && one.number(size) >= MAX_FRAME_BYTES);

@@ -12,8 +12,9 @@ export function checkReplication(settings: Settings): void {
   const isDLedger = settings.value('enableDLegerCommitLog') === true;
   const role = settings.value('brokerRole');
   if (settings.value('enableControllerMode') === true) {
-    if (isDLedger)
+    if (isDLedger) {
       refuse('enableControllerMode', 'cannot be combined with enableDLegerCommitLog: turn one of them off');
+    }
     if (settings.text('controllerAddr') === undefined) refuse('enableControllerMode', 'needs controllerAddr=HOST:PORT');
     return;
   }

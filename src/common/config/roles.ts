@@ -85,8 +85,9 @@ export function readContainerSettings(input: Omit<SettingsInput, 'tables'>): Set
 export function readProxySettings(input: Omit<SettingsInput, 'tables'>): Settings {
   const settings = new Settings({ ...input, tables: PROXY_TABLES });
   checkNameServers(settings);
-  if (settings.text('namesrvDomain') !== undefined)
+  if (settings.text('namesrvDomain') !== undefined) {
     checkAddressServer(settings, 'namesrvDomain', 'namesrvDomainSubgroup');
+  }
   if (settings.text('metricCollectorMode')?.toLowerCase() === 'on') {
     const key = 'metricCollectorAddress';
     const addresses = parseAddressList(settings.text(key) ?? '', `${key} (${settings.origin(key)})`);

@@ -31,8 +31,9 @@ test('an empty file gives the defaults, and where they come from', () => {
 });
 
 test('a setting of RocksDB that is 0 does not refuse a start', () => {
-  for (const key of ['memTableFlushIntervalMs', 'timerRocksDBRollMaxTps', 'popReviveMaxReturnSizePerRead'])
+  for (const key of ['memTableFlushIntervalMs', 'timerRocksDBRollMaxTps', 'popReviveMaxReturnSizePerRead']) {
     assert.equal(read(`${key}=0`).value(key), 0);
+  }
 });
 
 test('values are typed, and an override stands over the file', () => {

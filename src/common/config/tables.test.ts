@@ -40,8 +40,14 @@ test('the tables know every key of RocketMQ 5.5.0 with its type and default', ()
     assert.ok(found, `${where} has the type ${settings[0]?.type}, not ${type}`);
     // Both start programs put their own port in before they read the file, and in a name server's file its own list
     // comes first.
-    if (value === 'host' || value === 'setter' || key === 'listenPort' || where === 'ControllerConfig.configBlackList')
+    if (
+      value === 'host' ||
+      value === 'setter' ||
+      key === 'listenPort' ||
+      where === 'ControllerConfig.configBlackList'
+    ) {
       continue;
+    }
     const standard = settings.map((s) => (s.rocketmq === undefined ? s.default : s.rocketmq));
     const parsed = value === 'null' ? null : type === 'String' || type.includes('|') ? value : JSON.parse(value);
     assert.ok(standard.includes(parsed), `${where} has the default ${standard}, not ${value}`);

@@ -24,8 +24,9 @@ export function keptOf(source: JsonValue | undefined, written: Written): Kept | 
     (typeof source === 'bigint' && typeof written === 'number') ||
     (typeof source === 'string' && typeof written === 'string' && source !== written);
   if (isTaken) return { value: { stood: source, taken: written } };
-  if (typeof source !== 'object' || source === null || typeof written !== 'object' || written === null)
+  if (typeof source !== 'object' || source === null || typeof written !== 'object' || written === null) {
     return undefined;
+  }
   const inner = new Map<string, Kept>();
   const unknown: Array<[string, PrettyValue]> = [];
   const look = (name: string, from: JsonValue | undefined, to: Written): void => {

@@ -115,8 +115,9 @@ function prettyEntries(
 }
 
 function prettyList(list: readonly PrettyValue[], depth: number): string {
-  if (list.length > 0 && list.every((one) => typeof one === 'number' || typeof one === 'bigint'))
+  if (list.length > 0 && list.every((one) => typeof one === 'number' || typeof one === 'bigint')) {
     return `[${list.join(',')}]`;
+  }
   if (list.length === 0) return `[\n${indent(depth + 1)}\n${indent(depth)}]`;
   return block(
     '[',

@@ -159,7 +159,8 @@ function refuseIfHeld(root: string, pidPath: string, kind: StoreLock['kind']): v
  */
 function isOpenAs(path: string, fd: number): boolean {
   try {
-    const [open, named] = [fs.fstatSync(fd, { bigint: true }), fs.statSync(path, { bigint: true })];
+    const open = fs.fstatSync(fd, { bigint: true });
+    const named = fs.statSync(path, { bigint: true });
     return open.isFile() && open.ino === named.ino;
   } catch {
     return false;

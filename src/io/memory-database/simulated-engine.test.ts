@@ -19,8 +19,11 @@ function batchOf(db: Database, n: number): WriteBatch {
 test('a power cut at any point keeps the durable batches, and whole later ones without a gap', () => {
   let lost = 0;
   for (let seed = 0; seed < 150; seed++) {
-    const [fs, random, usesWal] = [new MemoryFileSystem(), new SeededRandom(seed), seed % 2 === 0];
-    let [written, durable] = [0, 0];
+    const fs = new MemoryFileSystem();
+    const random = new SeededRandom(seed);
+    const usesWal = seed % 2 === 0;
+    let written = 0;
+    let durable = 0;
     fs.powerOffAfter(random.int(90));
     assert.throws(() => {
       for (let db = open(fs); written < 250; ) {

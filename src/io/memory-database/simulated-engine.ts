@@ -41,8 +41,9 @@ export class SimulatedEngine implements Engine {
     this.#path = path;
     const current = readWhole(fs, `${path}/CURRENT`);
     const [mark, ...saved] = current ? Buffer.from(current).toString().split('\n') : [MARK, 'default'];
-    if (mark !== MARK)
+    if (mark !== MARK) {
       throw databaseError('STORE_DAMAGED', path, 'its file CURRENT is not that of a simulated database');
+    }
     this.families = [...new Set([...saved, ...(readOnly ? [] : Object.keys(families))])].map((name, id) => ({
       name,
       id,
@@ -163,8 +164,9 @@ export class SimulatedEngine implements Engine {
   }
 
   #writeTable(): void {
-    if (this.#unflushed.length > 0)
+    if (this.#unflushed.length > 0) {
       this.#change(() => this.#table.append(joinBatches(this.#unflushed), this.#sequence));
+    }
     this.#unflushed = [];
   }
 

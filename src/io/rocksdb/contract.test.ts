@@ -38,7 +38,10 @@ function randomBatch(random: Random, db: Database, model: Map<string, string>[])
   const batch = new WriteBatch();
   for (let left = random.int(8); left > 0; left--) {
     const family = db.families[random.int(2)]!;
-    const [rows, key, other, kind] = [model[family.id]!, randomKey(random), randomKey(random), random.int(20)];
+    const rows = model[family.id]!;
+    const key = randomKey(random);
+    const other = randomKey(random);
+    const kind = random.int(20);
     if (kind === 0) {
       batch.deleteRange(family, hex(key), hex(other));
       for (const each of rows.keys()) if (each >= key && each < other) rows.delete(each);
@@ -68,7 +71,9 @@ onBoth('seeded writes, reads, flushes and restarts agree with a model', async (o
     await Promise.all(calls);
     if (round % 20 === 0) db = open();
 
-    const [from, to, reverse] = [randomKey(random), random.int(3) ? randomKey(random) : undefined, random.int(2) === 0];
+    const from = randomKey(random);
+    const to = random.int(3) ? randomKey(random) : undefined;
+    const reverse = random.int(2) === 0;
     const rows = model[family.id]!;
     const expected = [...rows].filter(([key]) => key >= from && key < (to ?? 'z')).sort();
     const seen: string[][] = [];

@@ -70,8 +70,9 @@ function openNative(
     if (readOnly) return reader;
     void reader.close();
     makeDirectoryDurably(fs, `${path}.damaged-wal`);
-    for (const name of fs.list(path).filter((file) => file.endsWith('.log')))
+    for (const name of fs.list(path).filter((file) => file.endsWith('.log'))) {
       saveDurably(fs, `${path}.damaged-wal/${name}`, readWhole(fs, `${path}/${name}`)!);
+    }
     return new NativeEngine(library, path, options, exists, 'kSkipAnyCorruptedRecords');
   }
 }

@@ -143,8 +143,9 @@ export class OrderedDatabase implements Database {
 
   #require(access: 'read' | 'write'): void {
     if (this.#closed !== undefined) throw databaseError('STORE_CLOSED', this.path, 'it is closed');
-    if (access === 'write' && this.#options.readOnly)
+    if (access === 'write' && this.#options.readOnly) {
       throw databaseError('IO', this.path, 'it is open for reading only');
+    }
   }
 }
 

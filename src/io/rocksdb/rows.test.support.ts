@@ -18,8 +18,9 @@ export async function loadRows(fs: FileSystem, path: string, rows: HexRows): Pro
   const database = openDatabase({ fs }, path, { families, neededBy: 'this test' });
   const batch = new WriteBatch();
   for (const [name, list] of Object.entries(rows)) {
-    for (const [key, value] of list)
+    for (const [key, value] of list) {
       batch.put(database.family(name), Buffer.from(key!, 'hex'), Buffer.from(value!, 'hex'));
+    }
   }
   database.writeSync(batch, 'synced');
   await database.close();

@@ -46,11 +46,12 @@ test('topics, groups and waiting messages are summed, and changes reach the brok
   const overview = await api.get('overview', { member: b.address });
   assert.deepEqual([overview.lag, overview.drawn.name, absent(overview)], [3, 'broker-b', []]);
   assert.equal(overview.marks.wrote, b.internals.store.watermarks.wrote);
-  for (const rows of [overview.topics, (await api.get('topics')).rows])
+  for (const rows of [overview.topics, (await api.get('topics')).rows]) {
     assert.deepEqual(
       rows.map(({ name, queues, messages }) => [name, queues, messages]),
       [[topic, 4, 3]],
     );
+  }
   const detail = await api.get('topic', { name: topic });
   assert.deepEqual(
     detail.rows.map(({ broker, max }) => `${broker} ${max}`),
@@ -85,10 +86,11 @@ test('a search asks all brokers, and its pages neither skip nor repeat', async (
     [beside, false],
     [api, true],
   ] as const) {
-    if (isLikeJava)
+    if (isLikeJava) {
       b.server.register(RequestCode.GANTRY_DASHBOARD_PART, (request) =>
         request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED),
       );
+    }
     const find = async (query: object): Promise<unknown[]> => {
       const page = await one.get('messages', { topic, ...query });
       return [...bodies(page), ...(page.next === undefined ? [] : await find({ ...query, cursor: page.next }))];
@@ -120,8 +122,9 @@ test('a broker that gives no answer is named on every page', async (t) => {
   assert.deepEqual(absent(await api.get('topics')), []);
 
   await cluster.kill('broker-b');
-  for (const name of ['overview', 'cluster', 'topics', 'topic', 'groups', 'group', 'messages', 'waiting'] as const)
+  for (const name of ['overview', 'cluster', 'topics', 'topic', 'groups', 'group', 'messages', 'waiting'] as const) {
     assert.deepEqual(absent(await api.get(name, { name: name === 'group' ? group : topic })), ['broker-b'], name);
+  }
   await assert.rejects(api.get('topic', { name: 'other' }), /404 .* no answer from broker-b/);
   await assert.rejects(api.post('reset', { group, topic }), /409 There is no answer from broker-b/);
   await cluster.kill('broker-a');
@@ -181,7 +184,8 @@ test('under ACL each broker decides what the visitor gets of it', async (t) => {
     overrides: Object.entries(conf).map(([key, value]) => ({ key, value, from: 'test' })),
   });
   const servers = new Group(t, settings);
-  const [a, b] = [await servers.start({ brokerName: 'broker-a' }), await servers.start({ brokerName: 'broker-b' })];
+  const a = await servers.start({ brokerName: 'broker-a' });
+  const b = await servers.start({ brokerName: 'broker-b' });
   withParts(t, [a, b]);
   const addReader = async (broker: Broker, sourceIps: string[] = []): Promise<void> => {
     const header = { username: 'reader', subject: 'User:reader' };
@@ -199,8 +203,9 @@ test('under ACL each broker decides what the visitor gets of it', async (t) => {
   await assert.rejects(api.get('cluster'), /401/);
   await assert.rejects(api.logIn('wrong', 'root'), /401/);
   await api.logIn(PASSWORD, 'root');
-  for (const broker of ['broker-a', 'broker-b'])
+  for (const broker of ['broker-a', 'broker-b']) {
     for (const name of [topic, 'secret']) await api.post('send', { broker, topic: name, body: name, queue: 0 });
+  }
 
   await api.logIn(PASSWORD, 'reader');
   const half = await api.get('messages');
@@ -210,8 +215,9 @@ test('under ACL each broker decides what the visitor gets of it', async (t) => {
   );
   await addReader(b, ['127.0.0.1']);
   assert.deepEqual(bodies(await api.get('messages')), [topic, topic]);
-  for (const name of ['overview', 'cluster', 'topics'] as const)
+  for (const name of ['overview', 'cluster', 'topics'] as const) {
     assert.doesNotMatch(JSON.stringify(await api.get(name)), /secret/);
+  }
   await assert.rejects(api.get('body', { broker: 'broker-b', topic: 'secret', queue: 0, offset: 0 }), /403/);
   await assert.rejects(api.post('send', { topic, body: 'x' }), /403.*Pub on Topic:orders/);
 
@@ -236,8 +242,9 @@ test('under ACL each broker decides what the visitor gets of it', async (t) => {
   assert.equal(await ask('wrong', '127.0.0.1'), ResponseCode.NO_PERMISSION);
   assert.equal(await ask(PASSWORD, '127.0.0.2'), '403');
   assert.equal(await ask(PASSWORD, 'here'), '400');
-  for (const body of ['', '{', 'null', '[]', '{"name":{}}'])
+  for (const body of ['', '{', 'null', '[]', '{"name":{}}']) {
     assert.equal(await ask(PASSWORD, '127.0.0.1', body), '400');
+  }
 });
 
 test('rates are summed although each broker samples at moments of its own', () => {

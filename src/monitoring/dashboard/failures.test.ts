@@ -61,8 +61,9 @@ test('a blocking message is moved to the dead letters, and delayed ones are canc
   await api.post('move', { group: name, topic: 'orders', queue: 0, offset: 0 });
   assert.equal((await api.get('deadLetters', { name })).rows[0]!.preview, 'poison');
 
-  for (const delay of [{ delaySeconds: 300 }, { delayLevel: 9 }])
+  for (const delay of [{ delaySeconds: 300 }, { delayLevel: 9 }]) {
     await mq.publish('orders', { body: 'never', ...delay });
+  }
   const listed = async () => {
     const { delayed, timed } = await api.get('waiting');
     return [...delayed.rows, ...timed.rows];

@@ -36,11 +36,13 @@ test('other sites and unknown host names are refused, even with a login', async 
   const { api } = await world(t, {}, { hostNames: ['MQ.example'] });
   await api.logIn();
   const send = (headers: Record<string, string>) => api.raw({ ...SEND, headers }, JSON.stringify(MESSAGE));
-  for (const origin of ['http://other.example', 'null', 'http://127.0.0.1:1'])
+  for (const origin of ['http://other.example', 'null', 'http://127.0.0.1:1']) {
     await assert.rejects(send({ origin }), /403/);
+  }
   for (const site of ['cross-site', 'same-site']) await assert.rejects(send({ 'sec-fetch-site': site }), /403/);
-  for (const host of ['other.example', '127.0.0.1.other.example:80'])
+  for (const host of ['other.example', '127.0.0.1.other.example:80']) {
     await assert.rejects(send({ host }), /403.*gantryDashboardHostNames/);
+  }
   await assert.rejects(send({ 'content-type': 'text/plain' }), /415/);
   await assert.rejects(api.raw({ ...SEND, method: 'OPTIONS' }), /405/);
   for (const host of ['mq.example', 'localhost:9', '[::1]:8082']) await send({ host, origin: `http://${host}` });
@@ -49,10 +51,12 @@ test('other sites and unknown host names are refused, even with a login', async 
 test('broken requests get a reason, and only the files of the page are served', async (t) => {
   const { mq, api } = await world(t);
   await api.logIn();
-  for (const path of ['/../gantry.js', '/%2e%2e/gantry.js', '//', '/%', '/api/constructor'])
+  for (const path of ['/../gantry.js', '/%2e%2e/gantry.js', '//', '/%', '/api/constructor']) {
     await assert.rejects(api.raw({ path }), /404/);
-  for (const body of ['{', 'null', '[]', '['.repeat(100_000)])
+  }
+  for (const body of ['{', 'null', '[]', '['.repeat(100_000)]) {
     await assert.rejects(api.raw(SEND, body), /400.*JSON object/);
+  }
   await assert.rejects(api.raw({ ...SEND, headers: { 'content-length': 2e9 } }), /413.*1048576/);
   await assert.rejects(api.post('send', { ...MESSAGE, topic: '<b>' }), /400.*may only/);
   await assert.rejects(api.post('send', { ...MESSAGE, properties: 'a=1\nb' }), /400 Line 2/);
@@ -124,8 +128,9 @@ test('under ACL nothing is shown without a login, and a login ends with its pass
   assert.equal((await api.get('session')).user, 'reader');
   await admin(RequestCode.AUTH_UPDATE_USER, { password: 'another one' });
   assert.deepEqual(await api.get('session'), { acl: true });
-  for (const name of ['overview', 'topics', 'groups', 'messages', 'body', 'waiting'] as const)
+  for (const name of ['overview', 'topics', 'groups', 'messages', 'body', 'waiting'] as const) {
     await assert.rejects(api.get(name), /401/);
+  }
 });
 
 test('under ACL no answer names or holds what the user may not see', async (t) => {
@@ -150,8 +155,9 @@ test('under ACL no answer names or holds what the user may not see', async (t) =
     assert.match(view, /orders|billing/);
     assert.doesNotMatch(view, /secret/);
   }
-  for (const name of ['topic', 'group', 'messages', 'message', 'body'] as const)
+  for (const name of ['topic', 'group', 'messages', 'message', 'body'] as const) {
     await assert.rejects(api.get(name, { ...place, name: 'secret' }), /403/);
+  }
   await assert.rejects(api.get('message', { topic: 'rmq_sys_wheel_timer', queue: 0, offset: 1 }), /403/);
   assert.deepEqual((await api.get('messages', { by: 'id', id: offsetId, topic: 'orders' })).rows, []);
   await assert.rejects(api.post('send', MESSAGE), /403.*Pub on Topic:orders/);

@@ -13,7 +13,8 @@ test('quotas are set on all masters, summed over them, and survive a failover', 
   t.after(() => cluster.stop());
   for (const { broker } of cluster.members) t.after(serveParts(broker, new FakeClock()));
   const options = { namesrvAddr: cluster.namesrvAddress, logger: silentLogger };
-  const [admin, producer] = [new AdminClient(options), new Producer({ ...options, group: 'p', sendTimeoutMs: 60_000 })];
+  const admin = new AdminClient(options);
+  const producer = new Producer({ ...options, group: 'p', sendTimeoutMs: 60_000 });
   t.after(() => Promise.all([admin.close(), producer.close()]));
   await Promise.all([admin.start(), producer.start()]);
   const api = await serveInFront(t, cluster.namesrvAddress);

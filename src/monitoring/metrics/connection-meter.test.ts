@@ -7,12 +7,10 @@ import type { Buckets } from './family.ts';
 import { RequestTimes } from './request-times.ts';
 
 test('every answer is matched with its request, in any order and form', () => {
-  const [clock, random, times, writer] = [
-    new FakeClock(),
-    new SeededRandom(1),
-    new RequestTimes(() => {}),
-    new FrameWriter(),
-  ];
+  const clock = new FakeClock();
+  const random = new SeededRandom(1);
+  const times = new RequestTimes(() => {});
+  const writer = new FrameWriter();
   const meter = new ConnectionMeter(times, clock, new HeaderView());
   const open: Array<{ opaque: number; atMs: number }> = [];
   const expected: Record<string, number> = {};
@@ -24,7 +22,8 @@ test('every answer is matched with its request, in any order and form', () => {
     }
     const pieces: Uint8Array[] = [];
     for (const { opaque, atMs } of open.splice(random.int(open.length + 1), 10)) {
-      const [waits, fails] = [random.int(5) === 0, random.int(5) === 0];
+      const waits = random.int(5) === 0;
+      const fails = random.int(5) === 0;
       if (waits) meter.waits(opaque);
       // A request of the broker to its client may have the same opaque.
       writer.begin(40, opaque, FLAG_ONEWAY);

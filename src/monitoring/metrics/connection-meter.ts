@@ -133,8 +133,9 @@ export class ConnectionMeter implements ChannelMeter {
     if (this.#others.size > 4 * MAX_SLOTS) this.#others.clear();
     this.#others.set(this.#opaques[slot]!, this.#slots[slot]!);
     if (this.#others.size < size / 4 || size === MAX_SLOTS) return true;
-    for (const [i, arrival] of this.#slots.entries())
+    for (const [i, arrival] of this.#slots.entries()) {
       if (arrival !== undefined) this.#others.set(this.#opaques[i]!, arrival);
+    }
     this.#slots = new Array(4 * size).fill(undefined);
     this.#opaques = new Int32Array(4 * size);
     return true;

@@ -8,7 +8,8 @@ import { RequestTimes } from './request-times.ts';
 test('events and requests that get no series are named in the log, once for each kind', () => {
   const logger = new CollectingLogger();
   const leftOut = warnOnce(logger);
-  const [events, times] = [new EventCounts(new FakeClock(), 2, leftOut), new RequestTimes(leftOut)];
+  const events = new EventCounts(new FakeClock(), 2, leftOut);
+  const times = new RequestTimes(leftOut);
   for (const topic of ['a', 'b', 'a']) events.rolledBack(topic);
   assert.deepEqual(logger.texts('warn'), []);
   for (const topic of ['c', 'd']) events.rolledBack(topic);

@@ -87,19 +87,22 @@ export class Monitoring {
     await this.count(broker);
     const { role, store } = broker.internals;
     const whyNotReady = (): string | undefined => {
-      if (store.replication.disk.blockedMs !== undefined)
+      if (store.replication.disk.blockedMs !== undefined) {
         return 'the disk hangs: a write or sync of the log does not end';
+      }
       const states = broker.registration.states();
       return states.length > 0 && !states.some(({ registered }) => registered)
         ? 'no name server knows this broker'
         : whyUnreachable();
     };
     this.#whyBehind = () => {
-      if (store.config.enableDLegerCommitLog && role.isSlave && !role.isFollowing())
+      if (store.config.enableDLegerCommitLog && role.isSlave && !role.isFollowing()) {
         return 'this member follows no leader';
+      }
       if (!store.config.enableControllerMode) return undefined;
-      if (store.replication.standing.trust !== 'current')
+      if (store.replication.standing.trust !== 'current') {
         return 'this replica has not caught up with a master since its start';
+      }
       if (role.isSlave && !role.isFollowing()) return 'this replica follows no master';
       return role.isInSyncSet || store.config.asyncLearner
         ? undefined
@@ -199,8 +202,9 @@ export class Monitoring {
     const failure = this.#whyNotAlive();
     if (path === '/healthz') return failure === undefined ? [200, 'alive\n'] : [503, `${failure}\n`];
     if (path === '/readyz') return why === undefined ? [200, 'ready\n'] : [503, `${why}\n`];
-    if (path !== '/metrics' || !withMetrics)
+    if (path !== '/metrics' || !withMetrics) {
       return [404, `try ${withMetrics ? '/metrics, ' : ''}/healthz or /readyz\n`];
+    }
     if (this.#page === undefined) return [503, `${why ?? 'metrics are off; the log says why'}\n`];
     return [200, await this.#scrape.run(() => this.#page!())];
   }

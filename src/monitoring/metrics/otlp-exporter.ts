@@ -19,8 +19,9 @@ export function otlpExporter(config: MetricsConfig, logger: Logger): PushMetricE
   return {
     export: (metrics, done) =>
       exporter.export(metrics, (result) => {
-        if (result.error !== undefined && !isFailing)
+        if (result.error !== undefined && !isFailing) {
           logger.warn(`metrics do not reach ${target}: ${errorText(result.error)}`);
+        }
         isFailing = result.error !== undefined;
         done(result);
       }),

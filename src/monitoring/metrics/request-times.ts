@@ -35,8 +35,9 @@ export class RequestTimes {
     const key = (request * (ONEWAY + 1) + response) * 2 + Number(waited);
     let series = this.#series.get(key);
     if (series === undefined) {
-      if (this.#series.size >= MAX_SERIES && !REQUEST_NAMES.has(request))
+      if (this.#series.size >= MAX_SERIES && !REQUEST_NAMES.has(request)) {
         return this.#leftOut('rocketmq_rpc_latency', 'clients have sent too many unknown request codes');
+      }
       series = [labelsOf(request, response, waited), new Buckets(RPC_BOUNDS_MS)];
       this.#series.set(key, series);
     }

@@ -11,8 +11,9 @@ export function* subscriptions(
   groups: readonly GroupSnapshot[],
 ): Generator<{ group: string; topic: string; isPop: boolean }> {
   for (const { group, isSystem, mode, topics } of groups) {
-    for (const { isRetry, topic } of isSystem ? [] : topics)
+    for (const { isRetry, topic } of isSystem ? [] : topics) {
       if (!isRetry) yield { group, topic, isPop: mode === 'pop' };
+    }
   }
 }
 

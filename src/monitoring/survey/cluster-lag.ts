@@ -81,7 +81,8 @@ function sumByMinute(lists: ReadonlyArray<readonly number[]>): number[] | undefi
 }
 
 function mergeTopic(parts: TopicLag[]): TopicLag {
-  const [messagesOut, rateOut] = [sumBy(parts, (part) => part.messagesOut), sumBy(parts, (part) => part.rateOut)];
+  const messagesOut = sumBy(parts, (part) => part.messagesOut);
+  const rateOut = sumBy(parts, (part) => part.rateOut);
   const quota = parts.find((part) => part.quota !== undefined)?.quota;
   return { ...parts[0]!, ...(quota && { quota }), messagesOut, rateOut, queues: [], ...totalLag(parts) };
 }
@@ -127,8 +128,9 @@ async function untouchedTopic(
   const queues = await requests.queuesAt(address, topic);
   const first = queues.find(({ minOffset, maxOffset }) => maxOffset > minOffset);
   // A group that has begun after a move is owed nothing of what the topic has left behind.
-  if (first !== undefined && (await requests.topicConfig(address, topic))?.['perm'] === 0)
+  if (first !== undefined && (await requests.topicConfig(address, topic))?.['perm'] === 0) {
     return { queues: [], oldestMs: undefined };
+  }
   if (first === undefined || ages.areLate) return { queues, oldestMs: undefined };
   const fields = { topic, queueId: first.queueId };
   const answer = await requests

@@ -10,7 +10,9 @@ import { diagnoseCluster } from './diagnose-cluster.ts';
 import { groupFindings } from './group-checks.ts';
 import { type MemberState, type Survey, surveyCluster } from './survey.ts';
 
-const [A, B, C] = ['a:10911', 'b:10911', 'c:10911'];
+const A = 'a:10911';
+const B = 'b:10911';
+const C = 'c:10911';
 const CONTROLLERS = ['x:9878', 'y:9878', 'z:9878'];
 const CONTROLLED = {
   enableControllerMode: 'true',
@@ -63,10 +65,12 @@ class Scripted {
   }
 
   readonly #invoke: Invoke = async (address, code, fields) => {
-    if (this.down.includes(address))
+    if (this.down.includes(address)) {
       throw new GantryError('REMOTING_CONNECT', `cannot connect to ${address}: ECONNREFUSED`);
-    if (address in this.hidden)
+    }
+    if (address in this.hidden) {
       throw new GantryError('REMOTING_CONNECT', `cannot connect to ${address}: ${this.hidden[address]}`);
+    }
     const up = CONTROLLERS.filter((one) => !this.down.includes(one));
     const leader = up.length > 1 ? up[0]! : '';
     const ext = {

@@ -13,8 +13,9 @@ export interface History {
 /** The members of a broker group have the same events, of which the newest version is taken. */
 export function joinHistories(histories: ReadonlyArray<Partial<History>>): History {
   const byId = new Map<string, RecordedEvent>();
-  for (const event of histories.flatMap(({ events = [] }) => events))
+  for (const event of histories.flatMap(({ events = [] }) => events)) {
     if (event.version > (byId.get(event.id)?.version ?? 0)) byId.set(event.id, event);
+  }
   return {
     events: [...byId.values()].sort((a, b) => a.atMs - b.atMs),
     completeSinceMs: Math.max(0, ...histories.map(({ completeSinceMs = 0 }) => completeSinceMs)),

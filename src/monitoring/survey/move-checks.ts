@@ -44,11 +44,12 @@ async function judge(
     if (config !== undefined) perms.set(brokerName, config.perm);
     if (config?.perm !== 0 || !(brokerName in ends)) continue;
     const late = sumBy(await requests.queuesAt(address, topic), ({ maxOffset }) => maxOffset) - ends[brokerName]!;
-    if (late > 0)
+    if (late > 0) {
       return [
         'warning',
         `${topic} has got ${countOf(late, 'message')} on ${brokerName} after it moved away, which nobody can read.`,
       ];
+    }
   }
   // The topic was deleted, or belongs to brokers that this survey leaves out.
   if (perms.size === 0) return undefined;

@@ -49,14 +49,13 @@ export function* differingSettings(present: readonly MemberState[]): Iterable<Fi
     if (!row.live || row.secret || MACHINE_SETTINGS.includes(setting) || SHARED_SETTINGS.includes(setting)) continue;
     const members = present.filter(({ settings }) => settings.has(setting));
     const chosen = members.map(({ report, settings }) => {
-      const [value, usual] = [
-        settings.get(setting),
-        report === undefined ? (row.rocketmq ?? row.default) : row.default,
-      ];
+      const value = settings.get(setting);
+      const usual = report === undefined ? (row.rocketmq ?? row.default) : row.default;
       return plain(value) === plain(usual) ? plain(row.default) : plain(value);
     });
     if (new Set(chosen).size < 2) continue;
-    const [values, isRetention] = [valuesOf(setting, members), RETENTION_SETTINGS.includes(setting)];
+    const values = valuesOf(setting, members);
+    const isRetention = RETENTION_SETTINGS.includes(setting);
     yield {
       id: 'live-settings-differ',
       severity: isRetention ? 'warning' : 'note',

@@ -153,8 +153,9 @@ export async function surveyCluster(options: SurveyOptions): Promise<Survey> {
     return member;
   };
   const visit = async (places: readonly BrokerPlace[]): Promise<void> => {
-    for (const state of await Promise.all(places.filter(covers).map(ask)))
+    for (const state of await Promise.all(places.filter(covers).map(ask))) {
       if (![...members.values()].includes(state)) members.set(state.address, state);
+    }
   };
 
   const nameServers: NameServerState[] = [];
@@ -360,7 +361,8 @@ async function askController(requests: AdminRequests, address: string): Promise<
     // The list has the form n0:host:port;n1:host:port.
     const peers = listed(ext['peers']).map((peer) => seenFromHere(peer.replace(/^[^:[]+:(?=.+:)/, ''), address));
     const config = await configOf(requests, address, 'GET_CONTROLLER_CONFIG');
-    const [isLeader, knowsLeader] = [ext['isLeader'] === 'true', Boolean(ext['controllerLeaderAddress'])];
+    const isLeader = ext['isLeader'] === 'true';
+    const knowsLeader = Boolean(ext['controllerLeaderAddress']);
     return { address, group: ext['group'], peers, isLeader, knowsLeader, ...config };
   } catch (error) {
     return { address, peers: [], isLeader: false, knowsLeader: false, error: errorText(error) };

@@ -66,7 +66,9 @@ export class BatchCheck {
         this.lacks = 0;
       }
       const { view } = this.#bytes;
-      const [offset, size, foundBase] = [peekI64(view, at), view.getInt32(at + 8), peekI64(view, at + 28)];
+      const offset = peekI64(view, at);
+      const size = view.getInt32(at + 8);
+      const foundBase = peekI64(view, at + 28);
       if (offset === record.offset || foundBase === base || offset < record.offset !== foundBase < base) {
         this.units++;
         this.#compare(at, record, base, count);
@@ -82,8 +84,9 @@ export class BatchCheck {
         return;
       }
       // This unit has no record. That is a fault, unless the log begins later or is damaged there.
-      if (offset >= this.#logStart && !this.#damaged.has(offset))
+      if (offset >= this.#logStart && !this.#damaged.has(offset)) {
         this.#fault(this.#at, `it names ${size} bytes at ${offset}, where no record of this queue lies`);
+      }
       this.#at += BATCH_UNIT_BYTES;
     }
   }
@@ -108,7 +111,8 @@ export class BatchCheck {
     differs('store time', peekI64(view, at + 20), record.storeTimestamp);
     differs('base', peekI64(view, at + 28), base);
     differs('count', view.getInt16(at + 36), count);
-    const [compacted, last] = [view.getInt32(at + 38), view.getInt32(at + 42)];
+    const compacted = view.getInt32(at + 38);
+    const last = view.getInt32(at + 42);
     if (compacted !== -1 || last !== 0) wrong.push(`it ends with ${compacted} and ${last}, not with -1 and 0`);
     if (wrong.length > 0) this.#fault(this.#at, wrong.join('; '));
   }
@@ -121,9 +125,11 @@ export class BatchCheck {
     const offset = peekI64(this.#bytes.view, at);
     // After a power failure, the next start truncates the queue at the log's end.
     if (offset >= logEnd && !isClean) return;
-    if (offset >= logEnd) this.#fault(this.#at, `it names ${offset}, where the log has ended`);
-    else if (!this.#damaged.has(offset))
+    if (offset >= logEnd) {
+      this.#fault(this.#at, `it names ${offset}, where the log has ended`);
+    } else if (!this.#damaged.has(offset)) {
       this.#fault(this.#at, `it names ${offset}, where no record of this queue lies`);
+    }
   }
 
   #fault(position: number, reason: string): void {

@@ -125,8 +125,9 @@ async function build(input: BuildInput, choice: DerivedChoice, old: Old): Return
     const records = await dispatchAll(input, dispatcher, kinds, (damage) => {
       if (!(mayBeTorn && damage.isTail && damage.start >= old.marks.knownEnd)) refuseDamage(log, damage);
     });
-    for (const [start, reason] of findMisfiled(log, old.queues.list(), suspects, nameRulesOf(input.fs)))
+    for (const [start, reason] of findMisfiled(log, old.queues.list(), suspects, nameRulesOf(input.fs))) {
       refuseDamage(log, { start, reason });
+    }
     if (choice.queues && log.start > 0) continueExpiredQueues(kinds, old.bounds, log.start, silentLogger);
     if (choice.queues && (log.start > 0 || choice.wholeBelow !== undefined)) keepExpiredQueues(old, kinds, log.start);
     kinds.syncLanes = SYNC_LANES;
@@ -134,8 +135,9 @@ async function build(input: BuildInput, choice: DerivedChoice, old: Old): Return
     await index?.close().finally(() => flushed);
     const failure = (await flushed)?.message ?? logger.texts('error')[0];
     if (failure !== undefined) throw new GantryError('IO', failure);
-    if (index !== undefined && index.progress === undefined)
+    if (index !== undefined && index.progress === undefined) {
       throw new GantryError('IO', `${target}/index could not be written`);
+    }
     return { records, notes: logger.texts('warn').slice(0, 20) };
   } finally {
     index?.release();
@@ -226,8 +228,9 @@ function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic:
         ?.unit(maxOffset);
       suspects.push(start, expected?.physicalOffset ?? start);
     }
-    if (maxOffset > 0 && Math.abs(queueOffset - maxOffset) > MAX_GAP && queueOffset > 0)
+    if (maxOffset > 0 && Math.abs(queueOffset - maxOffset) > MAX_GAP && queueOffset > 0) {
       refuseDamage(log, { start, reason: `its queue offset is ${queueOffset}, and ${maxOffset} is expected` });
+    }
   };
   dispatcher.observe({ onRecovered });
   return suspects;
@@ -260,8 +263,9 @@ async function dispatchAll(
 
 function dispatchSlice(cursor: LogCursor, dispatcher: LogDispatcher): number {
   let count = 0;
-  for (const end = cursor.position + SLICE_BYTES; cursor.position < end && cursor.next(); count++)
+  for (const end = cursor.position + SLICE_BYTES; cursor.position < end && cursor.next(); count++) {
     dispatcher.dispatchRecord(cursor.bytes, cursor.record, true);
+  }
   return count;
 }
 
@@ -299,8 +303,9 @@ export async function continueBatchQueues(
   const input = { fs: withTopicFolders(fs, target, true), clock, config, target };
   const kinds = await openQueues(input, { queues: false, isBatchTopic: () => true });
   try {
-    for (const { topic, queueId, minOffset } of queues)
+    for (const { topic, queueId, minOffset } of queues) {
       kinds.batch.beginAt(kinds.batch.findOrCreate(topic, queueId), minOffset, logStart);
+    }
     while (kinds.sweep());
     await promised((done) => kinds.flush(done));
   } finally {

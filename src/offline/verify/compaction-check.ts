@@ -88,7 +88,8 @@ export class CompactionCheck {
     for (let i = 0; i < size; i++) {
       if (copies[from + i] === bytes[start + i]) continue;
       if (i >= PHYSICAL_OFFSET_AT && i < PHYSICAL_OFFSET_AT + 8) continue;
-      const [found, wanted] = [copies[from + i]!, bytes[start + i]!];
+      const found = copies[from + i]!;
+      const wanted = bytes[start + i]!;
       return this.#fault(
         path,
         at + i,

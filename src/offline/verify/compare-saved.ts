@@ -42,11 +42,13 @@ export function checkSecondKind(
 ): { faults: Fault[]; notes: string[] } {
   const kind = saved.kinds.find((one) => one !== saved.main);
   if (kind === undefined) return { faults: [], notes: [] };
-  const [name, mainName] = [KIND_NAMES[kind], KIND_NAMES[saved.main]];
+  const name = KIND_NAMES[kind];
+  const mainName = KIND_NAMES[saved.main];
   if (saved.isLeftover(kind)) return { faults: [], notes: [`the queues in ${name} are no longer used`] };
   const queues = [...saved.ofKind(saved.main)];
-  if (!isClean || queues.some(({ physicalEnd }) => physicalEnd > saved.reachOf(kind)))
+  if (!isClean || queues.some(({ physicalEnd }) => physicalEnd > saved.reachOf(kind))) {
     return { faults: [], notes: [`the queues in ${name} were not compared: they are behind, or no longer used`] };
+  }
   const copies = byName(saved.ofKind(kind));
   const faults: Fault[] = [];
   let partial = 0;

@@ -55,8 +55,9 @@ export class ExtCheck {
     this.units++;
     const wrong = this.#wrong(at, record);
     this.#next = this.#endOf(position);
-    if (wrong.length > 1 && due < 0)
+    if (wrong.length > 1 && due < 0) {
       return `its ext address is ${position}, where ${wrong.join('; ')}: that is no ext unit of its record`;
+    }
     if (wrong.length > 0) this.#fault(position, wrong.join('; '));
     return undefined;
   }
@@ -73,14 +74,17 @@ export class ExtCheck {
   #wrong(at: number, record: UnitOf): string[] {
     const { view } = this.#bytes;
     const wrong: string[] = [];
-    const [size, bits] = [view.getInt16(at), view.getInt16(at + 18)];
-    if (bits < 0 || size !== EXT_UNIT_BYTES + bits)
+    const size = view.getInt16(at);
+    const bits = view.getInt16(at + 18);
+    if (bits < 0 || size !== EXT_UNIT_BYTES + bits) {
       wrong.push(`its size is ${size} with ${bits} bytes of filter bits, it must be ${EXT_UNIT_BYTES} more`);
+    }
     const tags = tagsCodeFault(peekI64(view, at + 2), record);
     if (tags !== undefined) wrong.push(tags);
     const time = peekI64(view, at + 10);
-    if (time !== record.storeTimestamp)
+    if (time !== record.storeTimestamp) {
       wrong.push(`its store time is ${time}, that of the record ${record.storeTimestamp}`);
+    }
     return wrong;
   }
 

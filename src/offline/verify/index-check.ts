@@ -110,8 +110,9 @@ export class IndexCheck {
     while (this.#handle !== undefined && this.#peek() < offset) {
       const place = this.#peek();
       // A Java broker indexes the last message again after a crash. Keys of damaged records can't be checked.
-      if (place !== this.#last && (place < this.#last || place >= this.damagedTo))
+      if (place !== this.#last && (place < this.#last || place >= this.damagedTo)) {
         this.#unitFault(`it names ${place}, where no record with such a key lies`);
+      }
       this.#next();
     }
     this.#last = offset;
@@ -147,19 +148,22 @@ export class IndexCheck {
     if (this.#unit === 1) {
       const { beginTimestamp } = header;
       header.beginTimestamp = storeTimestamp;
-      if (beginTimestamp !== storeTimestamp)
+      if (beginTimestamp !== storeTimestamp) {
         this.#fault(path, 0, `beginTimestamp is ${beginTimestamp}; its first record has ${storeTimestamp}`);
+      }
     } else {
       const blocks = this.#blocks!;
       const found = blocks.view.getInt32(blocks.at(this.#unit, true) + 12);
       const wanted = timeDiffSeconds(storeTimestamp, header.beginTimestamp);
-      if (found !== wanted)
+      if (found !== wanted) {
         this.#unitFault(`it is of ${found} seconds after beginTimestamp; its record was stored ${wanted} after it`);
+      }
     }
     const { endTimestamp } = header;
     const isWhole = this.#isClean || this.#at < this.files.length - 1;
-    if (isWhole && this.#unit === this.#end - 1 && endTimestamp < storeTimestamp)
+    if (isWhole && this.#unit === this.#end - 1 && endTimestamp < storeTimestamp) {
       this.#fault(path, 8, `endTimestamp is ${endTimestamp}; its newest record has ${storeTimestamp}`);
+    }
   }
 
   close(): void {

@@ -55,8 +55,9 @@ export function guessIndexSizes(fs: FileSystem, { path, size, header }: IndexFil
   for (let base = size % INDEX_UNIT_BYTES; !found && unitCount > 0 && base < size; base += SEARCH_BYTES) {
     const block = read(base, SEARCH_BYTES);
     for (let at = 0; !found && at < SEARCH_BYTES; at += INDEX_UNIT_BYTES) {
-      if (block.getInt32(at) > 0 && block.getInt32(at + 16) === 0 && peekI64(block, at + 4) === beginPhyOffset)
+      if (block.getInt32(at) > 0 && block.getInt32(at + 16) === 0 && peekI64(block, at + 4) === beginPhyOffset) {
         found = sizesIf((base + at - INDEX_UNIT_BYTES - INDEX_HEADER_BYTES) / INDEX_SLOT_BYTES, true);
+      }
     }
   }
   return found;

@@ -114,17 +114,20 @@ export class LogCursor {
     let found = reader.next(this.verify, record);
     if (found === Found.TOO_FEW_BYTES) {
       const size = reader.wantedBytes;
-      if (size > Math.min(this.#restOfFile(offset), MAX_RECORD_BYTES))
+      if (size > Math.min(this.#restOfFile(offset), MAX_RECORD_BYTES)) {
         return `a record of ${size} bytes is too long for its place`;
+      }
       this.#fill(offset, size);
       found = reader.next(this.verify, record);
     }
-    if (found !== Found.RECORD)
+    if (found !== Found.RECORD) {
       return found === Found.FILE_END ? 'a filler lies where a record should be' : reader.reason;
+    }
     // The reader also accepts the start of a DLedger entry, but `offset` must be that of the record itself.
     if (record.physicalOffset !== offset) return `the record says that it lies at ${record.physicalOffset}`;
-    if (record.queueId < 0 || record.queueOffset < 0 || record.queueOffset > 2 ** 48)
+    if (record.queueId < 0 || record.queueOffset < 0 || record.queueOffset > 2 ** 48) {
       return `no queue has the id ${record.queueId} and the offset ${record.queueOffset}`;
+    }
     const { rejected } = this.#log;
     return this.#checkProperties() ?? (rejected.size > 0 ? rejected.get(offset) : undefined);
   }
@@ -139,8 +142,9 @@ export class LogCursor {
     // previous record showed that this broker writes property CRCs.
     const isExpected = this.#hadPropertyCrc;
     this.#hadPropertyCrc = false;
-    if (end - start < CRC_PROPERTY_BYTES || this.#reader.view.getInt32(end - CRC_PROPERTY_BYTES) !== CRC_NAME)
+    if (end - start < CRC_PROPERTY_BYTES || this.#reader.view.getInt32(end - CRC_PROPERTY_BYTES) !== CRC_NAME) {
       return undefined;
+    }
     const outcome = readRecord(this.bytes, this.#reader.view, end - totalSize, end, Verify.PROPERTY_CRC, this.record);
     this.#hadPropertyCrc = isExpected || outcome === RecordOutcome.RECORD;
     return isExpected && outcome !== RecordOutcome.RECORD ? 'the property CRC is wrong' : undefined;

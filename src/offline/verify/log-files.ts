@@ -93,13 +93,14 @@ export class LogFiles {
     const { missing, warnings } = surveyFolders(fs, root, this.folders, this.fileBytes);
     this.warnings = warnings;
     // Duplicate files may be only a result of the wrong folder, so they are not reported.
-    if (missing)
+    if (missing) {
       this.folderFaults.splice(0, this.folderFaults.length, {
         of: 'log',
         file: missing.folder,
         byte: 0,
         reason: `it ${missing.reason}`,
       });
+    }
     this.faults.unshift(...this.folderFaults);
     this.#checkFiles();
   }
@@ -195,11 +196,13 @@ export function findFolders(fs: FileSystem, root: string, settings: FolderSettin
   const isStated = [plain, entries, readOnlyCommitLogStorePaths].some((value) => value !== undefined);
   const note = isStated ? undefined : readFolderNote(fs, root);
   const identityOf = (path: string): string => `${fs.stat(path)?.device} ${fs.stat(path)?.id}`;
-  if (note !== undefined && identityOf(note.root) === identityOf(root))
+  if (note !== undefined && identityOf(note.root) === identityOf(root)) {
     return { writable: note.writable, readOnly: note.readOnly, older: note.older };
+  }
   // The tools also take the folder of a DLedger log in place of a plain one.
-  if (plain && /dledger-[^/]*\/data$/.test(plain))
+  if (plain && /dledger-[^/]*\/data$/.test(plain)) {
     return folderListOf(root, { storePathDLedgerCommitLog: plain }, root);
+  }
   const dledger = fs.list(root).find((name) => name.startsWith('dledger-'));
   return folderListOf(root, settings, dledger && `${root}/${dledger}`);
 }

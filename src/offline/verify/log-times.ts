@@ -54,7 +54,8 @@ export class LogTimes {
    * Searches a stretch for the time `near`, and returns the first record from there on that has `time` or a later one.
    */
   #firstIn(i: number, near: number, time: number): number | undefined {
-    const [start, end] = [this.#stretches[i]!.start, this.#endOfStretch(i)];
+    const start = this.#stretches[i]!.start;
+    const end = this.#endOfStretch(i);
     const cursor = new LogCursor(this.#log);
     const { record } = cursor;
     const isReached = (wanted: number): boolean => record.physicalOffset >= start && record.storeTimestamp >= wanted;

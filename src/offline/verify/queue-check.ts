@@ -93,8 +93,9 @@ export class QueueCheck {
       this.lacks = 0;
     }
     const time = this.#bytes.storeTime?.(at) ?? record.storeTimestamp;
-    if (++this.units === LONG_UNITS && record.longQueues++ < MAX_LONG_QUEUES)
+    if (++this.units === LONG_UNITS && record.longQueues++ < MAX_LONG_QUEUES) {
       this.#bytes.widen(LONG_BLOCK_UNITS * CQ_UNIT_BYTES);
+    }
     const offset = unitOffset(view, at);
     const size = unitSize(view, at);
     const isExt = isExtAddress(view, at);
@@ -111,18 +112,22 @@ export class QueueCheck {
       this.#extLacks.count++;
     } else {
       this.#settleExt();
-      if (tags !== undefined) this.#fault(position, tags);
-      else if (time !== record.storeTimestamp)
+      if (tags !== undefined) {
+        this.#fault(position, tags);
+      } else if (time !== record.storeTimestamp) {
         this.#fault(position, `its store time is ${time}, that of the record ${record.storeTimestamp}`);
+      }
     }
   }
 
   /** Reports the units missing at the queue's end as lost. Call this if they are known to have been written. */
   lost(): void {
     const reason = `the last ${this.lacks} units are missing`;
-    if (this.#bytes.files.length > 0 || this.isInRocksDb)
+    if (this.#bytes.files.length > 0 || this.isInRocksDb) {
       this.#fault((this.#next - this.lacks) * CQ_UNIT_BYTES, reason);
-    else this.#faults.push(noFilesFault(this.#bytes.folder, this.lacks));
+    } else {
+      this.#faults.push(noFilesFault(this.#bytes.folder, this.lacks));
+    }
   }
 
   #checkExt(queueOffset: number, position: number, record: UnitOf): string | undefined {

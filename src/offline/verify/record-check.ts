@@ -120,7 +120,9 @@ export class RecordCheck {
 
   end(end: number): Omit<StoreReport, 'files' | 'records' | 'start' | 'end' | 'damage'> {
     const { isClean, checkpoint } = this.#marks;
-    const [index, timer, damaged] = [this.#index, this.#timer, this.#damaged];
+    const index = this.#index;
+    const timer = this.#timer;
+    const damaged = this.#damaged;
     index.close();
     timer.end({
       files: this.#log.files,
@@ -200,8 +202,9 @@ export class RecordCheck {
       this.#fillUnit(bytes, record, topic);
       if (physicalOffset >= topic.deletedBelow) this.#own(bytes, record, topic);
       const goesFurther = p.hasInner && mayGoFurther(topic.name) && (record.sysFlag & SysFlag.INNER_BATCH) === 0;
-      if (goesFurther && (topic.batches === undefined || physicalOffset < topic.deletedBelow))
+      if (goesFurther && (topic.batches === undefined || physicalOffset < topic.deletedBelow)) {
         this.#light(bytes, record);
+      }
     }
     // A running broker that discards a corrupt record leaves its keys in the index. Look-ups compare the real key (I3).
     if (isPlaceholder(bytes, record)) this.#index.damagedTo = physicalOffset + record.totalSize;
@@ -255,8 +258,9 @@ export class RecordCheck {
     if (tagsEnd === tagsStart) return;
     this.#popRecords++;
     const reason = popFault(bytes.toString('utf8', tagsStart, tagsEnd), bytes.toString('utf8', bodyStart, bodyEnd));
-    if (reason !== undefined && this.#popFaults.length < MAX_FAULTS)
+    if (reason !== undefined && this.#popFaults.length < MAX_FAULTS) {
       this.#popFaults.push({ ...this.#log.faultAt(physicalOffset, reason), of: 'pop' });
+    }
   }
 
   /** Checks only light queues that exist: with enableMultiDispatch off, they get no units. */

@@ -87,8 +87,9 @@ function moveIndex(fs: FileSystem, root: string, first: string | undefined, move
   if (first === undefined) return;
   // The newest file goes first, because a file that remained after a gap would be mistaken for the next one in
   // sequence.
-  for (const path of indexPaths(fs, `${root}/index`).reverse())
+  for (const path of indexPaths(fs, `${root}/index`).reverse()) {
     if (path >= first) move(path, `index-${basename(path)}`);
+  }
 }
 
 function moveTimer(fs: FileSystem, root: string, files: readonly string[], move: Move): void {

@@ -83,8 +83,9 @@ export class SavedQueues {
    * among them.
    */
   *list(topic?: string): Generator<QueueFiles> {
-    for (const kind of this.lacksLibrary === undefined ? (['file', 'rocksdb'] as const) : [])
+    for (const kind of this.lacksLibrary === undefined ? (['file', 'rocksdb'] as const) : []) {
       yield* this.ofKind(kind, topic, (name) => this.kindOf(name) === kind);
+    }
     yield* listQueues(this.#fs, this.#root, { topic, folders: ['batchconsumequeue'], onForeign: this.#onForeign });
   }
 
@@ -94,8 +95,9 @@ export class SavedQueues {
       const options = { topic, isWanted, folders: ['consumequeue'], onForeign: this.#onForeign };
       yield* listQueues(this.#fs, this.#root, options);
     } else if (this.#database !== undefined) {
-      for (const name of (topic === undefined ? this.#database.topics : [topic]).filter(isWanted))
+      for (const name of (topic === undefined ? this.#database.topics : [topic]).filter(isWanted)) {
         yield* this.#database.queuesOf(name, this.#logStart);
+      }
     }
   }
 

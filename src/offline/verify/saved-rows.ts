@@ -69,9 +69,11 @@ export class SavedRows {
     const { topic, queueId, queueOffset } = row;
     const queues = this.#topics.get(topic) ?? new Map<number, Bounds>();
     const bounds = queues.get(queueId);
-    if (bounds !== undefined) bounds.first = Math.max(0, Math.min(queueOffset, bounds.end));
-    else if (row.bound === 'max' && queueOffset >= 0)
+    if (bounds !== undefined) {
+      bounds.first = Math.max(0, Math.min(queueOffset, bounds.end));
+    } else if (row.bound === 'max' && queueOffset >= 0) {
       this.#topics.set(topic, queues.set(queueId, { first: 0, end: queueOffset + 1 }));
+    }
     return true;
   }
 

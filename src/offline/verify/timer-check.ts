@@ -129,11 +129,11 @@ export class TimerCheck {
       const hasRows = holdsRows(this.#fs, this.#root);
       if (hasRows) this.notes.push('timed messages without a unit were not looked for: they may wait in RocksDB');
       else this.#checkQueueOffset(last, walked);
-      if (this.#strays.size > 0 || this.faults.some(({ file }) => file === this.#checkpointPath))
+      if (this.#strays.size > 0 || this.faults.some(({ file }) => file === this.#checkpointPath)) {
         this.notes.push(
           'the timer wheel was not compared: the timer log or the checkpoint that it follows from is corrupt',
         );
-      else {
+      } else {
         const compared = compareWheel(this.#fs, this.#wheel, this.#readMs, log, end, walked.isClean);
         for (const { file, byte, reason } of compared.faults) this.#fault(file, byte, reason);
         this.slots = compared.slots;
@@ -154,12 +154,15 @@ export class TimerCheck {
     if (bytes.length < 32) return this.#fault(this.#checkpointPath, 0, `it has ${bytes.length} bytes, not 4096`);
     const view = viewOf(bytes);
     const values = [0, 8, 16, 24].map((at) => peekI64(view, at));
-    for (const [i, value] of values.entries())
-      if (!Number.isSafeInteger(value) || value < 0)
+    for (const [i, value] of values.entries()) {
+      if (!Number.isSafeInteger(value) || value < 0) {
         this.#fault(this.#checkpointPath, 8 * i, `it is ${value}, which no broker writes`);
+      }
+    }
     const [readMs, flushPos, queueOffset, masterOffset] = values as [number, number, number, number];
-    if (readMs % this.#precisionMs !== 0)
+    if (readMs % this.#precisionMs !== 0) {
       this.#fault(this.#checkpointPath, 0, `lastReadTimeMs is ${readMs}, no multiple of ${this.#precisionMs} ms`);
+    }
     if (this.faults.length > 0) return;
     this.#readMs = readMs;
     this.#flushPos = flushPos;
@@ -176,8 +179,9 @@ export class TimerCheck {
       const before = `${folder}/${segmentName(base - fileBytes)}`;
       if (this.#fs.stat(before) === undefined) this.#fault(before, 0, 'the file is missing');
     }
-    if (first === Number.POSITIVE_INFINITY || this.faults.some(({ file }) => file.startsWith(`${folder}/`)))
+    if (first === Number.POSITIVE_INFINITY || this.faults.some(({ file }) => file.startsWith(`${folder}/`))) {
       return undefined;
+    }
     const log = new TimerLog(this.#fs, this.#root, fileBytes);
     log.load(0);
     return log;
@@ -230,8 +234,9 @@ export class TimerCheck {
   #stray(position: number, raw: FileBytes): void {
     this.#strays.add(position);
     const left = raw.fileBytes - (position % raw.fileBytes);
-    if (left < TIMER_UNIT_BYTES + FILLER_BYTES)
+    if (left < TIMER_UNIT_BYTES + FILLER_BYTES) {
       return this.#logFault(position, `it is no filler; ${left} bytes are left in the file, and no unit has room`);
+    }
     const at = raw.at(position, 16);
     const what = at < 0 ? 'nothing' : `a size of ${raw.view.getInt32(at)} and the magic ${raw.view.getInt32(at + 12)}`;
     this.#logFault(position, `it is no unit: it has ${what}, and must have ${TIMER_UNIT_BYTES} and 1, with 2 or 4`);
@@ -268,8 +273,9 @@ export class TimerCheck {
       this.#wheel.read(slotTime, slot);
       const isLoose =
         prevPos === -1 || (slot.lastPos < 0 && prevPos >= 0 && prevPos < log.first) || this.#strays.has(prevPos);
-      if (prevPos !== slot.lastPos && !isLoose)
+      if (prevPos !== slot.lastPos && !isLoose) {
         wrong = `the unit before it in the slot of ${slotTime} lies at ${slot.lastPos}; it says ${prevPos}`;
+      }
       // The chain begins at this unit. It is the slot's first, or the broker stopped while delivering the slot and
       // unlinked the units already delivered, or the earlier units were in a file that has been removed.
       if (prevPos === -1 || slot.firstPos < 0) {
@@ -294,8 +300,9 @@ export class TimerCheck {
     if (bufferOf(block).toString('latin1', record.topicStart, record.topicEnd) !== TIMER_TOPIC) return false;
     this.#properties.read(block, record.propertiesStart, record.propertiesEnd);
     const bit = record.queueOffset - this.#firstOffset;
-    if (this.#firstOffset >= 0 && bit >= 0 && bit < this.#waiting.length * 8)
+    if (this.#firstOffset >= 0 && bit >= 0 && bit < this.#waiting.length * 8) {
       this.#waiting[bit >> 3]! &= ~(1 << (bit & 7));
+    }
     return true;
   }
 
@@ -305,8 +312,9 @@ export class TimerCheck {
     const precision = this.#precisionMs;
     const dueMs = Number(p.get(TIMER_OUT_MS));
     if (writeTime % precision !== 0) return `its write time is ${writeTime}, no multiple of ${precision} ms`;
-    if (delay % precision !== 0 && dueMs % precision === 0)
+    if (delay % precision !== 0 && dueMs % precision === 0) {
       return `its delay is ${delay}, no multiple of ${precision} ms`;
+    }
     const isOrder = p.find(TIMER_DEL_UNIQKEY) >= 0;
     const rolls = (magic & TimerMagic.ROLL) !== 0;
     const wanted = TimerMagic.DEFAULT | (rolls ? TimerMagic.ROLL : 0) | (isOrder ? TimerMagic.DELETE : 0);
@@ -318,15 +326,17 @@ export class TimerCheck {
     if (topicHash !== hash) return `its topic's hash is ${topicHash}, that of its message's ${hash}`;
     const dueTick = this.#tick(dueMs);
     const isEarly = this.#tick(slotTime) < dueTick;
-    if (isEarly !== rolls)
+    if (isEarly !== rolls) {
       return `its slot is that of ${slotTime}, ${rolls ? 'on the way' : 'its own'} by its magic ${magic}; its message is due at ${dueMs}`;
+    }
     return '';
   }
 
   /** Checks that the checkpoint is plausible for timer log and queue. Only then is `lastTimerLogFlushPos` used. */
   #checkCheckpoint(log: TimerLog, { isClean }: WalkedRecords): void {
     const path = this.#checkpointPath;
-    const [flushPos, queueOffset] = [this.#flushPos, this.#queueOffset];
+    const flushPos = this.#flushPos;
+    const queueOffset = this.#queueOffset;
     if (flushPos === Number.POSITIVE_INFINITY) return;
     const isBetween = (flushPos % log.fileSize) % TIMER_UNIT_BYTES !== 0;
     if (flushPos > log.last || isBetween) {
@@ -334,15 +344,17 @@ export class TimerCheck {
       this.#fault(path, 8, `lastTimerLogFlushPos is ${flushPos}; ${why}`);
       this.#flushPos = Number.POSITIVE_INFINITY;
     }
-    if (isClean && queueOffset > this.#max && this.#max > 0)
+    if (isClean && queueOffset > this.#max && this.#max > 0) {
       this.#fault(path, 16, `lastTimerQueueOffset is ${queueOffset}; the log has messages up to ${this.#max}`);
+    }
     // A Java broker goes back to masterTimerQueueOffset when it starts.
-    else if (this.#masterOffset < queueOffset)
+    else if (this.#masterOffset < queueOffset) {
       this.#fault(
         path,
         24,
         `masterTimerQueueOffset is ${this.#masterOffset}, below lastTimerQueueOffset ${queueOffset}`,
       );
+    }
   }
 
   /** Checks that the timer has consumed the newest unit's message. That unit was read last, and ends at `end`. */

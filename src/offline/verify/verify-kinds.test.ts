@@ -167,7 +167,8 @@ for (const kind of Object.keys(KINDS) as Array<keyof typeof KINDS>) {
     for (let n = 0; n < 60; n++) {
       const fs = whole.clone();
       const { path, at } = units[random.int(units.length)]!;
-      const [byte, mask] = [at + random.int(KINDS[kind]), 1 << random.int(8)];
+      const byte = at + random.int(KINDS[kind]);
+      const mask = 1 << random.int(8);
       flip(fs, path, byte, mask);
       const before = hashOf(fs);
       const { faults } = await look(fs);
@@ -232,7 +233,8 @@ test('a record that a compaction log lacks is named where its unit must stand', 
   const [path] = filesIn(fs, `${ROOT}/compaction/compactionCq`);
   const [log] = filesIn(fs, `${ROOT}/compaction/compactionLog`);
   // The second record and its unit, as if they had never been: what follows moves up.
-  const [units, records] = [Buffer.from(readWhole(fs, path!)!), Buffer.from(readWhole(fs, log!)!)];
+  const units = Buffer.from(readWhole(fs, path!)!);
+  const records = Buffer.from(readWhole(fs, log!)!);
   const sizes = [0, 1, 2].map((i) => units.readInt32BE(46 * i + 8));
   const end = Number(units.readBigInt64BE(46 * 2)) + sizes[2]!;
   records.copyWithin(sizes[0]!, sizes[0]! + sizes[1]!, end);

@@ -143,11 +143,12 @@ test('bits that have flipped anywhere in records, units and index files are name
         faults.some((fault) => fault.of === 'index' && fault.file === path),
         `${path} ${at} ${mask}`,
       );
-      if (isUnit)
+      if (isUnit) {
         assert.ok(
           faults.some((fault) => covers(fault, path, at, 20)),
           `${path} ${at}: ${JSON.stringify(faults)}`,
         );
+      }
     }
     found[kind]++;
   }

@@ -76,8 +76,9 @@ async function compareAll(
 ): Promise<StoreReport> {
   let check = new RecordCheck(fs, root, options, log, marks, saved);
   let walked = await walk(real, root, log, check, options);
-  for (const [offset, reason] of findMisfiled(log, saved.list(), check.suspects, nameRulesOf(real)))
+  for (const [offset, reason] of findMisfiled(log, saved.list(), check.suspects, nameRulesOf(real))) {
     log.rejected.set(offset, reason);
+  }
   if (log.rejected.size > 0) {
     check = new RecordCheck(fs, root, options, log, marks, saved);
     walked = await walk(real, root, log, check, options);

@@ -18,10 +18,12 @@ export function guessPrecision(fs: FileSystem, root: string, readMs: number, isU
   const source = new TimerWheel(fs, root, 1000).source();
   if (source === undefined) return undefined;
   const wheel = viewOf(readAt(fs, source.path, 0, new Uint8Array(SLOTS * WHEEL_SLOT_BYTES)));
-  let [tick, newest] = [0, -1];
+  let tick = 0;
+  let newest = -1;
   for (let at = 0; at < wheel.byteLength; at += WHEEL_SLOT_BYTES) {
-    if (peekI64(wheel, at) > 0 && peekI64(wheel, at + 16) > newest)
+    if (peekI64(wheel, at) > 0 && peekI64(wheel, at + 16) > newest) {
       [tick, newest] = [peekI64(wheel, at), peekI64(wheel, at + 16)];
+    }
   }
   return PRECISIONS.find((precision) => Math.abs(tick * precision - readMs) < readMs / 4);
 }
@@ -48,8 +50,9 @@ export function compareWheel(
   const source = made.source();
   if (source === undefined) {
     const size = fs.stat(made.path)?.size;
-    if (size !== undefined)
+    if (size !== undefined) {
       result.faults.push({ file: made.path, byte: 0, reason: `it has ${size} bytes, not ${SLOTS * WHEEL_SLOT_BYTES}` });
+    }
     return result;
   }
   const { path, position = logEnd } = source;
@@ -77,12 +80,15 @@ export function compareWheel(
         const wantedMs = made.occupant(index * precisionMs);
         if (tick !== 0 && tick % SLOTS !== index) fault(index, `its time is ${tick}, which is that of another slot`);
         else if (foundMs >= readMs || wantedMs >= readMs) {
-          const [firstPos, lastPos, num] = [peekI64(view, at + 8), peekI64(view, at + 16), view.getInt32(at + 24)];
+          const firstPos = peekI64(view, at + 8);
+          const lastPos = peekI64(view, at + 16);
+          const num = view.getInt32(at + 24);
           // The unit was added after the checkpoint, or was cut off the timer log (after an unclean stop).
           if (lastPos >= logEnd && (!isClean || (log.read(lastPos, unit) && unit.slotTime === foundMs))) continue;
           if (wantedMs < readMs) {
-            if (lastPos >= log.first)
+            if (lastPos >= log.first) {
               fault(index, `it names the units ${firstPos} to ${lastPos}; the timer log has none of its time`);
+            }
             continue;
           }
           made.read(wantedMs, slot);

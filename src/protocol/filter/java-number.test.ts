@@ -13,8 +13,9 @@ test('whole numbers: a sign and digits of any script, within the type', () => {
   ] as const) {
     assert.equal(javaInt(text), value, text);
   }
-  for (const text of ['', '+', ' 5', '5 ', '5.0', '0x5', '5L', '2147483648', '1e3', '--5'])
+  for (const text of ['', '+', ' 5', '5 ', '5.0', '0x5', '5L', '2147483648', '1e3', '--5']) {
     assert.equal(javaInt(text), undefined, text);
+  }
   assert.equal(javaLong('9223372036854775807'), 9223372036854775807n);
   assert.equal(javaLong('-9223372036854775808'), -9223372036854775808n);
   assert.equal(javaLong('9223372036854775808'), undefined);

@@ -191,7 +191,8 @@ function equal(left: Expression, right: Expression, properties: Properties): Tes
     if (typeof value === 'string') return sameText(slot, value, properties);
     if (value instanceof JavaNumber) return compareWith(slot, value, properties, (sign) => sign === 0);
   }
-  const [first, second] = [operand(left, properties), operand(right, properties)];
+  const first = operand(left, properties);
+  const second = operand(right, properties);
   return () => {
     const a = first();
     if (a === FAILED) return FAIL;
@@ -230,7 +231,8 @@ function order(op: Order, left: Expression, right: Expression, properties: Prope
   if (left.kind === 'property' && constant instanceof JavaNumber) {
     return compareWith(properties.slot(left.name), constant, properties, holds);
   }
-  const [first, second] = [operand(left, properties), operand(right, properties)];
+  const first = operand(left, properties);
+  const second = operand(right, properties);
   return () => {
     let a = first();
     if (a === FAILED) return FAIL;

@@ -159,7 +159,9 @@ class Parser {
 
   /** Java's parser looks ahead over the whole operand of a plus sign, so it reports an error there at the outermost sign. */
   #plus(): Raw {
-    const [sign, expected, wasInPlus] = [this.#token, this.#expected, this.#isInPlus];
+    const sign = this.#token;
+    const expected = this.#expected;
+    const wasInPlus = this.#isInPlus;
     this.#isInPlus = true;
     try {
       this.#advance();

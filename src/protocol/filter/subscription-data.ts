@@ -35,8 +35,9 @@ export function buildSubscription(
 ): SubscriptionData {
   const isTags = isTagType(expressionType);
   const subString = expression || (isTags ? SUB_ALL : '');
-  if (isTags && isOnlyBars(subString))
+  if (isTags && isOnlyBars(subString)) {
     throw new GantryError('SUBSCRIPTION', 'subString split error', { responseCode: 23 });
+  }
   const tagsSet = isTags && subString !== SUB_ALL ? tagsOf(subString) : [];
   const codeSet = tagsSet.map(javaStringHash);
   return {

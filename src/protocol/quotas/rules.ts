@@ -45,12 +45,15 @@ export function changedQuota(kind: QuotaKind, old: QuotaLimits, change: unknown)
   const given = Object.entries(change).filter(([, value]) => value !== undefined);
   if (given.length === 0) invalid(`name a limit: ${LIMITS_OF[kind].join(', ')}`);
   for (const [limit, value] of given) {
-    if (!LIMITS_OF[kind].includes(limit as QuotaLimit))
+    if (!LIMITS_OF[kind].includes(limit as QuotaLimit)) {
       invalid(`a ${kind.toLowerCase()} has no limit ${limit.slice(0, 64)}, only ${LIMITS_OF[kind].join(', ')}`);
-    if (limit === 'burstMs' && value !== null && !isBurst(value))
+    }
+    if (limit === 'burstMs' && value !== null && !isBurst(value)) {
       invalid(`burstMs must be a whole number from ${MIN_BURST_MS} to ${MAX_BURST_MS}`);
-    if (value !== null && value !== 'unlimited' && !isLimit(value))
+    }
+    if (value !== null && value !== 'unlimited' && !isLimit(value)) {
       invalid(`${limit} must be a whole number of at least 1, or "unlimited"`);
+    }
   }
   const all = Object.entries({ ...old, ...Object.fromEntries(given) });
   return Object.fromEntries(all.filter(([, value]) => value !== null));

@@ -103,8 +103,9 @@ export class ClientLink implements BrokerLink {
     // subscriptions that it knows with an empty list.
     if (consumer?.subscriptions !== undefined) this.#announcer?.heard(body, settingsJson(consumer));
     const others = cluster && briefly(clock, this.#registerElsewhere(cluster, membership, body));
-    if (own !== undefined && this.#isHere(own.name))
+    if (own !== undefined && this.#isHere(own.name)) {
       expectSuccess(await this.#own!.ask(this.#named({ code: RequestCode.HEART_BEAT, ext: {}, body })));
+    }
     await others;
   }
 

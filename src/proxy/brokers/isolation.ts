@@ -85,8 +85,9 @@ export class Isolation {
       return;
     }
     this.#doubtSince ??= clock.monotonic();
-    if (clock.monotonic() - this.#doubtSince >= doubt.afterMs && this.#set(true))
+    if (clock.monotonic() - this.#doubtSince >= doubt.afterMs && this.#set(true)) {
       logger.warn(`this proxy sends its clients to other proxies: it reaches no master, and ${doubt.reason}`);
+    }
     this.noteFailure();
   }
 
@@ -116,8 +117,9 @@ export class Isolation {
     const probes = await Promise.all(masters.map((address) => this.#ask(reach.probe(address), limitMs)));
     if (probes.some((probe) => typeof probe === 'object')) return undefined;
     const silent = lists.filter((list) => list === 'silent').length;
-    if (2 * silent > lists.length)
+    if (2 * silent > lists.length) {
       return { reason: `${silent} of ${lists.length} name servers are silent`, afterMs: PARTITION_MS };
+    }
     const unreached = listed.filter(({ address }) => probes[masters.indexOf(address)] === 'silent');
     if (unreached.length === 0) return undefined;
     const heard = unreached.find(({ isHeard }) => isHeard);

@@ -70,8 +70,9 @@ export class NewTopics {
       order: false,
       gantryOnlyIfAbsent: true,
     });
-    if (answer.code === ResponseCode.INVALID_PARAMETER)
+    if (answer.code === ResponseCode.INVALID_PARAMETER) {
       throw new ProxyError(Code.ILLEGAL_TOPIC, answer.remark ?? topic);
+    }
     expectSuccess(answer);
   }
 }

@@ -252,7 +252,8 @@ export class ProxyBrokers implements Brokers {
       gantryFindings: JSON.stringify(findings.map((finding) => ({ ...finding, keptMs: 3 * FINDINGS_MS }))),
     };
     const body = heartbeatBody(client.clientId, { producers: [], consumer: undefined });
-    for (const address of client.routes.brokerAddresses(true))
+    for (const address of client.routes.brokerAddresses(true)) {
       client.invokeBroker(address, RequestCode.HEART_BEAT, ext, body).catch(() => {});
+    }
   }
 }

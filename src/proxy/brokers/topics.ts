@@ -100,8 +100,9 @@ export class Topics {
     const topic = own?.topic(name);
     const ownPermission = own?.isMaster ? own.permission : NOT_MASTER;
     const { made } = found;
-    if (made !== undefined && made.route === route && made.own === topic && made.ownPermission === ownPermission)
+    if (made !== undefined && made.route === route && made.own === topic && made.ownPermission === ownPermission) {
       return made.info;
+    }
     const queues = queuesOf(route?.queueDatas ?? [], own, topic);
     const settings = topic
       ? { messageType: topic.attributes.get('message.type'), perm: topic.perm }

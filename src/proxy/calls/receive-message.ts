@@ -243,8 +243,9 @@ async function receive(
   const writer = new MessageWriter(out, asked.topic);
   for (const one of wanted) writer.response(one.message, one);
   endStream(deps, caller, out);
-  if (asked.isRenewed)
+  if (asked.isRenewed) {
     for (const one of wanted) deps.renewal.add(session, heldBy(asked, one), one.message.reconsumeTimes);
+  }
   // The answer has a copy of the messages.
   freeBuffer(response.body);
   inflation.free();

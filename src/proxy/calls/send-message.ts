@@ -54,8 +54,9 @@ export function sendMessage(
   const sends = messages.map((message, index) => new Send(deps, answer, index, message, topic));
   const info = found ?? deps.brokers.knownTopic(topic);
   // A topic that was waiting for a master may have one by now.
-  if (info === undefined || (info.awaitsMaster && found === undefined))
+  if (info === undefined || (info.awaitsMaster && found === undefined)) {
     return lookUpTopic(deps, topic).then((result) => sendMessage(deps, caller, request, result));
+  }
   if (info.messageType !== sends[0]!.type && isChecked(deps, topic)) expectType(info.messageType, sends[0]!.type);
   const leftMs = caller.call.deadline - deps.clock.monotonic();
   const timeoutMs = Number.isFinite(leftMs)

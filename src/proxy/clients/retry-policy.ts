@@ -31,8 +31,9 @@ export function retryPolicyFor({ userAgent }: Settings, group: GroupInfo): Retry
   const { exponential = EXPONENTIAL, type } = group.groupRetryPolicy;
   const retriesInNode =
     userAgent?.language === LanguageOfAgent.NODE_JS && group.consumeMessageOrderly && !isOrderedByKey(group);
-  if (type !== 'EXPONENTIAL' && !retriesInNode)
+  if (type !== 'EXPONENTIAL' && !retriesInNode) {
     return { maxAttempts: maxAttempts(group), customizedBackoff: { next: stepsOf(group).map(timeOf) } };
+  }
   const { initial, max, multiplier } = type === 'EXPONENTIAL' ? exponential : fitted(group);
   const unit = retriesInNode && NODE_WITH_WRONG_UNIT.test(userAgent.version) ? 1000 : 1;
   const exponentialBackoff = { initial: timeOf(initial * unit), max: timeOf(max * unit), multiplier };
@@ -49,7 +50,8 @@ function fitted(group: GroupInfo): Exponential {
   const wanted = pauses.reduce((sum, ms) => sum + ms);
   const policy = { initial: Math.max(1, pauses[0]!), max: Math.max(...pauses), multiplier: 1 };
   // The sum of the pauses grows with the multiplier, so a binary search finds the right multiplier.
-  let [low, high] = [1, Math.max(1, policy.max / policy.initial)];
+  let low = 1;
+  let high = Math.max(1, policy.max / policy.initial);
   while (high - low > 0.001) {
     policy.multiplier = (low + high) / 2;
     if (pauses.reduce((sum, _, failures) => sum + pauseOf(policy, failures), 0) < wanted) low = policy.multiplier;

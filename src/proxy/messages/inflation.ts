@@ -64,8 +64,9 @@ export async function readWithin<T>(
   if (!trial.hasFailed) return { messages: tried, inflation: trial, isRefused: false };
   // A long answer has waited for its turn at the broker, and here it would hold memory that nobody counts.
   const mustWait = storedBytes <= LONG_ANSWER_BYTES;
-  if (mustWait ? !(await memory.take(ANSWER_BYTES)) : memory.isExhausted)
+  if (mustWait ? !(await memory.take(ANSWER_BYTES)) : memory.isExhausted) {
     return { messages: tried, inflation: trial, isRefused: true };
+  }
   if (mustWait) memory.releaseSoon(ANSWER_BYTES);
   const inflation = new Inflation(false);
   return { messages: read(inflation), inflation, isRefused: false };

@@ -46,8 +46,9 @@ function groupFault(name: string): string | undefined {
   if (name.length > MAX_GROUP_LENGTH) {
     return `the specified group[${name}] is longer than group max length: ${MAX_GROUP_LENGTH}.`;
   }
-  if (!LEGAL_NAME.test(name))
+  if (!LEGAL_NAME.test(name)) {
     return `the specified group[${name}] contains illegal characters, allowing only ${LEGAL_NAME.source}`;
+  }
   return isSystemGroup(name) ? 'cannot use system consumer group' : undefined;
 }
 

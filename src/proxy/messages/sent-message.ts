@@ -143,8 +143,9 @@ export class PropertiesWriter {
   #tag(tag: Text): number {
     if (tag.length === 0) return 0;
     checkText(tag, Code.ILLEGAL_MESSAGE_TAG, 'tag');
-    if (indexOfByte(tag.bytes, BAR, tag.start, tag.end) < tag.end)
+    if (indexOfByte(tag.bytes, BAR, tag.start, tag.end) < tag.end) {
       refuse(Code.ILLEGAL_MESSAGE_TAG, "tag cannot contain '|'");
+    }
     this.#add(TAGS, tag);
     return tag.length;
   }

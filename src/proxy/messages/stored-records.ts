@@ -99,8 +99,9 @@ export class StoredRecord {
     const record = new StoredRecord(view);
     const isAscii = record.#readProperties(bytes, words, view.propertiesStart, view.propertiesEnd);
     const id = record.system[Slot.UNIQ_KEY];
-    if (id === undefined || !(isAscii || isUtf8(bytes.subarray(view.propertiesStart, view.propertiesEnd))))
+    if (id === undefined || !(isAscii || isUtf8(bytes.subarray(view.propertiesStart, view.propertiesEnd)))) {
       return undefined;
+    }
     record.messageId = id;
     record.topic = TOPICS.of(bytes, view.topicStart, view.topicEnd);
     record.bornHost = record.system[Slot.BORN_HOST] ?? HOSTS.of(bytes, view.bornHostStart, view.bornHostEnd);
@@ -184,10 +185,13 @@ export function storedRecords(body: Uint8Array, unpack: boolean, inflation: Infl
     const message = toMessage(bytes, view);
     const isPutOff = inflation.isUsedUp;
     const batch = unpack && isInnerBatch(message) ? inflation.bodyOf(message) : undefined;
-    if (!(batch instanceof Uint8Array)) records.push(StoredRecord.of(message, inflation));
+    if (!(batch instanceof Uint8Array)) {
+      records.push(StoredRecord.of(message, inflation));
+    }
     // A batch is counted already, and is delivered or put off as a whole.
-    else
+    else {
       for (const one of innerMessages(message, batch)) records.push(Object.assign(StoredRecord.of(one), { isPutOff }));
+    }
   }
   return records;
 }

@@ -31,8 +31,9 @@ export async function prepareCodecs(clock: Clock): Promise<void> {
   const slice = new TimeSlice(clock);
   const types = new Set([SCHEMA.lookupType(`${PACKAGE}.Settings`)]);
   for (const type of types) {
-    for (const { resolvedType } of type.setup().fieldsArray)
+    for (const { resolvedType } of type.setup().fieldsArray) {
       if (resolvedType instanceof protobuf.Type) types.add(resolvedType);
+    }
     if (slice.step()) await slice.next();
   }
 }

@@ -35,8 +35,9 @@ export function status(code: number, message: string = codeName(code)): Status {
 /** Converts a broker's refusal to the error that the client gets. */
 export function refusalOf({ code, remark }: Pick<RemotingResponse, 'code' | 'remark'>): ProxyError {
   const text = remark ?? String(code);
-  if (code === ResponseCode.TOPIC_NOT_EXIST)
+  if (code === ResponseCode.TOPIC_NOT_EXIST) {
     return new ProxyError(Code.TOPIC_NOT_FOUND, `CODE: ${code}  DESC: ${text}`);
+  }
   // The broker has checked the client's user. Its other refusals with this code are about the proxy, or about settings.
   if (code === ResponseCode.NO_PERMISSION && text.startsWith('User:')) return new ProxyError(Code.UNAUTHORIZED, text);
   return new ProxyError(CODES.get(code) ?? Code.INTERNAL_SERVER_ERROR, text);

@@ -333,8 +333,9 @@ export class RemotingRelay {
 /** Returns a heartbeat without the groups that an UNREGISTER_CLIENT request names. Throws if it is malformed. */
 function withoutGroups(heartbeat: KeptRequest, { ext }: KeptRequest): KeptRequest {
   const data = parseJson(heartbeat.body) as Record<string, Array<{ groupName?: string }>>;
-  for (const role of ['consumer', 'producer'])
+  for (const role of ['consumer', 'producer']) {
     data[`${role}DataSet`] &&= data[`${role}DataSet`]!.filter(({ groupName }) => groupName !== ext[`${role}Group`]);
+  }
   return { ...heartbeat, body: toJsonBytes(data) };
 }
 

@@ -188,10 +188,13 @@ export class GrpcCall {
   /** Takes `bytes[start, end)`, which the client has sent. */
   input(bytes: Buffer, start: number, end: number): void {
     if (!this.#open || start === end) return;
-    if (this.#input?.skipped !== undefined) this.#input.skipped();
-    else if (this.carried === 0 && isOneMessage(bytes, start, end, this.messageLimit))
+    if (this.#input?.skipped !== undefined) {
+      this.#input.skipped();
+    } else if (this.carried === 0 && isOneMessage(bytes, start, end, this.messageLimit)) {
       this.#input?.message?.(this, bytes, start + HEAD_BYTES, end);
-    else this.#assemble(bytes.subarray(start, end));
+    } else {
+      this.#assemble(bytes.subarray(start, end));
+    }
   }
 
   #assemble(bytes: Buffer): void {

@@ -127,8 +127,9 @@ export class GrpcServer {
       if (reason !== undefined) this.#closed(connection, reason);
       yield;
     }
-    if (this.#unlogged > 0)
+    if (this.#unlogged > 0) {
       this.#options.logger.warn(`${this.#unlogged} more mistakes of gRPC clients were not logged`);
+    }
     this.#unlogged = 0;
   }
 }

@@ -209,7 +209,8 @@ export class Http2Input {
     }
     const settings = new Map<number, number>();
     for (let at = 0; at < payload.length; at += SETTING_BYTES) {
-      const [setting, value] = [payload.readUInt16BE(at), payload.readUInt32BE(at + 2)];
+      const setting = payload.readUInt16BE(at);
+      const value = payload.readUInt32BE(at + 2);
       checkSetting(setting, value);
       settings.set(setting, value);
     }

@@ -15,7 +15,8 @@ import { framed } from './message-reader.ts';
 const MIB = 1024 * 1024;
 /** The budget has room for one of these at a time. */
 const LONG = framed(Buffer.alloc(MIB / 2, 'long'));
-const [FIRST, REST] = [LONG.subarray(0, CALL_WINDOW), LONG.subarray(CALL_WINDOW)];
+const FIRST = LONG.subarray(0, CALL_WINDOW);
+const REST = LONG.subarray(CALL_WINDOW);
 
 /** A server that answers each message at once, but keeps the calls of the path /keep for the test. */
 function served(t: TestContext) {
@@ -52,7 +53,8 @@ function served(t: TestContext) {
 
 test('a long message waits for room, while short ones of the same connection pass it', async (t) => {
   const { connect, messages } = served(t);
-  const [first, second] = [connect(), connect()];
+  const first = connect();
+  const second = connect();
   first.send(openCall(1), dataFrames(1, FIRST));
   second.send(openCall(1), dataFrames(1, FIRST), openCall(3), dataFrames(3, framed(Buffer.alloc(100_000))));
   assert.ok((await first.widened(1)) >= REST.length);
@@ -72,7 +74,8 @@ test('a message keeps its room until it is answered, cancelled or cut off', asyn
   ];
   for (const end of ends) {
     const { connect, kept } = served(t);
-    const [first, second] = [connect(), connect()];
+    const first = connect();
+    const second = connect();
     first.send(openCall(1, '/keep'), dataFrames(1, LONG));
     second.send(openCall(1), dataFrames(1, FIRST));
     assert.equal(await second.widened(1), 0);
@@ -90,7 +93,8 @@ test('a stream may bring one long message after another', async (t) => {
 
 test('a client that sends beyond its window is reset', async (t) => {
   const { connect } = served(t);
-  const [first, second] = [connect(), connect()];
+  const first = connect();
+  const second = connect();
   first.send(openCall(1), dataFrames(1, FIRST));
   second.send(openCall(1), dataFrames(1, LONG));
   assert.deepEqual(await second.resets(), [[1, Fault.FLOW_CONTROL_ERROR]]);
@@ -98,7 +102,8 @@ test('a client that sends beyond its window is reset', async (t) => {
 
 test('a client that stalls in a message loses that call, but only when another one waits', async (t) => {
   const { clock, connect, logger } = served(t);
-  const [stalled, honest] = [connect(), connect()];
+  const stalled = connect();
+  const honest = connect();
   stalled.send(openCall(1), dataFrames(1, FIRST));
   await stalled.bytes();
   clock.advance(600_000);
@@ -115,7 +120,8 @@ test('a client that stalls in a message loses that call, but only when another o
 
 test('the beginnings of many long messages are refused beyond the budget, and other clients go on', async (t) => {
   const { budget, connect } = served(t);
-  const [greedy, other] = [connect(), connect()];
+  const greedy = connect();
+  const other = connect();
   for (let id = 1; id < 100; id += 2) greedy.send(openCall(id), dataFrames(id, LONG.subarray(0, 5)));
   assert.equal(await greedy.status(99), GrpcStatus.RESOURCE_EXHAUSTED);
   assert.equal(budget.unfinished.bytes, MIB);

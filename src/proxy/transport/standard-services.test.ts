@@ -179,8 +179,9 @@ test('what is not gRPC gets 415, and an unknown compression gets the list of kno
     return answer;
   };
   for (const type of ['application/json', 'application/grpc-web']) {
-    for (const size of [2, 1_000_000])
+    for (const size of [2, 1_000_000]) {
       assert.equal((await ask({ 'content-type': type }, Buffer.alloc(size)))[':status'], 415);
+    }
   }
   const grpc = { 'content-type': 'application/grpc' };
   assert.equal((await ask({ ...grpc, ':method': 'PUT' }, Buffer.alloc(5)))[':status'], 405);

@@ -140,10 +140,13 @@ async function serve(spec: MemberSpec, resources: MemberResources): Promise<numb
   const stop = new Promise<void>((resolve) => {
     process.on('SIGTERM', () => resolve());
     process.on('message', ({ type }: ToMember) => {
-      if (type === 'stop') resolve();
-      else if (type === 'collect') void collect();
-      else
+      if (type === 'stop') {
+        resolve();
+      } else if (type === 'collect') {
+        void collect();
+      } else {
         void tell({ type: 'pong', hasFailed: watched?.store.failure !== undefined, leads: watched?.leads() === true });
+      }
     });
   });
   const running = new Running();

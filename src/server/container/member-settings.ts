@@ -60,8 +60,9 @@ export async function checkBroker(
   const ports = { listenPort: settings.number('listenPort'), haListenPort: haPortOption(settings).haPort ?? 0 };
   const claim = (thing: string, advice: string): void => {
     const other = claims.get(thing);
-    if (other !== undefined)
+    if (other !== undefined) {
       throw new GantryError('CONFIG_VALUE', `${name} and ${other} would both use ${thing}; ${advice}`);
+    }
     claims.set(thing, name);
   };
   for (const [key, port] of Object.entries(ports)) {

@@ -96,11 +96,12 @@ export async function planReplicas(
     const setting = `${key}=${from.value(key)} (${from.origin(key)})`;
     throw new GantryError('CONFIG_VALUE', `${setting} does not fit --replicas, which sets up its own group: remove it`);
   };
-  if (replicas > MAX_REPLICAS)
+  if (replicas > MAX_REPLICAS) {
     throw new GantryError(
       'CONFIG_VALUE',
       `--replicas ${replicas}: one machine runs at most ${MAX_REPLICAS} of a broker`,
     );
+  }
   for (const [key, value] of Object.entries(OTHER_GROUPS)) if (settings.value(key) === value) refuse(settings, key);
   if (namesrv.value('enableControllerInNamesrv') === true) refuse(namesrv, 'enableControllerInNamesrv');
   const namesrvPort = namesrv.number('listenPort');

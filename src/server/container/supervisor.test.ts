@@ -59,7 +59,9 @@ class Life implements MemberLife {
 }
 
 function begin() {
-  const [clock, logger, lives] = [new FakeClock(), new CollectingLogger(), [] as Life[]];
+  const clock = new FakeClock();
+  const logger = new CollectingLogger();
+  const lives = [] as Life[];
   const supervisor = new Supervisor(
     { logLevel: 'info' },
     { clock, logger, launch: (spec, _, log) => lives[lives.push(new Life(spec, log)) - 1]! },
@@ -139,7 +141,8 @@ test('a stop also ends the wait for a restart', async () => {
 test('metrics do not wait for a member that hangs', async () => {
   const { clock, lives, supervisor } = await running();
   lives[0]!.hang = new Promise(() => {});
-  const [hung, slow] = [supervisor.metricsOf('a'), supervisor.metricsOf('b')];
+  const hung = supervisor.metricsOf('a');
+  const slow = supervisor.metricsOf('b');
   await turn();
   clock.advance(1_200);
   assert.equal(await hung, undefined);
@@ -194,7 +197,8 @@ test('a pause of the supervisor together with its members is no hang', async () 
   for (const life of lives) life.hang = new Promise(() => {});
   await pass(clock, 1);
   // After a pause, an interval fires once, and finds that an hour has passed.
-  const [now, monotonic] = [clock.now() + 3_600_000, clock.monotonic() + 3_600_000];
+  const now = clock.now() + 3_600_000;
+  const monotonic = clock.monotonic() + 3_600_000;
   Object.assign(clock, { now: () => now, monotonic: () => monotonic });
   await pass(clock, 1);
   assert.deepEqual([logger.texts(), supervisor.members.map(({ isUp }) => isUp)], [[], [true, true]]);

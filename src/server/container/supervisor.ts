@@ -73,8 +73,9 @@ export class Supervisor {
     const lives = [...this.#members.values()].flatMap(({ isUp, life }) => (isUp && life) || []);
     if (lives.length === 0) return 'no broker serves';
     const hasMaster = (): boolean => lives.some(({ leads }) => leads !== false);
-    if (!hasMaster())
+    if (!hasMaster()) {
       await within(this.#deps.clock, PROMPT_MS, Promise.all(lives.map((life) => life.ping())), undefined);
+    }
     return hasMaster() ? undefined : 'no master serves';
   }
 

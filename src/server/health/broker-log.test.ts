@@ -7,7 +7,8 @@ import { MemoryFileSystem } from '../../io/index.ts';
 import { logTroubles } from './broker-log.ts';
 
 async function logged(t: TestContext) {
-  const [clock, logger] = [new FakeClock(0), new CollectingLogger()];
+  const clock = new FakeClock(0);
+  const logger = new CollectingLogger();
   const fs = new MemoryFileSystem({ clock, directories: ['/store'] });
   const sizes = {
     mappedFileSizeCommitLog: 65_536,

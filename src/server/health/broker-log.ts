@@ -12,7 +12,8 @@ const SLOW_DISPATCH_MS = 1000;
 
 /** Starts logging stalls and findings, and returns the function that stops it. */
 export function logTroubles(context: BrokerContext, clock: Clock, logger: Logger): () => void {
-  const [writes, syncs] = [new StallLog('slow write', clock, logger), new StallLog('slow sync', clock, logger)];
+  const writes = new StallLog('slow write', clock, logger);
+  const syncs = new StallLog('slow sync', clock, logger);
   const delays = new StallLog('dispatch delay', clock, logger);
   const write = stage(writes, clock, SLOW_DISK_MS, 'A write to the CommitLog has been running');
   const sync = stage(syncs, clock, SLOW_DISK_MS, 'A sync of the CommitLog has been running');

@@ -34,7 +34,11 @@ const STACK = `{
 }`;
 
 const { format, name, words } = workerData as WatchdogData;
-let [seenBeat, seenAt, stalledMs, logAtMs, loggedAt] = [0, 0, 0, STALL_MS, -QUIET_MS];
+let seenBeat = 0;
+let seenAt = 0;
+let stalledMs = 0;
+let logAtMs = STALL_MS;
+let loggedAt = -QUIET_MS;
 /** Requests for a stack share one, so that they don't pile up while the main thread can't answer. */
 let asking: Promise<string[] | undefined> | undefined;
 

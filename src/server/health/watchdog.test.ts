@@ -5,9 +5,12 @@ import { BEAT_MS, Word } from './shared.ts';
 import { watchLoop } from './watchdog.ts';
 
 function watched() {
-  const [clock, logger, words] = [new FakeClock(0), new CollectingLogger(), new Int32Array(2)];
+  const clock = new FakeClock(0);
+  const logger = new CollectingLogger();
+  const words = new Int32Array(2);
   let lostMs = 0;
-  const [monotonic, now] = [clock.monotonic.bind(clock), clock.now.bind(clock)];
+  const monotonic = clock.monotonic.bind(clock);
+  const now = clock.now.bind(clock);
   Object.assign(clock, { monotonic: () => monotonic() + lostMs, now: () => now() + lostMs });
   watchLoop(words, clock, logger);
   const run = (ms: number): void => {

@@ -30,7 +30,8 @@ test('durations have at most two units', () => {
 });
 
 test('progress shows only for long work', () => {
-  const [clock, lines] = [new FakeClock(), [] as string[]];
+  const clock = new FakeClock();
+  const lines = [] as string[];
   const progress = new Progress('work', bytesText, { write: (text) => lines.push(text) }, clock);
   progress.update(1, 4096);
   clock.advance(5000);

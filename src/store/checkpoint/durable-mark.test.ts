@@ -85,9 +85,11 @@ test('after a power cut at any moment the old mark or the new one is found, with
     const again = load(fs);
     // The disk in memory tears within a sector, too: then the checkpoint is neither, and no mark fits it.
     const { physicMsgTimestamp } = again.checkpoint;
-    if (physicMsgTimestamp === 20_000 || physicMsgTimestamp === 30_000)
+    if (physicMsgTimestamp === 20_000 || physicMsgTimestamp === 30_000) {
       assert.equal(again.found, physicMsgTimestamp, `seed ${seed}`);
-    else assert.equal(again.found, undefined, `seed ${seed}`);
+    } else {
+      assert.equal(again.found, undefined, `seed ${seed}`);
+    }
   }
 });
 

@@ -121,8 +121,9 @@ export class BlockLoads {
       now < this.#trustedUntil &&
       this.#verified.size + this.#singleReads.size < MAX_VERIFIED &&
       log.cuts === this.#cuts
-    )
+    ) {
       return;
+    }
     this.#verified.clear();
     this.#singleReads.clear();
     this.#trustedUntil = now + TRUSTED_MS;

@@ -57,7 +57,8 @@ export class CompactionBench {
         if (typeof value !== 'function') return value;
         return (...args: unknown[]) => {
           if (run === this.#run) return Reflect.apply(value, fs, args) as unknown;
-          const [error, done] = [new GantryError('IO', 'the process is gone'), args.at(-1)];
+          const error = new GantryError('IO', 'the process is gone');
+          const done = args.at(-1);
           // As on a real disk, a call with a callback never throws.
           if (typeof done !== 'function') throw error;
           return void setImmediate(() => done(error));

@@ -94,7 +94,8 @@ export class CompactionPositions {
 
 function positionsOf({ queueOffsetMap }: JsonObject): Map<string, number> {
   const positions = new Map<string, number>();
-  for (const [name, offset] of Object.entries(queueOffsetMap ?? {}))
+  for (const [name, offset] of Object.entries(queueOffsetMap ?? {})) {
     if (Number.isSafeInteger(offset)) positions.set(name, offset as number);
+  }
   return positions;
 }

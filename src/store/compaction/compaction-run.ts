@@ -95,8 +95,9 @@ export class CompactionRun {
     // Flush first: a record that a crash could still remove must not replace older records of its key.
     const { cuts } = log;
     await log.flush();
-    if (cuts !== log.cuts || log.durable <= old.at(-1)!.lastOffset || list.pairs[old.length - 1] !== old.at(-1))
+    if (cuts !== log.cuts || log.durable <= old.at(-1)!.lastOffset || list.pairs[old.length - 1] !== old.at(-1)) {
       return undefined;
+    }
     for (const pair of old) {
       repairUnits(log, pair);
       await nextTurn(parts.clock);

@@ -127,14 +127,16 @@ export class CompactionStore implements RetentionFloor {
     positions.load(logger);
     await finishReplacement(this.#options);
     for (const { topic, queueId } of [...compactionFolders(fs, root)]) {
-      if (this.#options.isCompacted(topic)) this.#add(await this.#open(topic, queueId, clean));
-      else if (source.mayBeOfDeleted(topic) && source.bounds(topic, queueId) === undefined) {
+      if (this.#options.isCompacted(topic)) {
+        this.#add(await this.#open(topic, queueId, clean));
+      } else if (source.mayBeOfDeleted(topic) && source.bounds(topic, queueId) === undefined) {
         logger.info(`${topic} queue ${queueId} was deleted, but its compaction log was not; removing it`);
         await this.#removeFolders(topic, queueId);
-      } else
+      } else {
         logger.info(
           `${topic} queue ${queueId} has a compaction log, but the topic is not a compaction topic; keeping the files unused`,
         );
+      }
     }
     await this.#scan();
     this.#isLoaded = true;
@@ -189,8 +191,9 @@ export class CompactionStore implements RetentionFloor {
     for (const { topic, queueId } of queues()) {
       if (slice.step()) await slice.next();
       if (this.#closed) return;
-      if (this.find(topic, queueId) === undefined && this.#options.isCompacted(topic))
+      if (this.find(topic, queueId) === undefined && this.#options.isCompacted(topic)) {
         this.#findOrCreate(topic, queueId);
+      }
     }
   }
 
@@ -207,7 +210,8 @@ export class CompactionStore implements RetentionFloor {
     const found = this.find(topic, queueId);
     if (found !== undefined || source.bounds(topic, queueId) === undefined) return found;
     if (this.#busyWith.has(`${topic}_${queueId}`)) return undefined;
-    const [logFolder, queueFolder] = [logFolderOf(root, topic, queueId), queueFolderOf(root, topic, queueId)];
+    const logFolder = logFolderOf(root, topic, queueId);
+    const queueFolder = queueFolderOf(root, topic, queueId);
     if (this.#mayHaveFiles(logFolder) || this.#mayHaveFiles(queueFolder)) {
       this.#adopt(topic, queueId);
       return undefined;

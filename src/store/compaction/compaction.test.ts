@@ -101,7 +101,8 @@ test('a power cut at any point of a compaction leaves all old files or all new o
   const before = [...Array(2 * FILE_RECORDS + 3).keys()];
   const after = [14, 15, 16, 17, 18, 19, 20];
   let ended = false;
-  let [olds, news] = [0, 0];
+  let olds = 0;
+  let news = 0;
   for (let operations = 0; !ended; operations++) {
     const b = await filled(before.length);
     await b.store.compaction!.flush();
@@ -298,10 +299,8 @@ test('the CommitLog keeps messages until the compaction log has copied them; the
   // Resets, lag and pops go by these, and must not skip the messages.
   const { store } = b;
   assert.deepEqual([store.minOffsetInQueue(TOPIC, 0), store.minOffsetInLog(TOPIC, 0)], [0, 20]);
-  const [firstMs, lastMs] = [
-    await store.earliestMessageTime(TOPIC, 0),
-    await store.messageStoreTimestamp(TOPIC, 0, 19),
-  ];
+  const firstMs = await store.earliestMessageTime(TOPIC, 0);
+  const lastMs = await store.messageStoreTimestamp(TOPIC, 0, 19);
   assert.ok(firstMs > 0 && lastMs >= firstMs);
   assert.equal(await store.offsetInQueueByTime(TOPIC, 0, 0, 'LOWER'), 0);
   assert.equal(await store.offsetInQueueByTime(TOPIC, 0, lastMs + 1, 'LOWER'), 20);

@@ -107,8 +107,9 @@ export function settleFolders(fs: FileSystem, logger: Logger, logFolder: string,
       [logFolder, made!],
       [queueFolder, madeQueues!],
     ] as const) {
-      for (const base of bases)
+      for (const base of bases) {
         fs.rename(`${folder}/${COMPACTING_FOLDER}/${segmentName(base)}`, `${folder}/${segmentName(base)}`);
+      }
       if (fs.stat(folder) !== undefined) fs.syncDirectory(folder);
     }
     const logs = basesIn(fs, logFolder);

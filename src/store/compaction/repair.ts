@@ -86,8 +86,9 @@ export async function repairAt(log: CompactionLog, pair: FilePair, position: num
   const unit = new CompactionUnit();
   if (!log.list.pairs.includes(pair)) return;
   if (repairUnits(log, pair) > 0) log.mended(position);
-  if (readUnit(pair, unitsBelow(pair, 'position', position), unit) && unit.position === position)
+  if (readUnit(pair, unitsBelow(pair, 'position', position), unit) && unit.position === position) {
     await repairRecord(log, pair, unit, 'found by a pull');
+  }
 }
 
 /** Rewrites invalid units from their records, and returns how many. @throws GantryError IO, DISK_FULL. */

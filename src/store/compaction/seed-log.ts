@@ -30,7 +30,8 @@ export async function seedCompactionLog(
   for (const folder of folders) fs.removeTree(folder);
   const sizes = compactionSizes(config.compactionMappedFileSize, config.compactionCqMappedFileSize);
   const list = new PairList(fs, ...folders, sizes);
-  const [record, key] = [new RecordView(), new KeyLook()];
+  const record = new RecordView();
+  const key = new KeyLook();
   try {
     for await (const bytes of chunks) {
       const view = viewOf(bytes);
@@ -39,8 +40,9 @@ export async function seedCompactionLog(
           throw new GantryError('STORE_DAMAGED', `a record of ${topic} queue ${queueId} is corrupt: ${record.reason}`);
         }
         const { totalSize, storeTimestamp, queueOffset } = record;
-        if (!key.look(bytes, record) || list.append(bytes, at, totalSize, key.tagsCode, storeTimestamp, queueOffset))
+        if (!key.look(bytes, record) || list.append(bytes, at, totalSize, key.tagsCode, storeTimestamp, queueOffset)) {
           continue;
+        }
         throw new GantryError('CONFIG_VALUE', `compactionMappedFileSize is too small for a message of ${topic}`);
       }
       list.writeOut();

@@ -70,12 +70,13 @@ export function* verifyCompaction(fs: FileSystem, root: string): Generator<Compa
     let last = -1;
     for (const base of bases) {
       const file = lookAt(fs, logFolder, queueFolder, base, faults);
-      if (file.firstOffset >= 0 && file.firstOffset <= last)
+      if (file.firstOffset >= 0 && file.firstOffset <= last) {
         faults.push({
           file: `${queueFolder}/${file.name}`,
           byte: 0,
           reason: `begins with message ${file.firstOffset}, but the previous file ends with ${last}`,
         });
+      }
       last = Math.max(last, file.lastOffset);
       files.push(file);
     }
@@ -96,7 +97,8 @@ function lookAt(
   faults: CompactionFault[],
 ): CompactionFile {
   const name = segmentName(base);
-  const [log, queue] = [`${logFolder}/${name}`, `${queueFolder}/${name}`];
+  const log = `${logFolder}/${name}`;
+  const queue = `${queueFolder}/${name}`;
   let records = 0;
   let end = 0;
   let firstOffset = -1;
@@ -184,10 +186,11 @@ class LogWindow {
     const head = this.#at(start, MIN_RECORD_BYTES);
     const size = head < 0 ? 0 : this.view.getInt32(head);
     const at = size < MIN_RECORD_BYTES ? -1 : this.#at(start, size);
-    if (at < 0)
+    if (at < 0) {
       return head < 0 || size >= MIN_RECORD_BYTES
         ? 'the record is truncated'
         : `the record has an impossible size of ${size} bytes`;
+    }
     const outcome = readRecord(this.bytes, this.view, at, at + size, Verify.BODY_CRC, record);
     if (outcome === RecordOutcome.BAD) return record.reason;
     if (outcome !== RecordOutcome.RECORD) return 'there is no record';

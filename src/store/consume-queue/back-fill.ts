@@ -80,8 +80,9 @@ export class BackFill {
 
   get progress(): FillProgress {
     let unitsLeft = 0;
-    for (const { maxOffset, minOffset, copy } of this.#behind.keys())
+    for (const { maxOffset, minOffset, copy } of this.#behind.keys()) {
       unitsLeft += maxOffset - Math.max(minOffset, copy!.maxOffset);
+    }
     return { queuesLeft: this.#behind.size, unitsLeft, isComplete: this.#isComplete };
   }
 
@@ -149,8 +150,9 @@ export class BackFill {
         if (this.#deps !== undefined) askFlush();
       } catch (error) {
         if (!(error instanceof GantryError)) throw error;
-        if (this.#deps !== undefined)
+        if (this.#deps !== undefined) {
           warnings.warn('fill', `queues cannot be copied (${errorText(error)}); tried again`);
+        }
       }
       await rest();
     }
@@ -162,7 +164,8 @@ export class BackFill {
     let tellAt = Number.NEGATIVE_INFINITY;
     await this.#letWrite(slice);
     while (!this.isLevel) {
-      let [lowest, mayGoOn] = [Number.POSITIVE_INFINITY, false];
+      let lowest = Number.POSITIVE_INFINITY;
+      let mayGoOn = false;
       for (const queue of this.#behind.keys()) {
         if (slice.step()) await this.#letWrite(slice);
         if (this.#deps === undefined) return;
@@ -204,9 +207,9 @@ export class BackFill {
         // `put` skips a unit below `maxPhysicalEnd` as a repeat. Every unit must be copied, even one that damage has
         // put out of order.
         copy.maxPhysicalEnd = 0;
-        if (isMessage)
+        if (isMessage) {
           this.#following.put(copy, unitOffset(view, at), unitSize(view, at), peekI64(view, at + 12), maxOffset, time);
-        else {
+        } else {
           this.#following.put(copy, 0, FILLER_SIZE, 0, maxOffset, time);
           copy.maxPhysicalEnd = maxPhysicalEnd;
         }

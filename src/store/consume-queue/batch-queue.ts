@@ -124,8 +124,9 @@ export class BatchQueueStore {
   }
 
   *all(): IterableIterator<BatchQueue> {
-    for (const queues of this.#topics.values())
+    for (const queues of this.#topics.values()) {
       for (const queue of walkable(queues)) if (queue !== undefined) yield queue;
+    }
   }
 
   /** Returns the queues of a topic. */

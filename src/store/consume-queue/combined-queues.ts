@@ -160,7 +160,8 @@ export class CombinedQueues implements QueueStore {
   }
 
   get flushState(): { moved: number; left: number } {
-    const [one, other] = [this.#leading.flushState, this.#following.flushState];
+    const one = this.#leading.flushState;
+    const other = this.#following.flushState;
     return { moved: one.moved + other.moved, left: one.left + other.left };
   }
 

@@ -76,8 +76,11 @@ async function tagged(store: MessageStore, tag: string): Promise<{ found: number
     for (;;) {
       const done = await new Promise<boolean>((resolve, reject) => {
         const ready = (error?: Error): void => (error === undefined ? resolve(false) : reject(error));
-        if (store.select({ topic: 'T', queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter }, result, ready))
+        if (
+          store.select({ topic: 'T', queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter }, result, ready)
+        ) {
           resolve(true);
+        }
       });
       if (done) break;
       waits++;

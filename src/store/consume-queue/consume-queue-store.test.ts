@@ -7,7 +7,8 @@ import { RangeReader, ReadLane } from '../segment/index.ts';
 import { ConsumeQueueStore } from './consume-queue-store.ts';
 
 test('a sync does not count for a queue that has begun again meanwhile', async () => {
-  const [fs, clock] = [new MemoryFileSystem({ directories: ['/s'] }), new FakeClock(0)];
+  const fs = new MemoryFileSystem({ directories: ['/s'] });
+  const clock = new FakeClock(0);
   const ranges = new RangeReader(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), clock);
   const store = new ConsumeQueueStore({
     fs,

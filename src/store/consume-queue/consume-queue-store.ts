@@ -126,8 +126,9 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
       queue.listed = true;
       this.#waiting.push(queue);
     }
-    if ((before < WRITE_UNITS && after >= WRITE_UNITS) || (before < FAR_UNITS && after >= FAR_UNITS))
+    if ((before < WRITE_UNITS && after >= WRITE_UNITS) || (before < FAR_UNITS && after >= FAR_UNITS)) {
       this.#full.push(queue);
+    }
     return outcome;
   }
 
@@ -474,8 +475,9 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     // The first unit may leave the memory after this write. Note its physical offset now, while that needs no disk
     // read.
     const { minOffset } = queue;
-    if (queue.minPhysicalOffset < 0 && queue.written <= minOffset && minOffset < queue.maxOffset)
+    if (queue.minPhysicalOffset < 0 && queue.written <= minOffset && minOffset < queue.maxOffset) {
       queue.minPhysicalOffset = queue.physicalOffsetAt(minOffset);
+    }
     while (queue.written < queue.maxOffset) {
       const byte = queue.written * CQ_UNIT_BYTES;
       const file = segmentAt(queue.files, byte) ?? this.#create(queue, byte);

@@ -296,11 +296,13 @@ export class ConsumeQueue {
 
   /** Returns the block that holds a unit of the tail. */
   #blockOf(queueOffset: number): number {
-    if (this.maxOffset - queueOffset <= ((this.maxOffset - this.tailStart - 1) & (BLOCK_UNITS - 1)) + 1)
+    if (this.maxOffset - queueOffset <= ((this.maxOffset - this.tailStart - 1) & (BLOCK_UNITS - 1)) + 1) {
       return this.#last;
+    }
     let block = this.#first;
-    for (let at = this.tailStart + BLOCK_UNITS; at <= queueOffset; at += BLOCK_UNITS)
+    for (let at = this.tailStart + BLOCK_UNITS; at <= queueOffset; at += BLOCK_UNITS) {
       block = this.#shared.blocks.after(block);
+    }
     return block;
   }
 

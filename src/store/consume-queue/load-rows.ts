@@ -59,7 +59,8 @@ export function loadRows(database: Database, store: QueueStore, logMinimum: numb
  */
 function findFirst(database: Database, max: BoundRow, min: BoundRow | undefined, logMinimum: number): Place {
   let first = { queueOffset: max.queueOffset + 1, physicalOffset: -1 };
-  let [low, high] = [min?.queueOffset ?? 0, first.queueOffset];
+  let low = min?.queueOffset ?? 0;
+  let high = first.queueOffset;
   for (let middle = low; low < high; middle = Math.floor((low + high) / 2)) {
     const unit = seekUnit(database, max, middle, false);
     if (unit !== undefined && unit.physicalOffset < logMinimum) low = unit.queueOffset + 1;

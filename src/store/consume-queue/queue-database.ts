@@ -32,7 +32,8 @@ export function topicFolders(fs: FileSystem, path: string): string[] {
 /** Returns the database's folder. @throws GantryError CONFIG_VALUE if the settings name one that cannot be used. */
 export function checkedDatabasePath(fs: FileSystem, config: MessageStoreConfig): string {
   const { storePathRootDir: root, useSeparateStorePathForRocksdbCQ: isSeparate } = config;
-  const [path, other] = [queueDatabasePath(root, isSeparate), queueDatabasePath(root, !isSeparate)];
+  const path = queueDatabasePath(root, isSeparate);
+  const other = queueDatabasePath(root, !isSeparate);
   const refuse = (why: string): never => {
     throw new GantryError('CONFIG_VALUE', `${why}: set useSeparateStorePathForRocksdbCQ=${!isSeparate}`);
   };

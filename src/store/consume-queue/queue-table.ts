@@ -80,8 +80,9 @@ export abstract class QueueTable {
   }
 
   *all(): IterableIterator<ConsumeQueue> {
-    for (const entry of this.#topics.values())
+    for (const entry of this.#topics.values()) {
       for (const queue of walkable(entry.queues)) if (queue !== undefined) yield queue;
+    }
   }
 
   abstract remove(topic: string): void;

@@ -194,7 +194,8 @@ test('queues with extended units are not written twice', async () => {
 });
 
 test('statRocksDBCQIntervalSec says how often the files are reported', async () => {
-  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const clock = new FakeClock();
+  const logger = new CollectingLogger();
   const fs = new MemoryFileSystem({ directories: [ROOT] });
   const store = await MessageStore.open({ ...BASE, ...ROCKSDB, statRocksDBCQIntervalSec: 3 }, { fs, clock, logger });
   clock.advance(7000);
@@ -233,8 +234,9 @@ test('a side that Java has left behind the other is not taken for complete', asy
   await (await disk.send(BOTH, 'T', 3)).close();
   await (await disk.send({}, 'Old', 5)).close();
   await (await disk.send({}, 'T', 150)).close();
-  for (const name of disk.fs.list(`${ROOT}/gantry`))
+  for (const name of disk.fs.list(`${ROOT}/gantry`)) {
     if (!disk.fs.stat(`${ROOT}/gantry/${name}`)!.isDirectory) disk.fs.remove(`${ROOT}/gantry/${name}`);
+  }
   disk.fs.remove(`${ROOT}/commitlog/${'0'.repeat(20)}`);
   const store = await disk.send(ROCKSDB, 'T', 1);
   assert.deepEqual([store.maxOffsetInQueue('Old', 0), store.maxOffsetInQueue('T', 0)], [5, 154]);

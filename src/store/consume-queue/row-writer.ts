@@ -141,8 +141,9 @@ export class RowWriter {
 
   deleteQueue(queue: ConsumeQueue): void {
     this.deleteUnits(queue, 0);
-    for (const bound of ['min', 'max'] as const)
+    for (const bound of ['min', 'max'] as const) {
       this.#next.delete(this.#bounds, boundKey(queue.topic, queue.queueId, bound));
+    }
   }
 
   async #write(): Promise<void> {
@@ -189,7 +190,8 @@ export class RowWriter {
       this.putBound(queue, 'min', place, written);
     }
     const key = unitKey(queue.topic, queue.queueId, written);
-    const [keyView, value] = [viewOf(key), this.#valueView];
+    const keyView = viewOf(key);
+    const value = this.#valueView;
     queue.visitTail(written, end, (tail, at, queueOffset, time) => {
       writeI64(keyView, key.length - 8, queueOffset);
       for (let i = 0; i < CQ_UNIT_BYTES; i += 4) value.setInt32(i, tail.getInt32(at + i));

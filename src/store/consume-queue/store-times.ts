@@ -31,8 +31,9 @@ export class StoreTimes {
    * @throws GantryError IO.
    */
   at(offset: number): number | undefined {
-    if (offset >= this.#start && offset + STORE_TIME_HEAD_BYTES <= this.#end)
+    if (offset >= this.#start && offset + STORE_TIME_HEAD_BYTES <= this.#end) {
       return storeTimeIn(this.#window, offset - this.#start);
+    }
     const { files, committed } = this.#log;
     const file = segmentAt(files, offset);
     if (file === undefined || offset + STORE_TIME_HEAD_BYTES > file.end) return 0;

@@ -74,8 +74,9 @@ test('a tail is what was put, whatever is cut, trimmed and freed', () => {
       if (from >= places.length) continue;
       assert.equal(queue.copyTail(from, places.length, units), units.length);
       const view = viewOf(units);
-      for (let i = 0; i < places.length - from; i++)
+      for (let i = 0; i < places.length - from; i++) {
         assert.equal(unitOffset(view, i * CQ_UNIT_BYTES), places[from + i]);
+      }
       assert.equal(queue.physicalOffsetAt(from), places[from]);
       assert.equal(queue.physicalEndAt(from), places[from]! + 100);
     }

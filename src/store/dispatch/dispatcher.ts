@@ -195,8 +195,9 @@ export class LogDispatcher {
     const time = record.storeTimestamp;
     try {
       if (!index.beginMessage(offset)) return;
-      if (p.uniqKeyEnd > p.uniqKeyStart)
+      if (p.uniqKeyEnd > p.uniqKeyStart) {
         index.putKey(keyHash(topic.keySeed, bytes, p.uniqKeyStart, p.uniqKeyEnd), offset, time);
+      }
       let start = p.keysStart;
       while (start < p.keysEnd) {
         let end = start;

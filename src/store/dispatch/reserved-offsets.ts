@@ -38,8 +38,9 @@ export class ReservedOffsets {
     } else if (mayGoFurther(topic)) {
       for (const { name, queueId: id, ordinal: offset } of furtherPlaces(properties, queueId)?.places ?? []) {
         const hasPlace = offset >= 0 && isLightQueue(name) && canBeFolder(name);
-        if (hasPlace && record.physicalOffset >= this.#deletedBelow(name))
+        if (hasPlace && record.physicalOffset >= this.#deletedBelow(name)) {
           reserve(this.#kinds.queues.findOrCreate(name, id), offset + 1);
+        }
       }
     }
   }

@@ -63,9 +63,11 @@ class Call<T> implements AckTarget {
   }
 
   settle(status: PutMessageStatus, reason: string): void {
-    if (status !== PutMessageStatus.PUT_OK)
+    if (status !== PutMessageStatus.PUT_OK) {
       this.fail(new GantryError('IO', `the append may or may not be stored: ${reason}`));
-    else if (--this.#left === 0) this.#resolve(this.#value);
+    } else if (--this.#left === 0) {
+      this.#resolve(this.#value);
+    }
   }
 
   fail(error: unknown): void {
@@ -142,8 +144,9 @@ export class Appender {
     const { body, keys, properties, queueId = 0, tags, topic } = message;
     this.#bytesOf(topic);
     for (const name in message) {
-      if (name !== 'topic' && name !== 'body' && !FIELDS.has(name))
+      if (name !== 'topic' && name !== 'body' && !FIELDS.has(name)) {
         refuse('a field', name, `one of ${[...FIELDS].join(', ')}`);
+      }
     }
     if (typeof body !== 'string' && !isBytes(body)) refuse('body', body, 'a string or a Uint8Array');
     const limit = this.#store.config.maxMessageSize;
@@ -209,8 +212,9 @@ function encodeProperties({ keys = [], properties = {}, tags }: NewMessage): Uin
   if (!isRecord(properties)) refuse('properties', properties, 'an object of strings');
   const all = new Map<string, string>();
   for (const [name, value] of Object.entries(properties)) {
-    if (RESERVED_PROPERTIES.has(name) || name.startsWith('INNER_'))
+    if (RESERVED_PROPERTIES.has(name) || name.startsWith('INNER_')) {
       refuse('a property', name, 'one that RocketMQ does not use');
+    }
     all.set(checkText('the name of a property', name), checkText(`the property ${name}`, value));
   }
   const list: readonly unknown[] = Array.isArray(keys) ? keys : [keys];
@@ -218,8 +222,9 @@ function encodeProperties({ keys = [], properties = {}, tags }: NewMessage): Uin
   if (list.length > 0) all.set(PropertyName.KEYS, list.join(' '));
   if (tags !== undefined) all.set(PropertyName.TAGS, checkText('tags', tags));
   const bytes = Buffer.from(propertiesText(all));
-  if (bytes.length > MAX_PROPERTIES_BYTES)
+  if (bytes.length > MAX_PROPERTIES_BYTES) {
     refuse('the size of the properties', bytes.length, `at most ${MAX_PROPERTIES_BYTES} bytes`);
+  }
   return bytes;
 }
 

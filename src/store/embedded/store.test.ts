@@ -28,7 +28,8 @@ async function bodies(messages: AsyncIterable<StoreMessage> | StoreMessage[]): P
 }
 
 test('what append has acknowledged survives a power failure, and is found by offset, key, id and time', async () => {
-  const [fs, logger] = [new MemoryFileSystem(), new CollectingLogger()];
+  const fs = new MemoryFileSystem();
+  const logger = new CollectingLogger();
   const before = await Store.open('/store', SMALL, { fs, logger });
   const texts = Array.from({ length: 1000 }, (_, i) => `näme ${i}`);
   const places = await Promise.all(texts.map((body, i) => before.append({ topic: 't', body, keys: ['all', `k${i}`] })));
@@ -79,8 +80,9 @@ test('a list with a malformed message is refused as a whole', async () => {
     { properties: { n: 1 } },
     { properties: { DELAY: '1' } },
   ];
-  for (const slip of slips)
+  for (const slip of slips) {
     await assert.rejects(store.append([good, { ...good, ...slip } as never]), { code: 'MESSAGE' });
+  }
   assert.equal((await store.append(good)).offset, 0);
   await store.close();
 });

@@ -306,8 +306,9 @@ export class Store {
       const kept = Math.min(next, Math.max(offset, store.minOffsetInQueue(topic, queueId)));
       const queue = `queue ${queueId} of ${topic}`;
       if (kept > offset) this.#warn(`the offsets ${offset} to ${kept - 1} of ${queue} have expired during their read`);
-      if (kept < next && onCorrupt === 'throw')
+      if (kept < next && onCorrupt === 'throw') {
         throw new GantryError('STORE_DAMAGED', `the message at offset ${kept} of ${queue} is corrupt`);
+      }
       offset = next;
     };
     const hasMore = (): boolean => offset < store.maxOffsetInQueue(topic, queueId);

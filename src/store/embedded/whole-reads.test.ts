@@ -26,7 +26,8 @@ const ALL = [...Array(100).keys()];
 
 /** Opens a store whose first file has 100 events with one key, which are no longer in memory. */
 async function events(t: TestContext, settings: Partial<MessageStoreConfig> = {}) {
-  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const clock = new FakeClock();
+  const logger = new CollectingLogger();
   const disk = { holdsNext: false, held: undefined as (() => void) | undefined };
   const schedule = (task: () => void): void => {
     if (disk.holdsNext) [disk.held, disk.holdsNext] = [task, false];

@@ -13,7 +13,8 @@ const STEP_MS = 10;
 
 /** A sender offers `mibPerSecond` for a minute, and pauses while the store is pressed. */
 async function load(mibPerSecond: number, flushMs: number) {
-  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const clock = new FakeClock();
+  const logger = new CollectingLogger();
   const fs = new MemoryFileSystem({ clock });
   fs.makeDirectory('/s/gantry');
   const after = (ms: number) => (done: Done) => clock.after(ms, () => done(undefined));
@@ -36,9 +37,12 @@ async function load(mibPerSecond: number, flushMs: number) {
     onCheckpoint() {},
     compaction() {},
   } as never;
-  const [derived, guard] = [new DerivedFlush(deps), new PutGuard(deps)];
+  const derived = new DerivedFlush(deps);
+  const guard = new PutGuard(deps);
   const checkpoints = new Set<number>();
-  let [behindMib, pauseMs, longestPauseMs] = [0, 0, 0];
+  let behindMib = 0;
+  let pauseMs = 0;
+  let longestPauseMs = 0;
   for (let ms = 0; ms < 60_000; ms += STEP_MS) {
     pauseMs = guard.pressed ? pauseMs + STEP_MS : 0;
     for (let part = 0; part < 50 && !guard.pressed; part++) {

@@ -128,7 +128,8 @@ export class DiskGuard {
     const { folder = root, ready = true } = fileToWrite() ?? {};
     const path = `${root}/gantry/probe`;
     try {
-      const [used, bytes] = [fs.usedFraction(folder), fs.partitionBytes(folder)];
+      const used = fs.usedFraction(folder);
+      const bytes = fs.partitionBytes(folder);
       if (!ready || (bytes > 0 && (1 - used) * bytes < PROBE_BYTES)) return false;
       writeWhole(fs, path, new Uint8Array(PROBE_BYTES), true);
       fs.remove(path);

@@ -238,8 +238,9 @@ export class Turns {
   #noteConfirmed(): void {
     const { isShared, limit } = this.#deps.replicas;
     const { dispatched } = this.#dispatcher;
-    if (isShared && dispatched <= limit)
+    if (isShared && dispatched <= limit) {
       this.#deps.checkpoint.confirmPhyOffset = Math.min(dispatched, this.#log.flushed);
+    }
   }
 
   #sweepQueues(): void {

@@ -81,8 +81,9 @@ export function surveyFolders(fs: FileSystem, root: string, list: FolderList, fi
     if (goesOn) return refusal(empty, `the log continues in ${segmentName(end)}, which no folder has`);
     // A read-only folder is in the settings only because it has files, and these are usually the oldest.
     const readOnly = empty.filter((folder) => list.readOnly.includes(folder));
-    if (readOnly.length > 0 && bases[0]! > 0)
+    if (readOnly.length > 0 && bases[0]! > 0) {
       return refusal(readOnly, `no folder has the log below offset ${bases[0]}`);
+    }
   }
   const doubted = empty.filter((folder) => fs.stat(folder) === undefined || (!isNoted && bases[0]! > 0));
   const warning = (folder: string): string =>

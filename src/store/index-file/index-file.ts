@@ -163,8 +163,9 @@ export class ChainWalk {
     const isInMemory = this.file.writer?.unitInMemory(unit, this.#bytes) === true;
     this.#first = isInMemory || this.#end === 0 ? unit : Math.max(1, unit - BLOCK_UNITS + 1);
     this.#end = unit + 1;
-    if (!isInMemory)
+    if (!isInMemory) {
       yield* this.#read(this.file.layout.unitPosition(this.#first), (this.#end - this.#first) * UNIT_BYTES);
+    }
   }
 
   *#read(position: number, length: number): Steps {

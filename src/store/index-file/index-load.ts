@@ -84,8 +84,9 @@ export function loadIndex(options: IndexOptions): LoadedIndex {
   const { indexMsgTimestamp: claimed } = options;
   // If no full file ends at the checkpoint's time, that time is reset. Otherwise a file that is built again could end
   // at exactly that time, and would count as durable before it is synced.
-  if (claimed > 0 && !files.some((file) => file.isFull && file.header.endTimestamp === claimed))
+  if (claimed > 0 && !files.some((file) => file.isFull && file.header.endTimestamp === claimed)) {
     options.onUnsealed?.(0, rethrow);
+  }
   return options.lastExitClean ? trust(options, files, faults) : verify(options, files, faults);
 }
 
@@ -232,8 +233,9 @@ function verify(options: IndexOptions, files: IndexFile[], faults: Array<string 
       scan.units = 0;
       scan.reason = 'the time that its units count from is not known';
     }
-    if (scan.units < claimed)
+    if (scan.units < claimed) {
       notes.push(`${file.name} keeps ${scan.units} of ${claimed} units (${scan.reason || 'no more are there'})`);
+    }
     const goesOn = full && scan.units > 0 && at + 1 < files.length;
     if (!goesOn) {
       file.slots = scan.slots;

@@ -141,9 +141,11 @@ export class IndexService {
   beginMessage(phyOffset: number): boolean {
     if (phyOffset <= this.#lastMessage || this.#standstill !== undefined) return false;
     const writer = this.#writer;
-    if (writer === undefined || writer.full) this.#nextFile();
-    else if (writer.troubled && writer.backlogBytes > MAX_BACKLOG_BYTES)
+    if (writer === undefined || writer.full) {
+      this.#nextFile();
+    } else if (writer.troubled && writer.backlogBytes > MAX_BACKLOG_BYTES) {
       return this.#stop('too much waits for the disk');
+    }
     this.#lastMessage = phyOffset;
     return true;
   }
@@ -174,8 +176,9 @@ export class IndexService {
     const query = { hash: queryHash(topic, key, 'K'), begin: 0, end: Number.MAX_SAFE_INTEGER };
     for await (const unit of unitsOf(this.#search(query, true))) yield unit.physicalOffset;
     const damaged = this.#files.find((file) => file.damaged);
-    if (damaged !== undefined || this.#lost.isFull)
+    if (damaged !== undefined || this.#lost.isFull) {
       throw new GantryError('STORE_DAMAGED', `${damaged?.path ?? 'the index'} is corrupt; run gantry store rebuild`);
+    }
   }
 
   #search(query: ChainQuery, throws: boolean): KeySearch {
@@ -200,7 +203,8 @@ export class IndexService {
     const lost: ExpectedKey[] = [];
     for (const file of this.#files.slice()) {
       // The keys of a file's first and last record may be stored in the neighbouring files.
-      const [from, to] = [file.header.beginPhyOffset, Math.min(file.header.endPhyOffset, this.#durableOffset)];
+      const from = file.header.beginPhyOffset;
+      const to = Math.min(file.header.endPhyOffset, this.#durableOffset);
       if (to <= keys[0]!.physicalOffset || from >= keys.at(-1)!.physicalOffset || !this.#files.includes(file)) continue;
       const own = keys.filter((key) => key.physicalOffset > from && key.physicalOffset < to && !this.#lost.has(key));
       if (own.length > 0) for (const key of await keysNotIn(deps, file, own)) lost.push(key);

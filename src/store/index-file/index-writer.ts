@@ -230,8 +230,9 @@ export class IndexWriter {
   unitInMemory(unit: number, target: Uint8Array): boolean {
     this.#link();
     let buffer: UnitBuffer | undefined = this.#tail;
-    if (unit < buffer.firstUnit)
+    if (unit < buffer.firstUnit) {
       buffer = this.#pending.find((p) => unit >= p.firstUnit && unit < p.firstUnit + p.count);
+    }
     if (buffer === undefined || unit >= buffer.firstUnit + buffer.count) return false;
     const at = (unit - buffer.firstUnit) * UNIT_BYTES;
     for (let i = 0; i < UNIT_BYTES; i++) target[i] = buffer.bytes[at + i]!;
@@ -513,11 +514,13 @@ export class IndexWriter {
 
   /** Marks those of the pages [first, end) as dirty that differ from the disk, or can't be read. */
   #comparePages(first: number, end: number, scratch: Uint8Array, next: Done): void {
-    const [from, to] = [this.#firstSlotOf(first), this.#firstSlotOf(end)];
+    const from = this.#firstSlotOf(first);
+    const to = this.#firstSlotOf(end);
     const compare: DoneBytes = (_error, got) => {
       const view = viewOf(scratch);
-      for (let slot = from, at = 0; slot < to; slot++, at += SLOT_BYTES)
+      for (let slot = from, at = 0; slot < to; slot++, at += SLOT_BYTES) {
         if (at + SLOT_BYTES > got || view.getInt32(at) !== this.#slots[slot]) this.#slotChanged(slot);
+      }
       next(undefined);
     };
     this.#open(

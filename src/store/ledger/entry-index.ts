@@ -69,7 +69,8 @@ export class EntryIndex {
   /** Returns the last entry that ends at or before `offset`, or -1 if there is none. It is quickest near the end. */
   lastBelow(offset: number): number {
     if (this.end < 0) return -1;
-    let [low, high] = [this.end, this.end + 1];
+    let low = this.end;
+    let high = this.end + 1;
     for (let step = 1; this.endOf(low) > offset; step *= 2) {
       if (low === this.begin) return -1;
       [low, high] = [Math.max(this.begin, low - step), low];
@@ -175,6 +176,7 @@ function baseOf(index: number): number {
 
 function unitAt(view: DataView, at: number): EntryHead | undefined {
   if (view.getInt32(at) !== ENTRY_MAGIC) return undefined;
-  const [pos, size] = [peekI64(view, at + 4), view.getInt32(at + 12)];
+  const pos = peekI64(view, at + 4);
+  const size = view.getInt32(at + 12);
   return { index: peekI64(view, at + 16), term: peekI64(view, at + 24), pos, size };
 }

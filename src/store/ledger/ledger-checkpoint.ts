@@ -91,8 +91,9 @@ export class LedgerCheckpoint {
     if (saved < first.index || !isDeepStrictEqual(this.#index.stored(first.index), first)) return undefined;
     for (let back = this.#deps.report.clean ? 1 : DISTRUSTED_ENTRIES; saved - back > first.index; back *= 4) {
       const unit = this.#index.stored(saved - back);
-      if (unit?.index === saved - back && unit.pos < to && isDeepStrictEqual(unit, headAt(files, unit.pos)))
+      if (unit?.index === saved - back && unit.pos < to && isDeepStrictEqual(unit, headAt(files, unit.pos))) {
         return unit;
+      }
     }
     return undefined;
   }

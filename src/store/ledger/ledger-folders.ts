@@ -34,7 +34,8 @@ export function loadLogFiles(fs: FileSystem, config: MessageStoreConfig, logger:
     loadSegments({ fs, paths, size, setting: 'mappedFileSizeCommitLog', derived: false, logger });
   const plain = load(list.older);
   const entries = load([...list.writable, ...list.readOnly]);
-  const [last, first] = [plain.at(-1), entries[0]];
+  const last = plain.at(-1);
+  const first = entries[0];
   if (last !== undefined && first !== undefined && last.end !== first.base) {
     throw new GantryError(
       'STORE_DAMAGED',

@@ -207,7 +207,9 @@ export class Ledger {
   append(bytes: Uint8Array): number {
     const { guard, appender, turns } = this.#deps;
     if (guard.unwritableReason !== undefined) throw new GantryError('STORE_UNWRITABLE', guard.unwritableReason);
-    const [log, record, view] = [this.#log, this.#record, viewOf(bytes)];
+    const log = this.#log;
+    const record = this.#record;
+    const view = viewOf(bytes);
     turns.ask();
     for (let at = 0; at < bytes.length; at += record.frameSize) {
       checkEntry(bytes, view, at, record);
@@ -341,7 +343,8 @@ function misplaced(index: number, pos: number, here: number | string): GantryErr
 
 function wholeEntries(bytes: Uint8Array, length: number, first: number): Entries {
   const view = viewOf(bytes);
-  let [at, last] = [0, first - 1];
+  let at = 0;
+  let last = first - 1;
   for (; at + ENTRY_HEAD_BYTES <= length && headBytesAt(view, at) > 0 && at + frameSizeAt(view, at) <= length; last++) {
     at += frameSizeAt(view, at);
   }

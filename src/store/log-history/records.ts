@@ -27,7 +27,8 @@ export function isSameRecord(ours: Uint8Array, theirs: Uint8Array, offset: numbe
   const view = viewOf(theirs);
   const at = headBytesAt(view, 0);
   if (theirs.length < at + MIN_RECORD_BYTES || peekI64(view, at + PHYSICAL_OFFSET_AT) !== offset + at) return false;
-  const [from, to] = [at + QUEUE_OFFSET_AT, storeTimeAt(view, at) + 8];
+  const from = at + QUEUE_OFFSET_AT;
+  const to = storeTimeAt(view, at) + 8;
   return ours.length >= to && sameBytes(ours, from, theirs, from, to - from);
 }
 
@@ -37,7 +38,8 @@ export function isSameRecord(ours: Uint8Array, theirs: Uint8Array, offset: numbe
  * damage. Both arrays hold at least MIN_RECORD_BYTES.
  */
 export function contradicts(ours: Uint8Array, theirs: Uint8Array): boolean {
-  const [ourView, theirView] = [viewOf(ours), viewOf(theirs)];
+  const ourView = viewOf(ours);
+  const theirView = viewOf(theirs);
   if (ourView.getInt32(BODY_CRC_AT) !== theirView.getInt32(BODY_CRC_AT)) return true;
   // The times of two histories differ in several of their low bits. Damage flips one bit, or changes the high bits too.
   const isOtherTime = (field: number): boolean =>

@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import { findSharedEnd } from './search.ts';
 
 test('the search finds where two logs diverge, wherever each begins and ends', async () => {
-  const [from, to] = [3, 12];
+  const from = 3;
+  const to = 12;
   for (let theirFrom = 0; theirFrom <= 14; theirFrom++) {
     for (let theirTo = theirFrom; theirTo <= 14; theirTo++) {
       for (let fork = 0; fork <= 14; fork++) {

@@ -25,7 +25,8 @@ export async function findSharedEnd(
   to: number,
   probe: (at: number, limit: number) => Promise<Probe>,
 ): Promise<Comparison> {
-  let [low, high] = [from, to];
+  let low = from;
+  let high = to;
   let sharedEnd: number | undefined;
   // The search begins at the end of the shorter log, because the logs are usually equal up to there.
   for (let at = high - 1; low < high; ) {

@@ -19,8 +19,9 @@ test('a save in slices that is abandoned at any moment leaves the disk as the me
     deleted.abandon();
     const isSaved = await saving;
     outcomes.add(isSaved);
-    for (const one of [deleted, DeletedTopics.load(fs, '/store', silentLogger)])
+    for (const one of [deleted, DeletedTopics.load(fs, '/store', silentLogger)]) {
       assert.deepEqual([one.endOf('old'), one.endOf('T0'), one.endOf('T2499')], isSaved ? [10, 20, 20] : [10, 0, 0]);
+    }
   }
   assert.equal(outcomes.size, 2);
 });

@@ -18,7 +18,8 @@ interface Saved {
 }
 
 /** The text around the entries. An object with many keys would take several times as long to build as their text. */
-const [HEAD, TAIL] = ['{"version":1,"ends":{', '}}'];
+const HEAD = '{"version":1,"ends":{';
+const TAIL = '}}';
 
 const QUEUE_FOLDERS = ['consumequeue', 'batchconsumequeue', 'consumequeue_ext'];
 

@@ -375,8 +375,9 @@ export function dropQueueBounds(
 ): void {
   const earlier: BoundsByQueue = new Map();
   for (const { topic, queueId, minOffset } of beginnings) {
-    if (minOffset > 0)
+    if (minOffset > 0) {
       raiseBound(earlier, topic, queueId, { bound: minOffset, physicalEnd: -1, minOffset, minPhysicalOffset: -1 });
+    }
   }
   if (earlier.size > 0) {
     const { logicsPhysicalOffset } = checkpoint;

@@ -59,8 +59,9 @@ export class BatchEncoder {
     this.total = 0;
     this.starts.length = 0;
     const wireBytes = request.bodyEnd - request.bodyStart;
-    if (wireBytes > maxMessageSize)
+    if (wireBytes > maxMessageSize) {
       return this.#refuse(`the batch has ${wireBytes} bytes, the limit maxMessageSize is ${maxMessageSize}`);
+    }
     if ((request.sysFlag & SysFlag.TRANSACTION_MASK) !== 0) return this.#refuse('a batch cannot be transactional');
     const source = this.#source;
     source.topic = request.topic;

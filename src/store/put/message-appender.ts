@@ -320,8 +320,9 @@ export class MessageAppender {
 
   #illegalTopic({ topic }: PutRequest, result: PutResult): PutMessageStatus {
     result.reason = `the topic ${JSON.stringify(topic)} cannot be the name of a folder`;
-    if (this.#kinds.isBlocked(topic))
+    if (this.#kinds.isBlocked(topic)) {
       result.reason += clashesWithDatabase(topic.toUpperCase()) ? ' beside the files of RocksDB' : ' on this disk';
+    }
     return PutMessageStatus.MESSAGE_ILLEGAL;
   }
 

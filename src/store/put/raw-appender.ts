@@ -105,8 +105,9 @@ export class RawAppender {
       return BLANK_BYTES;
     }
     if (size + BLANK_BYTES > room) return this.#refuse(`a record of ${size} bytes does not fit into the file`);
-    if (record.physicalOffset !== log.wrote)
+    if (record.physicalOffset !== log.wrote) {
       return this.#refuse(`the record says that it lies at ${record.physicalOffset}`);
+    }
     const chunk = log.reserve(size);
     // The intact records after it that fit into the chunk are copied with it.
     const limit = Math.min(end, at + chunk.bytes.length - chunk.used, at + room - BLANK_BYTES);

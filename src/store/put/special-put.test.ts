@@ -194,7 +194,8 @@ test('messages of a deleted topic stay in the light queues that they are in, als
 
 test('the quota counts light queues that came from a master, and not those that have expired', async () => {
   const config = { enableLmqQuota: true, maxLmqConsumeQueueNum: 2 };
-  const [master, b] = [new Bench(NOW, config), new Bench(NOW, config)];
+  const master = new Bench(NOW, config);
+  const b = new Bench(NOW, config);
   for (const one of [master, b]) {
     await one.open();
     await offsetsOf(one, '%LMQ%a');

@@ -82,8 +82,9 @@ export class SpecialPuts {
     this.#one = undefined;
     const isInnerBatch = (request.sysFlag & SysFlag.INNER_BATCH) !== 0;
     const given = request.propertyTable;
-    if (!isInnerBatch && given instanceof PropertyTable && this.#placeInOne(given, request.topic))
+    if (!isInnerBatch && given instanceof PropertyTable && this.#placeInOne(given, request.topic)) {
       return PutMessageStatus.PUT_OK;
+    }
     if (!isInnerBatch && !this.#namesInner(request)) return PutMessageStatus.PUT_OK;
     const table = this.#read(request);
     if (!isInnerBatch && given === undefined && this.#placeInOne(table, request.topic)) {

@@ -12,7 +12,9 @@ const ALL = { all: true, codes: new Set<number>() };
 
 /** Opens a store with four messages, each of which begins in a page of its own. `cached` stands for the system. */
 async function open(t: TestContext, cached: Set<number> | undefined) {
-  const [clock, fs, warnings] = [new FakeClock(), new MemoryFileSystem() as FileSystem, [] as string[]];
+  const clock = new FakeClock();
+  const fs = new MemoryFileSystem() as FileSystem;
+  const warnings = [] as string[];
   const openFile = fs.open.bind(fs);
   fs.open = (path, mode): FileHandle =>
     Object.assign(openFile(path, mode), {

@@ -123,8 +123,9 @@ export class MessageReader {
     result.minOffset = queueOffset(min);
     result.maxOffset = queueOffset(max);
     // A former master may have confirmed more than this one has yet. Its consumers wait, and are not moved back.
-    if (offset > max && offset <= (queue?.nextOffset ?? 0))
+    if (offset > max && offset <= (queue?.nextOffset ?? 0)) {
       return answer(result, GetMessageStatus.OFFSET_OVERFLOW_ONE, offset);
+    }
     if (queue === undefined || max === 0) return answer(result, GetMessageStatus.NO_MESSAGE_IN_QUEUE, 0);
     if (offset < min) return answer(result, GetMessageStatus.OFFSET_TOO_SMALL, min);
     if (offset === max) return answer(result, GetMessageStatus.OFFSET_OVERFLOW_ONE, offset);
@@ -146,8 +147,9 @@ export class MessageReader {
     result.maxOffset = queueOffset(queue.maxOffset);
     if (isPlain && this.#coldPages !== undefined && this.#config.coldDataFlowControlEnable) {
       result.coldBytes = 0;
-      for (let i = 0; i < result.count; i++)
+      for (let i = 0; i < result.count; i++) {
         if (this.isCold(result.positions[i]!)) result.coldBytes += result.sizes[i]!;
+      }
     }
   }
 

@@ -112,8 +112,9 @@ export class OlderReads {
 
   #firstOffset(topic: string, queueId: number, local: number): number {
     let first = local;
-    if (local > 0)
+    if (local > 0) {
       for (const source of this.#sources) first = Math.min(first, source.firstOffset(topic, queueId) ?? local);
+    }
     return first;
   }
 
@@ -173,9 +174,11 @@ export class OlderReads {
 
   #matches(filter: TagFilter, bytes: Uint8Array): boolean {
     if (filter.all && filter.record === undefined) return true;
-    const [record, properties] = [this.#record, this.#properties];
-    if (readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.STRUCTURE, record) !== RecordOutcome.RECORD)
+    const record = this.#record;
+    const properties = this.#properties;
+    if (readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) {
       return true;
+    }
     properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
     if (!filter.all && !filter.codes.has(javaHashUtf8(bytes, properties.tagsStart, properties.tagsEnd))) return false;
     return filter.record?.matches(bytes, record.propertiesStart, record.propertiesEnd) ?? true;
@@ -275,7 +278,8 @@ export class OlderReads {
    */
   async completeQuery(inLog: Uint8Array[], query: Omit<KeyQuery, 'below'>): Promise<Uint8Array[]> {
     const limit = this.#limits.get(query.topic);
-    const [since, deletedBelow] = [limit?.appliesToLog ? limit.since : 0, this.#deps.deleted.endOf(query.topic)];
+    const since = limit?.appliesToLog ? limit.since : 0;
+    const deletedBelow = this.#deps.deleted.endOf(query.topic);
     let records = inLog.filter((bytes) => storeTimeIn(viewOf(bytes), 0) >= since && positionOf(bytes) >= deletedBelow);
     const begin = Math.max(query.begin, limit?.since ?? 0);
     for (const source of this.#sources) {

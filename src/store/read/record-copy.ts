@@ -120,8 +120,9 @@ export class RecordCopy {
   #faultOf(bytes: Uint8Array, view: DataView, at: number, size: number, offset: number): string | undefined {
     const record = this.#record;
     const outcome = readRecord(bytes, view, at, at + size, Verify.BODY_CRC, record);
-    if (outcome === RecordOutcome.RECORD && record.totalSize === size && record.physicalOffset === offset)
+    if (outcome === RecordOutcome.RECORD && record.totalSize === size && record.physicalOffset === offset) {
       return undefined;
+    }
     return outcome === RecordOutcome.BAD ? record.reason : NOT_NAMED;
   }
 
@@ -151,8 +152,9 @@ function isRecordOf(view: DataView, at: number, size: number, position: number, 
 }
 
 function isTopic(topic: string, bytes: Uint8Array, { topicStart, topicEnd }: RecordView): boolean {
-  if (topicEnd - topicStart !== topic.length)
+  if (topicEnd - topicStart !== topic.length) {
     return Buffer.from(topic, 'utf8').equals(bytes.subarray(topicStart, topicEnd));
+  }
   for (let i = 0; i < topic.length; i++) {
     if (bytes[topicStart + i] !== topic.charCodeAt(i)) {
       return Buffer.from(topic, 'utf8').equals(bytes.subarray(topicStart, topicEnd));

@@ -53,9 +53,11 @@ export function* rejectedBy(
     const bodyEnd = bodyEndOf(view, at, size);
     if (bodyEnd < 0 || size - bodyEnd > END_BYTES) return;
     const magic = view.getInt32(at + 4);
-    if (size > MAX_WHOLE_BYTES)
+    if (size > MAX_WHOLE_BYTES) {
       ends.push({ index, magic, position: positions[index]! + bodyEnd, size: size - bodyEnd });
-    else if (!passes(filter, bytes, view, at + bodyEnd, at + size, magic)) rejected.push(index);
+    } else if (!passes(filter, bytes, view, at + bodyEnd, at + size, magic)) {
+      rejected.push(index);
+    }
   });
   if (ends.length === 0) return rejected;
   const endPositions = ends.map(({ position }) => position);

@@ -73,7 +73,8 @@ async function checkKeys({ store }: Bench, messages: readonly Stored[]): Promise
 function checkOffline({ fs }: Bench, messages: readonly Stored[]): void {
   const times = new LogTimes(fs, ROOT, new LogFiles(fs, ROOT, {}), readMarks(fs, ROOT));
   for (const time of someTimes(messages)) {
-    const [start, end] = [times.startOf(time), times.endOf(time)];
+    const start = times.startOf(time);
+    const end = times.endOf(time);
     const first = messages.find((message) => message.time >= time);
     assert.ok(first === undefined ? start > messages.at(-1)!.place : start === first.place, `offline since ${time}`);
     assert.ok(end > (messages.findLast((message) => message.time < time)?.place ?? -1), `offline until ${time}`);

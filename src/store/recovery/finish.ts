@@ -31,8 +31,9 @@ export async function cutLog(recovery: Recovery, { end, damage }: ScanResult): P
   if (plan.remove === 'bytes') {
     const { path, base } = segmentAt(files, end) ?? files.at(-1)!;
     const { tornFrom } = recovery.damage;
-    if (damage !== undefined)
+    if (damage !== undefined) {
       logger.warn(`${path}: byte ${end - base} (offset ${end}): ${damage}; the log is truncated there`);
+    }
     if (end < tornFrom) {
       const text = `the log was durable up to ${tornFrom} and ends at ${end} now: what was between is lost`;
       logger.error(text);

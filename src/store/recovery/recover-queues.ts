@@ -188,8 +188,9 @@ export class QueueEnds {
       dirty = holdsBytes(step, 0, got * CQ_UNIT_BYTES);
     }
     if (physicalEnd < 0) physicalEnd = lastPhysicalEnd(store, queue, end);
-    if (end > first && from > first && store.readUnitsSync(queue, first, 1, step) === 1)
+    if (end > first && from > first && store.readUnitsSync(queue, first, 1, step) === 1) {
       queue.minPhysicalOffset = placeOf(view);
+    }
     if (dirty || queue.files.length > Math.floor((end - first) / store.unitsPerFile) + 1) this.#dirty.push(queue);
     queue.resetTo(end, physicalEnd);
     return true;

@@ -10,14 +10,22 @@ import { recoverQueueStart } from './recover-queues.ts';
  * queue.
  */
 export function trimSecondSide(queues: CombinedQueues, logMinimum: number): void {
-  const [leading, following] = [queues.sides[queues.leader], queues.sides[queues.follower]];
+  const leading = queues.sides[queues.leader];
+  const following = queues.sides[queues.follower];
   for (const copy of [...following.all()]) {
     const queue = queues.find(copy.topic, copy.queueId);
     if (queue === copy) continue;
-    if (queue === undefined) following.removeQueue(copy);
-    else if (queue.isFresh || queue.maxOffset < copy.firstKept || differ(leading, queue, following, copy, logMinimum))
+    if (queue === undefined) {
+      following.removeQueue(copy);
+    } else if (
+      queue.isFresh ||
+      queue.maxOffset < copy.firstKept ||
+      differ(leading, queue, following, copy, logMinimum)
+    ) {
       following.clear(copy);
-    else if (copy.maxOffset > queue.maxOffset) following.dropTail(copy, queue.maxOffset, queue.maxPhysicalEnd);
+    } else if (copy.maxOffset > queue.maxOffset) {
+      following.dropTail(copy, queue.maxOffset, queue.maxPhysicalEnd);
+    }
   }
 }
 

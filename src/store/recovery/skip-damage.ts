@@ -87,8 +87,9 @@ export function writePlanned(
     const bytes = placeholderBytes(one, propertyCrc);
     const there = bytesAt(file, one.start, one.size);
     if (there === undefined) continue;
-    if (!sameBytes(there, 0, bytes, 0, bytes.length))
+    if (!sameBytes(there, 0, bytes, 0, bytes.length)) {
       file.handle().writeSync(bytes, 0, bytes.length, one.start - file.base);
+    }
     written.add(file);
   }
   for (const file of written) file.handle().syncSync();

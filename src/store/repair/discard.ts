@@ -70,7 +70,8 @@ export class DamageDiscard {
 
   /** Returns whether the damage has changed since the last offer, or the operator has accepted that offer. */
   get isDue(): boolean {
-    const [places, offered] = [this.#places().map(keyOf).join(), this.#offered];
+    const places = this.#places().map(keyOf).join();
+    const offered = this.#offered;
     if (places === '') offered.places = '';
     return places !== '' && (places !== offered.places || offered.number === this.#deps.config.gantryDiscardDamage);
   }
@@ -78,7 +79,8 @@ export class DamageDiscard {
   /** @throws GantryError IO, DISK_FULL */
   async run(): Promise<void> {
     const { config, log, logger, recordEvent, repairer } = this.#deps;
-    const [places, { cuts }] = [this.#places(), log];
+    const places = this.#places();
+    const { cuts } = log;
     this.#offered = { places: places.map(keyOf).join(), number: -1 };
     const replacements = new Map<number, Replacement>();
     for (const place of places) await this.#plan(place, replacements);
@@ -119,12 +121,14 @@ export class DamageDiscard {
     let at = kind === 'records' || start === file.base ? start : Math.min(await nextFrame(start), ...units.keys());
     let storeTimestamp = await this.#timeBefore(file, at);
     while (at < Math.min(end, stop) && log.files.includes(file) && !isFiller(file, at)) {
-      const [unit, frame] = [units.get(at), frameAt(file, at, Verify.BODY_CRC)];
+      const unit = units.get(at);
+      const frame = frameAt(file, at, Verify.BODY_CRC);
       if (frame !== undefined && (unit === undefined || isNamedBy(unit, frame))) {
         storeTimestamp = frame.record.storeTimestamp;
         // A repair may have taken the placeholder from a member that discarded first. The number must stay the same.
-        if (isPlaceholder(frame.bytes, frame.record))
+        if (isPlaceholder(frame.bytes, frame.record)) {
           replacements.set(at, { bytes: frame.bytes.slice(), lost: lostName(unit, at, at + frame.bytes.length) });
+        }
         at += frame.bytes.length;
         continue;
       }
@@ -168,11 +172,12 @@ export class DamageDiscard {
   /** Nothing else records a DLedger entry's index and term, so they are kept if the rest of its head is right. */
   #writeEntryHead(file: SegmentFile, at: number, entry: Uint8Array): void {
     const { index, term, pos, size } = readEntryHead(viewOf(bytesAt(file, at, ENTRY_HEAD_BYTES)!), 0);
-    if (pos !== at && size !== entry.length)
+    if (pos !== at && size !== entry.length) {
       throw new GantryError(
         'STORE_DAMAGED',
         `the head of the DLedger entry at ${at} is destroyed, and cannot be replaced`,
       );
+    }
     writeEntryHead(viewOf(entry), 0, index, term, at, entry.length);
   }
 
@@ -195,8 +200,9 @@ export class DamageDiscard {
       for (let queueOffset = low; queueOffset < queue.maxOffset; queueOffset++) {
         const { position, size } = await read(queueOffset);
         if (position >= end) break;
-        if (position + size > start && size !== FILLER_SIZE)
+        if (position + size > start && size !== FILLER_SIZE) {
           units.set(position - headBytes, { topic, queueId, queueOffset, size });
+        }
       }
     }
     return units;

@@ -34,9 +34,11 @@ export async function writeFirstSums(
   verify: Verify,
 ): Promise<{ lastRecord: number; end: number }> {
   const sums = new SumTable(fs, root, log.fileSize);
-  const [reader, record] = [new LogReader(), new RecordView()];
+  const reader = new LogReader();
+  const record = new RecordView();
   let buffer = new Uint8Array(Math.min(WINDOW_BYTES, log.fileSize));
-  let [lastRecord, at] = [log.start, log.start];
+  let lastRecord = log.start;
+  let at = log.start;
   while (at < log.end) {
     const from = at;
     const fileEnd = from - (from % log.fileSize) + log.fileSize;

@@ -26,10 +26,12 @@ export async function soundRecordsIn(
   end: number,
   read: (from: number, to: number) => Promise<Uint8Array>,
 ): Promise<Map<number, Uint8Array>> {
-  const [reader, view] = [new LogReader(), new RecordView()];
+  const reader = new LogReader();
+  const view = new RecordView();
   const records = new Map<number, Uint8Array>();
   // The search goes backwards, until it has met a record that begins at or before `start`.
-  let [from, to] = [start, end];
+  let from = start;
+  let to = end;
   for (let isDone = false; !isDone; [from, to] = [Math.max(file.base, from - SEARCH_BYTES), from]) {
     const bytes = await read(from, Math.min(file.end, to + RECORD_HEAD_BYTES));
     isDone = from === file.base || start - from >= MAX_COMPARED_BYTES;
@@ -57,7 +59,8 @@ export function framesOf(
   end: number,
   fileEnd: number,
 ): { frames: number[]; used: number } | string {
-  const [reader, record] = [new LogReader(), new RecordView()];
+  const reader = new LogReader();
+  const record = new RecordView();
   const frames: number[] = [];
   reader.setWindow(bytes, start, bytes.length, fileEnd);
   while (reader.position < end) {
@@ -65,8 +68,9 @@ export function framesOf(
     const found = reader.next(Verify.BODY_CRC, record);
     if (found === Found.DAMAGE) return `has no intact record at ${at} (${reader.reason})`;
     if (found === Found.TOO_FEW_BYTES) return `has no record that ends by ${end}`;
-    if (found === Found.FILE_END)
+    if (found === Found.FILE_END) {
       return end === fileEnd ? { frames, used: at + BLANK_BYTES - start } : 'has a filler there';
+    }
     frames.push(at);
   }
   return { frames, used: end - start };
@@ -79,9 +83,11 @@ export function fillerIn(bytes: Uint8Array, start: number, file: SegmentFile): n
   for (const [magic, before] of [['cbd43194', 4] as const, ['ffffffff', 0] as const]) {
     const needle = Buffer.from(magic, 'hex');
     for (let at = buffer.indexOf(needle, before); at >= 0; at = buffer.indexOf(needle, at + 1)) {
-      const [filler, sizeAt] = [start + at - before, before > 0 ? at - 4 : at + 4];
-      if (sizeAt + 4 <= buffer.length && buffer.readInt32BE(sizeAt) === file.end - filler && isFiller(file, filler))
+      const filler = start + at - before;
+      const sizeAt = before > 0 ? at - 4 : at + 4;
+      if (sizeAt + 4 <= buffer.length && buffer.readInt32BE(sizeAt) === file.end - filler && isFiller(file, filler)) {
         return filler;
+      }
     }
   }
   return undefined;

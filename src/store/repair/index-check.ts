@@ -29,8 +29,9 @@ export class IndexCheck {
     if ((record.sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_ROLLBACK) return;
     const { physicalOffset, storeTimestamp } = record;
     const { keysStart, keysEnd, uniqKeyStart, uniqKeyEnd } = properties;
-    if (uniqKeyEnd > uniqKeyStart)
+    if (uniqKeyEnd > uniqKeyStart) {
       this.#keys.push({ hash: keyHash(seed, bytes, uniqKeyStart, uniqKeyEnd), physicalOffset, storeTimestamp });
+    }
     for (let start = keysStart, end = start; start < keysEnd; start = ++end) {
       while (end < keysEnd && bytes[end] !== SPACE) end++;
       if (end > start) this.#keys.push({ hash: keyHash(seed, bytes, start, end), physicalOffset, storeTimestamp });

@@ -23,7 +23,8 @@ export class KeptBytes {
 
   /** Returns the path of the new file. @throws GantryError IO, DISK_FULL. */
   keep(offset: number, bytes: Uint8Array): string {
-    const [fs, folder] = [this.#fs, this.folder];
+    const fs = this.#fs;
+    const folder = this.folder;
     makeDirectoryDurably(fs, folder);
     const sizeOf = (name: string): [string, number] => [name, fs.stat(`${folder}/${name}`)?.size ?? 0];
     this.#sizes ??= new Map(fs.list(folder).sort().map(sizeOf));

@@ -120,7 +120,9 @@ export class LogCheck {
   /** Passes the intact records at the front of `bytes` to the checks of queues and index. */
   #walk(bytes: Uint8Array, from: number, fileEnd: number, unrepaired: readonly Place[], onTime?: TimeListener): Found {
     const { queues, index } = this.#deps;
-    const [reader, record, properties] = [this.#reader, this.#record, this.#properties];
+    const reader = this.#reader;
+    const record = this.#record;
+    const properties = this.#properties;
     const topics = new ByteTable<{ name: string; seed: number }>();
     reader.setWindow(bytes, from, bytes.length, fileEnd);
     for (;;) {
@@ -153,8 +155,9 @@ export class LogCheck {
       const bytes = await repairer.read(file, start, Math.min(file.end, start + STEP_BYTES));
       if (!holds()) return;
       for (const place of repairer.badBlocks(start, bytes)) await repairer.repair(place);
-      for (let at = Math.max(0, from - start); at < bytes.length; at += BLOCK_BYTES)
+      for (let at = Math.max(0, from - start); at < bytes.length; at += BLOCK_BYTES) {
         isEmpty &&= isZeros(bytes.subarray(at, at + BLOCK_BYTES));
+      }
     }
     if (holds()) sums.endFile(from, isEmpty ? Rest.ZEROS : Rest.ANY);
   }

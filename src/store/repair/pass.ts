@@ -91,7 +91,8 @@ export class Pass {
   /** @throws GantryError IO, DISK_FULL. The pass then goes on after the place where the step failed. */
   async step(): Promise<void> {
     const { clock, log, check } = this.#deps;
-    const [began, bytesBefore] = [clock.monotonic(), check.checkedBytes];
+    const began = clock.monotonic();
+    const bytesBefore = check.checkedBytes;
     const [place] = this.#revisits.values();
     if (place !== undefined) return await this.#checkAgain(place);
     if (this.#hasEnded && this.#isOver) this.#position = 0;

@@ -104,7 +104,10 @@ export class QueueCheck {
     const isPlaced = (i: number): boolean =>
       i >= 0 && i < count && unitOffset(view, i * CQ_UNIT_BYTES) === units[3 * i];
     for (let i = 0; i < count; i++) {
-      const [at, position, size, tag] = [i * CQ_UNIT_BYTES, units[3 * i]!, units[3 * i + 1]!, units[3 * i + 2]!];
+      const at = i * CQ_UNIT_BYTES;
+      const position = units[3 * i]!;
+      const size = units[3 * i + 1]!;
+      const tag = units[3 * i + 2]!;
       // The tag code of a delayed message is its time, and with an extension it is an address.
       const hasTag = queue.topic !== SCHEDULE_TOPIC && !isExtAddress(view, at);
       if (isPlaced(i) && unitSize(view, at) === size && (!hasTag || unitTag(view, at) === tag)) continue;

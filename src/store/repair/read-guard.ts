@@ -103,7 +103,8 @@ export class RepairingGuard implements ReadGuard {
 
   /** Fills `target`, and returns the blocks in it that fail their sums. */
   async #readBlocks(offset: number, target: Uint8Array, isPaced: boolean, cuts: number): Promise<Place[]> {
-    const [log, repairer] = [this.#log, this.#repairer];
+    const log = this.#log;
+    const repairer = this.#repairer;
     const { sums } = repairer;
     const read = async (from: number, bytes: Uint8Array): Promise<void> => {
       const poll = (): void => {
@@ -158,7 +159,8 @@ export class RepairingGuard implements ReadGuard {
     }
     const [first] = isCovered ? [] : recordStarts(bytes, start);
     if (first === undefined) return [];
-    const [reader, record] = [new LogReader(), new RecordView()];
+    const reader = new LogReader();
+    const record = new RecordView();
     reader.setWindow(bytes, start, bytes.length, file.end);
     const entry = first - ENTRY_HEAD_BYTES;
     reader.position =
@@ -171,10 +173,12 @@ export class RepairingGuard implements ReadGuard {
   }
 
   async #repairRecord(offset: number, size: number): Promise<boolean> {
-    const [log, repairer] = [this.#log, this.#repairer];
+    const log = this.#log;
+    const repairer = this.#repairer;
     const file = segmentAt(log.files, offset);
-    if (file === undefined || log.isClosed || size <= 0 || offset + size > Math.min(log.committed, file.end))
+    if (file === undefined || log.isClosed || size <= 0 || offset + size > Math.min(log.committed, file.end)) {
       return false;
+    }
     const before = repairer.book.mended.log;
     const frame = file.base >= log.entriesFrom ? Math.max(file.base, offset - ENTRY_HEAD_BYTES) : offset;
     const start = repairer.sums.blockOf(frame);
@@ -191,8 +195,9 @@ export class RepairingGuard implements ReadGuard {
     // only if a record does begin here, as shown by its size field or its physical offset.
     const view = viewOf(bytes);
     const isThere = view.getInt32(offset - start) === size || [...recordStarts(bytes, start)].includes(offset);
-    if (isThere)
+    if (isThere) {
       await repairer.repair(await this.#check.damagedFrom(file, frame, reader.reason || 'its size is wrong'));
+    }
     return repairer.book.mended.log > before;
   }
 

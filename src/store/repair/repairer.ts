@@ -114,7 +114,8 @@ export class Repairer {
     const { sums } = this;
     const bad: Place[] = [];
     for (let block = start; block < start + bytes.length; block = sums.blockEnd(block)) {
-      const [sum, end] = [sums.get(block), sums.blockEnd(block)];
+      const sum = sums.get(block);
+      const end = sums.blockEnd(block);
       const own = bytes.subarray(block - start, end - start);
       if (sum === undefined || sum.used > own.length || isIntact(sum, own)) continue;
       const reason = `their checksum ${sum.rest === Rest.DOUBTFUL ? 'was wrong before the log was truncated there' : 'is wrong'}`;
@@ -225,20 +226,23 @@ export class Repairer {
       await this.#write(place, currentFile, [[start, whole]]);
       this.#tell(currentFile(), place, origin, kept);
     };
-    if (sum.rest === Rest.DOUBTFUL)
+    if (sum.rest === Rest.DOUBTFUL) {
       return await this.#settleDoubt(start, ours.subarray(0, sum.used), putBack, currentFile);
+    }
     if (fitsSum(sum, ours) && !this.#followsFiller(currentFile(), start)) {
       this.sums.drop(start, end);
       return undefined;
     }
-    if (fitsSum(sum, ours))
+    if (fitsSum(sum, ours)) {
       return await putBack(ours, 'zeros, as they lie behind the last record of the file').then(() => undefined);
+    }
     return await this.#fromSources(async (source) => {
       const theirs = await this.#fetch(source, start, sum.used);
       if (theirs.length < sum.used) return 'lacks them';
       if (!fitsSum(sum, theirs)) return 'has other bytes there';
-      if (!(await this.#isOtherHistory(source, start, ours, theirs, currentFile)))
+      if (!(await this.#isOtherHistory(source, start, ours, theirs, currentFile))) {
         return await putBack(theirs, `those of ${source.name}`).then(() => undefined);
+      }
       // Another program has truncated the log here and written other records. So this sum and the later ones of the
       // file describe bytes that were truncated. The next pass makes new ones.
       this.sums.drop(start, Math.max(end, Math.min(currentFile().end, this.sums.savedEnd())));
@@ -293,7 +297,8 @@ export class Repairer {
     const records = await soundRecordsIn(currentFile(), start, end, (from, to) => this.read(currentFile(), from, to));
     for (const [at, record] of records) {
       // A record that the repair leaves as it is needs no check. Its head may be in a block that the source can't serve.
-      const [from, to] = [Math.max(at, start) - start, Math.min(at + record.length, end) - start];
+      const from = Math.max(at, start) - start;
+      const to = Math.min(at + record.length, end) - start;
       if (sameBytes(ours, from, theirs, from, to - from)) continue;
       const isInBlock = at >= start && at + MIN_RECORD_BYTES <= end;
       const head = isInBlock ? theirs.subarray(at - start) : await this.#fetch(source, at, MIN_RECORD_BYTES);
@@ -424,14 +429,16 @@ export class Repairer {
 
   async #fetch(source: LogSource, offset: number, length: number): Promise<Uint8Array> {
     const { clock } = this.#deps;
-    const [askedAt, away] = [clock.monotonic(), this.#away.get(source.name)];
+    const askedAt = clock.monotonic();
+    const away = this.#away.get(source.name);
     if (away !== undefined && askedAt - away.at < SLOW_RETRY_MS) throw new SourceFailure(away.why);
     this.#away.delete(source.name);
     try {
       return await this.#unlessStopped(readFrom(source, offset, length));
     } catch (error) {
       if (error === OVERTAKEN) throw error;
-      const [at, why] = [clock.monotonic(), errorText(error)];
+      const at = clock.monotonic();
+      const why = errorText(error);
       if (at - askedAt >= SLOW_FAILURE_MS) this.#away.set(source.name, { at, why });
       throw new SourceFailure(why);
     }

@@ -150,7 +150,8 @@ test('a sound store is never taken for damaged, through restarts, cuts, kills an
     await world.pass();
     if (round % 2 === 0) await world.store.close();
     else {
-      const [killed, disk] = [world.store, world.fs.clone({ clock: world.clock })];
+      const killed = world.store;
+      const disk = world.fs.clone({ clock: world.clock });
       await killed.close();
       world.fs = disk;
     }
@@ -260,7 +261,8 @@ test('a start mends a log whose end is zeros, and one with flipped bits everywhe
 });
 
 test('records without sums are mended from a log with the same history, and from no other', async (t) => {
-  const [world, other] = [new World(t), new World(t)];
+  const world = new World(t);
+  const other = new World(t);
   other.clock.advance(60_000);
   await Promise.all([world.fill(), other.fill()]);
   const { copy } = world;
@@ -305,7 +307,8 @@ for (const [where, damaged] of [
   test(`a cut into a block with damage ${where} leaves it in doubt until a copy is compared`, async (t) => {
     const world = new World(t);
     await world.fill();
-    const [kept, cut] = [world.copy!, world.places[470]!];
+    const kept = world.copy!;
+    const cut = world.places[470]!;
     world.copy = undefined;
     await world.open(NO_PASS);
     for (const message of damaged) world.flip(message, COLOUR);
@@ -326,7 +329,8 @@ for (const [where, damaged] of [
 test('damage before a cut is found after a power cut at any step, unless that tears the new sum', async (t) => {
   const world = new World(t);
   await world.fill(100);
-  const [disk, cut] = [world.fs, world.places[90]!];
+  const disk = world.fs;
+  const cut = world.places[90]!;
   let torn = 0;
   for (let steps = 0, isDone = false; !isDone; steps++) {
     world.fs = disk.clone({ clock: world.clock });
@@ -562,7 +566,8 @@ test('by default each byte is read once in a week, also across a restart', async
   const w = new World(t);
   const config = { gantryCheckPauseMillis: 60_000, fileReservedTime: 1000 };
   const logsReadInMinutes = async (): Promise<number> => {
-    const [before, endMs] = [w.figures.checkedBytes, w.clock.monotonic() + 300_000];
+    const before = w.figures.checkedBytes;
+    const endMs = w.clock.monotonic() + 300_000;
     await until(() => w.clock.monotonic() >= endMs, { step: () => w.clock.advance(100) });
     return Math.round((2 * (w.figures.checkedBytes - before)) / w.store.watermarks.wrote) / 2;
   };

@@ -80,7 +80,8 @@ export class SelfRepair {
     this.#repairer = repairer;
     this.#summed = log.committed;
     this.#warnings = new RateLimitedWarning(clock, logger);
-    const [deletedBelow, recordAt] = [(topic: string) => deleted.endOf(topic), (at: number) => reader.recordAt(at)];
+    const deletedBelow = (topic: string) => deleted.endOf(topic);
+    const recordAt = (at: number) => reader.recordAt(at);
     this.#queues = new QueueCheck({ logger, findings, kinds, book, deletedBelow, recordAt });
     this.#index = index && new IndexCheck(index, findings, book);
     this.#check = new LogCheck({ log, repairer, queues: this.#queues, index: this.#index });
@@ -129,8 +130,9 @@ export class SelfRepair {
   /** Call this in each turn in which the log has grown. It costs one comparison until a block is full. */
   logGrew(): void {
     const { committed } = this.#log;
-    if (committed - this.#summed >= BLOCK_BYTES)
+    if (committed - this.#summed >= BLOCK_BYTES) {
       this.#withSums(() => this.#sum(this.#repairer.sums.blockOf(committed)));
+    }
   }
 
   /** Adds the durable bytes to the sums, saves these, and forgets what has expired. */

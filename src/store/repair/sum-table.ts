@@ -110,7 +110,8 @@ export class SumTable {
     for (let at = offset; at < end; at = this.blockEnd(at)) {
       const block = this.blockOf(at);
       const { used = 0, crc = 0, rest = Rest.OPEN } = this.get(block) ?? {};
-      const [from, to] = [block + used, Math.min(end, this.blockEnd(at))];
+      const from = block + used;
+      const to = Math.min(end, this.blockEnd(at));
       if (rest !== Rest.OPEN || from < at || from >= to) continue;
       const added = bytes.subarray(from - offset, to - offset);
       this.#unsaved.set(block, { used: to - block, crc: used === 0 ? longCrc32.of(added) : crc32On(crc, added), rest });

@@ -175,8 +175,10 @@ export class Replication {
   /** Returns the physical offsets of a topic's records that are in the log but not dispatched yet. */
   async undispatched(topic: string): Promise<number[]> {
     const { dispatcher, log } = this.#deps;
-    const [name, found]: [Buffer, number[]] = [Buffer.from(topic), []];
-    const [from, to] = [dispatcher.dispatched, log.committed];
+    const name: Buffer = Buffer.from(topic);
+    const found: number[] = [];
+    const from = dispatcher.dispatched;
+    const to = log.committed;
     if (from >= to) return found;
     await scanLog({
       ...{ files: log.files.filter(({ base }) => base < to), from, to, verify: Verify.STRUCTURE },
@@ -216,10 +218,12 @@ export class Replication {
   #dispatchAgain(queue: ConsumeQueue): void {
     const { kinds, dispatcher, logger } = this.#deps;
     const unit = new Uint8Array(CQ_UNIT_BYTES);
-    const [view, record] = [viewOf(unit), new RecordView()];
+    const view = viewOf(unit);
+    const record = new RecordView();
     for (let queueOffset = queue.minOffset; queueOffset < queue.maxOffset; queueOffset++) {
       if (kinds.queues.readUnitsSync(queue, queueOffset, 1, unit) === 0 || !isUnit(view, 0)) continue;
-      const [offset, size] = [unitOffset(view, 0), unitSize(view, 0)];
+      const offset = unitOffset(view, 0);
+      const size = unitSize(view, 0);
       const file = segmentAt(this.#deps.log.files, offset);
       if (size === FILLER_SIZE || file === undefined) continue;
       const bytes = Buffer.allocUnsafe(size);

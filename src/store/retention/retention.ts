@@ -232,8 +232,9 @@ export class Retention {
     const { clock, config, disk } = this.#deps;
     const requested = this.#requested > 0;
     if (requested) this.#requested--;
-    if (this.#dropped !== undefined && (clock.monotonic() < this.#dropped.retryAt || !(await this.#removeDropped())))
+    if (this.#dropped !== undefined && (clock.monotonic() < this.#dropped.retryAt || !(await this.#removeDropped()))) {
       return;
+    }
     this.obstacle = undefined;
     const level = requested ? undefined : disk.probe();
     this.#skipsGrace = level === undefined || level >= DiskLevel.FORCED;
@@ -276,8 +277,9 @@ export class Retention {
     const expired = this.#isExpired(file);
     if (log.files.length < 2 || !(expired || forced)) return false;
     if (!(await derived.makeDurable(file.end))) return false;
-    for (const floor of this.#floorsOf(file.base, file.end))
+    for (const floor of this.#floorsOf(file.base, file.end)) {
       await floor.prepare?.({ start: file.base, end: file.end, forced });
+    }
     const starts = await this.#queueStarts(file.end);
     // From here to the end of this step there must be no `await`.
     if (this.#stopped || log.files.length < 2 || log.files[0] !== file || derived.durableTo < file.end) return false;

@@ -145,14 +145,16 @@ export class TopicDeletion {
     if (news.length === 0) return;
     const { committed } = log;
     await this.#durable(committed);
-    if (news.some(([, end]) => end > committed))
+    if (news.some(([, end]) => end > committed)) {
       throw new GantryError('RESPONSE', 'it names a deletion beyond the end of this log');
+    }
     // The first record of the new topic has the queue offset 0, and has emptied its queue. So a queue with a record
     // behind the deletion is right as it is, unless the new topic has another kind of queues.
     const hasWrongKind = (topic: string, end: number): boolean =>
       kinds.has(topic) &&
       kinds.of(topic).some((one) => one.maxPhysicalEnd > end && one.isBatch !== kinds.isBatch(topic));
-    const [rebuilt, others] = [new Map<string, number>(), new Map<string, number>()];
+    const rebuilt = new Map<string, number>();
+    const others = new Map<string, number>();
     for (const [topic, end] of news) {
       (end < deleted.endOf(topic) || hasWrongKind(topic, end) ? rebuilt : others).set(topic, end);
       if (slice.step()) await slice.next();

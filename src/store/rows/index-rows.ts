@@ -11,7 +11,11 @@ import { LogFollower, type RowDependencies, type RowMaker, timeOfFile } from './
 import { badRow, END_OF_ROWS, keyOf, LAST_OFFSET, numberAt, readPosition } from './row-database.ts';
 
 const LAST_TIME = Buffer.from('lastStoreTimeStamp');
-const [AT, BLANK, KEY, TAG, UNIQUE] = [0x40, 0x20, 0x4b, 0x54, 0x55];
+const AT = 0x40;
+const BLANK = 0x20;
+const KEY = 0x4b;
+const TAG = 0x54;
+const UNIQUE = 0x55;
 /** Topic and properties are at most 32 KiB each. */
 const MAX_KEY_BYTES = 66 * 1024;
 /**

@@ -45,7 +45,8 @@ export class LogFollower {
   /** Writes the rows of all that is dispatched now. Returns false if the time ran out first. @throws GantryError */
   async catchUp(maxMs: number = Number.POSITIVE_INFINITY): Promise<boolean> {
     const { clock, dispatched } = this.#deps;
-    const [end, deadline] = [dispatched(), clock.monotonic() + maxMs];
+    const end = dispatched();
+    const deadline = clock.monotonic() + maxMs;
     await this.#step.current;
     for (let written = this.#batch.count > 0 ? -1 : this.position; written < Math.min(end, dispatched()); ) {
       if (this.#isPaused || clock.monotonic() > deadline) return false;
@@ -74,7 +75,8 @@ export class LogFollower {
   async #advance(): Promise<void> {
     const { log, dispatched } = this.#deps;
     await this.write();
-    const [from, end] = [Math.max(this.position, log.minimum), dispatched()];
+    const from = Math.max(this.position, log.minimum);
+    const end = dispatched();
     if (from >= Math.min(end, this.#maker.lastEnd)) {
       this.position = Math.max(from, end);
       return;
@@ -137,7 +139,8 @@ class LogWalk {
   }
 
   #visit({ start, used, bytes }: Records, from: number, end: number, visit: Visit): number {
-    const [reader, { fileSize }] = [this.#reader, this.#log];
+    const reader = this.#reader;
+    const { fileSize } = this.#log;
     reader.setWindow(bytes, start, used, from - (from % fileSize) + fileSize);
     reader.position = from;
     for (let at = from; at < Math.min(start + used, end); at = reader.position) {

@@ -37,7 +37,8 @@ async function loadLeftOver(deps: OpenDependencies): Promise<MessageRows | undef
 async function loadOrReplace(deps: OpenDependencies, neededBy: string): Promise<MessageRows> {
   const { fs, config, logger } = deps;
   const root = config.storePathRootDir;
-  const [folder, note] = [`${root}/${ROWS_FOLDER}`, `${root}/${DAMAGE_NOTE}`];
+  const folder = `${root}/${ROWS_FOLDER}`;
+  const note = `${root}/${DAMAGE_NOTE}`;
   let reason = 'the last run found corruption';
   try {
     if (fs.stat(note) === undefined) return await load(deps, neededBy, false);

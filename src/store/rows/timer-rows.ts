@@ -114,7 +114,8 @@ export class TimerRows implements RetentionFloor {
     const changes = [...this.#changes];
     if (changes.length === 0) return;
     await syncLog(log, Math.min(this.#logEnd, log.committed));
-    const [batch, value] = [new WriteBatch(), new Uint8Array(VALUE_BYTES)];
+    const batch = new WriteBatch();
+    const value = new Uint8Array(VALUE_BYTES);
     const view = viewOf(value);
     for (const [, { key, offset, size }] of changes) {
       view.setInt32(0, size);
@@ -131,8 +132,9 @@ export class TimerRows implements RetentionFloor {
     const { db } = this.#deps;
     const to = toMs === undefined ? END_OF_ROWS : keyOf(toMs);
     return db.scan(this.#family, { from: typeof from === 'number' ? keyOf(from) : from, to }, (key, value) => {
-      if (key.length < 8 || value.length !== VALUE_BYTES || value.readInt32BE(0) <= 0)
+      if (key.length < 8 || value.length !== VALUE_BYTES || value.readInt32BE(0) <= 0) {
         throw badRow(db, this.#family, key);
+      }
       return visit(numberAt(key), numberAt(value, 4), value.readInt32BE(0), key);
     });
   }

@@ -66,7 +66,8 @@ export class TransRows implements RowMaker, RetentionFloor {
     this.follower.position = position;
     db.scanSync(this.#family, { to: END_OF_ROWS }, (key, value) => {
       if (key.length <= 8 || value.length !== 8) throw badRow(db, this.#family, key);
-      const [checks, size] = [value.readInt32BE(0), value.readInt32BE(4)];
+      const checks = value.readInt32BE(0);
+      const size = value.readInt32BE(4);
       this.open.set(numberAt(key), { name: key.toString('utf8', 8), size, checks });
       return true;
     });

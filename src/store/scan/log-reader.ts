@@ -78,8 +78,9 @@ export class LogReader {
     const outcome = readFrame(this.bytes, this.view, (position - this.start) | 0, this.length, verify, record);
     if (outcome === RecordOutcome.RECORD) {
       // A stale record from an earlier writer may pass all other checks, but it holds another physical offset.
-      if (record.frameOffset !== position)
+      if (record.frameOffset !== position) {
         return this.#damage(`the record says that it lies at ${record.physicalOffset}`);
+      }
       this.position = position + record.frameSize;
       return Found.RECORD;
     }
@@ -113,7 +114,8 @@ export function* recordStarts(bytes: Uint8Array, start: number): Generator<numbe
     magic = buffer.indexOf(MAGIC_PREFIX, magic + 1)
   ) {
     const at = magic - MAGIC_AT;
-    if (at + RECORD_HEAD_BYTES <= bytes.length && peekI64(view, at + PHYSICAL_OFFSET_AT) === start + at)
+    if (at + RECORD_HEAD_BYTES <= bytes.length && peekI64(view, at + PHYSICAL_OFFSET_AT) === start + at) {
       yield start + at;
+    }
   }
 }

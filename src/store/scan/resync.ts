@@ -35,8 +35,9 @@ export function damagedRun(
   const head = bytesAt(file, start, RECORD_HEAD_BYTES);
   const size = head === undefined ? 0 : viewOf(head).getInt32(0);
   const end = start + size;
-  if (size >= MIN_RECORD_BYTES && end <= stop && (end === limit || isFiller(file, end) || hasRecordHead(file, end)))
+  if (size >= MIN_RECORD_BYTES && end <= stop && (end === limit || isFiller(file, end) || hasRecordHead(file, end))) {
     return { file, start, end, isOne: true, reason };
+  }
   return { file, start, end: nextSound(file, start + 1, stop, verify), isOne: false, reason };
 }
 
@@ -78,7 +79,8 @@ export function frameAt(
   offset: number,
   verify: Verify,
 ): { bytes: Uint8Array; record: RecordView } | undefined {
-  const [reader, record] = [new LogReader(), new RecordView()];
+  const reader = new LogReader();
+  const record = new RecordView();
   // The first round reads the size, and the second one the frame.
   for (let size = BLANK_BYTES; size > reader.length; size = reader.wantedBytes) {
     const bytes = bytesAt(file, offset, size);

@@ -249,8 +249,9 @@ class LogScan {
       } else this.#fill(position, wantedBytes);
       if (reader.bytesLeft >= wantedBytes) return true;
     }
-    if (end - position >= BLANK_BYTES)
+    if (end - position >= BLANK_BYTES) {
       this.#result.damage = `a record of ${wantedBytes} bytes runs past the end of ${path}`;
+    }
     return false;
   }
 

@@ -51,12 +51,14 @@ function derived(fs: MemoryFileSystem): Map<string, string> {
   const walk = (path: string): void => {
     for (const name of fs.list(path).sort()) {
       const inner = `${path}/${name}`;
-      if (fs.stat(inner)!.isDirectory) walk(inner);
-      else
+      if (fs.stat(inner)!.isDirectory) {
+        walk(inner);
+      } else {
         files.set(
           path.endsWith('/index') ? `index ${files.size}` : inner,
           Buffer.from(readWhole(fs, inner)!).toString('latin1'),
         );
+      }
     }
   };
   walk('/store/consumequeue');

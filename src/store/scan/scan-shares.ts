@@ -155,8 +155,9 @@ function hop(
     const size = view.getInt32(at);
     const magic = view.getInt32(at + 4);
     if (magic === MAGIC_BLANK) return { length: at, isFiller: size === file.size - position - at, wanted: 0 };
-    if ((magic !== MAGIC_V1 && magic !== MAGIC_V2) || size < MIN_RECORD_BYTES)
+    if ((magic !== MAGIC_V1 && magic !== MAGIC_V2) || size < MIN_RECORD_BYTES) {
       return { length: at, isFiller: false, wanted: 0 };
+    }
     if (at + size > got) return { length: at, isFiller: false, wanted: size };
     at += size;
   }

@@ -49,8 +49,9 @@ test('a read that is longer than the budget goes alone', () => {
     ['a', 50],
     ['long', 900],
     ['b', 50],
-  ] as const)
+  ] as const) {
     read(name, length);
+  }
   assert.equal(lane.inFlight, 50);
   release();
   assert.equal(lane.inFlight, 900);

@@ -215,11 +215,14 @@ function findSegments({ fs, paths, size, logger }: SegmentFolder): Map<string, s
   for (const path of paths) {
     for (const name of fs.list(path).sort()) {
       const other = folderOf.get(name);
-      if (other !== undefined)
+      if (other !== undefined) {
         throw twoFiles([other, path].map((one) => new SegmentFile(fs, one, Number(name), size, true)));
-      if (SEGMENT_NAME.test(name)) folderOf.set(name, path);
-      else if (fs.stat(`${path}/${name}`)?.isDirectory === false)
+      }
+      if (SEGMENT_NAME.test(name)) {
+        folderOf.set(name, path);
+      } else if (fs.stat(`${path}/${name}`)?.isDirectory === false) {
         logger.warn(`${path}/${name} is not a store file; it is left alone`);
+      }
     }
   }
   return folderOf;

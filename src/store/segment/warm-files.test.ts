@@ -7,7 +7,8 @@ import { WarmFiles } from './warm-files.ts';
 
 /** `limit` stands for ulimit -l, in files. Without it the system has no mapper. */
 function setUp(limit?: number) {
-  const [locked, warnings] = [new Set<number>(), [] as string[]];
+  const locked = new Set<number>();
+  const warnings = [] as string[];
   const mapper: FileMapper = {
     pageBytes: 4096,
     map({ path }, _position, length, { lock }, done) {

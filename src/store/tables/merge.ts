@@ -22,7 +22,8 @@ const IMPORTS: Record<TableLayout, readonly TableLayout[]> = { json: [], v1: ['j
 const NAMED = 10;
 
 function judge(own: TableCopy, other: TableCopy): Verdict {
-  const [ours, theirs] = [versionOf(own.json), versionOf(other.json)];
+  const ours = versionOf(own.json);
+  const theirs = versionOf(other.json);
   const isImported = IMPORTS[own.layout].includes(other.layout);
   if (isImported && theirs.counter > ours.counter) return 'wins';
   // Offsets get a new version only after many commits. So two copies may differ although their versions are equal or
@@ -45,7 +46,8 @@ export function mergeCopies(
   for (const other of others) {
     const verdict = judge(own, other);
     for (const field of ENTRY_FIELDS[name]) {
-      const [ours, theirs] = [objectOf(json[field]), objectOf(other.json[field])];
+      const ours = objectOf(json[field]);
+      const theirs = objectOf(other.json[field]);
       if (verdict === 'replaces') json[field] = theirs;
       else if (verdict !== 'outdated') json[field] = join(ours, theirs, chooser(name, verdict));
     }
@@ -74,13 +76,15 @@ function chooser(name: TableName, verdict: 'wins' | 'adds'): Choose {
 
 function join(ours: JsonObject, theirs: JsonObject, choose: Choose): JsonObject {
   const joined = new Map(Object.entries(ours));
-  for (const [key, entry] of Object.entries(theirs))
+  for (const [key, entry] of Object.entries(theirs)) {
     joined.set(key, joined.has(key) ? choose(ours[key]!, entry) : entry);
+  }
   return Object.fromEntries(joined);
 }
 
 function differences(copy: TableCopy, merged: JsonObject, field: string): string[] {
-  const [had, has] = [objectOf(copy.json[field]), objectOf(merged[field])];
+  const had = objectOf(copy.json[field]);
+  const has = objectOf(merged[field]);
   const kinds = {
     'left out, because a newer copy lacks them': Object.keys(had).filter((key) => !Object.hasOwn(has, key)),
     'taken from another copy': Object.keys(has).filter(

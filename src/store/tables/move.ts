@@ -75,8 +75,9 @@ export function readTable(
     own,
     copies.filter((copy) => copy !== own),
   );
-  for (const error of failures.values())
+  for (const error of failures.values()) {
     notes.push(`${own.path} is used. Another copy may be newer, but cannot be read: ${errorText(error)}`);
+  }
   return {
     ...own,
     json,
@@ -128,8 +129,9 @@ async function moveAll(deps: TableDependencies, root: string, settings: TableSet
     // A later start with enableLmq would prefer lmqConsumerOffset.json, which may be an old export, to the file just
     // written. So that file is set aside.
     const isFromRows = settings.layout === 'json' && table.copies.some(({ layout }) => layout !== 'json');
-    if (name === 'consumerOffsets' && isFromRows && settings.enableLmq === false)
+    if (name === 'consumerOffsets' && isFromRows && settings.enableLmq === false) {
       outdated.push(...['.bak', ''].map((ending) => `${root}/config/${tableFileName(name, true)}${ending}`));
+    }
   }
   const paths = new Set(others.flatMap((layout) => TABLE_NAMES.flatMap((name) => tablePaths(root, layout, name))));
   const old = [...outdated, ...[...paths].filter((path) => !staying.has(path))].filter((path) => fs.stat(path));

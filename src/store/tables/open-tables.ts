@@ -90,8 +90,9 @@ export class OpenTables {
       load(check) {
         const copy = rows.read(check);
         keepDamaged(fs, copy);
-        for (const { text } of copy?.damaged ?? [])
+        for (const { text } of copy?.damaged ?? []) {
           logger.error(`${text}; it is skipped, and kept in ${path}.damaged`, { code: 'CONFIG_FILE' });
+        }
         return copy?.json;
       },
       exportToJson: () => {

@@ -127,7 +127,8 @@ export class TableRows {
     }
     const content = table.toValue(entry, name);
     for (const [keyBytes, valueBytes] of section.format.write(name, content)) {
-      const [key, value] = [keyBytes.toString(BYTES), valueBytes.toString(BYTES)];
+      const key = keyBytes.toString(BYTES);
+      const value = valueBytes.toString(BYTES);
       if (section.known.get(key)?.value !== value) this.#change(section, key, { value, round });
       const row = section.known.get(key)!;
       row.round = round;
@@ -143,7 +144,8 @@ export class TableRows {
 
   /** Durably writes the changes that `compare` has found. */
   async write(): Promise<void> {
-    const [batch, round] = [this.#batch(), this.#round];
+    const batch = this.#batch();
+    const round = this.#round;
     if (batch.count > 0) await this.#database.write(batch, 'synced');
     this.#written(round);
   }
@@ -169,8 +171,9 @@ export class TableRows {
   }
 
   #written(round: number): void {
-    for (const { pending } of this.#sections)
+    for (const { pending } of this.#sections) {
       for (const [key, found] of pending) if (found <= round) pending.delete(key);
+    }
   }
 }
 

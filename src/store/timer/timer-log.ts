@@ -272,8 +272,9 @@ export class TimerLog {
     const keep = position === base ? base : base + this.fileSize;
     const clean = position < this.#last && this.#isZero(position, base);
     const from = clean ? base + this.fileSize : keep;
-    for (let start = this.#last - this.fileSize; start >= from; start -= this.fileSize)
+    for (let start = this.#last - this.fileSize; start >= from; start -= this.fileSize) {
       this.#fs.remove(this.#path(start));
+    }
     if (from < this.#last) this.#fs.syncDirectory(this.folder);
     this.close();
     this.#last = Math.min(this.#last, from);

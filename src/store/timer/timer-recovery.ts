@@ -117,9 +117,11 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     );
   }
   let whole = hasWheel || end === log.first;
-  if (hasWheel) whole = shortenSlots(wheel, log, end, readMs);
-  else if (end > log.first)
+  if (hasWheel) {
+    whole = shortenSlots(wheel, log, end, readMs);
+  } else if (end > log.first) {
     logger.warn(`${wheel.path} is missing or of a wrong length and is built from the timer log`);
+  }
   const since = whole ? wheel.loadedTo : undefined;
   if (!whole || (since !== undefined && since < end)) {
     const built = buildWheel(wheel, log, readMs, end, since);
@@ -219,9 +221,11 @@ function findEnd(log: TimerLog, relied: number, logEnd: number) {
   let base = Math.max(first, limit - fileSize);
   base -= (base - first) % fileSize;
   // Apart from postponed ones, units are in CommitLog order, so those whose records were lost are at the end.
-  while (base > first && !(log.read(base, unit) && unit.offset + unit.size <= logEnd && !unit.isPostponed))
+  while (base > first && !(log.read(base, unit) && unit.offset + unit.size <= logEnd && !unit.isPostponed)) {
     base -= fileSize;
-  let [newestPos, newest] = [-1, -1];
+  }
+  let newestPos = -1;
+  let newest = -1;
   const stop = log.scan(
     base,
     (position, { offset, size, prevPos }) => {

@@ -102,7 +102,8 @@ export class TimerWheel {
 
   #read(path: string): void {
     withFile(this.#fs, path, 'read', (file) => {
-      const [block, empty] = [new Uint8Array(READ_PAGES * PAGE_BYTES), Buffer.alloc(PAGE_BYTES)];
+      const block = new Uint8Array(READ_PAGES * PAGE_BYTES);
+      const empty = Buffer.alloc(PAGE_BYTES);
       for (let first = 0; first < PAGES; first += READ_PAGES) {
         const count = Math.min(READ_PAGES, PAGES - first);
         file.readSync(block, 0, count * PAGE_BYTES, first * PAGE_BYTES);

@@ -65,8 +65,9 @@ export class Requests {
 
   /** Takes note of a success, so that later steps can refer to it. */
   succeeded(step: Step, { body }: Answer): void {
-    if (step.name === 'POP_MESSAGE')
+    if (step.name === 'POP_MESSAGE') {
       for (const { queueOffset } of decodeMessages(body)) this.#popped.push({ step, offset: queueOffset });
+    }
     if (step.fields['f'] === SysFlag.TRANSACTION_PREPARED) this.#open.push(step);
   }
 
@@ -238,8 +239,9 @@ export class Requests {
     };
     const fields = { consumerGroup: consumerGroup!, topic: topic!, queueId: queueId!, offset };
     const follows = { step, fields: handleOf };
-    if (this.#random.int(4) === 0)
+    if (this.#random.int(4) === 0) {
       return { name: 'CHANGE_MESSAGE_INVISIBLETIME', fields: { ...fields, invisibleTime: 2 * HOUR_MS }, follows };
+    }
     if (offset === popped.offset && this.#random.int(4) > 0) this.#popped.splice(at, 1);
     return { name: 'ACK_MESSAGE', fields, follows };
   }

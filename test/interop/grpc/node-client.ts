@@ -135,7 +135,8 @@ async function steady(): Promise<void> {
 async function flood(): Promise<void> {
   const producer = new Producer({ ...common, logger: { ...common.logger, warn() {}, error() {} }, topic: o.topic });
   await producer.startup();
-  let [acknowledged, isOver] = [0, false];
+  let acknowledged = 0;
+  let isOver = false;
   const senders = Array.from({ length: Number(o.count) }, async () => {
     while (!isOver) {
       await producer.send({ topic: o.topic, body: Buffer.alloc(100) }).then(

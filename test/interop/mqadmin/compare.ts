@@ -73,7 +73,8 @@ export interface Pair {
 
 /** The lines that only one of two texts has, at most `most` of each. */
 export function difference(java: string, gantry: string, most = 12): string {
-  const [a, b] = [java.split('\n'), gantry.split('\n')];
+  const a = java.split('\n');
+  const b = gantry.split('\n');
   const only = (lines: string[], others: string[], sign: string): string[] =>
     lines.filter((line) => !others.includes(line)).map((line) => `${sign} ${line.slice(0, 300)}`);
   const lines = [...only(a, b, 'java  ').slice(0, most), ...only(b, a, 'gantry').slice(0, most)];

@@ -83,7 +83,8 @@ export const backup: Suite = {
       name: 'every kind of message comes back from SeaweedFS after a kill under load, and Java goes on',
       async run(env) {
         const s3 = await startSeaweed(prepareProgram('weed'), join(env.dir, 'seaweed'), () => env.freePort());
-        const [bucket, empty] = [bucketAt(s3, 'cluster/all-broker'), bucketAt(s3, 'contract')];
+        const bucket = bucketAt(s3, 'cluster/all-broker');
+        const empty = bucketAt(s3, 'contract');
         try {
           await loseAndRestore(env, s3, bucket);
           await checkContract(empty);

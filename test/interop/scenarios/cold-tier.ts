@@ -13,7 +13,8 @@ import { received, sent } from '../rows.ts';
 import type { Suite } from '../runner.ts';
 import { until } from '../wait.ts';
 
-const [OLD, KEPT] = ['RoundLarge', 'RoundGroup'];
+const OLD = 'RoundLarge';
+const KEPT = 'RoundGroup';
 const COUNT = 40;
 
 export const coldTier: Suite = {

@@ -44,7 +44,8 @@ function ofNewer(name: string, text: string): string {
 
 async function readByBoth(env: Env): Promise<void> {
   const java = env.java.start('config-files', {});
-  const [before, after] = [join(env.dir, 'before'), join(env.dir, 'after')];
+  const before = join(env.dir, 'before');
+  const after = join(env.dir, 'after');
   for (const folder of [before, after]) mkdirSync(folder);
   for (const [name, open] of Object.entries(TABLES)) {
     const text = readFileSync(join(ROOT, 'test/fixtures/broker-config/550-plain-clean', name), 'utf8');

@@ -23,12 +23,16 @@ export const container: Suite = {
       async run(env) {
         const { addr: namesrvAddr } = await env.startNamesrv('gantry');
         const brokerOf = async (brokerName: string) => {
-          const [port, file] = [await env.freePort(), join(env.dir, `${brokerName}.conf`)];
+          const port = await env.freePort();
+          const file = join(env.dir, `${brokerName}.conf`);
           writeBrokerConf(file, { brokerName, port, namesrvAddr: '', storeDir: join(env.dir, brokerName) });
           return { file, isListed: () => isRegistered(namesrvAddr, `127.0.0.1:${port}`) };
         };
-        const [a, b, c] = [await brokerOf('a'), await brokerOf('b'), await brokerOf('c')];
-        const [port, file] = [await env.freePort(), join(env.dir, 'container.conf')];
+        const a = await brokerOf('a');
+        const b = await brokerOf('b');
+        const c = await brokerOf('c');
+        const port = await env.freePort();
+        const file = join(env.dir, 'container.conf');
         const lines = [`listenPort=${port}`, 'bindAddress=127.0.0.1', `namesrvAddr=${namesrvAddr}`];
         writeFileSync(file, [...lines, `brokerConfigPaths=${a.file}:${b.file}`].join('\n'));
         const child = Child.server('Gantry container', process.execPath, [GANTRY_ENTRY, 'container', '-c', file], {

@@ -76,7 +76,8 @@ function withStockConsumers(env: Env): Promise<void> {
   return onStage(
     (options) => env.startBroker('gantry', options),
     async (stage, broker) => {
-      const [namesrv, endpoints] = [broker.namesrvAddr, (await env.startProxy('gantry', broker)).grpcAddr!];
+      const namesrv = broker.namesrvAddr;
+      const endpoints = (await env.startProxy('gantry', broker)).grpcAddr!;
       const kinds = [
         inChild(STOCK_ROWS.java, (options) => env.java.start('contract', { ...options, namesrv })),
         inChild(STOCK_ROWS.go, (options) => env.go.start('contract', { ...options, namesrv })),
@@ -118,8 +119,9 @@ function manyJobs(env: Env): Promise<void> {
       await using worker = new Worker({ ...outside, handler: (message) => runs.push(message.text()) });
       worker.subscribe('jobs');
       await Promise.all([producer.start(), worker.start()]);
-      for (let batch = 0; batch < 100; batch++)
+      for (let batch = 0; batch < 100; batch++) {
         await producer.sendBatch(Array.from({ length: 100 }, (_, at) => ({ topic: 'jobs', body: `${batch} ${at}` })));
+      }
       // A job that is not acknowledged counts as lag until it has run again.
       await until(async () => runs.length >= 10_000 && (await stage.lag('jobs')) === 0, { everyMs: 200 });
       assert.deepEqual([runs.length, new Set(runs).size], [10_000, 10_000]);

@@ -104,8 +104,9 @@ async function sendAllKinds(mq: TestBroker, body: string, keys: string): Promise
   const message = { topic, body, keys, tags: keys, properties: { [keys]: keys } };
   await producer.start();
   try {
-    for (const delay of [{}, {}, { delayLevel: 17 }, { delaySeconds: 5000 }])
+    for (const delay of [{}, {}, { delayLevel: 17 }, { delaySeconds: 5000 }]) {
       await producer.send({ ...message, ...delay });
+    }
     await producer.sendInTransaction(message, async () => 'UNKNOW');
   } finally {
     await producer.close();
@@ -126,9 +127,11 @@ async function everyPage(visit: Visit): Promise<void> {
     for (const route of ['cluster', 'messages', ...PAGES]) {
       await page.goto(`${api.url}/#/${route}`);
       await page.reload();
-      if (route.startsWith('message?'))
+      if (route.startsWith('message?')) {
         await Promise.all([see(page, 'billing'), see(page, '"order": 9007199254740993,')]);
-      else await page.locator('.scroll td:visible').first().waitFor();
+      } else {
+        await page.locator('.scroll td:visible').first().waitFor();
+      }
       await checkLayout(page, `${look}-${route.split('?')[0]}`);
     }
     await see(page, look.includes('chinese') ? '半事务消息' : 'Half messages');
@@ -175,10 +178,12 @@ async function plantNight(visit: Visit): Promise<ApiClient> {
   });
   const { msgId } = await mq.publish(topic, { body: 'reminder', delayLevel: 18 });
   position(mq.broker, 'audit', topic, 0);
-  for (const words of [`cancel orders ${msgId} --yes`, 'reset audit orders --offset 2 --queue 0 --yes'])
+  for (const words of [`cancel orders ${msgId} --yes`, 'reset audit orders --offset 2 --queue 0 --yes']) {
     await gantry.run(words);
-  for (const words of ['config set fileReservedTime 96', 'topics create refunds', 'groups silence audit'])
+  }
+  for (const words of ['config set fileReservedTime 96', 'topics create refunds', 'groups silence audit']) {
     await gantry.run(words);
+  }
   await mq.setQuota('Topic:orders', { sendMessages: 500 });
   findings.raise({ id: 'not-saved', severity: 'warning', text: 'A table could not be saved.', advice: '' });
   findings.clear('not-saved');
@@ -265,7 +270,8 @@ async function packedByKeyboard({ dir, open, after }: Visit): Promise<void> {
 
 async function workOffFailures(visit: Visit): Promise<void> {
   const { mq, api } = await world(visit);
-  let [isFixed, handled] = [false, 0];
+  let isFixed = false;
+  let handled = 0;
   const worker = new Worker({
     namesrvAddr: mq.namesrvAddress,
     group: 'billing',

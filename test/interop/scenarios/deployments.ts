@@ -28,7 +28,10 @@ async function output(program: string, ...words: string[]): Promise<string> {
 
 async function freePorts(env: Env): Promise<Ports> {
   const take = (): Promise<number> => env.freePort();
-  const [broker, namesrv, controller, proxy] = [await take(), await take(), await take(), await take()];
+  const broker = await take();
+  const namesrv = await take();
+  const controller = await take();
+  const proxy = await take();
   return { broker, namesrv, controller, proxy, metrics: (await take()) - 2 };
 }
 
@@ -67,8 +70,9 @@ const fromUnits = withMachines(async (env, next, closing) => {
     return new RegExp(`^${key}=-?/usr/bin/env gantry (.*)`, 'm').exec(text)![1]!.split(' ');
   };
   for (const machine of machines) {
-    for (const unit of readdirSync(join(out, machine.ip)).filter((name) => name.endsWith('.service')))
+    for (const unit of readdirSync(join(out, machine.ip)).filter((name) => name.endsWith('.service'))) {
       machine.start(commandOf(machine, unit, 'ExecStart'));
+    }
   }
   for (const machine of machines) await machine.untilAnswers('broker', ports.metrics, '/readyz?caughtUp');
   const script = 'set -a; . "$0"; exec "$1" -p "JSON.stringify(process.env)"';
@@ -144,7 +148,8 @@ class Pod {
   }
 
   async start(): Promise<void> {
-    const [[configure], [server]] = [this.#spec.initContainers, this.#spec.containers];
+    const [configure] = this.#spec.initContainers;
+    const [server] = this.#spec.containers;
     await this.#run(configure, configure.args).finish();
     this.#run(server, server.args);
     for (const { httpGet } of [server.livenessProbe, server.readinessProbe]) {
@@ -191,8 +196,9 @@ const fromChart = withMachines(async (env, next, closing) => {
   const tlsFolder = join(env.dir, 'tls');
   const { cert, key } = selfSignedCertificate(Date.now());
   mkdirSync(tlsFolder);
-  for (const [name, text] of Object.entries({ 'tls.crt': cert, 'tls.key': key, 'ca.crt': cert }))
+  for (const [name, text] of Object.entries({ 'tls.crt': cert, 'tls.key': key, 'ca.crt': cert })) {
     writeFileSync(join(tlsFolder, name), text);
+  }
   const proxy = next();
   const manifests = await render(env, {
     ports,
@@ -209,7 +215,8 @@ const fromChart = withMachines(async (env, next, closing) => {
     .filter(({ kind }) => kind === 'StatefulSet' || kind === 'Deployment')
     .flatMap(({ kind, metadata, spec }) =>
       Array.from({ length: spec.replicas }, (_, at) => {
-        const [name, machine] = [`${metadata.name}-${at}`, kind === 'Deployment' ? proxy : next()];
+        const name = `${metadata.name}-${at}`;
+        const machine = kind === 'Deployment' ? proxy : next();
         local.set(`${name}.${spec.serviceName}.shop.svc.cluster.local`, machine.ip);
         return new Pod(name, spec.template.spec, machine, manifests, local);
       }),
@@ -257,7 +264,8 @@ const fromCompose = withMachines(async (env, next, closing) => {
   const text = await output(prepareProgram('docker-compose'), '-f', file, 'config', '--format', 'json');
   const { configure, ...services } = JSON.parse(text).services as Record<string, Service>;
   const machines = new Map(Object.keys(services).map((name) => [name, next()]));
-  const [ports, dashboardPort] = [await freePorts(env), await env.freePort()];
+  const ports = await freePorts(env);
+  const dashboardPort = await env.freePort();
   const out = join(env.dir, 'files');
   const proxy = machines.get('proxy')!;
   const localize = (word: string, ip: string): string =>

@@ -39,11 +39,12 @@ async function outcomeOf({ answers, connection, isJava }: Side, step: Step): Pro
   const answer = await connection.request(RequestCode[step.name], fields, step.body);
   answers.set(step, answer);
   // Java builds its queues after it has answered.
-  if (answer.code === 0 && stores > 0 && (isJava || !isRepeat))
+  if (answer.code === 0 && stores > 0 && (isJava || !isRepeat)) {
     await until(async () => (await queueEnd()) >= before + stores, {
       what: `the dispatch of ${step.name}`,
       everyMs: 2,
     });
+  }
   return { code: answer.code, facts: step.facts?.(answer), end: await queueEnd(), remark: answer.remark };
 }
 

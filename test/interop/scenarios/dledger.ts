@@ -38,7 +38,8 @@ class Group {
       const master = await this.sender.send();
       if (master === member) return true;
       const term = Number(/currTerm=(\d+)/.exec(readFileSync(`${this.#folderOf(master)}/currterm`, 'utf8'))![1]);
-      const [from, to] = [this.members.indexOf(master), this.members.indexOf(member)];
+      const from = this.members.indexOf(master);
+      const to = this.members.indexOf(member);
       await this.untilSameLogs();
       const request = { group: NAME, remoteId: `n${from}`, term, transferId: `n${from}`, transfereeId: `n${to}` };
       const body = Buffer.from(JSON.stringify(request));

@@ -273,9 +273,11 @@ async function exchangeHandles(party: Party, other: RunningBroker): Promise<void
 const orderByKey = (language: Language): Scenario => ({
   name: 'order by key through a separate proxy: a failing key stops no other',
   async run(env) {
-    const [keys, steps] = [100, 2];
+    const keys = 100;
+    const steps = 2;
     const party = new Party(env, language, await env.startProxy('gantry', await env.startBroker('gantry', {})));
-    const [topic, group] = [await party.topic('FIFO', 'keys'), `${language}-by-key`];
+    const topic = await party.topic('FIFO', 'keys');
+    const group = `${language}-by-key`;
     await withAdmin(party.broker, (admin) => admin.createSubscriptionGroup(group, { order: 'key' }));
     await party.produce({ topic, kind: 'FIFO', count: keys * steps, groups: keys });
     const consumer = party.start('push', { topic, group, fail: 1, poison: 0 });

@@ -77,7 +77,8 @@ export const javaRest: Suite = {
     {
       name: 'a live client is listed, asked for its state and its stacks, and given one message to consume',
       async run(env) {
-        const [topic, group] = ['RestClient', 'G-RestClient'];
+        const topic = 'RestClient';
+        const group = 'G-RestClient';
         const rows = await env.java.run('produce', { namesrv: env.broker.namesrvAddr, topic, count: 8, keys: true });
         const consumer = consume(env, topic, group);
         await untilConsumed(env.broker.brokerAddr, group, topic);
@@ -116,7 +117,8 @@ export const javaRest: Suite = {
       name: 'a group is reset while it runs, while it is stopped, to a number, and copied',
       async run(env) {
         const { namesrvAddr } = env.broker;
-        const [topic, group] = ['RestReset', 'G-RestReset'];
+        const topic = 'RestReset';
+        const group = 'G-RestReset';
         await env.java.run('produce', { namesrv: namesrvAddr, topic, count: 16 });
         const first = consume(env, topic, group);
         await untilConsumed(env.broker.brokerAddr, group, topic);
@@ -157,7 +159,8 @@ export const javaRest: Suite = {
       // The client waits ten seconds, and forgets what it was told if it has no queues at that moment; so its group is reset for the first time.
       name: 'with useServerSideResetOffset=false the clients of a group move themselves',
       async run(env) {
-        const [topic, group] = ['RestMoved', 'G-RestMoved'];
+        const topic = 'RestMoved';
+        const group = 'G-RestMoved';
         await env.java.run('produce', { namesrv: env.broker.namesrvAddr, topic, count: 16 });
         const consumer = consume(env, topic, group);
         await untilConsumed(env.broker.brokerAddr, group, topic);

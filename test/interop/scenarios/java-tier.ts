@@ -35,7 +35,8 @@ export const javaTier: Suite = {
     {
       name: 'messages that only the tier of a Java broker has are served by Gantry, and by Java again',
       async run(env) {
-        const [storeDir, tier] = [join(env.dir, 'store'), join(env.dir, 'tier')];
+        const storeDir = join(env.dir, 'store');
+        const tier = join(env.dir, 'tier');
         const conf = {
           messageStorePlugIn: 'org.apache.rocketmq.tieredstore.TieredMessageStore',
           tieredBackendServiceProvider: 'org.apache.rocketmq.tieredstore.provider.PosixFileSegment',

@@ -233,7 +233,8 @@ export const liteTopics: Suite = {
           'mqadmin getLiteGroupInfo -p LiteParent -g G-Lite',
         );
         for (const [code, fields] of ADMIN) {
-          const [mine, theirs] = [await shownBy(own!, code, fields), await shownBy(java!, code, fields)];
+          const mine = await shownBy(own!, code, fields);
+          const theirs = await shownBy(java!, code, fields);
           assert.deepEqual(mine, theirs, `${code} ${JSON.stringify(fields)}`);
         }
         const lags = String(shown.find((row) => row['mqadmin'])?.['output']);

@@ -11,7 +11,8 @@ import { JavaSession } from '../steps.ts';
 import type { RunningBroker, SystemKind } from '../system.ts';
 import { until } from '../wait.ts';
 
-const [TIMED, TRANS] = ['RowsTimed', 'RowsTrans'];
+const TIMED = 'RowsTimed';
+const TRANS = 'RowsTrans';
 const CONF = {
   indexRocksDBEnable: true,
   indexFileWriteEnable: false,
@@ -30,7 +31,8 @@ type Admin = (line: string) => Promise<string>;
 async function handOver(env: Env, order: readonly SystemKind[]): Promise<void> {
   const namesrv = (await env.startNamesrv(env.sutKind)).addr;
   const options = { storeDir: join(env.dir, 'store'), namesrvAddr: namesrv, brokerName: 'rows', smallFiles: true };
-  const [java, tool] = [new JavaSession(env.java), env.java.start('mqadmin', {})];
+  const java = new JavaSession(env.java);
+  const tool = env.java.start('mqadmin', {});
   let asked = 0;
   const admin: Admin = async (line) => {
     tool.write(JSON.stringify({ words: `${line} -n ${namesrv}`.split(' ') }));

@@ -137,7 +137,8 @@ async function pairByTheManual(env: Env): Promise<void> {
 async function electedByTheManual(env: Env): Promise<void> {
   const { controllerAddr, namesrvAddr } = await startController(env, 'java');
   const member = () => new Member(env, namesrvAddr, 'elected', underController(controllerAddr)).start('java');
-  const [master, slave] = [await member(), await member()];
+  const master = await member();
+  const slave = await member();
   const sender = new SteadySender([master, slave]);
   await sender.createTopic();
   await untilInSync(controllerAddr, 'elected', 2);

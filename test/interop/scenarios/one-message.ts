@@ -110,7 +110,8 @@ function ofGrpc(language: Language): Suite {
     async run(env) {
       const one = await new Case(env, 'ordinary', false).create();
       const consumer = start(env, 'ordinary', true);
-      const [bad, good] = [await one.send(1), await one.send(2)];
+      const bad = await one.send(1);
+      const good = await one.send(2);
       await Promise.all([gets(consumer, 1), one.reaches(good, 'passed')]);
       await one.expectRefusal(bad);
       await consumer.kill();

@@ -72,11 +72,12 @@ function queueFiles(storeDir: string): Record<string, string> {
       hashes[`${kind}/${name}`] = createHash('sha256').update(bytes).digest('hex');
     }
   }
-  for (const kind of KINDS)
+  for (const kind of KINDS) {
     assert.ok(
       Object.keys(hashes).some((path) => path.startsWith(`${kind}/`)),
       kind,
     );
+  }
   return hashes;
 }
 

@@ -101,7 +101,8 @@ function consuming(name: string, topic: string, start: (env: Env) => Consumer | 
       await producer.close();
       const consumer = await start(env);
       await until('the deliveries', () => received(consumer.rows).length > (WARM_UP_MS / 1000 + 1) * RATE);
-      const [before, began] = [received(consumer.rows).length, performance.now()];
+      const before = received(consumer.rows).length;
+      const began = performance.now();
       await delay(1000 * SECONDS);
       const count = ((received(consumer.rows).length - before) * 1000 * SECONDS) / (performance.now() - began);
       assert.ok(await isLimited(admin, `Group:${topic}`));
@@ -124,7 +125,8 @@ async function ourFlood(env: Env, topic: string): Promise<Client> {
   const producer = new Producer({ ...optionsOf(env), group: 'flood', sendTimeoutMs: 15_000 });
   await producer.start();
   const rows: Row[] = [];
-  let [acknowledged, isOver] = [0, false];
+  let acknowledged = 0;
+  let isOver = false;
   const senders = Array.from({ length: SENDERS }, async () => {
     while (!isOver) {
       await producer.send({ topic, body: BODY }).then(

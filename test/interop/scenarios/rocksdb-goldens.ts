@@ -51,8 +51,9 @@ function bothWays(name: string, settings: Conf): Scenario {
         const sends = sent(await env.java.run('produce', { namesrv, topic: 'GoldenFour', count: ADDED, size: 500 }));
         const found = await drain(env.java, broker, TOPICS);
         assert.equal(found.size, originals.length + (i + 1) * ADDED, kind);
-        for (const { topic, queueId, queueOffset, offsetMsgId } of originals)
+        for (const { topic, queueId, queueOffset, offsetMsgId } of originals) {
           assert.equal(found.get(`${topic}:${queueId}:${queueOffset}`)?.['offsetMsgId'], offsetMsgId);
+        }
         assertContains(found, before, kind);
         assertAcknowledged(found, sends);
         before = found;

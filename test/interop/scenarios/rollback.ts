@@ -155,8 +155,9 @@ async function administer(env: Env, shop: Shop, producer: Producer): Promise<voi
   const file = join(env.dir, 'definitions.yaml');
   writeFileSync(file, DEFINITIONS);
   await gantry.run(`definitions apply ${file} --yes`);
-  for (const topic of ['events', 'news', 'moved', 'deleted'])
+  for (const topic of ['events', 'news', 'moved', 'deleted']) {
     for (const body of ['first', 'second']) await producer.send({ topic, body });
+  }
   for (const topic of ['events', 'news']) await gantry.run(`consume ${topic} --group audit --from-start --count 1`);
   await gantry.run('groups unsubscribe audit news');
   await gantry.run('groups set billing --handler-minutes 10');
@@ -300,8 +301,9 @@ async function withLongRetries(env: Env, shop: Shop, namesrvAddr: string, to: 'r
   // Within an hour of a message's expiry, an unordered wait of over a minute is stored as a copy.
   const first = await env.startBroker('gantry', { ...options, conf: { ...CONF, fileReservedTime: 1 } });
   options.port = portOf(first.brokerAddr);
-  for (const command of ['topics set spread --queues 3', 'groups set shipping --orderly key', 'groups set billing'])
+  for (const command of ['topics set spread --queues 3', 'groups set shipping --orderly key', 'groups set billing']) {
     await shop.gantry.run(command);
+  }
   const producer = await shop.producer();
   const bodies = [0, 1, 2, 3, 4].flatMap((turn) => KEYS.map((key) => `${key} ${turn}`));
   for (const [at, body] of bodies.entries()) {

@@ -13,7 +13,8 @@ import { until } from '../wait.ts';
 
 const topic = 'Orders';
 const GROUPS = ['go', 'grpc', 'java', 'ours'] as const;
-const [OLD, NEW] = ['paid', 'paid || refund'];
+const OLD = 'paid';
+const NEW = 'paid || refund';
 const MESSAGES = Number(process.env['GANTRY_ROLLING_MESSAGES'] ?? 100_000);
 const BATCH = 100;
 const LIMIT_MS = 600_000;
@@ -35,7 +36,8 @@ class Deployment {
 
   /** Adds one member to each group. */
   async add(expression: string): Promise<Stop> {
-    const [env, { endpoints, namesrv }] = [this.#env, this.#addresses];
+    const env = this.#env;
+    const { endpoints, namesrv } = this.#addresses;
     const instance = `member-${this.#own.length}`;
     const own = new PushConsumer({
       namesrvAddr: namesrv,
@@ -57,9 +59,11 @@ class Deployment {
 
   /** Returns the number of different messages of each group. The clients' rows are dropped, to save memory. */
   counts(): number[] {
-    for (const [group, { rows }] of this.#children)
-      for (const row of received(rows.splice(0)))
+    for (const [group, { rows }] of this.#children) {
+      for (const row of received(rows.splice(0))) {
         this.#got.get(group)!.add(String(row['keys'] ?? propertiesOf(row)['KEYS']).trim());
+      }
+    }
     return GROUPS.map((group) => this.#got.get(group)!.size);
   }
 

@@ -33,7 +33,8 @@ async function members(address: string): Promise<string> {
 
 /** A gRPC consumer sends its settings to one proxy, and then receives through the other. */
 async function receiveElsewhere(settingsAt: string, receiveAt: string, brokerName: string): Promise<void> {
-  const [first, second] = [new RawClient(settingsAt, 'roaming'), new RawClient(receiveAt, 'roaming')];
+  const first = new RawClient(settingsAt, 'roaming');
+  const second = new RawClient(receiveAt, 'roaming');
   const filterExpression = { type: FilterType.TAG, expression: '*' };
   const name = { name: 'G-roaming' };
   try {
@@ -75,7 +76,8 @@ export const sharedConsumers: Suite = {
         const javaGrpc = (await env.startProxy('java', broker)).grpcAddr!;
         const java = `127.0.0.1:${portOf(javaGrpc) + 1}`;
         const ours = (await env.startProxy('gantry', broker)).grpcAddr!;
-        const [atJava, atOurs] = [new RawConnection(java), new RawConnection(ours)];
+        const atJava = new RawConnection(java);
+        const atOurs = new RawConnection(ours);
         try {
           // Java's proxy misses what was written before it began to read, so the heartbeats are repeated.
           await until('both proxies list both members', async () => {

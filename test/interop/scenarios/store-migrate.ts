@@ -71,8 +71,9 @@ function offline(name: string, to: string): Scenario {
           ];
           assert.deepEqual(found, [minOffset, maxOffset], `${kind}: ${topic} queue ${queueId}`);
         }
-        for (const { topic, queueId, group, offset } of offsets)
+        for (const { topic, queueId, group, offset } of offsets) {
           assert.equal(await offsetOf(RequestCode.QUERY_CONSUMER_OFFSET, topic, queueId, group), offset);
+        }
         assert.deepEqual([...(await drain(env.java, broker, topics)).keys()].sort(), messages.sort());
         await broker.kill();
       }
@@ -104,8 +105,9 @@ async function online(env: Env): Promise<void> {
       ['file', 'default'],
     ] as const) {
       for (const number of [1, 2, 3]) {
-        if (number === 2)
+        if (number === 2) {
           await assert.rejects(gantry('config', 'set', 'combineAssignOffsetCQType', type, ...atBroker), /is not safe/);
+        }
         assert.equal((await gantry('store', 'migrate', ...atBroker, '--to', to, '--write')).step?.number, number);
         const conf = Object.fromEntries(
           parseProperties(readFileSync(broker.confFile, 'utf8'), broker.confFile).map(({ key, value }) => [key, value]),

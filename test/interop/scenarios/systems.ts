@@ -112,7 +112,8 @@ async function underWine(env: Env): Promise<void> {
 }
 
 async function onExfat(env: Env): Promise<void> {
-  const [image, folder] = [join(env.dir, 'exfat.img'), join(env.dir, 'disk')];
+  const image = join(env.dir, 'exfat.img');
+  const folder = join(env.dir, 'disk');
   writeFileSync(image, '');
   truncateSync(image, 2 ** 30);
   mkdirSync(folder);

@@ -123,8 +123,9 @@ export const timers: Suite = {
         );
         await one.kill();
         await java.close();
-        if (env.sutKind === 'gantry')
+        if (env.sutKind === 'gantry') {
           for (const name of ['timerwheel', 'timerlog']) rmSync(join(storeDir, name), { recursive: true });
+        }
         const two = await env.startBroker(env.sutKind, restarted);
         const kept = far.slice(1);
         const rows = await consume(env, two, 'G-far', idsOf([...near, ...kept]));

@@ -70,8 +70,9 @@ async function setFirstOffsets(namesrvAddr: string, isOld: boolean, brokers: num
   await withAdmin(namesrvAddr, isOld, async (admin) => {
     await until('the route', async () => (await admin.topicRoute('orders'))?.brokerDatas.length === brokers);
     for (const group of ['shop-ordered', 'shop-plain']) {
-      for (const { brokerAddrs } of (await admin.topicRoute('orders'))!.brokerDatas)
+      for (const { brokerAddrs } of (await admin.topicRoute('orders'))!.brokerDatas) {
         await admin.createSubscriptionGroup(group, {}, { brokerAddr: brokerAddrs[0]! });
+      }
       for (const queue of await admin.topicQueues('orders')) await admin.updateConsumerOffset(group, queue, 0);
     }
   });
@@ -110,10 +111,11 @@ function deleteOnOneBroker(namesrvAddr: string, isOld: boolean): Promise<void> {
 async function startShop(env: Env, isOld: boolean, isTeam: boolean) {
   const conf = isOld ? LATE : { ...LATE, ...ACL_CONF };
   const { namesrvAddr } = await (isOld ? startOld(env, conf) : env.startBroker('java', { brokerName: 'java', conf }));
-  if (isTeam)
+  if (isTeam) {
     await (isOld
       ? startOld(env, conf, { namesrvAddr })
       : env.startBroker('java', { namesrvAddr, brokerName: 'java2', conf }));
+  }
   const trialConf = { ...conf, autoCreateTopicEnable: false, gantryTrialBroker: true };
   const startTrial = () =>
     env.startBroker('gantry', { namesrvAddr, brokerName: 'trial', storeDir: join(env.dir, 'trial'), conf: trialConf });
@@ -123,8 +125,9 @@ async function startShop(env: Env, isOld: boolean, isTeam: boolean) {
   const gantry = new Gantry(namesrvAddr, variables);
   const file = join(env.dir, 'definitions.yaml');
   writeFileSync(file, DEFINITIONS);
-  for (const name of isTeam ? ['java', 'java2'] : ['java'])
+  for (const name of isTeam ? ['java', 'java2'] : ['java']) {
     await gantry.run(`definitions apply ${file} -b ${name} --yes`);
+  }
   assert.match(await gantry.run(`definitions apply ${file} -b java`), /Nothing to change/);
   await setFirstOffsets(namesrvAddr, isOld, isTeam ? 2 : 1);
   if (isTeam) await deleteOnOneBroker(namesrvAddr, isOld);
@@ -175,8 +178,9 @@ async function thereAndBack(env: Env, isOld: boolean): Promise<void> {
     load.write('go');
     assert.match(await gantry.run(`${move} --yes --timeout 2m`), /has moved/);
     await gantry.run('topics move orders --finish --yes --timeout 2m');
-    for (const { brokerName, perm } of await gantry.json('topics route orders'))
+    for (const { brokerName, perm } of await gantry.json('topics route orders')) {
       assert.equal(perm, brokerName === to ? 6 : 0);
+    }
     await allArrive();
   }
   load.write('stop');
@@ -193,7 +197,8 @@ async function withDyingTarget(env: Env, isOld: boolean): Promise<void> {
   const shop = await startShop(env, isOld, true);
   const { allArrive, bodies, gantry, load, variables } = shop;
   const move = 'topics move orders --yes --grace 3s --timeout 3m';
-  const [there, finish] = [`${move} --to trial --ignore forgotten`, `${move} --finish --ignore forgotten`];
+  const there = `${move} --to trial --ignore forgotten`;
+  const finish = `${move} --finish --ignore forgotten`;
   await load.until('the filter passes a message', () => bodies('filtered').length > 0);
   await gantry.run('groups create forgotten');
   await gantry.run('consume orders --group forgotten --from-start --count 1');
@@ -272,16 +277,18 @@ async function besideOldMaster(env: Env): Promise<void> {
   const conf = { brokerId: 1, brokerRole: 'SLAVE', gantryDashboardPort: await env.freePort() };
   const slave = await env.startBroker('gantry', { namesrvAddr, brokerName: 'java', conf });
   const gantry = new Gantry(namesrvAddr);
-  for (const words of ['topics create orders --queues 2', 'groups create billing', 'produce orders hello'])
+  for (const words of ['topics create orders --queues 2', 'groups create billing', 'produce orders hello']) {
     await gantry.run(words);
+  }
   await until('the slave has the log', async () => (await gantry.json('replicas progress'))[0]?.behindBytes === 0);
   await until(
     'the slave has the topic',
     async () => (await gantry.json(`topics -b ${slave.brokerAddr}`))[0]?.messages === 1,
   );
   assert.match(await gantry.run('definitions export'), /orders:\n +queues: 2.*billing:/s);
-  for (const words of ['topics', 'topics show orders', 'groups', 'groups show billing', 'lag', 'status', 'stats'])
+  for (const words of ['topics', 'topics show orders', 'groups', 'groups show billing', 'lag', 'status', 'stats']) {
     await gantry.run(words);
+  }
   for (const path of ['overview', 'cluster', 'topics', 'topic?name=orders', 'groups', 'messages?topic=orders']) {
     const answer = await fetch(`http://127.0.0.1:${conf.gantryDashboardPort}/api/${path}`);
     assert.equal(answer.status, 200, `${path}: ${await answer.text()}`);

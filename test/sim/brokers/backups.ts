@@ -41,8 +41,9 @@ async function restoreGroup(stage: Stage): Promise<void> {
   const untilMs = random.int(2) === 0 ? await writeWhatIsLost(stage) : undefined;
   const comeBack = model.keepReadersAway();
   const first = cluster.setUp.mode === 'pair' ? cluster.fixedMaster : pick(random, cluster.members);
-  for (const machine of [...cluster.members, ...(random.int(2) === 0 ? cluster.controllers : [])])
+  for (const machine of [...cluster.members, ...(random.int(2) === 0 ? cluster.controllers : [])]) {
     machine.replaceDisk();
+  }
   const recent = random.int(3) === 0 && untilMs === undefined;
   faults.note(`${first.name} is restored with ${JSON.stringify({ untilMs, recent })}`);
   const deps = first.boot();

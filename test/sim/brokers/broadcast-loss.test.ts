@@ -9,7 +9,8 @@ scenario(
   'a broadcasting member that is moved back after a loss still consumes what it had fetched',
   { mode: 'single', settings },
   async (s) => {
-    const [broker, machine] = [await s.master(), s.machine()];
+    const broker = await s.master();
+    const machine = s.machine();
     const kept = await s.send(5);
     await s.restart(broker);
     await s.healthy();

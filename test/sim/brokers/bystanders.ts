@@ -14,7 +14,8 @@ import { createGroup, createTopic } from './model/feature.ts';
 import { attempt, defaultClientOptionsOf } from './operator.ts';
 import type { Stage } from './stage.ts';
 
-const [TOPIC, GROUP] = ['calm', 'bystanders'];
+const TOPIC = 'calm';
+const GROUP = 'bystanders';
 const KEYS = ['a', 'b', 'c', 'd'];
 const SEND_TIMEOUT_MS = 60_000;
 const PAUSE_MS = 400;
@@ -67,8 +68,9 @@ export class Bystanders {
     this.#isOver = true;
     await Promise.all(this.#sends);
     const missing = (): number[] => [...this.#owed.values()].flat();
-    for (const end = time.elapsed + MAX_DELIVERY_MS; missing().length > 0; await time.sleep(100))
+    for (const end = time.elapsed + MAX_DELIVERY_MS; missing().length > 0; await time.sleep(100)) {
       assert.ok(time.elapsed < end, `the messages ${missing()} never arrive`);
+    }
     await this.#deployments.finish(this.#sends.length);
     const addresses = cluster.members.map(addressOf);
     const { events, failures } = await gatherEvents(addresses, (at) =>

@@ -24,7 +24,8 @@ const RAISED_LIMITS: { broker: SettingTexts; controller: SettingTexts } = {
   controller: { jRaftElectionTimeoutMs: '10000' },
 };
 /** The longest drop-outs that the manual calls harmless under these two sets of limits. */
-const [MAX_DROP_OUT_MS, MAX_RAISED_DROP_OUT_MS] = [2400, 7000];
+const MAX_DROP_OUT_MS = 2400;
+const MAX_RAISED_DROP_OUT_MS = 7000;
 
 export function drawCalmSetUp(mode: Mode, random: Random): SetUp {
   const setUp = drawSetUp(mode, random, { grows: false, hasBucket: false, hasRealTimes: true });

@@ -27,7 +27,9 @@ import { BROKER_NAME, INNER_LOGIN, type SetUp, STORE } from './set-up.ts';
 import type { Process } from './timeline.ts';
 
 const CONFIG_FILE = '/etc/broker.conf';
-const [NAMESRV_PORT, CONTROLLER_PORT, DLEDGER_PORT] = [9876, 9878, 40_911];
+const NAMESRV_PORT = 9876;
+const CONTROLLER_PORT = 9878;
+const DLEDGER_PORT = 40_911;
 export const BROKER_PORT = 10_911;
 
 export function addressOf(broker: Machine): string {
@@ -119,8 +121,9 @@ export class Cluster {
   /** Ends a server silently, and gives its machine a new address. */
   move(machine: Machine): void {
     machine.moveTo(`10.1.${++this.#moves >> 8}.${this.#moves & 255}`);
-    if (this.brokers.includes(machine) && machine.disk.stat(CONFIG_FILE))
+    if (this.brokers.includes(machine) && machine.disk.stat(CONFIG_FILE)) {
       this.edit(machine, { brokerIP1: machine.host });
+    }
   }
 
   brokerAt(address: string): Machine | undefined {

@@ -40,8 +40,9 @@ for (const protocol of ['remoting', 'gRPC']) {
     const machine = s.machine();
     await s.until(await senderOn(s, machine, proxy));
     const second = await senderOn(s, s.machine(), proxy);
-    for (const end = s.time.elapsed + 20_000; s.time.elapsed < end; await s.time.sleep(1000))
+    for (const end = s.time.elapsed + 20_000; s.time.elapsed < end; await s.time.sleep(1000)) {
       assert.equal(await second(), false);
+    }
     machine.end('power cut');
     const diedAt = s.time.elapsed;
     await s.until(second);

@@ -28,11 +28,12 @@ class World {
   connections = 0;
 
   async start(): Promise<void> {
-    for (const code of [ECHO, LOCK, PULL, REGISTER, SEND, UNLOCK])
+    for (const code of [ECHO, LOCK, PULL, REGISTER, SEND, UNLOCK]) {
       this.server.register(code, (request) => {
         this.arrived.push(request.header.required('name'));
         request.respond(0);
       });
+    }
     this.server.onConnect(() => this.connections++);
     await this.server.listen(this.far.ip, 1000);
     await this.client.connect(ADDRESS);

@@ -99,7 +99,8 @@ for (const [who, apartMs] of [
   ['slave', 0],
 ] as const) {
   scenario(`when a ${who} is told to stop, and a slave ${apartMs} ms later, one of them waits`, UNITS, async (s) => {
-    const [master, slaves] = [await s.master(), await s.slaves()];
+    const master = await s.master();
+    const slaves = await s.slaves();
     const stopped: Machine[] = [];
     const first = who === 'master' ? master : slaves[0];
     terminateJudged(s, first, stopped);
@@ -136,8 +137,9 @@ scenario('a former master whose successor takes no forwarded requests refuses as
   heal();
   await s.healthy();
   const { server } = (await s.master()).server as Broker;
-  for (const code of [RequestCode.GANTRY_FORWARD, RequestCode.GANTRY_IS_RELAYING])
+  for (const code of [RequestCode.GANTRY_FORWARD, RequestCode.GANTRY_IS_RELAYING]) {
     server.register(code, (request) => request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED));
+  }
   for (const code of [ResponseCode.SERVICE_NOT_AVAILABLE, ResponseCode.SYSTEM_BUSY, ResponseCode.SYSTEM_BUSY]) {
     const more = { body: 'x', allowed: [code] };
     assert.equal((await s.operator.requests.ask(addressOf(old), 'SEND_MESSAGE_V2', SEND, more)).code, code);
@@ -205,7 +207,8 @@ for (const gantryStopHandoverSeconds of ['45', '105']) {
 }
 
 scenario('a command that is interrupted while it waits leaves the master as it was', UNITS, async (s) => {
-  const [master, [away]] = [await s.master(), await s.slaves()];
+  const master = await s.master();
+  const [away] = await s.slaves();
   await away.stop();
   await stateOf(s, master, HOOK);
   await s.until(async () => (await stateOf(s, master)).leaving === 'waiting');

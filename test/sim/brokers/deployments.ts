@@ -44,8 +44,9 @@ export class Deployments {
   async finish(jobs: number): Promise<void> {
     const { time } = this.#stage;
     this.#isOver = true;
-    for (const end = time.elapsed + MAX_REST_MS; this.#ended < jobs; await time.sleep(100))
+    for (const end = time.elapsed + MAX_REST_MS; this.#ended < jobs; await time.sleep(100)) {
       assert.ok(time.elapsed < end, `Workers with the order ${this.order} end only ${this.#ended} of ${jobs} jobs`);
+    }
   }
 
   async #operate(): Promise<void> {
@@ -92,8 +93,9 @@ export class Deployments {
     assert.ok(!this.#resting.has(worker), `${job} begins on a Worker that is paused or closing`);
     assert.ok(!this.#begun.has(number), `${job} runs twice`);
     assert.equal(message.reconsumeTimes, 0, `${job} has lost an attempt before its handler was called`);
-    if (this.order !== undefined && key !== '')
+    if (this.order !== undefined && key !== '') {
       assert.ok(number > (this.#lastOf.get(key) ?? -1), `${job} is out of order`);
+    }
     this.#begun.add(number);
     this.#lastOf.set(key, Number.POSITIVE_INFINITY);
     await time.sleep(number === 0 ? LONG_JOB_MS : random.int(40) === 0 ? 3000 : 1);

@@ -282,8 +282,9 @@ class History implements Care {
     const liar = this.#variant === 'lying' ? this.#cluster.brokers[0] : undefined;
     const { records } = readLog(master.disk, `${STORE}/commitlog`);
     const bodies = new Map(records.map(({ position, body }) => [position, body]));
-    for (const { position, body } of this.#promised)
+    for (const { position, body } of this.#promised) {
       assert.ok(bodies.get(position)?.equals(body), `the acknowledged message at ${position} is lost`);
+    }
     const others = this.#cluster.brokers.filter((one) => one !== liar).map((one) => this.#replicaOf(one));
     for (const replica of others) {
       checkSameLog(replica, this.#replicaOf(master));

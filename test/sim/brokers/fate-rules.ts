@@ -117,8 +117,9 @@ function courierStates(parcel: Parcel, now: number): Array<GroupFate['state']> {
   if (isReset && isSingle) return ['skipped-by-reset'];
   const states: Array<GroupFate['state']> = ['waiting', ...skipsOf(parcel)];
   if (mayBeReset) states.push('skipped-by-reset');
-  if (mayRepeat || !isSingle)
+  if (mayRepeat || !isSingle) {
     return [...states, 'in-flight', 'retrying', ...(isAcknowledged ? (['passed'] as const) : [])];
+  }
   if (isAcknowledged) return parcel.mayBeUnprotected ? ['passed', 'unknown'] : ['passed'];
   if (hiddenUntil > now + MARGIN_MS) return ['in-flight'];
   return hiddenUntil === 0 ? states : [...states, 'in-flight', 'retrying'];

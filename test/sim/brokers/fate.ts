@@ -23,7 +23,8 @@ const FILTERS = ['red', 'blue', 'red || blue'];
 const KINDS = ['plain', 'plain', 'plain', 'plain', 'timed', 'recalled', 'committed', 'rolled back'] as const;
 const FIRST = { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const;
 /** These limits keep a seed cheap. */
-const [MAX_PARCELS_PER_EPISODE, TRACES_PER_AUDIT] = [5, 5];
+const MAX_PARCELS_PER_EPISODE = 5;
+const TRACES_PER_AUDIT = 5;
 /** The default of gantrySubscriptionGracePeriodMs, less the time that a history simulates event by event. */
 const GRACE_MS = 600_000;
 
@@ -204,7 +205,8 @@ export class Fates implements Feature {
 
   async #send(): Promise<void> {
     const { isCalm, random, setUp, time, trace } = this.#world;
-    const [name, producer] = [`parcel${this.#serial++}`, this.#producer!];
+    const name = `parcel${this.#serial++}`;
+    const producer = this.#producer!;
     const parcel = newParcel(pick(random, KINDS), pick(random, ['red', 'blue']), time.now, random.int(4) === 0);
     this.#sentInEpisode++;
     parcel.isJammed = random.int(5) === 0;
@@ -232,9 +234,11 @@ export class Fates implements Feature {
     const poppedAt = time.now;
     const messages = await attempt(courier.receive({ maxMessages: 8, invisibleDurationMs, awaitDurationMs: 0 }));
     // A pop whose answer is lost may have taken any parcel that was neither acknowledged nor hidden.
-    if (!isCalm || messages === undefined)
-      for (const one of this.state.parcels.values())
+    if (!isCalm || messages === undefined) {
+      for (const one of this.state.parcels.values()) {
         one.mayRepeat ||= !one.isAcknowledged && one.hiddenUntil < time.now + 5000;
+      }
+    }
     for (const message of messages ?? []) {
       const parcel = this.state.parcels.get(nameIn(message.body))!;
       const acknowledges = random.int(oneIn) === 0;
@@ -260,8 +264,9 @@ export class Fates implements Feature {
     const [fate] = messages;
     world.trace?.(`trace ${name}: ${JSON.stringify([fate?.text, ...(fate?.groups.map(({ text }) => text) ?? [])])}`);
     // The master may have changed since the last audit.
-    if (!parcel.mayBeFiltered && fate?.groups.some(({ state }) => state === 'filtered'))
+    if (!parcel.mayBeFiltered && fate?.groups.some(({ state }) => state === 'filtered')) {
       this.state.hasUnknown ||= !(await this.#areAllKnown());
+    }
     this.#excuse(this.state.filters);
     // A pull that went to a slave during a fault waits there for the next parcel.
     const earlier = [...this.state.parcels.values()].filter((one) => one.isSorted && one.sentAt < parcel.sentAt);

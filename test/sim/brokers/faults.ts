@@ -49,7 +49,8 @@ export class Faults {
   /** Lets `count` faults strike, so close to each other that they overlap. Resolves when all are over. */
   async strike(count: number, aim: number = this.#odds.aim): Promise<void> {
     const { network, time } = this.#around;
-    const [random, { maxGapMs, maxLengthMs }] = [this.#random, this.#odds];
+    const random = this.#random;
+    const { maxGapMs, maxLengthMs } = this.#odds;
     const lasting: unknown[] = [];
     network.isRough = true;
     for (let n = 0; n < count; n++) {
@@ -225,7 +226,8 @@ export class Faults {
   }
 
   #ofBucket(): Record<string, Fault> {
-    const [cluster, { time }] = [this.#cluster, this.#around];
+    const cluster = this.#cluster;
+    const { time } = this.#around;
     const failing = (until: 'bucketAwayUntil' | 'bucketFlakyUntil') => (_: Machine, ms: number) => {
       cluster[until] = Math.max(cluster[until], time.elapsed + ms);
       return time.sleep(ms);

@@ -84,7 +84,8 @@ scenario('a master says that a name server keeps naming another', PAIR, async (s
 });
 
 scenario('a slave that gets the log but not the tables says so', PAIR, async (s) => {
-  const [[slave], master] = [await s.slaves(), await s.master()];
+  const [slave] = await s.slaves();
+  const master = await s.master();
   await s.send();
   const heal = s.network.cut(slave, master, BROKER_PORT);
   assert.match(await s.sees('table-not-copied'), /has not copied the .*topics/);
@@ -97,7 +98,8 @@ scenario('a slave that gets the log but not the tables says so', PAIR, async (s)
 });
 
 scenario('settings in which a slave differs, or which it refuses, are named', PAIR, async (s) => {
-  const [[slave], master] = [await s.slaves(), await s.master()];
+  const [slave] = await s.slaves();
+  const master = await s.master();
   await s.restart(slave, { recallMessageEnable: 'false', configBlackList: 'fileReservedTime' });
   assert.match(await s.sees('settings-differ'), /^recallMessageEnable is /);
   await attempt(s.operator.set(master, 'fileReservedTime', '100'));

@@ -112,8 +112,9 @@ export class GrpcClient {
   /** Returns the answers. There are none after a time-out, which leaves the connection open, as stock clients do. */
   async call<T extends Partial<Pick<ReceiveMessageResponse, 'status'>>>(method: string, request: object): Promise<T[]> {
     const { clock, logger } = this.#deps;
-    if (this.#connection?.socket.destroyed !== false)
+    if (this.#connection?.socket.destroyed !== false) {
       this.#connection = new Connection(this.#deps, this.#proxies[this.connections++ % this.#proxies.length]!.ip);
+    }
     const metadata = { 'x-mq-client-id': this.#name, ...(this.#credentials && signed(this.#credentials, clock.now())) };
     const headers = [
       callHeaders(`/${SERVICE_NAME}/${method}`),

@@ -38,7 +38,8 @@ for (const mode of ['pair', 'controller', 'dledger'] as const) {
 
 for (const mode of ['controller', 'dledger'] as const) {
   scenario(`${mode}: a master that is cut off acknowledges nothing, and follows its successor`, { mode }, async (s) => {
-    const [old, before] = [await s.master(), await s.send(2)];
+    const old = await s.master();
+    const before = await s.send(2);
     const heal = s.network.separate([old], s.cluster.servers);
     assert.equal(await s.trySend(), undefined);
     const after = await s.send(2);

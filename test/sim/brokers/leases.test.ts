@@ -19,8 +19,9 @@ for (const [kind, fields, settings] of KINDS) {
     const pops = new RawPops(s.operator, 'workers', TOPIC);
     const next = (): Promise<Popped> => s.until(async () => (await pops.pop(wants))?.[0], 500);
     const staysEmpty = async (ms: number): Promise<void> => {
-      for (const end = s.time.elapsed + ms; s.time.elapsed < end; await s.time.sleep(500))
+      for (const end = s.time.elapsed + ms; s.time.elapsed < end; await s.time.sleep(500)) {
         assert.deepEqual(await s.until(() => pops.pop(wants)), []);
+      }
     };
     const outage = async (): Promise<void> => {
       const master = await s.master();

@@ -32,8 +32,9 @@ export class Liveness {
   async start(operator: Operator): Promise<void> {
     await createTopic({ operator }, TOPIC, 1);
     const options = defaultClientOptionsOf(this.#cluster, this.machine, this.machine.boot());
-    for (const { name } of this.#cluster.nameServers)
+    for (const { name } of this.#cluster.nameServers) {
       this.#producers.push(new Producer({ ...options, group: 'pulse', instanceName: name }));
+    }
     await Promise.all(this.#producers.map((producer) => producer.start()));
     await this.expectSends('the start', 10_000);
   }

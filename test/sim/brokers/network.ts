@@ -99,9 +99,11 @@ export class SimulatedNetwork implements Wires {
 
   /** Makes sure that no request takes effect any more whose connection this machine has given up. */
   resetAbandoned({ ip }: Host): void {
-    for (const socket of [...this.sockets])
-      if (socket.localAddress === ip ? socket.destroyed : socket.remoteAddress === ip && socket.peer?.destroyed)
+    for (const socket of [...this.sockets]) {
+      if (socket.localAddress === ip ? socket.destroyed : socket.remoteAddress === ip && socket.peer?.destroyed) {
         socket.break();
+      }
+    }
   }
 
   /** Resets the connections that will never carry anything again, since nobody keeps such a connection for hours. */
@@ -118,8 +120,9 @@ export class SimulatedNetwork implements Wires {
 
   /** Closes the ports and connections of a process that has ended. After a power cut, its peers are told nothing. */
   release(process: Process, isSilent: boolean): void {
-    for (const [address, listener] of this.#listeners)
+    for (const [address, listener] of this.#listeners) {
       if (listener.process === process) this.#listeners.delete(address);
+    }
     for (const socket of [...this.sockets]) if (socket.process === process) socket.vanish(isSilent);
   }
 
@@ -139,8 +142,9 @@ export class SimulatedNetwork implements Wires {
   passes(fromIp: string, toIp: string, port: number): boolean {
     const to = this.#hosts.get(toIp);
     if (to === undefined) return false;
-    for (const cut of this.#cuts)
+    for (const cut of this.#cuts) {
       if (cut.to === to && cut.from.ip === fromIp && (cut.port ?? port) === port) return false;
+    }
     const loss = this.#slownessOf(fromIp, toIp)?.loss ?? 0;
     return loss === 0 || this.#random.fraction() >= loss;
   }
@@ -181,9 +185,9 @@ export class SimulatedNetwork implements Wires {
       address: () => ({ port }),
       listen: (where: number | { port: number }, ...rest: unknown[]) => {
         port = (typeof where === 'number' ? where : where.port) || ++this.#lastPort;
-        if (this.#listeners.has(`${ip}:${port}`))
+        if (this.#listeners.has(`${ip}:${port}`)) {
           process.after(0, () => server.emit('error', systemError('EADDRINUSE')));
-        else {
+        } else {
           this.#listeners.set(`${ip}:${port}`, { ...listener, accept: (socket) => server.emit('connection', socket) });
           server.listening = true;
           process.after(0, rest.at(-1) as () => void);

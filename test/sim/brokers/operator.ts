@@ -304,8 +304,9 @@ export class Operator {
   /** Sets enableElectUncleanMaster on all controllers. @throws GantryError */
   async allowUnclean(isAllowed: boolean): Promise<void> {
     const body = `enableElectUncleanMaster=${isAllowed}\n`;
-    for (const address of this.#cluster.controllerAddresses)
+    for (const address of this.#cluster.controllerAddresses) {
       await this.requests.ask(address, 'UPDATE_CONTROLLER_CONFIG', null, { body });
+    }
   }
 
   /** Does `gantry config set` at one broker. @throws GantryError */

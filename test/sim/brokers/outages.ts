@@ -33,8 +33,9 @@ function outage(name: string, fits: (setUp: SetUp) => boolean, begin: Begin, lim
 /** The machines lose their power or their cable. Either way, nobody gets a reset. */
 function vanish({ cluster, liveness, model, network, operator, random }: Stage, machines: readonly Machine[]): Heal {
   const clients = [operator.machine, liveness.machine, ...model.machines];
-  if (!cluster.setUp.hasPowerCuts || random.int(2) === 0)
+  if (!cluster.setUp.hasPowerCuts || random.int(2) === 0) {
     return network.separate(machines, [...cluster.servers, ...clients]);
+  }
   for (const machine of machines) machine.end('power cut');
   return healAll(machines.map((machine) => () => machine.start()));
 }
@@ -53,8 +54,9 @@ async function beSlow({ cluster, network, operator, random, time }: Stage): Prom
   const zone = cluster.zoneOf(master);
   const heals = zone.map((one) => network.slowDown(one, { latencyMs: 15, bytesPerMs: 10_000, loss: 0.01 }));
   if (random.int(2) === 0) for (const { process } of zone) process.pause(2000);
-  for (const end = time.elapsed + 5000; time.elapsed < end; await time.sleep(100))
+  for (const end = time.elapsed + 5000; time.elapsed < end; await time.sleep(100)) {
     assert.ok(cluster.leader === master, `${master.name} is deposed, although it is only slow`);
+  }
   healAll(heals)();
 }
 

@@ -13,8 +13,9 @@ async function clientOfTwoProxies(s: Scenario) {
 /** Returns how many of the sends were acknowledged. */
 async function sendFor(s: Scenario, client: GrpcClient, ms: number): Promise<number> {
   let count = 0;
-  for (const end = s.time.elapsed + ms; s.time.elapsed < end; await s.time.sleep(500))
+  for (const end = s.time.elapsed + ms; s.time.elapsed < end; await s.time.sleep(500)) {
     count += Number(await client.send(TOPIC, 'more'));
+  }
   return count;
 }
 

@@ -27,10 +27,11 @@ for (const isTaken of [false, true]) {
     // A pull takes the reset, and leaves no newer pop that would outrank the handle.
     const pull = { ...place, consumerGroup: 'workers', queueOffset: 1, maxMsgNums: 1, sysFlag: 4, subscription: '*' };
     const { requests } = s.operator;
-    if (isTaken)
+    if (isTaken) {
       await s.operator.atMaster((master) =>
         requests.ask(master, 'PULL_MESSAGE', pull, { allowed: [ResponseCode.PULL_OFFSET_MOVED] }),
       );
+    }
     await s.time.sleep(12_000);
     const master = await s.master();
     master.end('kill');

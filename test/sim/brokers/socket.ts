@@ -7,9 +7,13 @@ import type { OnReadOpts } from 'node:net';
 import type { Timer } from '../../../src/common/index.ts';
 import type { Process, Timeline } from './timeline.ts';
 
-const [FIRST_RETRY_MS, FIRST_SYN_RETRY_MS, MAX_RETRY_MS, MAX_RETRIES] = [200, 1000, 120_000, 15];
+const FIRST_RETRY_MS = 200;
+const FIRST_SYN_RETRY_MS = 1000;
+const MAX_RETRY_MS = 120_000;
+const MAX_RETRIES = 15;
 /** Node sets these with `setKeepAlive`. */
-const [PROBE_MS, MAX_PROBES] = [1000, 10];
+const PROBE_MS = 1000;
+const MAX_PROBES = 10;
 
 /** A process, and the address of its machine. */
 export interface Endpoint {

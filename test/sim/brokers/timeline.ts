@@ -134,7 +134,8 @@ export class Timeline {
 
   #pop(): Event | undefined {
     const heap = this.#heap;
-    const [first, last] = [heap[0], heap.pop()];
+    const first = heap[0];
+    const last = heap.pop();
     if (last === undefined || last === first) return first;
     let at = 0;
     for (let child = 1; child < heap.length; child = 2 * at + 1) {

@@ -46,7 +46,8 @@ export async function checkBucket(bucket: Bucket, sent: ReadonlyMap<string, Sent
   const { frames } = sent.get(manifestKey(manifest))!;
   const edges = [manifest.start, ...manifest.gaps.flat(), manifest.end];
   for (let i = 0; i < edges.length; i += 2) {
-    const [from, to] = [edges[i]!, edges[i + 1]!];
+    const from = edges[i]!;
+    const to = edges[i + 1]!;
     assert.ok(from <= to, 'the gaps lie within the log');
     const isSame = bytesOf(frames, from, to).equals(await log.read(from, to));
     // What lies before a gap may be of another history.

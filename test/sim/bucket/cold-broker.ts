@@ -86,7 +86,8 @@ export class ColdBroker {
     const failStop = new FailStop(logger);
     failStop.onFailure(world.onBroken);
     this.#clients = [this.#newClient(false), this.#newClient(true)];
-    const [bucket, coldBucket] = [this.#bucketOf(this.#clients[0]), this.#bucketOf(this.#clients[1])];
+    const bucket = this.#bucketOf(this.#clients[0]);
+    const coldBucket = this.#bucketOf(this.#clients[1]);
     this.older = this.#newOlderReads(logger, failStop);
     const store = this.#newStore();
     const common = {
@@ -117,8 +118,9 @@ export class ColdBroker {
   becomeMaster(term: number): void {
     const { disk } = this;
     this.term = term;
-    if (disk.elections.at(-1)?.epoch !== term)
+    if (disk.elections.at(-1)?.epoch !== term) {
       disk.elections = [...disk.elections, { epoch: term, startOffset: disk.end }];
+    }
     this.uploader.start();
   }
 

@@ -193,8 +193,9 @@ for (const hasOwnLog of [false, true]) {
     next.disk.minimum = 5 * COLD_FILE_BYTES;
     await group.index(next, 5);
     const reader = new Reader(group.model, next, 'A');
-    for (let offset = 0; offset < reader.old.length; )
+    for (let offset = 0; offset < reader.old.length; ) {
       offset = await group.run(reader.pull(reader.old[offset]!, 32, 1 << 20));
+    }
   });
 }
 
@@ -292,8 +293,9 @@ for (const isRepacked of [false, true]) {
     next.becomeMaster(2);
     await group.index(next, 2);
     group.model.lose(reader.old.slice(5));
-    for (let offset = 0; offset < reader.old.length; )
+    for (let offset = 0; offset < reader.old.length; ) {
       offset = await group.run(reader.pull(reader.old[offset]!, 32, 1 << 20));
+    }
     await group.run(reader.byId(reader.old[4]!));
   });
 }
@@ -387,8 +389,9 @@ test('a deposed master gets ordinary errors if its index meets the log of its su
   next.becomeMaster(2);
   await group.upload(next, 2);
   // A piece that is gone makes the old master read on with the newest manifest.
-  for (const key of group.objects.under('log/'))
+  for (const key of group.objects.under('log/')) {
     if (key.endsWith(old.uploader.writer!) && endOfKey(key)! > COLD_FILE_BYTES) group.objects.delete(key);
+  }
   const reader = new Reader(group.model, old, 'A');
   await assert.rejects(group.run(reader.byId(reader.old.at(-1)!)), { code: 'REMOVED' });
   await assert.rejects(group.run(reader.byKey('k0', 0, Infinity, 32)), /a later master has replaced the log/);
@@ -421,7 +424,8 @@ test("a master that has not noticed its successor does not take the successor's 
 test("a slave keeps a file of its master's log when a deposed master's file in that place has expired", async () => {
   const group = new Group();
   const old = group.startMaster();
-  const [next, slave] = [group.start(old), group.start(old)];
+  const next = group.start(old);
+  const slave = group.start(old);
   await group.index(old, 2);
   await group.run(slave.cold.refresh());
   // The successor does not reach the bucket, so the old master goes on writing there.

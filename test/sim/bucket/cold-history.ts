@@ -59,7 +59,9 @@ class ColdHistory {
   #isCalm = false;
 
   constructor(seed: number, trace: ((line: string) => void) | undefined) {
-    const [random, clock, objects] = [new SeededRandom(seed), this.#clock, this.#objects];
+    const random = new SeededRandom(seed);
+    const clock = this.#clock;
+    const objects = this.#objects;
     this.#random = random;
     this.#hasEntries = random.int(4) === 0;
     const smallBytes = 300 + random.int(900);
@@ -117,15 +119,17 @@ class ColdHistory {
     this.#clock.advance(ms);
     const { latestWriter } = this.#objects;
     // The retention times of a deposed master count until its successor has stored a claim.
-    for (const { uploader, disk } of this.#brokers)
+    for (const { uploader, disk } of this.#brokers) {
       if (uploader.writer === latestWriter) this.#model.expire(disk, this.#clock.now());
+    }
     await turn();
     // A deposed master may still replace the bucket's log by its own, after its successor has let files go. That loses
     // only messages which an unclean election had dropped already.
     const { disk: leading } = this.#master;
     const { newestWriter } = this.#objects;
-    if (this.#processes.some(({ disk, claims }) => disk !== leading && claims.has(newestWriter)))
+    if (this.#processes.some(({ disk, claims }) => disk !== leading && claims.has(newestWriter))) {
       this.#loseUnsaved(leading, (frame) => this.#dropped.has(frame));
+    }
     if (this.#broken !== undefined) throw this.#broken;
     // Readers would not notice, since the topics are then repacked. But a restore needs the log.
     const expiredMs = this.#master.uploader.manifest?.expiredMs ?? 0;
@@ -228,7 +232,8 @@ class ColdHistory {
   /** Lets a slave drop what its master lacks, and copy all or a part of the rest. */
   #follow(slave: ColdBroker, copiesAll: boolean): void {
     if (slave.term !== undefined) return;
-    const [disk, source] = [slave.disk, this.#master.disk];
+    const disk = slave.disk;
+    const source = this.#master.disk;
     // Replication compares epochs, not bytes. So a filler of an earlier master goes, even if the new one has the same.
     const shared = disk.frames.find((frame, i) => frame !== source.frames[i])?.start ?? disk.end;
     if (shared < Math.max(disk.minimum, source.minimum)) return this.#replace(slave);
@@ -249,7 +254,8 @@ class ColdHistory {
 
   /** Replaces a broker by a new slave, whose log begins with one of the master's files. */
   #replace(broker: ColdBroker): void {
-    const [disk, source] = [this.#newDisk(), this.#master.disk];
+    const disk = this.#newDisk();
+    const source = this.#master.disk;
     broker.kill();
     const files = Math.floor((source.flushed - source.minimum) / COLD_FILE_BYTES);
     disk.minimum = source.minimum + this.#random.int(files + 1) * COLD_FILE_BYTES;
@@ -329,8 +335,9 @@ class ColdHistory {
     const tag = random.int(4) === 0 ? this.#pick(TAGS) : undefined;
     const consume = async (): Promise<void> => {
       const queue = reader.old.filter(({ queueId }) => queueId === message.queueId);
-      for (let n = 0, next = queue[message.queueOffset]; n < 3 && next !== undefined; n++)
+      for (let n = 0, next = queue[message.queueOffset]; n < 3 && next !== undefined; n++) {
         next = queue[await reader.pull(next, 1 + random.int(8), random.int(6) === 0 ? 1 : 1 << 20, tag)];
+      }
     };
     const [begin, end] = random.int(2) === 0 ? [0, Infinity] : [message.timeMs, this.#pick(reader.old)!.timeMs];
     const reads = [
@@ -448,8 +455,9 @@ class ColdHistory {
     const { config, disk, uploader } = this.#master;
     await this.#until('the backup does not catch up', async () => {
       // If a slave's log can't prove that it belongs to the backup, a person decides.
-      if (uploader.status.problem?.includes('nothing in common'))
+      if (uploader.status.problem?.includes('nothing in common')) {
         config.gantryBucketTakeOver = epochOf((await newestManifest(new MemoryBucket(this.#objects)))!.writer);
+      }
       return uploader.manifest?.end === disk.end && uploader.writer === this.#objects.latestWriter;
     });
     await this.#look(this.#master);

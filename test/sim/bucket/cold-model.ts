@@ -74,12 +74,15 @@ export class Model {
 
   send(disk: Disk, topic: string, queueId: number, bodyBytes: number): void {
     const id = this.#messages.length;
-    const [key, tag] = [`k${id % KEYS}`, TAGS[id % TAGS.length]!];
+    const key = `k${id % KEYS}`;
+    const tag = TAGS[id % TAGS.length]!;
     const queueOffset = disk.messagesOf(topic, queueId).length;
     disk.append(id, queueId, bodyBytes, { topic, queueOffset, properties: `KEYS\x01${key}\x02TAGS\x01${tag}\x02` });
     const frame = disk.frames.at(-1)!;
     const head = disk.hasEntries ? ENTRY_HEAD_BYTES : 0;
-    const [position, bytes, { timeMs }] = [frame.start + head, frame.bytes.subarray(head), frame.message!];
+    const position = frame.start + head;
+    const bytes = frame.bytes.subarray(head);
+    const { timeMs } = frame.message!;
     this.#messages.push({ id, topic, queueId, queueOffset, position, timeMs, key, tag, bytes });
   }
 

@@ -129,7 +129,8 @@ test('a manifest stays short however many pieces there are, and any range takes 
 test('after a day only the full manifests stay, and all that stay have their tables', async () => {
   const q = new Quiet();
   await q.pass(1_800_000, 30_000, () => q.send());
-  const [oldMs, before] = [q.clock.now() - 660_000, q.keys('manifests/').length];
+  const oldMs = q.clock.now() - 660_000;
+  const before = q.keys('manifests/').length;
   q.clock.jump(24 * 3_600_000);
   await q.pass(3_600_000, 600_000, () => q.send());
   let old = 0;

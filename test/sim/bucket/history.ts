@@ -111,7 +111,8 @@ class History {
   }
 
   #start(replica: Replica, term: number, isIntruder = false): Master {
-    const [random, clock] = [this.#random, this.#clock];
+    const random = this.#random;
+    const clock = this.#clock;
     const client = new MemoryBucket(this.#objects);
     client.provider = this.#provider;
     client.pageObjects = 3 + random.int(20);
@@ -213,8 +214,9 @@ class History {
 
   #send(replica: Replica, count: number): void {
     const random = this.#random;
-    for (let n = 0; n < count; n++)
+    for (let n = 0; n < count; n++) {
       replica.append(++this.#lastId, random.int(QUEUES), 4 + random.int(random.int(20) === 0 ? 2000 : 100));
+    }
   }
 
   async #event(): Promise<void> {
@@ -268,8 +270,9 @@ class History {
     client.deliverLate();
     for (const [key, sent] of absent) {
       const { tables, timeMs } = sent.manifest;
-      if (this.#objects.has(key) && timeMs <= this.#clock.now() - DAY_MS)
+      if (this.#objects.has(key) && timeMs <= this.#clock.now() - DAY_MS) {
         sent.isOrphan = tables.some((table) => !this.#objects.has(table.key));
+      }
     }
   }
 
@@ -325,13 +328,15 @@ class History {
       manifest === undefined ||
       manifest.writer !== uploader.writer ||
       manifest.end <= Math.max(own.minimum, manifest.start)
-    )
+    ) {
       return;
+    }
     if (
       manifest.start !== uploader.manifest?.start ||
       this.#masters.some((each) => each.isRunning && each !== this.#master)
-    )
+    ) {
       return;
+    }
     const isCopy = this.#random.int(2) === 0;
     const replica = isCopy ? this.#copyOf(own, this.#boundary(own, own.minimum, manifest.end - 1)) : this.#newReplica();
     if (!isCopy) this.#send(replica, this.#random.int(60));
@@ -344,8 +349,9 @@ class History {
         Array.from(this.#sent.values()).some(
           (each) => isEmpty(each.manifest) && each.manifest.writer === manifest.writer,
         )
-      )
+      ) {
         break;
+      }
       await this.#pass(30);
     }
     this.#stop(intruder);

@@ -15,7 +15,9 @@ import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { Replica } from './replica.ts';
 
 test('a store that an earlier version has restored asks again after the writer has changed, and only the new answer counts', async () => {
-  const [bucket, clock, random] = [new MemoryBucket(), new FakeClock(), new SeededRandom(1)];
+  const bucket = new MemoryBucket();
+  const clock = new FakeClock();
+  const random = new SeededRandom(1);
   const fs = new MemoryFileSystem({ clock });
   const passUntil = (isReached: () => boolean) => until(isReached, { step: () => clock.advance(250) });
   const newStore = (root: string) => new Replica({ now: () => clock.now(), later: queueMicrotask }, root, false);
@@ -59,7 +61,9 @@ test('a store that an earlier version has restored asks again after the writer h
 
 /** An original that has written the backup, and a store that was restored from it. */
 async function afterRestore(note: Partial<StoreNote> = {}, gantryBucketMaxLagMillis = 10_000) {
-  const [bucket, clock, random] = [new MemoryBucket(), new FakeClock(), new SeededRandom(1)];
+  const bucket = new MemoryBucket();
+  const clock = new FakeClock();
+  const random = new SeededRandom(1);
   const fs = new MemoryFileSystem({ clock });
   const passUntil = (isReached: () => boolean) =>
     until(isReached, { step: () => clock.advance(gantryBucketMaxLagMillis / 40) });
@@ -79,7 +83,8 @@ async function afterRestore(note: Partial<StoreNote> = {}, gantryBucketMaxLagMil
   const original = newStore('/original');
   send(original);
   const first = await start(original);
-  const [{ frames, end }, { storeId, writer }] = [original, first.manifest!];
+  const { frames, end } = original;
+  const { storeId, writer } = first.manifest!;
   saveStoreNote(fs, '/restored', {
     storeId,
     writer,
@@ -168,8 +173,9 @@ test('neither a rehearsal nor its slave takes the backup of a master that is sto
   const { fs, start, copy, first, restored } = await afterRestore({ isRehearsal: true });
   first.stop();
   adoptStoreNote(fs, '/slave', readStoreNote(fs, '/restored'));
-  for (const store of [restored, copy('/slave')])
+  for (const store of [restored, copy('/slave')]) {
     assert.match((await start(store, 1)).status.problem ?? '', /for a rehearsal/);
+  }
 });
 
 test('a master with a long interval between its rounds is asked too', async () => {

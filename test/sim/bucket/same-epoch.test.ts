@@ -8,7 +8,8 @@ import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { Replica } from './replica.ts';
 
 test('a master whose claim was slow does not go on in the epoch of the manifest that it finds', async () => {
-  const [bucket, clock] = [new MemoryBucket(), new FakeClock()];
+  const bucket = new MemoryBucket();
+  const clock = new FakeClock();
   const config = { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis: 10_000, gantryBucketTakeOver: 0 };
   const start = (root: string, fraction: number): Uploader => {
     const uploader = new Uploader({

@@ -126,7 +126,8 @@ test('as in RocketMQ, a filter does not see the messages inside a batch that is 
 
 test('two broadcasting workers with one client id keep their own offsets', async (t) => {
   const { member, send, warned } = await start(t, 1);
-  const [first, second] = [await member(BROADCAST), await member(BROADCAST)];
+  const first = await member(BROADCAST);
+  const second = await member(BROADCAST);
   await warned(/keeps its offsets in \/own\/.*@DEFAULT\/G\/offsets-2\.json/);
   await second.consumer.close();
   await send('missed');
@@ -227,7 +228,8 @@ test('a producer takes another queue when one is gone, unless the program named 
     await producer.publishQueues('T');
     return producer;
   };
-  const [plain, keyed] = [await stale(), await stale()];
+  const plain = await stale();
+  const keyed = await stale();
   await setQueues('T', 1);
   for (const shardingKey of 'abc') {
     await plain.send({ topic: 'T', body: 'x' }, WAIT);

@@ -20,7 +20,8 @@ test('a consumer tells of its connections and queues, and survives a listener th
   const { broker, consumer, started, warnings } = await withClients(t, {
     topics: { T: { readQueueNums: 4, writeQueueNums: 4 } },
   });
-  const [first, events] = [consumer({ handler() {} }), [] as string[]];
+  const first = consumer({ handler() {} });
+  const events = [] as string[];
   first.on('connected', ({ server }) => events.push(`connected ${server}`));
   first.on('disconnected', ({ server }) => events.push(`disconnected ${server}`));
   first.on('rebalanced', ({ topic, queues, added, removed }) =>
@@ -127,7 +128,8 @@ test('a transaction that throws rejects transact, and is an event', async (t) =>
   const producer = await started(
     new TransactionProducer({ ...options, sendTimeoutMs: 30_000, check: async () => 'UNKNOW' }),
   );
-  const [error, failed] = [new Error('no database'), [] as unknown[]];
+  const error = new Error('no database');
+  const failed = [] as unknown[];
   producer.on('transactionFailed', (event) => failed.push(event.error));
   const { status, state } = await producer.sendInTransaction({ topic: 'T', body: 'a' }, () => Promise.reject(error));
   assert.deepEqual([status, state], ['SEND_OK', 'UNKNOW']);

@@ -263,7 +263,8 @@ for (const closeTimeoutMs of [0, 60_000]) {
 test('sends with a sendTimeoutMs wait for a broker that is down, and keep their order', async (t) => {
   const cluster = await startCluster({ replicas: 1, topics: ['T'] });
   const options = { namesrvAddr: cluster.namesrvAddress, group: 'P', logger: silentLogger };
-  const [patient, hasty] = [new Producer({ ...options, sendTimeoutMs: 60_000 }), new Producer(options)];
+  const patient = new Producer({ ...options, sendTimeoutMs: 60_000 });
+  const hasty = new Producer(options);
   t.after(() => Promise.all([patient.close(), hasty.close(), cluster.stop()]));
   await Promise.all([patient.start(), hasty.start()]);
   const send = (producer: Producer, body: string) => producer.send({ topic: 'T', body, shardingKey: 'k' });
@@ -282,7 +283,8 @@ test('sends with a sendTimeoutMs wait for a broker that is down, and keep their 
 test('no ordered send fails or is stored twice when the broker restarts under load', async (t) => {
   const w = await jobs(t);
   const producer = await w.started(new Producer({ ...w.options, sendTimeoutMs: 60_000 }));
-  let [sent, isOver] = [0, false];
+  let sent = 0;
+  let isOver = false;
   const senders = Promise.all(
     ['a', 'b', 'c'].map(async (shardingKey) => {
       while (!isOver) await producer.send({ topic: 'T', body: String(sent++), shardingKey });

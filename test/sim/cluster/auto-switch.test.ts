@@ -56,7 +56,8 @@ test('the handshake lists the epochs, and no frame has bytes of two of them', as
 
 test('a former master fails its waiting senders, and is cut where the next epoch begins', async () => {
   const pair = new ElectedPair();
-  const [first, second] = [await pair.open(pair.master), await pair.open(pair.slave)];
+  const first = await pair.open(pair.master);
+  const second = await pair.open(pair.slave);
   await pair.send(2);
   pair.isHeard = false;
   await pair.lead(second, 2, 2);
@@ -75,7 +76,8 @@ test('a former master fails its waiting senders, and is cut where the next epoch
 
 test('a replica stops rather than cut confirmed messages, until the controller allows unclean elections', async () => {
   const pair = new ElectedPair();
-  const [first, second] = [await pair.open(pair.master), await pair.open(pair.slave)];
+  const first = await pair.open(pair.master);
+  const second = await pair.open(pair.slave);
   await pair.send(2);
   await pair.follow(second, 1, 2, 'nowhere');
   await pair.send(3);

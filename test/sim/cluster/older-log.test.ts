@@ -149,10 +149,8 @@ for (const keepsEpochs of [true, false]) {
     const pair = new BucketPair();
     const third = new Machine('third', pair.network);
     const old = await pair.startElected(pair.slave);
-    const [next, last] = [
-      await pair.startElected(third, keepsEpochs),
-      await pair.startElected(pair.master, keepsEpochs),
-    ];
+    const next = await pair.startElected(third, keepsEpochs);
+    const last = await pair.startElected(pair.master, keepsEpochs);
     await pair.lead(old, 1, 1);
     await pair.follow(next, 1, 2, 'slave');
     await pair.send(2, pair.slave);

@@ -180,7 +180,8 @@ test('a preferred member without the plain log neither gets the lead nor keeps i
   for (const { mock } of stalls) mock.restore();
   for (let round = 0; round < 2; round++) {
     await group.until('the complete leader', () => complete.member!.isMaster);
-    const [{ term }, since] = [complete.member!, complete.clock.now()];
+    const { term } = complete.member!;
+    const since = complete.clock.now();
     await group.until('two offers', () => complete.clock.now() > since + 35_000);
     assert.equal(complete.member!.term, term);
     await complete.stop();
@@ -235,8 +236,9 @@ test('pushes that are out of order, malformed or from outside the group change n
     assert.equal((await ask(group, leader, follower, LedgerRequest.PUSH, { entries, ...fields })).code, code);
   }
   assert.equal(follower.ledger.endIndex, 0);
-  for (const text of ['null', '{"term":"7"}', '{"entry":{"body":1}}'])
+  for (const text of ['null', '{"term":"7"}', '{"entry":{"body":1}}']) {
     assert.throws(() => decodePacket(Buffer.from(text)), /malformed/);
+  }
 });
 
 test('an entry that a Java member could not store is refused', async () => {

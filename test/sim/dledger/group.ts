@@ -102,7 +102,8 @@ export class Node {
 
   /** Puts one message, or several as a batch. Their status appears when a sender would be answered. */
   put(...bodies: string[]): Sent[] {
-    const [request, result] = [new PutRequest(), new PutResult()];
+    const request = new PutRequest();
+    const result = new PutResult();
     request.topic = TOPIC;
     request.topicBytes = Buffer.from(TOPIC);
     request.bornHost = request.storeHost = Uint8Array.of(127, 0, 0, 1, 0, 0, 0, 1);

@@ -25,8 +25,9 @@ export async function runLedgerHistory(seed: number, trace?: (line: string) => v
     const node =
       random.int(16) === 0 ? nodes.find(({ member }) => member?.isMaster) : nodes[random.int(5 * nodes.length)];
     const body = (_: unknown, i: number) => `m${sent.length + i}`.padEnd(random.int(4) * 150, '.');
-    if (node?.member !== undefined && !node.isFrozen)
+    if (node?.member !== undefined && !node.isFrozen) {
       sent.push(...node.put(...Array.from({ length: 1 + random.int(3) }, body)));
+    }
   };
   const faults = Object.entries(faultsOf(group));
   for (let i = 0; i < FAULTS; i++) {
@@ -141,10 +142,12 @@ class Watch {
       if (leaderId !== id) continue;
       assert.equal(this.#leaders.get(term) ?? id, id, `term ${term} has two leaders`);
       this.#leaders.set(term, id);
-      if (term > this.#committed.term)
+      if (term > this.#committed.term) {
         assert.ok(ledger.endIndex > this.#committed.index, `${id} leads with too short a log`);
-      if (member.isMaster && ledger.committedIndex > this.#committed.index)
+      }
+      if (member.isMaster && ledger.committedIndex > this.#committed.index) {
         this.#committed = { index: ledger.committedIndex, term };
+      }
     }
   }
 }

@@ -39,7 +39,8 @@ for (const [name, settings, next] of [
   test(name, async (t) => {
     const group = new Group(t);
     const start = await controlledGroup(t, group, { ...settings, haMaxTimeSlaveNotCatchup: 60_000 });
-    const [master, slave] = [await start(), await start()];
+    const master = await start();
+    const slave = await start();
     await consume(t, group, master, [slave]);
     await group.until(() => slave.internals.role.isInSyncSet === true);
     await master.stop();
@@ -51,7 +52,8 @@ test('after an unclean election, a consumer that had read what only the old mast
   const group = new Group(t);
   const settings = { minInSyncReplicas: 1, haMaxTimeSlaveNotCatchup: 500 };
   const start = await controlledGroup(t, group, settings, 'enableElectUncleanMaster=true');
-  const [master, slave] = [await start(), await start()];
+  const master = await start();
+  const slave = await start();
   await consume(t, group, master, [slave]);
   await slave.stop();
   await fill(group, master, 5);

@@ -68,8 +68,9 @@ for (const [decider, fields] of Object.entries(DECIDERS)) {
         // The majority can also fall behind after it has confirmed the record of the journal.
         t.mock.method(leader.internals.state, 'journalFirst', async () => {}, { times: 2 });
       }
-      for (const { code, remark } of [await commit(), await commit()])
+      for (const { code, remark } of [await commit(), await commit()]) {
         assert.deepEqual([code, remark], [ResponseCode.SYSTEM_ERROR, 'UNKNOWN_ERROR DEFAULT']);
+      }
     });
     assert.equal((await commit()).code, ResponseCode.SUCCESS);
     await group.copied(leader, leader);

@@ -22,8 +22,9 @@ function hostOn(time: Timeline): Host {
   return {
     deps: { clock, network, random },
     async until(condition, { limitMs, what }) {
-      for (const end = time.elapsed + limitMs; !(await condition()); await time.sleep(LOOK_MS))
+      for (const end = time.elapsed + limitMs; !(await condition()); await time.sleep(LOOK_MS)) {
         if (time.elapsed > end) assert.fail(`waited in vain for ${what()}`);
+      }
     },
   };
 }

@@ -65,8 +65,9 @@ export class Member {
   read(): void {
     this.do((node) => {
       const number = node.startRead();
-      if (number !== undefined)
+      if (number !== undefined) {
         this.#reads.push({ number, term: node.election.term, mustSee: this.#group.safety.committed });
+      }
     });
   }
 

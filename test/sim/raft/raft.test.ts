@@ -64,9 +64,10 @@ for (const name of readdirSync(FOLDER)) {
 
 test('seeded histories keep one log through crashes, splits and changes of members', () => {
   const reports = Array.from({ length: 50 }, (_, seed) => runRaftHistory(seed));
-  for (const what of Object.keys(reports[0]!))
+  for (const what of Object.keys(reports[0]!)) {
     assert.ok(
       reports.some((report) => report[what]! > 0),
       `no ${what}`,
     );
+  }
 });

@@ -15,6 +15,7 @@ test('late answers use the buffers of the pool, so that a flood of refusals leav
   const channel = { slabs, send } as Channel;
   for (let opaque = 0; opaque < 3; opaque++) sendAnswer(channel, ResponseCode.SYSTEM_BUSY, opaque, `refusal ${opaque}`);
   assert.equal(buffers.size, 1);
-  for (const [opaque, text] of texts.entries())
+  for (const [opaque, text] of texts.entries()) {
     assert.ok(text.includes(`"opaque":${opaque},"remark":"refusal ${opaque}"`));
+  }
 });

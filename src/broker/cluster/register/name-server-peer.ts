@@ -377,8 +377,9 @@ export class NameServerPeer {
     const { bodies } = this.#options;
     let format = this.#options.format();
     if (bodies.isLarge) format = { ...format, partTopics: Math.min(format.partTopics ?? PART_TOPICS, PART_TOPICS) };
-    if (format.partTopics !== undefined && !(await this.#takesParts(channel)))
+    if (format.partTopics !== undefined && !(await this.#takesParts(channel))) {
       format = { ...format, partTopics: undefined };
+    }
     let response: RemotingResponse | undefined;
     for (const part of await bodies.whole(format, this.#version)) {
       // A part that arrived after the unregistration would bring the broker back.

@@ -233,8 +233,9 @@ export class NameServerRegistration {
     const known = new Map(this.#peers.map((peer) => [peer.address, peer]));
     this.#peers = addresses.map((address) => known.get(address) ?? new NameServerPeer(address, this.#peerOptions));
     // A name server must learn that the broker now holds a lease, or no longer does.
-    if (this.#started && known.size > 1 !== this.#peers.length > 1)
+    if (this.#started && known.size > 1 !== this.#peers.length > 1) {
       for (const peer of this.#peers) if (known.has(peer.address)) void peer.registerWhole(false);
+    }
     const fresh = this.#peers.filter((peer) => !known.has(peer.address));
     const removed = [...known.values()].filter((peer) => !addresses.includes(peer.address));
     // Register with the new name servers before dropping the old ones, so that clients always find the broker

@@ -181,8 +181,9 @@ export class RegistrationBodies {
       // The compressed form has no place for topicSysFlag.
       const canCompress = topics.every(({ topicSysFlag }) => topicSysFlag === 0);
       let body = compressed && canCompress ? undefined : await this.#build(version, topics, mappings);
-      if (body === undefined || (body.bytes.length > MAX_PLAIN_BYTES && canCompress))
+      if (body === undefined || (body.bytes.length > MAX_PLAIN_BYTES && canCompress)) {
         body = await this.#buildCompressed(version, topics, mappings);
+      }
       if (body.bytes.length > MAX_BODY_BYTES) {
         throw new GantryError(
           'BODY',

@@ -85,8 +85,9 @@ export class SpreadPeer {
       failed.push(...topics.slice(next));
       this.#warn(errorText(error));
     }
-    if (made > 0)
+    if (made > 0) {
       this.#deps.logger.info(`${made === 1 ? 'a new topic' : `${made} new topics`} spread to ${this.#name}`);
+    }
     return failed;
   }
 

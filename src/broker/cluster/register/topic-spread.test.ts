@@ -86,8 +86,9 @@ class World {
     const what = CODES[code] ?? String(code);
     const topic = what === 'topic' || what === 'create' ? ` ${ext['topic']}` : '';
     this.asked.push(`${address} ${what}${topic}`);
-    if (this.dead.has(address))
+    if (this.dead.has(address)) {
       return Promise.reject(new GantryError('REMOTING_CONNECT', `cannot connect to ${address}`));
+    }
     this.mostUnderWay = Math.max(this.mostUnderWay, ++this.underWay);
     return new Promise((resolve) => {
       const answer = (): void => {

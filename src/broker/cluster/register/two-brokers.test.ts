@@ -69,7 +69,8 @@ test('a table beyond one part has all its routes, and a period sends only one pa
   for (let i = 0; i < 2 * PART_TOPICS; i++) broker.topics.set(`t${i}`, new TopicConfig(`t${i}`, {}));
   const ask = (code: number, topic: string) => broker.client.invoke(nameServer.address, code, { topic }, null, 3000);
   const hasRoute = async (topic: string) => (await ask(RequestCode.GET_ROUTEINFO_BY_TOPIC, topic)).code === 0;
-  const [first, last] = ['t0', `t${2 * PART_TOPICS - 1}`];
+  const first = 't0';
+  const last = `t${2 * PART_TOPICS - 1}`;
   await broker.registration.start();
   assert.deepEqual([await hasRoute(first), await hasRoute(last)], [true, true]);
 

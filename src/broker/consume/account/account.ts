@@ -90,8 +90,12 @@ export class Account {
   change(change: Change): Changed | string {
     const { clock, offsets } = this.#deps;
     const { group, invisibleTimeMs, offset, queueId, topic } = change;
-    if (isOrdered(change) && (offset < offsets.query(group, topic, queueId) || offsets.hasReset(group, topic, queueId)))
+    if (
+      isOrdered(change) &&
+      (offset < offsets.query(group, topic, queueId) || offsets.hasReset(group, topic, queueId))
+    ) {
       return changedInOrder(change, 'stale', clock.now() + invisibleTimeMs);
+    }
     return this.#keeperOf(change).change(change);
   }
 
@@ -227,9 +231,11 @@ function isOrdered({ handle }: Receipt): boolean {
 /** Returns the message that a connected consumer has had for longest, among those that are still invisible. */
 export function oldestHeld({ unfinished }: QueueAccount, nowMs: number): Unfinished | undefined {
   let oldest: Unfinished | undefined;
-  for (const message of unfinished)
-    if (message.isHeld(nowMs) && message.holder?.isOpen && message.sinceMs < (oldest?.sinceMs ?? nowMs))
+  for (const message of unfinished) {
+    if (message.isHeld(nowMs) && message.holder?.isOpen && message.sinceMs < (oldest?.sinceMs ?? nowMs)) {
       oldest = message;
+    }
+  }
   return oldest;
 }
 

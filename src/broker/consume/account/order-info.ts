@@ -132,8 +132,10 @@ export class OrderInfo {
     const info = new OrderInfo(handout, offsets, readInteger(json, 'l') ?? 0);
     info.#hasCounts = readObject(json, 'oc') !== undefined;
     info.#acknowledged = readInteger(json, 'cm') ?? 0;
-    const [counts, times] = [readIntegerMap(json, 'oc'), readIntegerMap(json, 'ot')];
-    const [resting, errors] = [pairsIn(own, 'resting'), pairsIn(own, 'errors')];
+    const counts = readIntegerMap(json, 'oc');
+    const times = readIntegerMap(json, 'ot');
+    const resting = pairsIn(own, 'resting');
+    const errors = pairsIn(own, 'errors');
     for (const offset of resting.keys()) if (!offsets.includes(offset)) info.#left.push(new OpenMessage(offset));
     for (const message of [...info.messages, ...info.#left]) {
       const { offset } = message;

@@ -19,8 +19,9 @@ function setUp() {
 test('a pop blocks only its own group and queue, and is forgotten when all of it is acknowledged', () => {
   const { ack, blocked, keeper, now, pop } = setUp();
   pop(undefined, [5, 6, 7]);
-  for (const other of [{ group: 'H' }, { topic: 'U' }, { queueId: 0 }])
+  for (const other of [{ group: 'H' }, { topic: 'U' }, { queueId: 0 }]) {
     assert.ok(!keeper.isBlocked({ ...QUEUE, ...other }, undefined, 1));
+  }
   assert.deepEqual([ack(6, now), ack(5, now), blocked()], [5, 7, true]);
   assert.deepEqual([ack(7, now), blocked(), keeper.table.size], [8, false, 0]);
 });

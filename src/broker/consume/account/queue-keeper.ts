@@ -83,9 +83,11 @@ export class QueueKeeper implements Keeper<Taken> {
       // sure that the offset was not used again (Account.inheritedEnd).
       if (offset < old || (info === undefined && offset > old)) continue;
       const next = info === undefined ? offset + 1 : info.acknowledge(offset);
-      if (next === undefined)
+      if (next === undefined) {
         fault ??= `offset is illegal, key:${popQueueKey(topic, group, queueId)}, old:${old}, commit:${offset}, next:-1`;
-      else if (!offsets.hasReset(group, topic, queueId)) offsets.commit('ack', group, topic, queueId, next);
+      } else if (!offsets.hasReset(group, topic, queueId)) {
+        offsets.commit('ack', group, topic, queueId, next);
+      }
     }
     if (info !== undefined) this.set(receipt, info);
     this.#reportIfFree(receipt);
@@ -149,8 +151,9 @@ export class QueueKeeper implements Keeper<Taken> {
   }
 
   *all(): Generator<[GroupQueue, OrderInfo]> {
-    for (const { group, queues, topic } of this.table.values())
+    for (const { group, queues, topic } of this.table.values()) {
       for (const [queueId, info] of queues) yield [{ group, queueId, topic }, info];
+    }
   }
 
   #retime(queue: GroupQueue, info: OrderInfo): void {

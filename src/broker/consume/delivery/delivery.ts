@@ -66,10 +66,12 @@ export class Delivery {
     const { header } = request;
     const { askedTopic, group, way } = read;
     read.caller = rights.callerOf(request);
-    if (way.kind === 'pop' || this.hasQuotas)
+    if (way.kind === 'pop' || this.hasQuotas) {
       read.proxiedClient = header.get('gantryClientId')?.slice(0, MAX_CLIENT_ID_CHARS);
-    if (read.proxiedClient !== undefined)
+    }
+    if (read.proxiedClient !== undefined) {
       read.consumer = consumers.find(group)?.findClient(read.proxiedClient)?.channel ?? read.channel;
+    }
     if (way.kind === 'pull') subscriptions.noteRead(group, askedTopic, 'pull', undefined);
     else if (way.kind === 'pop') {
       const mode = way.isLite || header.bool('order', false) ? 'ordered-pop' : 'pop';

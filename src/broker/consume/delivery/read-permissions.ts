@@ -72,8 +72,9 @@ export class ReadPermissions {
 
   /** Checks in RocketMQ's order. Returns undefined if the read is allowed. */
   refusalOf(way: ReadWay, asked: AskedRead): ReadRefusal | undefined {
-    if (way.kind === 'pull')
+    if (way.kind === 'pull') {
       return this.#ofBroker(way, asked) ?? this.#ofGroup(way, asked) ?? this.#ofTopic(way, asked);
+    }
     return this.#ofBroker(way, asked) ?? this.#ofTopic(way, asked) ?? this.#ofGroup(way, asked);
   }
 
@@ -105,14 +106,16 @@ export class ReadPermissions {
   #ofTopic(way: ReadWay, { askedTopic: name, channel, queueId }: AskedRead): ReadRefusal | undefined {
     const topic = this.#deps.topics.select(name);
     const gap = way.isLite ? ' ' : '';
-    if (topic === undefined)
+    if (topic === undefined) {
       return { code: ResponseCode.TOPIC_NOT_EXIST, remark: `topic${gap}[${name}] not exist, apply first please!` };
+    }
     if (!isReadable(topic.perm)) {
       const remark = `the topic${gap}[${name}] ${way.kind === 'pull' ? VERBS.pull : VERBS.look} message is forbidden`;
       return forbidden(way, byTopicPermission(remark, topic), Forbidden.TOPIC);
     }
-    if (queueId >= topic.readQueueNums || (queueId < 0 && way.kind === 'pull'))
+    if (queueId >= topic.readQueueNums || (queueId < 0 && way.kind === 'pull')) {
       return { code: ResponseCode.INVALID_PARAMETER, remark: illegalQueue(queueId, topic, channel.remoteAddress) };
+    }
     this.topic = topic;
     return way.checkTopic?.(topic);
   }

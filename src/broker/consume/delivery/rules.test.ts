@@ -88,13 +88,15 @@ class Reading {
 
   /** A notification says only whether there are messages. */
   expect(answer: Answer, bodies: readonly string[]): void {
-    if (this.code === RequestCode.NOTIFICATION) assert.equal(answer.ext['hasMsg'], String(bodies.length > 0));
-    else
+    if (this.code === RequestCode.NOTIFICATION) {
+      assert.equal(answer.ext['hasMsg'], String(bodies.length > 0));
+    } else {
       assert.deepEqual(
         decodeMessages(answer.body).map(({ body }) => Buffer.from(body).toString()),
         bodies,
         answer.remark ?? '',
       );
+    }
   }
 
   /** A limit on messages or bytes does not concern a notification, which reads none. */

@@ -39,8 +39,9 @@ export function ackLite(context: Context, request: Request): void {
   const receipt = { group, topic: queue, queueId, handle };
   const isOfEarlierRun = offset === committed && handle.popTime < lite.order.sinceMs;
   const isKnown = lite.order.lastPop(receipt) || (isOfEarlierRun && offset < pop.account.inheritedEnd(receipt));
-  if (!isKnown || lite.order.acknowledge(receipt, [offset]) !== undefined)
+  if (!isKnown || lite.order.acknowledge(receipt, [offset]) !== undefined) {
     refuse(ResponseCode.MESSAGE_ILLEGAL, 'ack offset illegal.');
+  }
   // There may be millions of lite topics, so a flow is kept only while a message is out.
   if (!offsets.find(group, queue)?.flows?.get(0)?.isWaiting) forgetFlow(context, group, queue);
   traffic.acknowledged(topic, group, 1);

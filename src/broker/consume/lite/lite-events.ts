@@ -128,9 +128,11 @@ export class LiteEvents implements SubscriptionListener {
   /** The queue of an event could not be read: plans a full dispatch for the client. */
   failed(clientId: string, group: string): void {
     const { config, groups } = this.#options;
-    if (isWildcardGroup(groups.find(group)))
+    if (isWildcardGroup(groups.find(group))) {
       this.#fullForGroupIn(group, config.liteEventFullDispatchDelayTimeForWildcardGroup);
-    else this.#fullForClientIn(clientId, group, config.liteEventFullDispatchDelayTime);
+    } else {
+      this.#fullForClientIn(clientId, group, config.liteEventFullDispatchDelayTime);
+    }
   }
 
   subscribed(_clientId: string, group: string, queue: string): void {

@@ -18,8 +18,9 @@ test('the queue of a lite topic says its parent and its name; anything else says
 });
 
 test('names that can have no queue of their own are found', () => {
-  for (const lite of ['l', 'order-1', 'alice@example.org', '主题', '%a*'])
+  for (const lite of ['l', 'order-1', 'alice@example.org', '主题', '%a*']) {
     assert.equal(liteTopicFault('p', lite), undefined, lite);
+  }
   for (const lite of ['a/b', 'a,b', 'a$b', 'a\tb', 'x'.repeat(250), '主'.repeat(83)]) {
     assert.match(liteTopicFault('p', lite)!, /may not contain|too long/, lite);
   }

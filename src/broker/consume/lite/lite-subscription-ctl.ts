@@ -69,8 +69,9 @@ function followOne(
     case 'COMPLETE_ADD': {
       const config = groups.find(group);
       if (config === undefined) illegal('Consumer group is not allowed to consume.');
-      if (!config.consumeEnable)
+      if (!config.consumeEnable) {
         illegal('Consumer group is not allowed to consume. (consumeEnable of the group is false)');
+      }
       if (bindTopicOf(config) === topic) beginnings.noteLiteReading(group, topic);
       subscriptions.heardFrom(clientId, channel);
       const whole = action === 'COMPLETE_ADD';

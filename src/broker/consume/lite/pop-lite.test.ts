@@ -276,7 +276,7 @@ test('messages of lite topics that are popped and acknowledged are counted for t
   traffic.stop();
 });
 
-for (const hasLed of [false, true])
+for (const hasLed of [false, true]) {
   test(`a new master that ${hasLed ? 'has' : 'has not'} led before takes the acknowledgement of its predecessor's pop`, async () => {
     const world = await LiteWorld.open();
     await world.subscribe('c1', ['a']);
@@ -292,3 +292,4 @@ for (const hasLed of [false, true])
     const { code } = await world.ack({ body: 'a0', lite: 'a', offset: 0, handle, count: 0 });
     assert.deepEqual([code, world.offsetOf('a')], [0, 1]);
   });
+}

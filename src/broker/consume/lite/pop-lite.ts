@@ -146,8 +146,9 @@ export class PopLiteProcessor {
       const remark = polling === Polling.FULL ? tooManyWait(config) : 'NO_MESSAGE_IN_QUEUE';
       pop.answer(code, remark, { ...fields, orderCountInfo: '' });
     } else if (lite.events.hasNext(wants.clientId)) lite.hold.wake(wants.clientId);
-    if (config.enableLitePopLog)
+    if (config.enableLitePopLog) {
       this.#context.logger.info(`lite pop of ${wants.clientId} waits: ${polling === Polling.HELD}`);
+    }
   }
 
   /** Reads messages from the queues that have news for the client. RocketMQ calls this popByClientId. */
@@ -273,8 +274,9 @@ export class PopLiteProcessor {
     if (offsets.query(group, queue, 0) < 0) {
       const first = await delivery.offsets.beginning(place, false);
       // The offset may have been set during the wait.
-      if (offsets.query(group, queue, 0) < 0 && lite.endOf(queue) > 0)
+      if (offsets.query(group, queue, 0) < 0 && lite.endOf(queue) > 0) {
         offsets.commit('getPopOffset', group, queue, 0, first);
+      }
     }
     return delivery.offsets.ofPop(place, Math.max(0, offsets.query(group, queue, 0)), {
       restartAt(offset) {

@@ -17,8 +17,9 @@ async function withJobs(options: Parameters<typeof PopWorld.open>[0] = {}) {
   await w.send(numbered(6));
   const { popped } = await w.settle(w.pop());
   await w.settle(w.ackTogether([popped[0]!, popped[2]!]));
-  for (const [at, ms] of [600_000, HOUR_MS, 3 * HOUR_MS].entries())
+  for (const [at, ms] of [600_000, HOUR_MS, 3 * HOUR_MS].entries()) {
     await w.settle(w.change(popped[3 + at]!, ms, FAILURE));
+  }
   await w.pass(2000, 200);
   await w.settle(w.context.store.flushLog());
   w.context.groups.persist();

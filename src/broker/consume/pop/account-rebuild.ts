@@ -160,10 +160,12 @@ class Attempt {
       this.#addPoint(row && checkPointOf(row, config.brokerName), wrote);
     });
     await this.#read(timer.pending(new Set([topic, ...retryTopics])));
-    for (const queueId of store.queueIdsOf(topic))
+    for (const queueId of store.queueIdsOf(topic)) {
       await this.#read(batchesFrom(store, topic, queueId, (positions.get(queueId) ?? -1) + 1));
-    for (const queueId of retryTopics.length === 0 ? [] : store.queueIdsOf(SCHEDULE_TOPIC))
+    }
+    for (const queueId of retryTopics.length === 0 ? [] : store.queueIdsOf(SCHEDULE_TOPIC)) {
       await this.#read(batchesFrom(store, SCHEDULE_TOPIC, queueId, schedule.nextOffset(queueId + 1)));
+    }
     await this.#enter();
   }
 
@@ -196,8 +198,9 @@ class Attempt {
     if (tag === CK_TAG) return this.#addPoint(decodeCheckPoint(json), physicalOffset);
     const batch = tag === BATCH_ACK_TAG ? decodeBatchAckMsg(json) : undefined;
     const ack = batch ?? decodeAckMsg(json);
-    if (ack !== undefined && !isForeign(this.#deps, ack))
+    if (ack !== undefined && !isForeign(this.#deps, ack)) {
       this.ended(ack, ack.popTime, batch?.ackOffsets ?? [ack.ackOffset]);
+    }
   }
 
   #addPoint(ck: PopCheckPoint | undefined, physicalOffset: number): void {

@@ -74,8 +74,9 @@ export class AckMessageProcessor {
       else this.#turn.add(known, request, offset);
       return;
     }
-    if (this.#ordered !== undefined && isOfSamePop(header, this.#ordered))
+    if (this.#ordered !== undefined && isOfSamePop(header, this.#ordered)) {
       return this.#ackInOrder(request, this.#ordered);
+    }
     const { pop, store, topics } = this.#context;
     const group = header.required('consumerGroup');
     const topic = header.required('topic');
@@ -129,9 +130,11 @@ export class AckMessageProcessor {
   #ackInOrder(request: Request, receipt: Receipt): void {
     const { remoteAddress } = request.channel;
     const fault = this.#settle(receipt, [request.header.long('offset')]);
-    if (fault instanceof Promise)
+    if (fault instanceof Promise) {
       answerLater(request, async (responder) => answerOrderly(responder, await fault, remoteAddress));
-    else answerOrderly(request, fault, remoteAddress);
+    } else {
+      answerOrderly(request, fault, remoteAddress);
+    }
   }
 
   /** Acknowledges ordered messages, at once or when no pop is reading their queue. Returns why one is invalid. */
@@ -175,8 +178,9 @@ export class AckMessageProcessor {
       } else if (pop.isReviveQueue(ack.reviveQueueId)) {
         const fault = pop.checkPoints.acknowledge(receipt, found.offsets, true);
         // The acknowledgements that were already stored stay valid.
-        if (fault !== undefined)
+        if (fault !== undefined) {
           refuse(ackCode(pop.revive.result.status), `an acknowledgement cannot be stored: ${fault}`);
+        }
         logEnd = pop.revive.logEnd;
       }
     }
@@ -248,8 +252,9 @@ export function expectOwnHandle(
   { config }: Pick<Context, 'config'>,
   { brokerName }: { brokerName?: string | undefined },
 ): void {
-  if (brokerName && brokerName !== config.brokerName)
+  if (brokerName && brokerName !== config.brokerName) {
     refuse(ResponseCode.MESSAGE_ILLEGAL, `the receipt handle is from ${brokerName}, but this is ${config.brokerName}`);
+  }
 }
 
 export function noReviveQueue(reviveQueueId: number): string {

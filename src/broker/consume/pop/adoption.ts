@@ -31,8 +31,9 @@ export function adoptIfUnknown(
 ): void {
   const { groups, logger, pop } = context;
   const { group, handle, queueId, topic } = receipt;
-  if (!pop.leases.mayAdopt(handle.popTime) || !groups.has(group) || !isUnknown(context, receipt, offset, isLease))
+  if (!pop.leases.mayAdopt(handle.popTime) || !groups.has(group) || !isUnknown(context, receipt, offset, isLease)) {
     return run();
+  }
   const queue = pop.queues.of(topic, group, queueId);
   if (queue.committed < 0) queue.commit(offset);
   const keys = isByKey(context, receipt) ? pop.order.byKey.of(queue, queue.committed) : undefined;
@@ -87,8 +88,9 @@ async function adopt(
   const name = keys.nameOf(message.queueOffset, message.properties);
   const key = keys.find(name);
   if (key === undefined || key.popTime > popTime || key.last < offset) return;
-  for (let one = keys.table.siblingsOf(name || keys.keyless); one !== undefined; one = one.sibling)
+  for (let one = keys.table.siblingsOf(name || keys.keyless); one !== undefined; one = one.sibling) {
     if (one.holder !== undefined || (one.queue.isRetry && !keys.isRetry)) return;
+  }
   if (keys.skipTo(key, message)) pop.keys.take(key, handout);
   pop.order.byQueue.remove(queue);
   pop.keys.changed(keys);

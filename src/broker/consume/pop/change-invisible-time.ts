@@ -99,13 +99,16 @@ export class ChangeInvisibleTimeProcessor {
       return;
     }
     if (offset < store.minOffsetInQueue(topic, queueId) || offset >= store.maxOffsetInQueue(topic, queueId)) {
-      if (!isLease) request.respond(ResponseCode.NO_MESSAGE, NO_REMARK_SET, NO_FIELDS);
-      else if (
+      if (!isLease) {
+        request.respond(ResponseCode.NO_MESSAGE, NO_REMARK_SET, NO_FIELDS);
+      } else if (
         offset >= store.minOffsetInQueue(topic, queueId) &&
         offset < store.maxOffsetInQueue(topic, queueId, false)
-      )
+      ) {
         request.respond(ResponseCode.SYSTEM_BUSY, 'this master has not confirmed the message yet', NO_FIELDS);
-      else request.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
+      } else {
+        request.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
+      }
       return;
     }
     const handle = parseReceiptHandle(extraInfo, true);
@@ -134,10 +137,11 @@ export class ChangeInvisibleTimeProcessor {
     const { popTime } = handle;
     const mayBeOfDeletedTopic = offsets.starts.isBeforeFirstPop({ group, topic, popTime }, store.deletedBelow(topic));
     const reusedFrom = mayBeOfDeletedTopic ? 0 : offsets.losses.reusedSince(popTime);
-    if (Number.isFinite(reusedFrom))
+    if (Number.isFinite(reusedFrom)) {
       answerLater(request, (responder) => this.#changeIfSameMessage(responder, change, reusedFrom));
-    else if (!isLease) this.#change(request, change);
-    else {
+    } else if (!isLease) {
+      this.#change(request, change);
+    } else {
       const key = leaseKey(change);
       const latest = this.#latest(change, key);
       if (this.#isOverdue(latest)) answerLater(request, (responder) => this.#changeLease(responder, change));
@@ -194,8 +198,9 @@ export class ChangeInvisibleTimeProcessor {
   }
 
   #change(request: Request, change: AskedChange, leaseKey?: string): void {
-    if (this.#context.keptJobs.mayCopy(change))
+    if (this.#context.keptJobs.mayCopy(change)) {
       return answerLater(request, (responder) => this.#changeLater(responder, change, leaseKey));
+    }
     const stored = this.#store(change, leaseKey);
     if (typeof stored === 'string' || stored.logEnd === undefined) {
       this.#answerWhenSafe(request.defer(), change, stored);
@@ -225,10 +230,12 @@ export class ChangeInvisibleTimeProcessor {
     const changed = pop.account.change(change);
     if (typeof changed === 'string') return changed;
     const { invisibleTimeMs, outcome, popTime } = changed;
-    if (leaseKey !== undefined && groups.has(group))
+    if (leaseKey !== undefined && groups.has(group)) {
       setNewest(this.#replaced, leaseKey, { ...handle, startOffset: offset, popTime, invisibleTimeMs }, MAX_REPLACED);
-    if (outcome === 'changed' && reason.kind === 'unseen')
+    }
+    if (outcome === 'changed' && reason.kind === 'unseen') {
       quotas.deliveries.refund({ caller, group }, normalTopicOf(topic, group));
+    }
     return changed;
   }
 
@@ -249,9 +256,11 @@ export class ChangeInvisibleTimeProcessor {
     const { offsets, pop } = this.#context;
     const { group, isLease, offset, queueId, topic } = change;
     pop.account.whenReady(change, offset, isLease, () => {
-      if (isLease || offset >= offsets.query(group, topic, queueId))
+      if (isLease || offset >= offsets.query(group, topic, queueId)) {
         this.#answerWhenSafe(responder, change, this.#store(change));
-      else responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, NO_FIELDS);
+      } else {
+        responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, NO_FIELDS);
+      }
     });
   }
 }

@@ -41,8 +41,9 @@ export class CheckPointKeeper implements Keeper<Taken> {
     offsets.starts.poppedFrom(ck, store.deletedBelow(ck.topic));
     const { popRefusal } = revive.log.sink;
     if (popRefusal !== undefined) {
-      if (!unstored.add(ck, queue, next, handout))
+      if (!unstored.add(ck, queue, next, handout)) {
         return `${popRefusal}, and ${MAX_UNACKNOWLEDGED} messages of this queue are not acknowledged`;
+      }
     } else if (!buffer.add(ck, pop.reviveQueueId, queue, next)) {
       if (!revive.checkPoint(ck, pop.reviveQueueId, pop.wants)) {
         const lacksEscape = isSlaveRole(store.config.brokerRole) && !config.enableRemoteEscape;
@@ -67,8 +68,9 @@ export class CheckPointKeeper implements Keeper<Taken> {
     for (let at = 0; at < offsets.length; at += MAX_OFFSETS) {
       const batch = isBatch && Object.assign(ack, { ackOffsets: offsets.slice(at, at + MAX_OFFSETS) });
       const dueMs = popTime + invisibleTimeMs;
-      if (!(batch ? revive.batchAck(batch, reviveQueueId, dueMs) : revive.ack(ack, reviveQueueId, dueMs)))
+      if (!(batch ? revive.batchAck(batch, reviveQueueId, dueMs) : revive.ack(ack, reviveQueueId, dueMs))) {
         return revive.reason;
+      }
     }
     this.#count(receipt, offsets);
     return undefined;
@@ -99,8 +101,9 @@ export class CheckPointKeeper implements Keeper<Taken> {
     offsets.starts.popped(group, popTime);
     if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
     if (!revive.checkPoint(ck, handle.reviveQueueId)) return revive.reason;
-    if (config.enablePopLog)
+    if (config.enablePopLog) {
       logger.info(`${group} has ${topic} queue ${queueId} offset ${offset} back at ${popTime + invisibleTimeMs}`);
+    }
     const { logEnd } = revive;
     const outcome = queues.changed(change, ck, logEnd) ? 'changed' : 'repeated';
     traffic.checkPointed(topic, group, 1);
@@ -171,8 +174,9 @@ export class CheckPointKeeper implements Keeper<Taken> {
     const { buffer, logger, revive } = this.#deps;
     const { handle, offset, queueId, topic } = change;
     const ack = this.#ackOf(change, offset);
-    if (buffer.ack(ack, [offset]) || revive.ack(ack, handle.reviveQueueId, handle.popTime + handle.invisibleTimeMs))
+    if (buffer.ack(ack, [offset]) || revive.ack(ack, handle.reviveQueueId, handle.popTime + handle.invisibleTimeMs)) {
       return;
+    }
     logger.error(`the old invisible time of ${topic} queue ${queueId} offset ${offset} stays: ${revive.reason}`);
   }
 

@@ -87,7 +87,8 @@ test('only messages that match count, up to so many, wherever they lie', async (
 
 test('who waits is told of a message, of one that came back, and that its time is up', async () => {
   const { broker, wait, put, waits } = await world({ popLongPollingForceNotifyInterval: 0 });
-  const [first, filtered] = [wait(), wait({ expType: 'TAG', exp: 'b' })];
+  const first = wait();
+  const filtered = wait({ expType: 'TAG', exp: 'b' });
   const own = wait({ queueId: 3, pollTime: 1000 });
   await setImmediate();
   assert.equal(waits.notifications.size, 3);

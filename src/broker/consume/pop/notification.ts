@@ -71,8 +71,9 @@ export class NotificationProcessor {
     const queueId = Math.max(-1, header.int('queueId'));
     const pollTimeMs = header.long('pollTime');
     const bornTime = sentAt(header.long('bornTime'), peerClock.now());
-    if (!delivery.permits(request, NOTIFICATION, { askedTopic: topic, group, queueId, channel: request.channel }))
+    if (!delivery.permits(request, NOTIFICATION, { askedTopic: topic, group, queueId, channel: request.channel })) {
       return;
+    }
     const type = header.get('expType') ?? '';
     const expression = header.get('exp') ?? '';
     const isFiltered = config.useMessageFilterForNotification && type !== '';
@@ -111,8 +112,9 @@ export class NotificationProcessor {
   #passOnLater(notification: Notification): void {
     const { peerClock, pop } = this.#context;
     const { group, queueId, topic } = notification;
-    if (pop.notifications.sizeOf(topic, group, queueId) > 0)
+    if (pop.notifications.sizeOf(topic, group, queueId) > 0) {
       peerClock.after(PASS_ON_MS, () => this.passOn(notification));
+    }
   }
 
   /** Looks at the queues; answers, or holds the notification. */
@@ -186,8 +188,9 @@ export class NotificationProcessor {
     };
     if (queueId < 0) addAll(topic, wants.filter);
     else places.push({ topic, queueId, filter: wants.filter, seenEnd: 0 });
-    for (const retry of retryTopicsToRead(config, topic, group))
+    for (const retry of retryTopicsToRead(config, topic, group)) {
       addAll(retry, ownRetries(this.#context, retry, group, MATCH_ALL));
+    }
     return places;
   }
 

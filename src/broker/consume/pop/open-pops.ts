@@ -84,8 +84,9 @@ export class OpenPops {
   }
 
   removeIf(isRemoved: (pop: OpenPop) => boolean): void {
-    for (const [offset, pops] of this.#older)
+    for (const [offset, pops] of this.#older) {
       for (const pop of pops.filter(isRemoved)) this.remove(offset, pop.popTime);
+    }
     for (const [offset, pop] of this.#newest) if (isRemoved(pop)) this.remove(offset, pop.popTime);
   }
 

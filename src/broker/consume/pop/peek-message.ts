@@ -109,7 +109,9 @@ async function look(context: Context, peek: Peek): Promise<void> {
   const { delivery, store } = context;
   const queues = queuesOf(context, peek);
   const bodies: Uint8Array[] = [];
-  let [count, batched, bytes] = [0, 0, 0];
+  let count = 0;
+  let batched = 0;
+  let bytes = 0;
   peek.claimRoom();
   for (const { topic, queueId } of queues) {
     const wanted = peek.allowedMessages - count;
@@ -119,8 +121,9 @@ async function look(context: Context, peek: Peek): Promise<void> {
     const filter = ownRetries(context, topic, peek.group, MATCH_ALL);
     let result = await selectLater(store, topic, queueId, offset, wanted, room, filter);
     const { nextBeginOffset, status } = result;
-    if (status === GetMessageStatus.OFFSET_TOO_SMALL || status === GetMessageStatus.OFFSET_OVERFLOW_BADLY)
+    if (status === GetMessageStatus.OFFSET_TOO_SMALL || status === GetMessageStatus.OFFSET_OVERFLOW_BADLY) {
       result = await selectLater(store, topic, queueId, nextBeginOffset, wanted, room, filter);
+    }
     if (result.count === 0) continue;
     if (!peek.reserveRoom(result.totalBytes, bytes)) break;
     bodies.push(await recordsOf(store, result));

@@ -139,10 +139,8 @@ test('a batch with ordered messages is answered when no pop reads their queue, a
   const { ext } = await w.pop({ order: true, maxMsgNums: 2 });
   const ordered = { c: 'G', it: 60_000, pt: Number(ext['popTime']), q: 0, r: '0', rq: 999, so: 0, t: 'T' };
   // The first is offset 0. The second is offset 2, which was not popped.
-  const [legal, illegal] = [
-    { ...ordered, b: 'AQ==' },
-    { ...ordered, b: 'BA==' },
-  ];
+  const legal = { ...ordered, b: 'AQ==' };
+  const illegal = { ...ordered, b: 'BA==' };
   const unordered = { ...legal, c: 'G2', rq: 0 };
   const queue = w.context.pop.queues.find('T', 'G', 0)!;
   for (const [acks, code] of [

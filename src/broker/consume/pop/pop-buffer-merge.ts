@@ -79,8 +79,9 @@ export class PopBufferMerge {
     if (!config.enablePopBufferMerge || this.#stopped) return false;
     const now = clock.now();
     if (reviveTimeOf(ck) - now < config.popCkStayBufferTimeOut + MARGIN_MS) return false;
-    if (this.#entries.size > config.popCkMaxBufferSize || queue.uncommitted >= config.popCkOffsetMaxQueueSize)
+    if (this.#entries.size > config.popCkMaxBufferSize || queue.uncommitted >= config.popCkOffsetMaxQueueSize) {
       return false;
+    }
     const key = mergeKey(ck);
     if (this.#entries.has(key)) return false;
     const range = queues.add(queue, ck.startOffset, next, -1);
@@ -101,8 +102,9 @@ export class PopBufferMerge {
     const entry = this.#entries.get(key);
     const now = clock.now();
     const refusal = entry === undefined || entry.isStored ? 'it is not in memory' : refusalAt(entry.ck, config, now);
-    if (config.enablePopLog)
+    if (config.enablePopLog) {
       this.#log(key, `acknowledged ${offsets.join()}${refusal === '' ? '' : `, stored: ${refusal}`}`);
+    }
     if (entry === undefined || refusal !== '') return false;
     const { ck } = entry;
     for (const offset of offsets) {

@@ -130,7 +130,8 @@ test('a message wakes one pop of any queue and one of its own queue, once a turn
 
 test('a pop is woken by messages that match its filter, and by every so many that do not', async () => {
   const { store, hold } = world({ popLongPollingForceNotifyInterval: 100 });
-  const [rare, all] = [hold(-1, tagged('rare')), hold(-1, tagged('common || rare'))];
+  const rare = hold(-1, tagged('rare'));
+  const all = hold(-1, tagged('common || rare'));
   for (let i = 0; i < 3; i++) store.put('T', 0, 'other');
   await setImmediate();
   // A new queue starts at offset 0, where every filter is ignored once.
@@ -149,7 +150,8 @@ test('a pop is woken by messages that match its filter, and by every so many tha
 
 test('a message that is not for the first that waits is for the next', async () => {
   const { store, hold } = world({ popLongPollingForceNotifyInterval: 0 });
-  const [first, second] = [hold(-1, tagged('a')), hold(-1, tagged('b'))];
+  const first = hold(-1, tagged('a'));
+  const second = hold(-1, tagged('b'));
   store.put('T', 0, 'b');
   await setImmediate();
   assert.deepEqual([first.resumed, second.resumed], [0, 1]);
@@ -165,7 +167,8 @@ for (const [name, retryTopic] of [
     assert.ok(store.put(retryTopic!, 0, 'other'));
     await setImmediate();
     assert.equal(one.resumed, 1);
-    const [own, any] = [hold(3), hold()];
+    const own = hold(3);
+    const any = hold();
     store.put(retryTopic!, 0);
     await setImmediate();
     assert.deepEqual([own.resumed, any.resumed], [0, 1]);
@@ -215,7 +218,8 @@ test('so many may wait for a queue, for so many queues, and so many altogether',
 
 test('of a pop whose client has gone nothing is kept, and what woke it wakes the next', async () => {
   const { clock, store, polling, hold } = world();
-  const [gone, next] = [hold(), hold()];
+  const gone = hold();
+  const next = hold();
   gone.isWanted = false;
   store.put('T', 0);
   await setImmediate();

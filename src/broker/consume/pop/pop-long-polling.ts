@@ -110,8 +110,9 @@ export class PopLongPolling implements ArrivalWaiter {
   /** Runs the waiting pops of a group that `test` selects, immediately. */
   release(group: string, test: (pop: WaitingPop) => boolean): void {
     for (const { groups } of this.#topics.values()) {
-      for (const line of groups.get(group)?.queues.values() ?? [])
+      for (const line of groups.get(group)?.queues.values() ?? []) {
         this.#room.release(line, (wait) => test(wait.request));
+      }
     }
   }
 

@@ -121,8 +121,9 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       attemptId: header.get('attemptId'),
       filter: filter ?? MATCH_NONE,
     });
-    if (this.context.config.enablePopLog)
+    if (this.context.config.enablePopLog) {
       this.#log(pop, `of ${pop.channel.remoteAddress} for ${pop.maxMessages} messages`);
+    }
     if (!this.context.delivery.permits(request, POP, pop)) return;
     if (filter === undefined) {
       request.respond(ResponseCode.SUBSCRIPTION_PARSE_FAILED, "parse the consumer's subscription failed", POP.noFields);
@@ -388,9 +389,11 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       return;
     }
     this.#giveBody(pop);
-    if (polling === Polling.FULL)
+    if (polling === Polling.FULL) {
       pop.answer(ResponseCode.POLLING_FULL, tooManyWait(this.context.config), fieldsOf(pop));
-    else pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', fieldsOf(pop));
+    } else {
+      pop.answer(ResponseCode.POLLING_TIMEOUT, 'NO_MESSAGE_IN_QUEUE', fieldsOf(pop));
+    }
   }
 
   /** Answers a pop for which no memory has become free. */

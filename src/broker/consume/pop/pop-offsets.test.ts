@@ -114,8 +114,9 @@ test('after a power cut at any time everything that was popped is there again, o
       for (const diff of d) covered.add(so + diff);
     }
     const from = w.context.offsets.query('G', 'T', 0);
-    for (let offset = 0; offset < from; offset++)
+    for (let offset = 0; offset < from; offset++) {
       assert.ok(covered.has(offset), `point ${point}: ${offset} of ${from}`);
+    }
   }
 });
 

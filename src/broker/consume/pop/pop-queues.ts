@@ -189,10 +189,12 @@ export class PopQueues {
     const queue = this.find(topic, group, queueId);
     const { failing } = this.#options;
     const consumer = this.#end(ck, popTime, [offset])?.holder;
-    if (consumer !== undefined && !suspend)
+    if (consumer !== undefined && !suspend) {
       failing.popFailed(topic, group, popTime, consumer.isOpen ? 'expired' : 'left', consumer.remoteAddress);
-    if (message !== undefined && !suspend)
+    }
+    if (message !== undefined && !suspend) {
       failing.repeats(normalTopicOf(topic, group), group, message.messageId, message.reconsumeTimes + 1);
+    }
     this.#lower(queue, popTime, 1);
   }
 
@@ -209,8 +211,9 @@ export class PopQueues {
     const held = this.#end(change, handle.popTime, [offset]);
     // A proxy renews over a connection of its own.
     const holder = held?.holder?.isOpen ? held.holder : change.holder;
-    if (this.#options.groups.has(group))
+    if (this.#options.groups.has(group)) {
       this.opened(this.of(topic, group, queueId), ck, holder, logEnd).receivedMs = held?.sinceMs ?? ck.popTime;
+    }
     if (reason.kind === 'failure') this.#options.failing.popFailed(topic, group, handle.popTime, 'reported');
     return held?.sinceMs === handle.popTime;
   }
@@ -279,8 +282,9 @@ export class PopQueues {
   /** Undoes the pops whose check points end after `end`. */
   cut(end: number): void {
     for (const queue of this.#pending) queue.cut(end);
-    for (const groups of this.#topics.values())
+    for (const groups of this.#topics.values()) {
       for (const queue of [...groups.values()].flat()) queue.open.removeIf(({ logEnd }) => logEnd > end);
+    }
   }
 
   #forgetTopic(topic: string): void {

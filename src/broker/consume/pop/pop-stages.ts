@@ -33,24 +33,27 @@ export function stagesOf(
     const queues = topics.select(name)?.readQueueNums;
     return queues ? { topic: name, isRetry: true, queues, only: -1 } : undefined;
   });
-  if (pop.wants.isOrder)
+  if (pop.wants.isOrder) {
     return inOrder(
       pop,
       own,
       [retry, other].filter((stage) => stage !== undefined),
     );
+  }
   const last = other === undefined ? [] : [{ ...other, isLast: true }];
   if (retry === undefined) return [own, ...last];
   const [setting, usual] =
     firstQueue === undefined
       ? (['popFromRetryProbabilityForPriority', 0] as const)
       : (['popFromRetryProbability', SHARE] as const);
-  if (config[setting] !== usual || isGiven(setting))
+  if (config[setting] !== usual || isGiven(setting)) {
     return chance < config[setting] ? [retry, own, ...last] : [own, retry, ...last];
+  }
   const byAge = (retries: PopStage, fresh: PopStage, queueId: number): PopStage[] =>
     isOlder(context, pop.group, retries, own.topic, queueId) === chance >= SHARE ? [retries, fresh] : [fresh, retries];
-  if (firstQueue !== undefined || pop.queueId >= 0 || !hasSeparateRetryQueues(context, topic))
+  if (firstQueue !== undefined || pop.queueId >= 0 || !hasSeparateRetryQueues(context, topic)) {
     return [...byAge(retry, own, pop.queueId >= 0 ? pop.queueId : (firstQueue ?? 0)), ...last];
+  }
   const levels = Array.from({ length: Math.max(own.queues, retry.queues) }, (_, only) =>
     byAge({ ...retry, only }, { ...own, only }, only).filter(({ queues }) => only < queues),
   );

@@ -109,7 +109,8 @@ export class QueueLevelConsumerManager extends KeyedManager {
 
   /** Takes an entry from the master; undefined removes it. @throws on invalid content. */
   adoptEntry(key: string, json: JsonObject | undefined): void {
-    const [old, adopted] = [this.byQueue.table.get(key), json && readGroupOrder(key, json)];
+    const old = this.byQueue.table.get(key);
+    const adopted = json && readGroupOrder(key, json);
     for (const queueId of old?.queues.keys() ?? []) this.byQueue.remove({ ...old!, queueId });
     for (const [queueId, info] of adopted?.queues ?? []) this.byQueue.set({ ...adopted!, queueId }, info);
   }

@@ -172,8 +172,9 @@ export class QueueVisit implements PoppedMessages {
     const { byKey, byQueue } = pops.order;
     if (wants.isLease && leases.awaitsUnknown && !queue.isNew) return true;
     if (byQueue.isBlocked(queue, isByKey ? undefined : wants.attemptId, wants.invisibleTimeMs)) return true;
-    if (byQueue.list(queue).some(({ popTime, state }) => state === MessageState.LEASED && leases.protects(popTime)))
+    if (byQueue.list(queue).some(({ popTime, state }) => state === MessageState.LEASED && leases.protects(popTime))) {
       return true;
+    }
     if (isByKey) return false;
     if (isHeldByRetry(this.#deps.context, this.#pop, queue.queueId)) return true;
     const keys = byKey.find(queue, offset);
@@ -372,8 +373,9 @@ export class QueueVisit implements PoppedMessages {
   #takeAgain({ count, queueOffsets, sizes }: GetResult): void {
     const { body, bodyBytes, handout } = this.#pop;
     const { unstored } = this.#deps.context.pop;
-    for (let i = 0, at = bodyBytes; i < count; at += sizes[i++]!)
+    for (let i = 0, at = bodyBytes; i < count; at += sizes[i++]!) {
       raiseAttempts(body, at, sizes[i]!, unstored.poppedAgain(this.#queue, queueOffsets[i]!, handout));
+    }
   }
 
   /** The answer says how often each message was delivered before, and the lowest of these numbers. */
@@ -386,8 +388,9 @@ export class QueueVisit implements PoppedMessages {
     byQueue.take({ group, topic, queueId, offsets: offsetsOf(result, 0) }, { ...pop.handout, isLease });
     let least = Number.MAX_SAFE_INTEGER;
     for (const { attempts, offset } of byQueue.list(this.#queue)) {
-      if (attempts > 1)
+      if (attempts > 1) {
         pop.orderCounts = addItem(pop.orderCounts, offsetOrderCountItem(topic, queueId, offset, attempts - 1));
+      }
       least = Math.min(least, attempts - 1);
     }
     pop.orderCounts = addItem(pop.orderCounts, queueOrderCountItem(topic, queueId, least));

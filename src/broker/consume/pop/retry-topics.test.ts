@@ -119,7 +119,8 @@ test('with enableRetryTopicV2 topics of the new kind are read, and of the old ki
 
 test('a retry topic with a name that only a record V2 holds is popped as any other', async () => {
   const w = await PopWorld.open();
-  const [topic, consumerGroup] = ['T'.repeat(100), 'G'.repeat(100)];
+  const topic = 'T'.repeat(100);
+  const consumerGroup = 'G'.repeat(100);
   const { topics } = w.context;
   topics.createInSend(topic, 'TBW102', 'test', 1, 0);
   topics.persistIfChanged();

@@ -51,7 +51,8 @@ async function world(broker: Partial<BrokerConfig> = {}, queues = 1) {
 
 test('a pop that waits is answered with the message that comes, the next with the next', async () => {
   const { w, waits, wait, turns } = await world({}, 4);
-  const [first, second] = [await wait(), await wait()];
+  const first = await wait();
+  const second = await wait();
   assert.equal(waits.waiting.size, 2);
   await w.send(['a'], { queueId: 3 });
   await turns();

@@ -69,10 +69,13 @@ export class PullAnswers {
     const mayShare =
       totalBytes > LONG_ANSWER_BYTES && pull.channel.memory !== undefined && !pull.exceedsRoom(totalBytes);
     const copy = mayShare ? this.#copies.find(result) : undefined;
-    if (copy?.waiting !== undefined) copy.waiting.push(pull);
-    else if ((copy !== undefined && pull.channel.sharesBodies === true) || pull.reserveRoom(totalBytes, 0))
+    if (copy?.waiting !== undefined) {
+      copy.waiting.push(pull);
+    } else if ((copy !== undefined && pull.channel.sharesBodies === true) || pull.reserveRoom(totalBytes, 0)) {
       return false;
-    else pull.awaitRoom();
+    } else {
+      pull.awaitRoom();
+    }
     return true;
   }
 

@@ -131,8 +131,9 @@ export class PullMessageProcessor {
 
   #commit(channel: Channel, group: string, topic: string, queueId: number, offset: number): void {
     const { moves, offsets } = this.#context;
-    if (moves.admits(channel, group, topic, queueId, offset))
+    if (moves.admits(channel, group, topic, queueId, offset)) {
       offsets.commitOfClient(channel.remoteAddress, group, topic, queueId, offset);
+    }
   }
 
   /** For a static topic, `mapped` is the part of the logic queue to read. */

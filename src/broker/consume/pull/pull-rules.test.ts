@@ -249,7 +249,8 @@ test('many arrivals of one turn wake each waiting pull once, and those of anothe
   const other = { ...setup, channel: new FakeChannel(50_001) };
   const any = pull(other, { sysFlag: SUSPEND | SUBSCRIPTION, subscription: '*', queueOffset: 3 });
   await put(setup.broker, 5, 'A');
-  const [first, second] = [await tagged, await any];
+  const first = await tagged;
+  const second = await any;
   assert.deepEqual([first.code, first.ext['nextBeginOffset']], [0, '8']);
   assert.deepEqual([second.code, second.ext['nextBeginOffset']], [0, '8']);
   assert.equal(setup.hold.size, 0);

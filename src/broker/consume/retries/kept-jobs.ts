@@ -107,13 +107,15 @@ export class KeptJobs implements RetentionFloor {
     const message = await messageInQueue(store, change, offset);
     if (message?.topic !== topic) return undefined;
     const leftMs = message.storeTimestamp + retentionMs(this.#deps, topic) - clock.now();
-    if (invisibleTimeMs < Math.min(LONG_WAIT_MS, leftMs - LONG_WAIT_MS, config.timerMaxDelaySec * 1000))
+    if (invisibleTimeMs < Math.min(LONG_WAIT_MS, leftMs - LONG_WAIT_MS, config.timerMaxDelaySec * 1000)) {
       return undefined;
+    }
     const copies = await this.#copiesOf(group, message, 1, reason.lastError);
     if (copies.some((copy) => delay(copy, invisibleTimeMs) < invisibleTimeMs)) return undefined;
     const storeTimestamp = clock.now();
-    for (const [at, queueOffset] of (await this.#store(copies)).entries())
+    for (const [at, queueOffset] of (await this.#store(copies)).entries()) {
       if (this.#isMaster && !pop.copies.add({ ...copies[at]!, queueOffset, storeTimestamp })) pop.rebuild.repeat();
+    }
     return pop.checkPoints.endCopied(change);
   }
 

@@ -66,13 +66,15 @@ test('the switch is refused until the older units are copied and all queues are 
   const broker = await open(BOTH, before);
   assert.match(await update(broker, authority), /^16 the switch to RocksDB is not safe: .*not complete yet/);
   assert.equal((await compared(broker, { topic: 'T', checkStoreTime: 0 })).comparedUnits, 3000);
-  for (const line of [authority, 'combineCQPreferCQType=defaultRocksDB', 'storeType=defaultRocksDB'])
+  for (const line of [authority, 'combineCQPreferCQType=defaultRocksDB', 'storeType=defaultRocksDB']) {
     assert.match(await update(broker, line), /^16 .*have not been compared/);
+  }
   assert.equal(broker.fs.stat(CONF), undefined);
   assert.equal((await compared(broker)).comparedUnits, 1024);
   assert.match(await update(broker, authority), /^0 saved for the next start/);
-  for (const line of ['combineCQUseRocksdbForLmq=true', 'storeType=tape', 'rocksdbCQDoubleWriteEnable=maybe'])
+  for (const line of ['combineCQUseRocksdbForLmq=true', 'storeType=tape', 'rocksdbCQDoubleWriteEnable=maybe']) {
     assert.match(await update(broker, line), /^1 /);
+  }
   assert.equal(Buffer.from(readWhole(broker.fs, CONF)!).toString().trim(), authority);
   await broker.context.store.close();
 });

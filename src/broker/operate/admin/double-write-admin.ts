@@ -70,7 +70,8 @@ export function checkQueueLayout(
 ): void {
   if (!keys.some((key) => LAYOUT_KEYS.includes(key))) return;
   const config = { ...store.config, ...values };
-  const [now, next] = [queueLayout(store.config), queueLayout(config)];
+  const now = queueLayout(store.config);
+  const next = queueLayout(config);
   const { objection } = doubleWriteCheck;
   const side = (['leader', 'reader'] as const).find((role) => next[role] !== now.leader && next[role] !== now[role]);
   if (side !== undefined && objection !== undefined) {

@@ -35,11 +35,13 @@ export function registerListRemoval(registry: HandlerRegistry, context: Context)
 function namesIn(body: JsonObject, field: string, noun: string): string[] {
   const list = readList(body, field) ?? [];
   if (list.length === 0) refuse(ResponseCode.INVALID_PARAMETER, `The specified ${noun} list is blank.`);
-  if (list.length > MAX_NAMES)
+  if (list.length > MAX_NAMES) {
     refuse(ResponseCode.INVALID_PARAMETER, `${field} has ${list.length} names, the limit is ${MAX_NAMES}`);
+  }
   const names = list.map((name) => readText({ [field]: name } as JsonObject, field) ?? '');
-  if (names.some((name) => name.trim() === ''))
+  if (names.some((name) => name.trim() === '')) {
     refuse(ResponseCode.INVALID_PARAMETER, `The specified ${noun} is blank.`);
+  }
   return [...new Set(names)];
 }
 

@@ -91,8 +91,9 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
       offsets.of(group, retry);
       if (!isUsedByOthers(context, retry, group)) unwanted.push(retry);
       else {
-        for (let queueId = 0; queueId < queues; queueId++)
+        for (let queueId = 0; queueId < queues; queueId++) {
           offsets.assignReset(group, retry, queueId, store.maxOffsetInQueue(retry, queueId));
+        }
       }
     }
   });
@@ -120,8 +121,9 @@ export async function removeGroup(
   const prefix = retryTopic(group);
   const mayBeOwn = (name: string): boolean => name.startsWith(prefix);
   const names: string[] = [];
-  for (const all of [topics.keys(), store.replication.queues.topics()])
+  for (const all of [topics.keys(), store.replication.queues.topics()]) {
     await forEachInTurns(context.clock, all, (name) => mayBeOwn(name) && names.push(name));
+  }
   const isRepeated = !groups.has(group) && offsets.starts.deletedMs(group) >= 0;
   const gone = new Set(isRepeated ? store.replication.queues.deletedTopics() : []);
   for (const name of names) gone.delete(name);

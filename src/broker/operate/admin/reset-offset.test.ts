@@ -129,7 +129,8 @@ test('a reset to a time goes to the first message that is not older, whatever th
   }
   await broker.dispatched();
   broker.context.groups.findOrCreate('G');
-  const [first, last] = [times[0]!, times.at(-1)!];
+  const first = times[0]!;
+  const last = times.at(-1)!;
   for (let i = 0; i < 1000; i++) {
     const near = times[random.int(times.length)]! + random.int(3) - 1;
     const timestamp = i % 2 === 0 ? near : first - 5 + random.int(last - first + 10);
@@ -190,7 +191,9 @@ test('the clients of a group say where they are, one by one or all', async () =>
     });
   const nobody = await ask();
   assert.deepEqual([nobody.code, nobody.remark], [1, 'No Any Consumer online in the consumer group: [G]']);
-  const [one, two, mute] = [new Client('c1', 50_001), new Client('c2', 50_002), new Client('c3', 50_003)];
+  const one = new Client('c1', 50_001);
+  const two = new Client('c2', 50_002);
+  const mute = new Client('c3', 50_003);
   await join(broker, one, two, mute);
   one.answers('{"messageQueueTable":{{"brokerName":"b","queueId":0,"topic":"T"}:7}}');
   two.answers('', 1);
@@ -216,8 +219,9 @@ test('the answer says which members of a broadcasting group a reset may not move
   assert.match((await reset(broker, { gantryDryRun: true })).remark ?? '', /^dry run, queues .*call seek/);
   client.close('gone');
   broker.context.offsets.commit('', 'G@broadcast', 'T', 0, 0);
-  for (const time of ['first', 'second'])
+  for (const time of ['first', 'second']) {
     assert.match((await reset(broker)).remark ?? '', /only the first .* reset again/, `the ${time} reset`);
+  }
   assert.equal(events.filter((text) => text.includes('It broadcasts')).length, 3);
   assert.doesNotMatch(events.join('\n'), /It skips/);
 });

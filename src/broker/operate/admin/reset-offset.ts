@@ -131,8 +131,9 @@ function resetHere(context: Context, request: Request): void {
 function broadcastWarning({ consumers, offsets }: Context, group: string, topic: string): string | undefined {
   const online = consumers.find(group);
   // An offset under the group's own name does not show that it has stopped broadcasting, because a reset stores one.
-  if (!online?.channels.size && offsets.find(broadcastGroup(group), topic)?.committed.size)
+  if (!online?.channels.size && offsets.find(broadcastGroup(group), topic)?.committed.size) {
     return `group ${group} has broadcast and no member is connected: if it still broadcasts, only the first member to pull is moved, so reset again when all are connected`;
+  }
   // Java's pull consumers ignore RESET_CONSUMER_CLIENT_OFFSET, and a stored reset would reach only one of them.
   if (!online?.isBroadcasting || online.behaviour.consumeType !== 'CONSUME_ACTIVELY') return undefined;
   return `group ${group} broadcasts, so its Java pull consumers are not moved: call seek() in each`;

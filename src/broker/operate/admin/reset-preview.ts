@@ -16,13 +16,13 @@ export type PreviewContext = Pick<
 
 /** Answers GANTRY_PREVIEW_RESET, which has the fields of a reset. */
 export function previewReset(context: PreviewContext, request: Request): void {
-  const [{ header }, { store, topics }] = [request, context];
-  const [group, topic] = [header.required('group'), header.required('topic')];
-  const [onlyId, offset, ms] = [
-    header.intOr('queueId', -1),
-    header.longOr('offset', -1),
-    header.longOr('timestamp', -1),
-  ];
+  const { header } = request;
+  const { store, topics } = context;
+  const group = header.required('group');
+  const topic = header.required('topic');
+  const onlyId = header.intOr('queueId', -1);
+  const offset = header.longOr('offset', -1);
+  const ms = header.longOr('timestamp', -1);
   const config = topics.select(topic) ?? refuse(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} does not exist`);
   answerLater(request, async (responder) => {
     const steps: QueueReset[] = [];
@@ -50,7 +50,8 @@ export async function recordReset(
   const steps: QueueReset[] = [];
   for (const [queueId, to] of targets) steps.push(await stepOf(context, { group, topic, queueId }, to));
   const ranges = steps.filter(({ from, to }) => from < to).map(({ queueId, from, to }) => ({ queueId, from, to }));
-  const [count, repeated] = [sumBy(steps, (step) => step.skipped), sumBy(steps, (step) => step.repeated)];
+  const count = sumBy(steps, (step) => step.skipped);
+  const repeated = sumBy(steps, (step) => step.repeated);
   const text = `Group ${group} is reset in ${topic}. It skips ${countOf(count, 'message')}, and gets ${repeated} again.`;
   context.recordEvent({ kind: 'reset', text, topic, group, by, count, ranges });
 }
@@ -58,13 +59,15 @@ export async function recordReset(
 async function stepOf(context: PreviewContext, queue: GroupQueue, to: number): Promise<QueueReset> {
   const { clock, config, groups, offsets, owed, store, subscriptions } = context;
   const { group, queueId, topic } = queue;
-  const [committed, end] = [offsets.query(group, topic, queueId), store.maxOffsetInQueue(topic, queueId)];
+  const committed = offsets.query(group, topic, queueId);
+  const end = store.maxOffsetInQueue(topic, queueId);
   const from = Math.max(committed, store.minOffsetInQueue(topic, queueId));
   const isOwed = subscriptions.isOwed(group, topic);
   const scan = isOwed && owed.isFiltered(queue) ? new FilterScan(owed.filterOf(queue)) : undefined;
   // A reset is the way past an unreadable message, so that must not fail it. Such a message counts as wanted.
-  if (scan !== undefined)
+  if (scan !== undefined) {
     await Promise.allSettled([owed.examine(queue), scan.extend(clock, store, topic, queueId, to)]);
+  }
   const wanted = (start: number, stop: number): number =>
     start < stop ? (scan?.count(start, stop) ?? stop - start) : 0;
   // A group that has not come to this broker yet would get every message.

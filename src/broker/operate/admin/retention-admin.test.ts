@@ -49,8 +49,9 @@ test('DELETE_EXPIRED_COMMITLOG removes expired files; what groups have not read 
   context.offsets.commit('c', 'elsewhere', 'U', 0, 0);
   let logged: string[] = [];
   broker.fs.onOperation = (operation, path) => {
-    if (operation === 'remove' && path.includes('commitlog') && logged.length === 0)
+    if (operation === 'remove' && path.includes('commitlog') && logged.length === 0) {
       logged = broker.logger.texts('warn');
+    }
   };
   const answer = await broker.ask(RequestCode.DELETE_EXPIRED_COMMITLOG);
   assert.equal(answer.code, ResponseCode.SUCCESS);

@@ -55,8 +55,9 @@ async function report(context: Context, broker: BrokerSnapshot, only: string | u
   const findings = await diagnoseInTurns(context.clock, broker, whole);
   const rest: Omit<BrokerReport, 'groups'> = { broker, findings, busiest: await busiest(context) };
   function* groups(): Generator<BrokerReport['groups'][number]> {
-    for (const group of whole)
+    for (const group of whole) {
       yield only === undefined ? { ...group, topics: group.topics.map(withWorstQueue) } : group;
+    }
   }
   function* pieces(): Generator<string> {
     yield `${JSON.stringify(rest).slice(0, -1)},"groups":`;
@@ -112,8 +113,9 @@ function storeInfo({ store, schedule }: Context, { log, stages: { append } }: Br
     remainHowManyDataToFlush: bytesText(Math.max(0, marks.wrote - marks.flushed)),
     remainTransientStoreBufferNumbs: String(store.remainTransientStoreBufferNumbs),
   };
-  for (const { level, offset, max } of schedule.progress())
+  for (const { level, offset, max } of schedule.progress()) {
     lines[`scheduleMessageOffset_${level}`] = `${offset},${max}`;
+  }
   return lines;
 }
 
@@ -161,8 +163,9 @@ function gantryInfo(
     gantrySendsRefusedNow: broker.unwritableReason,
     gantryDelayedMessagesSetAside: String(schedule.setAside),
   };
-  for (const [name, count] of counts.lost)
+  for (const [name, count] of counts.lost) {
     lines[`gantryRemovedAndNeededBy_${name.replaceAll(' ', '_')}`] = String(count);
+  }
   for (const [group, count] of unread.byGroup) lines[`gantryUnreadMessagesRemoved_${group}`] = String(count);
   for (const [cause, count] of Object.entries(broker.refusals)) lines[`gantryRefusedSends_${cause}`] = String(count);
   for (const [stage, times] of Object.entries(broker.stages)) lines[`gantryTime_${stage}`] = timesText(times);

@@ -39,13 +39,15 @@ export class TablePages {
   namesFor({ header }: Request): Promise<string[]> | undefined {
     const { enableSplitMetadata, splitMetadataSize } = this.#deps.config;
     const seen = header.get('dataVersion');
-    if (!enableSplitMetadata || (header.get(this.#startField) ?? header.get(this.#countField) ?? seen) === undefined)
+    if (!enableSplitMetadata || (header.get(this.#startField) ?? header.get(this.#countField) ?? seen) === undefined) {
       return undefined;
+    }
     const { changeCount, dataVersion } = this.#table;
     const start = pageStart(dataVersion, header.intOr(this.#startField, 0), seen);
     const count = Math.min(splitMetadataSize, header.intOr(this.#countField, splitMetadataSize));
-    if (this.#sorted?.changeCount !== changeCount)
+    if (this.#sorted?.changeCount !== changeCount) {
       this.#sorted = { changeCount, names: sortedInTurns(this.#deps.clock, [...this.#table.names()]) };
+    }
     return this.#sorted.names.then((names) => names.slice(start, start + count));
   }
 }

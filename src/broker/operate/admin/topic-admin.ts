@@ -153,7 +153,8 @@ function deleteTopic(context: Context, request: Request): void {
 function getAllTopics({ clock, mappings, topics }: Context, pages: TablePages, request: Request): void {
   const page = pages.namesFor(request);
   const isOnlyStatic = request.header.bool('gantryOnlyStatic', false);
-  const [version, mappingVersion] = [toJson(topics.dataVersion.fields()), toJson(mappings.dataVersion.fields())];
+  const version = toJson(topics.dataVersion.fields());
+  const mappingVersion = toJson(mappings.dataVersion.fields());
   const totalTopicNum = topics.size;
   answerLater(request, async (responder) => {
     const names = page && (await page);

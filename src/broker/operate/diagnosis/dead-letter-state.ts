@@ -19,15 +19,19 @@ export async function deadLetterState(context: Context, group: string): Promise<
   const { clock, owed, store, topics, watch } = context;
   const topic = dlqTopic(group);
   const { readQueueNums = 0, writeQueueNums = 0 } = topics.select(topic) ?? {};
-  let [deadLetters, deadLettersWaiting, flow] = [0, 0, 0];
+  let deadLetters = 0;
+  let deadLettersWaiting = 0;
+  let flow = 0;
   let hasManyNewDeadLetters = false;
   for (let queueId = 0; queueId < Math.max(readQueueNums, writeQueueNums); queueId++) {
-    const [from, to] = [store.minOffsetInQueue(topic, queueId), store.maxOffsetInQueue(topic, queueId)];
+    const from = store.minOffsetInQueue(topic, queueId);
+    const to = store.maxOffsetInQueue(topic, queueId);
     const { count, first } = owed.deadLetters(group, queueId, from, to);
     deadLetters += to - from;
     deadLettersWaiting += count;
-    if (count < MIN_FLOW || ((await watch.storeTime(topic, queueId, to - MIN_FLOW)) ?? 0) < clock.now() - FLOW_MS)
+    if (count < MIN_FLOW || ((await watch.storeTime(topic, queueId, to - MIN_FLOW)) ?? 0) < clock.now() - FLOW_MS) {
       continue;
+    }
     hasManyNewDeadLetters = true;
     flow += await steadyFlow(context, topic, queueId, first, to);
   }

@@ -112,8 +112,9 @@ function isLeftAlone(group: GroupSnapshot, topic: TopicLag): boolean {
     isFailingIn(group, topic) ||
     silentMs !== undefined ||
     isBlocked(group)
-  )
+  ) {
     return false;
+  }
   return consumeEnable && clients.length > 0;
 }
 
@@ -194,23 +195,27 @@ function whyBehind(group: GroupSnapshot, topic: TopicLag): [why: string, remedy:
     const remedy = `Finish the deployment. Messages wait for a member that wants them, for up to ${left} more.`;
     return ['its members differ in their subscriptions', remedy];
   }
-  if (topic.quota !== undefined)
+  if (topic.quota !== undefined) {
     return [
       `the quota ${topic.quota} holds it back`,
       'Raise it with "gantry quotas set", or wait. More consumers do not help.',
     ];
-  if (group.clients.length === 0)
+  }
+  if (group.clients.length === 0) {
     return [
       'no consumer is connected',
       `Start a consumer, or run "gantry groups silence ${group.group}" if the group is abandoned.`,
     ];
-  if (topic.isUnattended && topic.isRetry && topic.retryOf === undefined)
+  }
+  if (topic.isUnattended && topic.isRetry && topic.retryOf === undefined) {
     return ['its present consumers read no retries', 'Run a push consumer of the group until they are handled.'];
-  if (topic.isUnattended)
+  }
+  if (topic.isUnattended) {
     return [
       'none of its connected consumers subscribes to that topic',
       `Start one that does, or run "gantry groups unsubscribe ${group.group} ${topic.retryOf ?? topic.topic}".`,
     ];
+  }
   if (group.silentMs !== undefined) {
     const why = `its consumers are connected, but have sent no heartbeat for ${durationText(group.silentMs)}`;
     return [why, 'Check whether their processes are frozen or their network is down.'];

@@ -86,8 +86,9 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
   const waiting = configs.entries();
   const slice = new TimeSlice(clock);
   const lane = async (): Promise<void> => {
-    for (const [i, config] of waiting)
+    for (const [i, config] of waiting) {
       snapshots[i] = await groupSnapshot(context, config, topics.get(config.groupName)!, retries, slice);
+    }
   };
   await Promise.all(configs.slice(0, GROUPS_AT_ONCE).map(lane));
   if (only !== undefined) for (const snapshot of snapshots) await addJobs(context, snapshot);
@@ -125,8 +126,9 @@ async function topicsByGroup(
       // Clients also send heartbeats to a broker from which their topic has moved away.
       if (topics.select(topic)?.perm === 0) continue;
       // Every push consumer subscribes to its retry topic, which would only clutter the lists while it is empty.
-      if (topics.has(topic) && !isLightQueue(topic) && topic !== retryTopic(config.groupName))
+      if (topics.has(topic) && !isLightQueue(topic) && topic !== retryTopic(config.groupName)) {
         byGroup.get(config.groupName)!.add(topic);
+      }
     }
   });
   return byGroup;
@@ -158,8 +160,9 @@ async function groupSnapshot(
     if (lag.retrying !== undefined) topics.push(lag);
   }
   const parent = bindTopicOf(config);
-  if (parent !== undefined && context.subscriptions.isOwed(group, parent))
+  if (parent !== undefined && context.subscriptions.isOwed(group, parent)) {
     topics.push(await liteLag(context, group, parent));
+  }
   const online = context.consumers.find(group);
   const type = online?.behaviour.consumeType;
   const pops = topics.some(({ topic, queues }) =>
@@ -233,8 +236,9 @@ async function topicLag(context: GroupSource, group: string, topic: string, retr
     const retryingMs = retrying ? await oldestRetryMs(context, retries, retryKey(topic, queueId)) : 0;
     const expiresAtMs = queue.inFlight > 0 && (await expiryOfSuccessors(context, { group, topic, queueId }, queue.lag));
     if (expiresAtMs) Object.assign(queue, { expiresAtMs });
-    if (retrying)
+    if (retrying) {
       Object.assign(queue, { retrying: retrying + (queue.retrying ?? 0) }, retryingMs > 0 && { retryingMs });
+    }
     queues.push(queue);
   }
   let unreadable = 0;
@@ -275,8 +279,9 @@ async function topicLag(context: GroupSource, group: string, topic: string, retr
 /** Returns 0 if no age is known. */
 async function oldestRetryMs(context: GroupSource, { heads }: RetryCounts, key: string): Promise<number> {
   let oldest = 0;
-  for (const { queueId, offset } of heads.get(key) ?? [])
+  for (const { queueId, offset } of heads.get(key) ?? []) {
     oldest = Math.max(oldest, (await ageOf(context, SCHEDULE_TOPIC, queueId, offset)) ?? 0);
+  }
   return oldest;
 }
 
@@ -382,7 +387,8 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const isReset = offsets.hasReset(group, topic, queueId);
   const delivered = popped?.readTo ?? offsets.queryPull(group, topic, queueId);
   const next = isReset ? first : Math.min(maxOffset, Math.max(first, delivered));
-  const [held, waiting] = [owed.between(place, first, next), owed.between(place, next, maxOffset)];
+  const held = owed.between(place, first, next);
+  const waiting = owed.between(place, next, maxOffset);
   const flow = offsets.find(group, topic)?.flows?.get(queueId);
   if (isFiltered && popped === undefined && flow?.isWaiting) flow.skipTo(held.first);
   const outstanding = context.pop.account.outstanding(

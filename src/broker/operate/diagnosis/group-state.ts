@@ -17,8 +17,11 @@ export const isKeyStuck = ({ failures, heldMs }: BlockedKey): boolean =>
 
 export function groupState(group: Omit<GroupSnapshot, 'state'>): GroupState {
   const { clients, consumeEnable, lag, lagMs, topics } = group;
-  if (topics.some(({ queues, stuckLiteTopics }) => stuckLiteTopics || queues.some(({ stuck }) => stuck !== undefined)))
+  if (
+    topics.some(({ queues, stuckLiteTopics }) => stuckLiteTopics || queues.some(({ stuck }) => stuck !== undefined))
+  ) {
     return 'stuck';
+  }
   if (topics.some(({ queues }) => queues.some(({ keys }) => keys?.named.some(isKeyStuck)))) return 'stuck';
   if (topics.some(({ failures }) => failures?.isFailing)) return 'failing';
   if (!consumeEnable) return 'suspended';

@@ -17,8 +17,9 @@ const MAX_JOBS = 10;
 
 export async function addJobs(context: Context, { group, topics }: GroupSnapshot): Promise<void> {
   for (const { queues, topic } of topics) {
-    for (const queue of queues.filter(({ inFlight }) => inFlight > 0))
+    for (const queue of queues.filter(({ inFlight }) => inFlight > 0)) {
       Object.assign(queue, await jobsOf(context, { group, topic, queueId: queue.queueId }));
+    }
   }
 }
 

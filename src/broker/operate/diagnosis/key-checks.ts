@@ -38,7 +38,8 @@ export function tooManyOpenKeys(_: BrokerSnapshot, groups: readonly GroupSnapsho
   return ofEachTopic(groups, (group, { queues, topic }) => {
     const full = queues.find(({ keys }) => keys?.isAtLimit);
     if (full === undefined) return undefined;
-    const [{ queueId }, { blocked, open }] = [full, full.keys!];
+    const { queueId } = full;
+    const { blocked, open } = full.keys!;
     return {
       id: 'too-many-open-keys',
       // Consumers that merely hold this many messages free a key with each acknowledgement.

@@ -30,13 +30,18 @@ export async function keyLag(
 ): Promise<QueueLag> {
   const { clock, offsets, owed, store } = context;
   const { group, queueId, topic } = place;
-  const [now, handlerMs] = [clock.now(), handlerMsOf(context, place)];
-  const [minOffset, maxOffset] = [store.minOffsetInQueue(topic, queueId), store.maxOffsetInQueue(topic, queueId)];
+  const now = clock.now();
+  const handlerMs = handlerMsOf(context, place);
+  const minOffset = store.minOffsetInQueue(topic, queueId);
+  const maxOffset = store.maxOffsetInQueue(topic, queueId);
   const consumerOffset = offsets.query(group, topic, queueId);
   const { count: lag, first } = owed.between(place, minOffset, maxOffset);
   const unscanned = owed.between(place, Math.max(readTo, minOffset), maxOffset);
   const blocked: Unfinished[] = [];
-  let [inFlight, retrying, firstReady, firstFlowing] = [0, 0, unscanned.first, unscanned.first];
+  let inFlight = 0;
+  let retrying = 0;
+  let firstReady = unscanned.first;
+  let firstFlowing = unscanned.first;
   for (const key of unfinished) {
     if (key.last! < minOffset || key.waitsForSibling) continue;
     const isHidden = key.state !== MessageState.WAITING && key.dueMs > now;

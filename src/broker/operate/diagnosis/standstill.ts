@@ -77,8 +77,9 @@ function hasMembers({ consumers }: Context, group: string): boolean {
 }
 
 function memberAt({ consumers }: Context, group: string, address: string | undefined): ClientChannelInfo | undefined {
-  for (const client of consumers.find(group)?.channels.values() ?? [])
+  for (const client of consumers.find(group)?.channels.values() ?? []) {
     if (client.channel.remoteAddress === address) return client;
+  }
   return undefined;
 }
 
@@ -89,12 +90,14 @@ function heldByPop(context: Context, place: Place): Found | undefined {
   const open = pop.account.of(place);
   const now = clock.now();
   const oldest = open?.order === 'none' ? oldestHeld(open, now) : undefined;
-  if (open === undefined || oldest === undefined || now - oldest.sinceMs < handlerMsOf(context, place))
+  if (open === undefined || oldest === undefined || now - oldest.sinceMs < handlerMsOf(context, place)) {
     return undefined;
+  }
   if (!hasMembers(context, group)) return undefined;
   // A lease shows that its handler is within the limit that its client keeps. An operator's time comes first.
-  if (hasRenewedLease(open, now) && context.subscriptions.find(group, ALL_TOPICS)?.handlerMs === undefined)
+  if (hasRenewedLease(open, now) && context.subscriptions.find(group, ALL_TOPICS)?.handlerMs === undefined) {
     return undefined;
+  }
   const isOvertaken = open.newestDoneSinceMs - oldest.sinceMs >= GONE_ON_MS;
   if (!isOvertaken && pop.account.hasAcknowledged(topic, group, now - MIN_HANDLER_MS)) return undefined;
   const client = memberAt(context, group, oldest.holder?.remoteAddress);
@@ -121,12 +124,14 @@ async function heldAtHead(context: Context, place: Place, flow: QueueFlow): Prom
   };
   if (found.ms < REPEATED_MS) return undefined;
   const heldMs = now - flow.heldSinceMs;
-  if (flow.holders >= MIN_REPEATS && heldMs < (isHeld ? MIN_HANDLER_MS : CRASH_LOOP_MS))
+  if (flow.holders >= MIN_REPEATS && heldMs < (isHeld ? MIN_HANDLER_MS : CRASH_LOOP_MS)) {
     return { ...found, cause: 'crash-loop', times: flow.holders };
+  }
   // Without its consumer, the queue is a matter of lag.
   if (!isHeld) return undefined;
-  if (flow.deliveries - flow.holders + 1 >= MIN_REPEATS)
+  if (flow.deliveries - flow.holders + 1 >= MIN_REPEATS) {
     return { ...found, cause: 'redelivered', times: flow.deliveries };
+  }
   if (heldMs < handlerMsOf(context, place) || isLeasedOrBackedOff(context, place, flow.head)) return undefined;
   const cause = client === undefined ? 'unfinished' : await causeAt(context, place, flow, client);
   return cause === 'paused' ? cause : { ...found, cause };

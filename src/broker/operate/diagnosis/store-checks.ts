@@ -74,7 +74,8 @@ export function* slowSync({ lastMinute, log, replication }: BrokerSnapshot): Ite
 export function* dispatchBehind({ log: { troubles, waitMs, watermarks } }: BrokerSnapshot): Iterable<Finding> {
   for (const watermark of ['dispatched', 'indexed'] as const) {
     const part = watermark === 'dispatched' ? 'queues' : 'index';
-    const [ms, reason] = [waitMs[watermark], troubles[part]];
+    const ms = waitMs[watermark];
+    const reason = troubles[part];
     if (ms < STALL_MS && reason === undefined) continue;
     const bytes = Math.max(0, watermarks.confirmed - watermarks[watermark]);
     const [text, advice] =

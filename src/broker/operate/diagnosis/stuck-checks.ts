@@ -59,7 +59,8 @@ export function consumersStuck(_: BrokerSnapshot, groups: readonly GroupSnapshot
       const [first, ...others] = stuckQueues(lag);
       // A group that acknowledges nothing has a finding that says so.
       if (first === undefined || (lag.failures?.isFailing && !first.stuck!.blocks)) return [];
-      const [{ liteTopic, queueId, stuck }, { topic }] = [first, lag];
+      const { liteTopic, queueId, stuck } = first;
+      const { topic } = lag;
       const { blocks, cause, client, later = 0, ms, msgId, offset } = stuck!;
       const [why, remedy] = CAUSES[cause](stuck!);
       const message = `offset ${offset}${msgId === undefined ? '' : ` (message ${msgId})`}`;

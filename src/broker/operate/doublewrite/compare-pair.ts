@@ -39,7 +39,8 @@ export async function comparePair(
   signal: AbortSignal,
 ): Promise<PairResult> {
   const { leader, follower } = store.doubleWrite!;
-  const [queue, copy] = [pair[leader], pair[follower]];
+  const queue = pair[leader];
+  const copy = pair[follower];
   const exists = (): boolean => store.doubleWrite!.find(queue.topic, queue.queueId) === queue;
   if (!exists()) return { units: 0 };
   if (copy.minOffset > queue.minOffset || copy.maxOffset !== queue.maxOffset) {
@@ -65,8 +66,9 @@ export async function comparePair(
 function* runsOf(min: number, max: number, allFrom: number): Generator<[from: number, to: number]> {
   const step = Math.ceil((max - min) / (SAMPLES - 1));
   const rest = Math.min(allFrom, max - RUN_UNITS);
-  for (let from = min; from < max; from = Math.max(from + RUN_UNITS, Math.min(from + step, rest)))
+  for (let from = min; from < max; from = Math.max(from + RUN_UNITS, Math.min(from + step, rest))) {
     yield [from, Math.min(max, from + RUN_UNITS)];
+  }
 }
 
 async function compareRun(

@@ -81,8 +81,9 @@ export class DoubleWriteCheck {
   async #run(comparison: Comparison): Promise<void> {
     const { doubleWrite } = this.#store;
     const unfilled = this.#unfilled;
-    if (unfilled !== undefined)
+    if (unfilled !== undefined) {
       return this.#end(comparison, doubleWrite ? CheckStatus.NOT_OK : CheckStatus.OK, unfilled);
+    }
     const { topic } = comparison;
     const pairs = [...doubleWrite!.pairs()].filter((pair) => topic === undefined || pair.default.topic === topic);
     comparison.queues = pairs.length;
@@ -94,12 +95,13 @@ export class DoubleWriteCheck {
     }
     const { differentQueues, differences, comparedUnits } = comparison;
     const queues = countOf(pairs.length, 'queue');
-    if (differentQueues > 0)
+    if (differentQueues > 0) {
       return this.#end(
         comparison,
         CheckStatus.NOT_OK,
         `${differentQueues} of ${queues} differ: ${differences.join('; ')}`,
       );
+    }
     if (topic === undefined) this.#objection = undefined;
     this.#end(comparison, CheckStatus.OK, `no difference in ${queues} and ${countOf(comparedUnits, 'unit')}`);
   }
@@ -116,10 +118,11 @@ export class DoubleWriteCheck {
     const canMend = difference.wrongSide === store.doubleWrite!.follower;
     const text = `${queueName(pair.default)}: ${difference.reason}`;
     this.#objection = `the last comparison found a difference (${text})`;
-    if (comparison.differentQueues++ < MAX_NAMED)
+    if (comparison.differentQueues++ < MAX_NAMED) {
       comparison.differences.push(
         `${text}, so ${canMend ? 'it is copied again' : 'stop the broker and run gantry store repair'}`,
       );
+    }
     if (canMend) store.doubleWrite!.refill(topic, queueId);
   }
 

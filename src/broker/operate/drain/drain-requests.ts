@@ -29,8 +29,9 @@ export function registerDrain(registry: HandlerRegistry, deps: Dependencies): vo
     if (header.bool('undo', false)) drain.set(undefined);
     else {
       const graceMs = header.int('graceMs');
-      if (graceMs < 0 || graceMs > MAX_GRACE_MS)
+      if (graceMs < 0 || graceMs > MAX_GRACE_MS) {
         throw new GantryError('HEADER', `graceMs must be 0 to ${MAX_GRACE_MS}`);
+      }
       // A repeated request must not make a drained broker take sends again.
       drain.set(Math.min(drain.closesAtMs, clock.now() + graceMs));
     }

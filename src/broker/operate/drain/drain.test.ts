@@ -56,8 +56,9 @@ test('what holds a drain up is named, also a pop from before a restart', async (
   const remains = async () => new Map((await stateOf(group, broker)).remains.map((one) => [one.name, one]));
   assert.equal((await remains()).size, 0);
   const half = { TRAN_MSG: 'true', PGROUP: 'P' };
-  for (const properties of [{}, {}, { DELAY: '2' }, { TIMER_DELAY_SEC: '86400' }, half])
+  for (const properties of [{}, {}, { DELAY: '2' }, { TIMER_DELAY_SEC: '86400' }, half]) {
     assert.equal(await group.send(broker, properties), 0);
+  }
   await group.send(broker, {}, 'Unread');
   await group.pop(broker);
   await broker.stop();

@@ -96,7 +96,8 @@ async function ofPops({ pop, revive, timer }: RemainsSource, groups: readonly Gr
 
 async function ofDelayLevels(source: RemainsSource): Promise<Remainder> {
   const { store, watch } = source;
-  let [count, untilMs] = [0, 0];
+  let count = 0;
+  let untilMs = 0;
   for (const { delayMs = 0, level, waiting } of await delayLevels(source)) {
     if (waiting === 0) continue;
     count += waiting;
@@ -126,7 +127,8 @@ async function ofIdleTimer({ store, timer }: RemainsSource): Promise<Remainder> 
   // The timer caches a count by its start, which must therefore differ from that of the file that retention asks about.
   const log = { start: store.watermarks.minimum - 1, end: store.watermarks.wrote, forced: false };
   await timer.prepare(log);
-  const [from, to] = [store.minOffsetInQueue(TIMER_TOPIC, 0), store.maxOffsetInQueue(TIMER_TOPIC, 0)];
+  const from = store.minOffsetInQueue(TIMER_TOPIC, 0);
+  const to = store.maxOffsetInQueue(TIMER_TOPIC, 0);
   let count = timer.needed({ ...log, moves: [{ topic: TIMER_TOPIC, queueId: 0, from, to }] });
   for (const rows of store.rows?.timer.counts.values() ?? []) count += rows;
   const text = 'timed messages and notes of pops, which wait until timerWheelEnable is true';

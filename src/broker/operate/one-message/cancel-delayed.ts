@@ -33,7 +33,9 @@ const fail = (text: string): never => refuse(ResponseCode.SYSTEM_ERROR, text);
 
 export function cancelDelayed(context: CancelContext, request: Request): void {
   const { header } = request;
-  const [topic, id, isPreview] = [header.required('topic'), header.required('msgId'), !header.bool('apply', false)];
+  const topic = header.required('topic');
+  const id = header.required('msgId');
+  const isPreview = !header.bool('apply', false);
   const by = senderOf(request);
   answerLater(request, async (responder) => {
     const search = new Search(context);
@@ -80,10 +82,11 @@ function copiesOf(context: CancelContext, named: Copy, id: string, found: readon
       lists.map(([copy]) => describe(context, copy!)),
       MAX_NAMED,
     );
-  if (named.messageId === id || isRecall(named))
+  if (named.messageId === id || isRecall(named)) {
     fail(
       `${messages.size} different messages have this id, so name one by its offset id: ${namesOf([...messages.values()])}`,
     );
+  }
   const own = messages.get(contentOf(named))!;
   const alike = [...messages.values()].filter((other) => other !== own && mayShareSlot(context, own[0]!, other[0]!));
   if (alike.length > 0) fail(`the timer could also cancel these messages, which have the same id: ${namesOf(alike)}`);
@@ -128,7 +131,8 @@ async function cancelAll(context: CancelContext, copies: readonly Copy[]): Promi
 
 async function recall(context: CancelContext, copy: Copy): Promise<void> {
   const { config, storeHost, timer } = context;
-  const [slotMs, { messageId, sentTo: topic }] = [slotOf(copy), copy];
+  const slotMs = slotOf(copy);
+  const { messageId, sentTo: topic } = copy;
   const key = deleteKey(config, topic, messageId);
   if (!timer.mayRecall(slotMs)) fail('the timer is off, or is delivering the message');
   const handle = { topic, brokerName: config.brokerName, timestamp: String(slotMs + 1), messageId };

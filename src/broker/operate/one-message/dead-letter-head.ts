@@ -45,12 +45,15 @@ const MAX_BATCH_BYTES = 64 * 1024 * 1024;
 
 export function deadLetterHead(context: MoveContext, request: Request): void {
   const { header } = request;
-  const [group, id, isPreview] = [header.required('group'), header.required('msgId'), !header.bool('apply', false)];
+  const group = header.required('group');
+  const id = header.required('msgId');
+  const isPreview = !header.bool('apply', false);
   const by = senderOf(request);
   const withEarlier = header.bool('withEarlier', false);
   answerLater(request, async (responder) => {
-    if (context.consumers.find(group)?.isBroadcasting)
+    if (context.consumers.find(group)?.isBroadcasting) {
       refuse(ResponseCode.SYSTEM_ERROR, `group ${group} broadcasts, so it has no dead letters`);
+    }
     const blocking = await findBlocking(context, group, id);
     const messages =
       (blocking && [blocking.message]) ??
@@ -59,13 +62,15 @@ export function deadLetterHead(context: MoveContext, request: Request): void {
       refuse(ResponseCode.QUERY_NOT_FOUND, 'it blocks no queue');
     const { messageId: msgId, queueId, queueOffset, topic } = messages.at(-1)!;
     const earlier = messages.slice(0, -1).map(({ messageId }) => messageId);
-    if (messages.some(({ sysFlag }) => sysFlag & SysFlag.INNER_BATCH))
+    if (messages.some(({ sysFlag }) => sysFlag & SysFlag.INNER_BATCH)) {
       refuse(ResponseCode.SYSTEM_ERROR, 'the message is stored as part of a batch');
-    if (earlier.length > 0 && !withEarlier)
+    }
+    if (earlier.length > 0 && !withEarlier) {
       refuse(
         ResponseCode.SYSTEM_ERROR,
         `message ${msgId} is not the first unfinished one in its queue; --with-earlier also moves the ${countOf(earlier.length, 'message')} before it: ${listText(earlier)}`,
       );
+    }
     const deliveredTo = context.offsets.find(group, topic)?.flows?.get(queueId)?.deliveredTo ?? 0;
     const repeated = Math.max(0, deliveredTo - queueOffset - 1);
     const plan = { msgId, topic, queueId, queueOffset, repeated, isOrdered: context.locks.hasLiveLock(group) };
@@ -148,8 +153,9 @@ async function move(
   const offsetTable = new Map([[messageQueue(topic, context.config.brokerName, queueId), queueOffset + 1]]);
   const fields = { topic, group, timestamp: -1, isForce: false, queueId: -1 };
   for (const { channel, language } of context.consumers.find(group)?.channels.values() ?? []) {
-    if (channel.remoteAddress === holder && language !== 'CPP')
+    if (channel.remoteAddress === holder && language !== 'CPP') {
       channel.sendOneway(RequestCode.RESET_CONSUMER_CLIENT_OFFSET, fields, toJsonBytes({ offsetTable }));
+    }
   }
   return 'pending';
 }
@@ -161,8 +167,9 @@ async function storeDeadLetter(context: MoveContext, group: string, message: Sto
   const copy = { ...copyOf(message), ...own, preparedTransactionOffset: 0 };
   const { properties } = copy;
   if (!properties.has(PropertyName.RETRY_TOPIC)) properties.set(PropertyName.RETRY_TOPIC, message.topic);
-  if (!properties.get(PropertyName.ORIGIN_MESSAGE_ID)?.trim())
+  if (!properties.get(PropertyName.ORIGIN_MESSAGE_ID)?.trim()) {
     properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.offsetMessageId);
+  }
   properties.set(PropertyName.DELAY, '0');
   topics.createInSendBack(copy.topic, 1, Perm.READ | Perm.WRITE, false, 0);
   await topics.durable(copy.topic);
@@ -171,8 +178,9 @@ async function storeDeadLetter(context: MoveContext, group: string, message: Sto
       resolve(status === PutMessageStatus.PUT_OK ? undefined : reason),
     );
   });
-  if (failure !== undefined)
+  if (failure !== undefined) {
     refuse(ResponseCode.SYSTEM_ERROR, `the dead letter is not stored safely, so the message stays: ${failure}`);
+  }
 }
 
 async function isTakenSoon(context: MoveContext, group: string, { queueId, topic }: StoredMessage): Promise<boolean> {

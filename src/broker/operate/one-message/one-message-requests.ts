@@ -18,7 +18,8 @@ export function registerOneMessage(
   registry.register(RequestCode.GANTRY_REPLAY_DEAD_LETTER, (request) => replayDeadLetter(context, request));
   registry.register(RequestCode.GANTRY_GET_REPLAY_TARGET, (request) => {
     const { replayed, store } = context;
-    const [group, queueId] = [request.header.required('group'), request.header.intOr('queueId', -1)];
+    const group = request.header.required('group');
+    const queueId = request.header.intOr('queueId', -1);
     // Adding nothing drops the entries that the replay's offset has passed.
     if (queueId >= 0 && !isSlaveRole(store.config.brokerRole)) replayed.add(group, queueId, []);
     const target = {

@@ -26,16 +26,19 @@ export type ReplayContext = TargetContext & Pick<BrokerContext, 'config' | 'stor
 
 /** Answers GANTRY_REPLAY_DEAD_LETTER. */
 export function replayDeadLetter(context: ReplayContext, request: Request): void {
-  const [group, offset] = [request.header.required('group'), request.header.long('offset')];
+  const group = request.header.required('group');
+  const offset = request.header.long('offset');
   const id = request.header.get('msgId');
   answerLater(request, async (responder) => {
     const message = await messageAt(context.store, offset);
     // Bytes within a body can look like a record, but are in no queue.
-    if (message?.topic !== dlqTopic(group) || !(await isListedLater(context.store, message)))
+    if (message?.topic !== dlqTopic(group) || !(await isListedLater(context.store, message))) {
       refuse(ResponseCode.SYSTEM_ERROR, `no dead letter of ${group} is at offset ${offset}`);
+    }
     if (namesOtherMessage(message, id)) refuse(ResponseCode.SYSTEM_ERROR, `another message has the offset ${offset}`);
-    if (!replayTarget(context, group, originOf(message, group)).isPopped)
+    if (!replayTarget(context, group, originOf(message, group)).isPopped) {
       refuse(ResponseCode.SYSTEM_ERROR, `group ${group} does not pop the topic of this dead letter`);
+    }
     const result = await replayToPops(context, group, message);
     if (typeof result === 'string') refuse(ResponseCode.SYSTEM_ERROR, result);
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(result)));

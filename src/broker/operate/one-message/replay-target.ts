@@ -26,7 +26,8 @@ export function replayTarget(context: TargetContext, group: string, topic: strin
 
 function retryWay(context: TargetContext, group: string, topic: string, isOnlyReader: boolean): ReplayTarget {
   const { consumers, groups, locks, offsets, pop, subscriptions, topics } = context;
-  const [members, retry] = [consumers.find(group), retryTopic(group)];
+  const members = consumers.find(group);
+  const retry = retryTopic(group);
   const queueIds = [...(offsets.find(group, topic)?.committed.keys() ?? [])];
   const orders = queueIds.map((queueId) => pop.account.orderOf({ group, topic, queueId }));
   if (locks.hasLiveLock(group)) return { refusal: 'it consumes in order' };

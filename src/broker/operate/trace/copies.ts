@@ -108,11 +108,13 @@ export class Search {
     const indexed = store
       .whenDispatched(store.watermarks.wrote)
       .then(() => !store.rows?.answersQueries || store.rows.caughtUp());
-    if (!(await within(peerClock, MAX_DISPATCH_MS, indexed, false)))
+    if (!(await within(peerClock, MAX_DISPATCH_MS, indexed, false))) {
       this.#lack('The newest records are not confirmed or indexed yet, and are left out.');
+    }
     const { indexFileReadEnable, messageIndexEnable } = store.config;
-    if (!store.rows?.answersQueries && !(messageIndexEnable && indexFileReadEnable))
+    if (!store.rows?.answersQueries && !(messageIndexEnable && indexFileReadEnable)) {
       this.#lack('This broker keeps no index of keys, so only an offset id finds a message.');
+    }
     const names = [...topics.keys()].filter((name) => !isInternalTopic(name) && name !== TRACE_TOPIC);
     const further = names.filter(
       (name) => (topic === undefined || isRetryOrDeadLetterTopic(name)) && usedQueues(this.#context, name).length > 0,
@@ -135,11 +137,13 @@ export class Search {
       take(records);
       if (records.length < store.config.maxMsgsNumBatch) continue;
       byId.add(name);
-      if (records.some(({ messageId }) => messageId !== records[0]!.messageId))
+      if (records.some(({ messageId }) => messageId !== records[0]!.messageId)) {
         this.notes.add('More messages may have this key than one search returns (maxMsgsNumBatch).');
+      }
     }
-    for (const id of new Set(Array.from(found.values(), ({ messageId }) => messageId)))
+    for (const id of new Set(Array.from(found.values(), ({ messageId }) => messageId))) {
       for (const name of id === key ? [] : byId) take(await this.#lookUp(name, id));
+    }
     const isShortened = (queueId: number): boolean => store.minOffsetInLog(topic!, queueId) > 0;
     if (
       found.size === 0 &&

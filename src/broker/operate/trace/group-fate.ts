@@ -59,13 +59,15 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
     return { state: 'dead-letter', atMs: storeTimestamp, retry, replay: `gantry dead-letters replay ${group}${to}` };
   }
   if (topic === SCHEDULE_TOPIC) return { state: 'retrying', atMs: storeTimestamp + schedule.delayOf(queueId + 1) };
-  if (topic === TIMER_TOPIC)
+  if (topic === TIMER_TOPIC) {
     return { state: 'retrying', atMs: Number(copy.properties.get(PropertyName.TIMER_DELIVER_MS)) };
+  }
   const members = consumers.find(group);
   const mode = context.subscriptions.find(group, sentTo)?.mode;
   const hasOnlyBroadcast = offsets.find(broadcastGroup(group), topic) && !offsets.find(group, topic)?.committed.size;
-  if (members?.isBroadcasting ?? (mode === undefined ? hasOnlyBroadcast : mode === 'broadcast'))
+  if (members?.isBroadcasting ?? (mode === undefined ? hasOnlyBroadcast : mode === 'broadcast')) {
     return unknown('The members of a broadcasting group keep their offsets themselves.');
+  }
   if (config !== undefined && bindTopicOf(config) !== undefined) return unknown('The group reads lite topics.');
 
   const committed = offsets.query(group, topic, queueId);
@@ -95,20 +97,24 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
     const reason = quota === undefined ? absent : `The quota ${quota} holds the group back.`;
     return { state: 'waiting', ahead, reason: config?.consumeEnable === false ? 'The group is suspended.' : reason };
   }
-  if (queueOffset >= committed && pulled !== undefined)
+  if (queueOffset >= committed && pulled !== undefined) {
     return skip ?? { state: 'in-flight', client: clientAt(pulled.address) };
+  }
 
   // A pop that only memory has keeps the committed offset before its messages.
   const unstored = queueOffset >= committed ? held : undefined;
   const { open, isCertain } = await findOpenPop(context, copy, group);
-  if (open === undefined && unstored)
+  if (open === undefined && unstored) {
     return { state: 'in-flight', atMs: unstored.dueMs, client: clientAt(unstored.holder?.remoteAddress) };
+  }
   if (!isCertain && pulled === undefined) return unknown('There are too many records of pops to read them all.');
   if (open === undefined) return skip ?? doubtOf(context, copy, group) ?? { state: 'passed' };
-  const [atMs, sinceMs] = [reviveTimeOf(open), open.popTime];
+  const atMs = reviveTimeOf(open);
+  const sinceMs = open.popTime;
   const known = held?.popTime === open.popTime ? held : undefined;
-  if (atMs > context.clock.now() && known?.state !== MessageState.FAILED && open.lastError === undefined)
+  if (atMs > context.clock.now() && known?.state !== MessageState.FAILED && open.lastError === undefined) {
     return { state: 'in-flight', atMs, sinceMs, client: clientAt(known?.holder?.remoteAddress) };
+  }
   return {
     state: 'retrying',
     atMs,
@@ -136,8 +142,9 @@ function doubtOf({ offsets }: GroupContext, copy: Copy, group: string): Verdict 
   const [entry, queue] = placeOf(group, copy.topic, copy.queueId);
   const history = offsets.history.of(entry);
   if (jumpOver(history, queue, copy.queueOffset) !== undefined) return unknown(NOT_SEEN);
-  if (isBeforeBeginning(history, queue, copy.queueOffset))
+  if (isBeforeBeginning(history, queue, copy.queueOffset)) {
     return unknown('The group was past it already when this broker first saw its offsets.');
+  }
   if (copy.storeTimestamp > (history.jumpsDroppedMs ?? 0)) return undefined;
   return unknown('Clients have moved the offsets too often since then.');
 }
@@ -169,11 +176,13 @@ function skipOf(
       return unknown(`A consumer had fetched it and not committed it ${when}, so it may never have been handled.`);
     }
     const jump = jumpOver(history, queue, queueOffset);
-    if (jump !== undefined && !jump.isUncertain)
+    if (jump !== undefined && !jump.isUncertain) {
       return { state: 'skipped-by-reset', atMs: jump.atMs, reason: 'A client moved the offset without fetching it.' };
+    }
     const startMs = offsets.starts.sinceMs(group, topic) ?? 0;
-    if (isBeforeBeginning(history, queue, queueOffset) && copy.storeTimestamp <= startMs)
+    if (isBeforeBeginning(history, queue, queueOffset) && copy.storeTimestamp <= startMs) {
       return { state: 'before-start', atMs: startMs };
+    }
     if (step === undefined && steps.length === MAX_STEPS) return unknown('The group has changed too often since then.');
   }
   const live = consumers.subscription(group, normalTopicOf(topic, group))?.data;
@@ -181,11 +190,17 @@ function skipOf(
   const bytes = Buffer.from(propertiesText(copy.properties));
   const rejects = ({ subString, expressionType }: Subscription): boolean =>
     !passes(memberFilter(buildSubscription(topic, subString, expressionType)), bytes, 0, bytes.length);
-  if (filters.length > 0 && filters.every(rejects))
+  if (filters.length > 0 && filters.every(rejects)) {
     return { state: 'filtered', filter: filters.map(({ subString }) => subString).join('; ') };
+  }
   if (isUnread || step === undefined) return undefined;
-  if (step.isApproximate && copy.storeTimestamp <= step.atMs && steps[steps.indexOf(step) - 1]?.filters.every(rejects))
+  if (
+    step.isApproximate &&
+    copy.storeTimestamp <= step.atMs &&
+    steps[steps.indexOf(step) - 1]?.filters.every(rejects)
+  ) {
     return unknown('An earlier filter rejected the message, and a member may have read it from another replica then.');
+  }
   if (!step.isUnprotected || !filters.some(rejects)) return undefined;
   return unknown(
     'Only some members wanted the message, and it did not wait for them (gantrySubscriptionGracePeriodMs).',

@@ -18,8 +18,9 @@ export function orderedVerdict(
   const verdictOf = (own: Unfinished): Verdict => {
     const { attempts, dueMs: atMs, holder, lastError } = own;
     const error = lastError !== undefined && { lastError };
-    if (own.isHeld(clock.now()))
+    if (own.isHeld(clock.now())) {
       return { state: 'in-flight', atMs, client: clientAt(holder?.remoteAddress), retry: attempts - 1, ...error };
+    }
     return attempts === 0 ? { state: 'waiting', ahead: 0 } : { state: 'retrying', atMs, retry: attempts, ...error };
   };
   const account = pop.account.of({ group, queueId, topic });

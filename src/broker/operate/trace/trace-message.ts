@@ -44,7 +44,8 @@ export function registerTraceMessage(registry: HandlerRegistry, context: Context
   const code = RequestCode.GANTRY_TRACE_MESSAGE;
   let running = 0;
   registry.register(code, (request) => {
-    const [key, topic] = [request.header.required('key'), request.header.get('topic')];
+    const key = request.header.required('key');
+    const topic = request.header.get('topic');
     if (running >= MAX_RUNNING) return request.respond(ResponseCode.SYSTEM_BUSY, 'too many traces are under way');
     // The signature of a request on the whitelist is not checked, so its user could be anybody.
     const user = access?.config.authentication.whitelist.has(String(code)) ? '' : request.header.get('AccessKey');
@@ -66,8 +67,9 @@ export async function traceOnBroker(
   allows: Allows = () => true,
 ): Promise<BrokerTrace> {
   const { brokerName } = context.config;
-  if (topic !== undefined && !allows(topicNeed(topic, READ)))
+  if (topic !== undefined && !allows(topicNeed(topic, READ))) {
     return { brokerName, messages: [], notes: [`The user needs the permission Sub or Get on Topic:${topic}.`] };
+  }
   const search = new Search(context);
   if (context.role.isSlave) search.notes.add('A slave has answered, which may lack the latest changes.');
   const find = async (): Promise<MessageFinding[]> => {
@@ -80,12 +82,15 @@ export async function traceOnBroker(
     for (const copies of byMessage.values()) messages.push(await findingOf(context, search, copies, key, allows));
     return messages;
   };
-  let [before, messages] = ['', await find()];
-  for (let left = MAX_REPEATS; left > 0 && mayBeStale(context, messages) && statesOf(messages) !== before; left--)
+  let before = '';
+  let messages = await find();
+  for (let left = MAX_REPEATS; left > 0 && mayBeStale(context, messages) && statesOf(messages) !== before; left--) {
     [before, messages] = [statesOf(messages), await find()];
+  }
   // The note doesn't depend on whether such a topic has the key, which the user must not learn.
-  if (messages.length === 0 && topic === undefined && !allows(topicNeed('*', READ)))
+  if (messages.length === 0 && topic === undefined && !allows(topicNeed('*', READ))) {
     search.notes.add('Topics on which the user has neither Sub nor Get are left out.');
+  }
   return { brokerName, messages, notes: [...search.notes] };
 }
 
@@ -113,7 +118,8 @@ async function findingOf(
   allows: Allows,
 ): Promise<MessageFinding> {
   const { config, groups, offsets } = context;
-  const [{ sentTo, messageId: msgId }, { brokerName }] = [copies[0]!, config];
+  const { sentTo, messageId: msgId } = copies[0]!;
+  const { brokerName } = config;
   const own = copies.filter(({ group }) => group === undefined);
   const visible = own.findLast((copy) => !isWaitingTopic(copy.topic));
   const findings: GroupFinding[] = [];

@@ -26,8 +26,9 @@ export class CancelledMessages extends EntryTable {
     const now = this.deps.clock.now();
     for (const key of [...this.keys()]) if (Number(this.entry(key)!['dueMs']) < now - KEPT_MS) this.set(key, undefined);
     const atMs = this.atMs(message);
-    if (atMs === undefined && this.size >= MAX_CANCELLED)
+    if (atMs === undefined && this.size >= MAX_CANCELLED) {
       throw new GantryError('RESPONSE', `at most ${MAX_CANCELLED} messages of delay levels can be cancelled in a week`);
+    }
     this.set(keyOf(message), { atMs: atMs ?? now, dueMs });
   }
 }

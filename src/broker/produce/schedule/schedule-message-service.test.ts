@@ -412,8 +412,9 @@ test('what the file says is never ahead of what is synced: no synced message is 
 
 test('delay levels are numbers with s, m, h or d', () => {
   assert.deepEqual(parseDelayLevels(' 1s 5m  2h 1d '), [1000, 300_000, 7_200_000, 86_400_000]);
-  for (const text of ['', '1', 's', '1s,5s', '1 s'])
+  for (const text of ['', '1', 's', '1s,5s', '1 s']) {
     assert.throws(() => parseDelayLevels(text), { code: 'CONFIG_VALUE' });
+  }
 });
 
 test('a stop whose last sync fails saves no position of deliveries that are not on disk', async () => {

@@ -302,8 +302,9 @@ export class ScheduleMessageService implements RetentionFloor {
       this.#rest(level);
       return;
     }
-    if (result.status !== GetMessageStatus.OFFSET_TOO_SMALL)
+    if (result.status !== GetMessageStatus.OFFSET_TOO_SMALL) {
       this.#delivery.setAside += Math.max(0, next - level.offset);
+    }
     this.#configDeps.logger.warn(
       `delay level ${level.level}: nothing can be read at ${level.offset} (${getStatusName(result.status)}); it continues at ${next}`,
     );
@@ -330,8 +331,9 @@ export class ScheduleMessageService implements RetentionFloor {
     let reached = next;
     for (let i = 0; i < result.count; i++) {
       // Units without a record in the result point to damaged or deleted messages.
-      while (unit < units.count && units.positions[unit] !== result.positions[i])
+      while (unit < units.count && units.positions[unit] !== result.positions[i]) {
         this.#delivery.unreadable(level.level, first + unit++);
+      }
       const offset = first + unit;
       const tag = unit < units.count ? units.tags[unit] : undefined;
       unit++;
@@ -387,8 +389,9 @@ export class ScheduleMessageService implements RetentionFloor {
   #retryMs(level: DelayLevel): number {
     const { enableScheduleAsyncDeliver, scheduleAsyncDeliverMaxResendNum2Blocked } = this.#deps.config;
     level.tries++;
-    if (!enableScheduleAsyncDeliver || level.tries <= scheduleAsyncDeliverMaxResendNum2Blocked)
+    if (!enableScheduleAsyncDeliver || level.tries <= scheduleAsyncDeliverMaxResendNum2Blocked) {
       return BackOffs.QUICK.firstMs;
+    }
     return Math.min(level.tries * BackOffs.QUICK.firstMs, BackOffs.PATIENT.maxMs);
   }
 

@@ -41,7 +41,8 @@ const member = { flag: 0, body: Buffer.alloc(1002), properties: Buffer.alloc(0) 
 test('a batch of 1 MiB gives the loop back between its shares, and a small send is stored in each turn', async () => {
   const { clock, store, long } = await world();
   const body = encodeBatch(Array.from({ length: 1024 }, () => member));
-  const [batch, small] = [new PutResult(), new PutResult()];
+  const batch = new PutResult();
+  const small = new PutResult();
   let ready = 0;
   const done = (): void => {
     ready++;

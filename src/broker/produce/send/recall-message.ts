@@ -67,8 +67,9 @@ function recall(context: Context, request: Request): void {
     // RocketMQ reports success for a delete order that is not synced or replicated. Such an order may be lost, but takes
     // effect if it survives.
     const answer = (status: PutMessageStatus, reason: string): void => {
-      if (status !== PutMessageStatus.PUT_OK)
+      if (status !== PutMessageStatus.PUT_OK) {
         return responder.respond(ResponseCode.SYSTEM_ERROR, `recall failed, execute error (${reason})`, common);
+      }
       const remark = fate === 'unknown' ? UNKNOWN_REMARK : NO_REMARK_SET;
       responder.respond(ResponseCode.SUCCESS, remark, { ...common, msgId: handle.messageId });
     };
@@ -95,8 +96,9 @@ export function storeOrder(
   done: (status: PutMessageStatus, reason: string) => void,
 ): void {
   const put = putInternal(store, order, storeHost, (status, _, reason) => done(status, reason));
-  if (put.status === PutMessageStatus.PUT_OK)
+  if (put.status === PutMessageStatus.PUT_OK) {
     timer.recalled(slotMs, order.properties.get(PropertyName.TIMER_DEL_UNIQKEY)!);
+  }
 }
 
 /** Makes RocketMQ's checks, in its order. */
@@ -111,8 +113,9 @@ function refusalOf({ config, topics, clock, timer }: Context, topic: string): Re
     code: ResponseCode.SERVICE_NOT_AVAILABLE,
     remark: `recall failed, broker service not available (${why})`,
   });
-  if (clock.now() < config.startAcceptSendRequestTimeStamp)
+  if (clock.now() < config.startAcceptSendRequestTimeStamp) {
     return unavailable('startAcceptSendRequestTimeStamp lies ahead');
+  }
   if (!isWriteable(config.brokerPermission) && !config.allowRecallWhenBrokerNotWriteable) {
     return unavailable(
       `brokerPermission is ${config.brokerPermission}, and allowRecallWhenBrokerNotWriteable is false`,
@@ -135,8 +138,9 @@ function wrongHandle(
   if (config.brokerName !== handle.brokerName) return 'recall failed, broker service not available';
   const valid = /^\d{1,15}$/.test(handle.timestamp);
   if (!valid) return 'recall failed, timestamp invalid';
-  if (slotMs - clock.now() >= config.timerMaxDelaySec * 1000)
+  if (slotMs - clock.now() >= config.timerMaxDelaySec * 1000) {
     return `recall failed, timestamp invalid (it lies beyond timerMaxDelaySec, which is ${config.timerMaxDelaySec})`;
+  }
   return undefined;
 }
 

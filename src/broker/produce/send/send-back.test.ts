@@ -312,8 +312,9 @@ test('a send-back is refused if another message has taken its offset', async () 
     const w = await World.open({ properties });
     const { store } = w.broker.context;
     const { wrote } = store.watermarks;
-    for (const originMsgId of [OTHER_ID, `01${OTHER_ID}`])
+    for (const originMsgId of [OTHER_ID, `01${OTHER_ID}`]) {
       assert.equal((await w.giveBack({ originMsgId })).code, ResponseCode.SYSTEM_ERROR);
+    }
     assert.equal(store.watermarks.wrote, wrote);
   }
 });
@@ -326,8 +327,9 @@ test('a send-back may name its message by any of its ids, or by none', async () 
     ]),
   });
   const byOtherHost = `0A00000200002A9F${w.offset.toString(16).padStart(16, '0')}`;
-  for (const originMsgId of [STORED_ID, STORED_ID.toLowerCase(), OTHER_ID, byOtherHost, '', 'null'])
+  for (const originMsgId of [STORED_ID, STORED_ID.toLowerCase(), OTHER_ID, byOtherHost, '', 'null']) {
     assert.equal((await w.giveBack({ originMsgId, originTopic: 'Other' })).code, 0, originMsgId);
+  }
 });
 
 test('a send-back may name a member of an inner batch', async (t) => {

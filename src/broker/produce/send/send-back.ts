@@ -95,11 +95,13 @@ function sendBack(context: Context, request: Request): void {
   const queueId = context.random.int(Math.max(1, Math.min(group.retryQueueNums, topic.readQueueNums)));
   const caller = context.rights.callerOf(request);
   answerLater(request, async (responder) => {
-    if (caller !== undefined)
+    if (caller !== undefined) {
       await context.rights.expectAt(caller, RequestCode.CONSUMER_SEND_MSG_BACK, offset, 'Sub', name);
+    }
     const message = await messageAt(context.store, spec.offset);
-    if (message === undefined || isOtherMessage(message, originId))
+    if (message === undefined || isOtherMessage(message, originId)) {
       refuse(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${spec.offset}`);
+    }
     const copy = makeCopy(context, message, spec, queueId);
     for (const name of [retry, copy.topic]) await context.topics.durable(name);
     putInternal(context.store, copy, context.storeHost, (status, result, reason) => {
@@ -185,14 +187,17 @@ function makeCopy(context: Context, message: StoredMessage, spec: Spec, queueId:
     // A producer may have copied the properties of another group's retry into its message. If ORIGIN_GROUP stayed, that
     // group would get this copy.
     const named = properties.get(PropertyName.ORIGIN_GROUP);
-    if (named !== undefined && mayBeRetryTopicOf(copy.topic, named))
+    if (named !== undefined && mayBeRetryTopicOf(copy.topic, named)) {
       properties.set(PropertyName.ORIGIN_GROUP, spec.group);
+    }
     copy.queueId = queueId;
-    if (spec.delayMs === undefined) applyDelayLevel(copy, context.schedule.maxDelayLevel);
-    else if (delayRetry(context, copy, spec.delayMs) < spec.delayMs)
+    if (spec.delayMs === undefined) {
+      applyDelayLevel(copy, context.schedule.maxDelayLevel);
+    } else if (delayRetry(context, copy, spec.delayMs) < spec.delayMs) {
       context.logger.warn(
         `a retry of ${spec.group} waits only for the longest delay level: the timer refuses ${spec.delayMs} ms`,
       );
+    }
     return copy;
   }
   copy.topic = dlqTopic(spec.group);

@@ -384,8 +384,9 @@ export class SendDeduplication {
     if (sent === undefined) return;
     const { physicalOffset, queueOffset, storeTimestamp, totalSize } = record;
     const key = this.#keyOf(this.#table, bytes, record, bytes, record)!;
-    if (this.#window.find(sent.topic, key, 0, key.length, storeTimestamp) === undefined)
+    if (this.#window.find(sent.topic, key, 0, key.length, storeTimestamp) === undefined) {
       this.#window.keep(physicalOffset, totalSize, queueOffset, sent.queueId, storeTimestamp);
+    }
   }
 }
 

@@ -5,7 +5,8 @@ import { createHash } from 'node:crypto';
 import { PropertyName } from '../../../message/index.ts';
 
 const IDENTITY_BYTES = 20;
-const [NAME_END, PAIR_END] = [1, 2];
+const NAME_END = 1;
+const PAIR_END = 2;
 const OF_CONTENT: readonly string[] = [
   PropertyName.TAGS,
   PropertyName.KEYS,

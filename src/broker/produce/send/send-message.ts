@@ -286,8 +286,9 @@ export class SendMessageProcessor {
       ? this.#retryAcks.writerOf(channel, wroteOffset + wroteBytes)
       : this.#answersOf(channel);
     const isUsual = more === undefined && topic.mapping === undefined && channel.local === undefined;
-    if (isUsual && this.#answer.write(answers.writer, opaque, wroteOffset, queueId, queueOffset, id, idStart, idEnd))
+    if (isUsual && this.#answer.write(answers.writer, opaque, wroteOffset, queueId, queueOffset, id, idStart, idEnd)) {
       return;
+    }
     const fields = this.#fieldsOf(topic, queueId, bufferOf(id).toString('utf8', idStart, idEnd));
     answers.response(ResponseCode.SUCCESS, opaque, null, more === undefined ? fields : { ...fields, ...more });
   }
@@ -382,8 +383,9 @@ export class SendMessageProcessor {
     if (
       topic.config === undefined &&
       this.#context.definitions.holdsForTopic(request, topic.name, header.defaultTopic, header.queueId)
-    )
+    ) {
       return false;
+    }
     if (topic.config === undefined && this.#topics.create(request, header, topic) !== undefined) {
       this.#unsaved.hold(topic.name, request);
       return false;

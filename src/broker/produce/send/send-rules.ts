@@ -257,8 +257,9 @@ export class SendRules {
     const failedIn = header.reconsumeTimes > 0 ? table.get(RETRY_TOPIC) : undefined;
     const isOrdered = locks.hasLiveLock(groupName);
     // An ordered consumer retries by itself, and sends each message only once, when it gives up.
-    if (failedIn !== undefined)
+    if (failedIn !== undefined) {
       this.#context.failing.sentBack(failedIn, groupName, isOrdered ? 0 : header.reconsumeTimes - 1);
+    }
     if (header.reconsumeTimes <= max && !isOrdered) return true;
     const deadLetters = dlqTopic(groupName);
     topics.createInSendBack(deadLetters, 1, Perm.READ | Perm.WRITE, false, 0);

@@ -47,7 +47,8 @@ export class DueUnits {
 
   /** Returns the units whose magic has a bit of `TimerMagic`. */
   having(bit: number): DueUnits {
-    const [some, unit] = [new DueUnits(), new TimerUnit()];
+    const some = new DueUnits();
+    const unit = new TimerUnit();
     for (let i = 0; i < this.count; i++) {
       unit.magic = this.magics[i]!;
       unit.offset = this.offsets[i]!;

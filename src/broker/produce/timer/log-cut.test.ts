@@ -51,10 +51,12 @@ test('after a cut of the log, delay levels, timer, pops and transactions go on f
   const { store, timer, transactions } = broker.internals;
   /** Each service delivers `count` messages. */
   const work = async (count: number): Promise<void> => {
-    const [before, retries] = [stored(broker), stored(broker, RETRY)];
+    const before = stored(broker);
+    const retries = stored(broker, RETRY);
     for (let i = 0; i < count; i++) {
-      for (const wait of [{ DELAY: '1' }, { TIMER_DELAY_SEC: '3600' }])
+      for (const wait of [{ DELAY: '1' }, { TIMER_DELAY_SEC: '3600' }]) {
         await readers.send(broker, TOPIC, ['m'], 0, wait);
+      }
       await readers.ok(broker, RequestCode.END_TRANSACTION, await sendHalf(readers, broker));
     }
     await readers.send(broker, 'Popped', Array(count).fill('m'));

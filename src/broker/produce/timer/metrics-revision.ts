@@ -37,7 +37,8 @@ export class MetricsRevision {
   async revise(): Promise<void> {
     const { log, readMs, metrics, config, timeline } = this.#state;
     const { end } = log;
-    const [rowsMs, logEnd] = [timeline?.doneMs ?? 0, this.#state.store.watermarks.wrote];
+    const rowsMs = timeline?.doneMs ?? 0;
+    const logEnd = this.#state.store.watermarks.wrote;
     const before = new Map([...metrics.topics].map((topic) => [topic, metrics.count(topic)]));
     const counts = new Map<number, number>();
     const visit = (position: number, unit: TimerUnit): boolean => {

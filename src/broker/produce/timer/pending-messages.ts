@@ -31,8 +31,9 @@ export async function* pendingMessages(
       const found: StoredMessage[] = [];
       for (let k = 0; k < batch.length; k++, from++) {
         const missing = batch.open(k, message);
-        if (missing?.isLater)
+        if (missing?.isLater) {
           throw new GantryError('IO', `offset ${units.offsets[from]} of the log: ${missing.reason}`);
+        }
         if (!missing && topics.has(message.realTopic.name)) found.push(toMessage(message.bytes, message.record));
       }
       yield found;

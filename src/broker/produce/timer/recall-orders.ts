@@ -63,14 +63,16 @@ export class RecallOrders {
     const keys = new Set<string>();
     const topics: string[] = [];
     const units = new Set<number>();
-    let [unreadAt, hasUnreadRoll] = [-1, false];
+    let unreadAt = -1;
+    let hasUnreadRoll = false;
     const message = new TimerRecord();
     for (let from = 0, i = -1; from < only.count; ) {
       const batch = await this.#fetch.read(only, from);
       for (let k = 0; k < batch.length; k++) {
         const missing = batch.open(k, message);
         i = due.positions.indexOf(only.positions[from + k]!, i + 1);
-        const [offset, magic] = [due.offsets[i]!, due.magics[i]!];
+        const offset = due.offsets[i]!;
+        const magic = due.magics[i]!;
         const isRoll = (magic & TimerMagic.ROLL) !== 0;
         if (missing === undefined ? rollsOn(this.#state, magic, message) : isRoll && !missing.isCold) continue;
         units.add(i);

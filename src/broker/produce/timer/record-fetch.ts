@@ -134,9 +134,11 @@ export class RecordFetch {
       const alone = await this.#fetch([i], fetched, new Uint8Array(size), size);
       if (alone === undefined) continue;
       // Retention may have removed the file meanwhile. A postponed round could separate a message from its recall.
-      if (due.offsets[i]! < this.#store.watermarks.minimum && this.#store.older.isUsed)
+      if (due.offsets[i]! < this.#store.watermarks.minimum && this.#store.older.isUsed) {
         await this.#fetchOlder(due.offsets[i]!, fetched, i - from);
-      else fetched.lacks(i - from, { isLater: true, reason: alone });
+      } else {
+        fetched.lacks(i - from, { isLater: true, reason: alone });
+      }
     }
     return fetched;
   }

@@ -51,15 +51,17 @@ export class RolledCopies {
     if (count <= 0) return false;
     const result = await selectLater(store, TIMER_TOPIC, 0, this.to, count, READ_BYTES);
     if (result.nextBeginOffset <= this.to) return false;
-    const [bytes, copy] = [new Uint8Array(result.totalBytes), new TimerRecord()];
+    const bytes = new Uint8Array(result.totalBytes);
+    const copy = new TimerRecord();
     if (result.count > 0) await copyLater(store, result, bytes);
     if (this.#copies.size >= maxCopies) {
       this.#copies.clear();
       this.#from = this.to;
     }
     for (let i = 0, at = 0; i < result.count; at += result.sizes[i++]!) {
-      if (copy.open(bytes, at, at + result.sizes[i]!) && copy.properties.find(PropertyBytes.TIMER_ROLL_TIMES) >= 0)
+      if (copy.open(bytes, at, at + result.sizes[i]!) && copy.properties.find(PropertyBytes.TIMER_ROLL_TIMES) >= 0) {
         this.#copies.set(identityOf(copy), copy.queueOffset);
+      }
     }
     this.to = result.nextBeginOffset;
     if (this.#slice.step(result.count)) await this.#slice.next();

@@ -70,7 +70,8 @@ export async function* messagesOfRows(
   fromMs: number,
   offset: number = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<TimerRecord> {
-  const [fetch, message] = [new RecordFetch(state.store, state.clock), new TimerRecord()];
+  const fetch = new RecordFetch(state.store, state.clock);
+  const message = new TimerRecord();
   for await (const page of pagesOfRows(state, timeline, fromMs, offset)) {
     for (let i = 0; i < page.count && state.running; ) {
       const batch = await fetch.read(page, i);
@@ -88,7 +89,8 @@ export async function* pagesOfRows(
 ): AsyncGenerator<DueUnits> {
   await rows.timer.write();
   for (let next: number | Buffer | undefined = fromMs; next !== undefined && state.running; ) {
-    const [page, from] = [new DueUnits(), next];
+    const page = new DueUnits();
+    const from = next;
     next = undefined;
     await rows.timer.scan(from, undefined, (_timeMs, place, size, key) => {
       if (page.count === PAGE_ROWS) next = Buffer.from(key);

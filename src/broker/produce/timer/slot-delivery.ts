@@ -210,7 +210,8 @@ export class SlotDelivery {
     if (this.#partial === undefined) return;
     const { wheel, log, logger, timeline } = this.#deps.state;
     const { slotMs, due, done } = this.#partial;
-    const [position, count] = [due.positions[done]!, done - due.rows];
+    const position = due.positions[done]!;
+    const count = done - due.rows;
     const slot = new TimerSlot();
     try {
       if (due.rows > 0) await timeline?.shorten(slotMs, count < 0 ? due.offsets[done]! : Number.POSITIVE_INFINITY);

@@ -169,7 +169,8 @@ test('power cuts lose no synced message, and bring back none that was recalled',
     const wanted = new Set<string>();
     for (let run = 0; run < 4; run++) {
       for (let i = 0; i < 8; i++) {
-        const [id, due] = [`m${run}.${i}`, w.clock.now() + 2000 + w.random.int(6000)];
+        const id = `m${run}.${i}`;
+        const due = w.clock.now() + 2000 + w.random.int(6000);
         if (w.random.int(4) === 0) await switchTo(w, 'RF'[w.random.int(2)]!);
         await w.at(due, id);
         await w.pass(w.random.int(1200), 200);
@@ -214,7 +215,7 @@ test('a slave delivers no row, follows a cut of its log, and as master delivers 
   assert.ok(Buffer.from((await store.recordAt(wrote))!).includes('kept'));
 });
 
-for (const topic of ['T', 'U'])
+for (const topic of ['T', 'U']) {
   test(`a recall that names the topic ${topic} spares another topic's message with that id`, async () => {
     const w = await new TimerWorld({ appendTopicForTimerDeleteKey: true }, ROWS).start();
     const due = w.clock.now() + 3000;
@@ -224,6 +225,7 @@ for (const topic of ['T', 'U'])
     assert.deepEqual([await w.bodies(topic), await w.bodies(topic === 'T' ? 'U' : 'T')], [[], ['same']]);
     await w.stop();
   });
+}
 
 test('a recall reaches a second copy that still waits for its last round', async () => {
   const w = await new TimerWorld({ timerRollWindowSlot: 20 }, ROWS).start();

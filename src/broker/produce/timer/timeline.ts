@@ -153,7 +153,8 @@ export class Timeline {
   /** Returns the rows that are due by the end of a slot, oldest first, followed by the wheel's units. */
   async withRows(slotMs: number, units: DueUnits): Promise<DueUnits> {
     if (this.nextMs > slotMs) return units;
-    const [found, due] = [new DueUnits(), new DueUnits()];
+    const found = new DueUnits();
+    const due = new DueUnits();
     this.isReading = true;
     try {
       await this.rows.timer.write();

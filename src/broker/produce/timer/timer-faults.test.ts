@@ -140,8 +140,8 @@ test('a recalled message stays recalled if the broker is down from its next roun
   }
 });
 
-for (const unreadable of [['recalled'], ['order'], ['recalled', 'order']])
-  for (const recallAfterMs of [0, 3000])
+for (const unreadable of [['recalled'], ['order'], ['recalled', 'order']]) {
+  for (const recallAfterMs of [0, 3000]) {
     test(`a recall after ${recallAfterMs} ms holds if the bucket withholds ${unreadable.join(' and ')} from the next round on`, async (t) => {
       let isAway = true;
       const { read } = RecordFetch.prototype;
@@ -149,11 +149,13 @@ for (const unreadable of [['recalled'], ['order'], ['recalled', 'order']])
         RecordFetch.prototype,
         'read',
         async function (this: RecordFetch, ...args: Parameters<typeof read>) {
-          const [fetched, record] = [await read.apply(this, args), new TimerRecord()];
+          const fetched = await read.apply(this, args);
+          const record = new TimerRecord();
           for (let k = 0; isAway && k < fetched.length; k++) {
             fetched.open(k, record);
-            if (unreadable.includes(record.properties.get(nameBytes('UNIQ_KEY'))!))
+            if (unreadable.includes(record.properties.get(nameBytes('UNIQ_KEY'))!)) {
               fetched.lacks(k, { isLater: true, isCold: true, reason: 'the bucket is away' });
+            }
           }
           return fetched;
         },
@@ -169,6 +171,8 @@ for (const unreadable of [['recalled'], ['order'], ['recalled', 'order']])
       assert.deepEqual(await w.bodies(), ['kept']);
       await w.stop();
     });
+  }
+}
 
 test('a restart after a postponement neither repeats newer messages nor reports its slot as done', async (t) => {
   const { read } = RecordFetch.prototype;
@@ -269,7 +273,7 @@ test('figures that are counted anew while messages come and go are right at the 
   await w.stop();
 });
 
-for (const isLate of [false, true])
+for (const isLate of [false, true]) {
   test(`${isLate ? 'late' : 'due'} deliveries whose write fails while the next one is refused are made again`, async (t) => {
     const w = await new TimerWorld({ timerStopEnqueue: isLate, timerStopDequeue: !isLate }).start();
     const { config, store, timer } = w.broker.context;
@@ -293,6 +297,7 @@ for (const isLate of [false, true])
     assert.deepEqual(await w.bodies(), numbered(6));
     await w.stop();
   });
+}
 
 test('retention counts the timers before a file of the timer log that begins with a postponed one', async (t) => {
   const { read } = RecordFetch.prototype;

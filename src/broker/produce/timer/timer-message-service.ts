@@ -322,7 +322,8 @@ export class TimerMessageService implements RetentionFloor {
    * @throws GantryError RESPONSE.
    */
   async checkRolls(checkpoint: Uint8Array): Promise<boolean> {
-    const [state, check] = [this.#work?.state, this.#rollCheck];
+    const state = this.#work?.state;
+    const check = this.#rollCheck;
     if (!state?.running) return false;
     const { readMs, queueOffset } = decodeProgress(checkpoint);
     await check?.run({ readMs: state.tick(Math.min(readMs, state.clock.now())), queueOffset });
@@ -515,8 +516,9 @@ export class TimerMessageService implements RetentionFloor {
     const work = this.#work;
     if (work === undefined) return;
     const { state } = work;
-    if (!state.running || state.follows || state.slotMs >= 0 || state.config.timerStopDequeue || state.catchingUp)
+    if (!state.running || state.follows || state.slotMs >= 0 || state.config.timerStopDequeue || state.catchingUp) {
       return;
+    }
     if (state.clock.now() < this.#startAt) {
       this.#sleepUntil(state, this.#startAt);
       return;

@@ -68,8 +68,9 @@ export function timerSlotOf(
 ): number | TimerRefusal {
   const { config, timer } = deps;
   if (!config.timerWheelEnable) return notEnabled(TIMER_DELIVER_MS);
-  if (deliver - now > maxMs)
+  if (deliver - now > maxMs) {
     return illegal(`the delay is ${deliver - now} ms, and timerMaxDelaySec is ${config.timerMaxDelaySec}`);
+  }
   const precision = timerPrecision(config);
   const out = deliver % precision === 0 ? deliver - precision : Math.floor(deliver / precision) * precision;
   return congested(deps, timer.pendingAt(out)) ?? out;

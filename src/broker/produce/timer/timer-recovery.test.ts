@@ -244,8 +244,9 @@ for (const how of ['has not read them', 'has lost its files'] as const) {
   test(`long timers with the same id all arrive after a start that ${how}`, async () => {
     const w = await new TimerWorld({ timerRollWindowSlot: 20 }).start();
     await w.pass(2000);
-    for (const body of ['first', 'second'])
+    for (const body of ['first', 'second']) {
       await w.send({ UNIQ_KEY: 'K', TIMER_DELIVER_MS: String(w.clock.now() + 40_000) }, body);
+    }
     await restart(w);
     await w.pass(50_000, 250);
     assert.deepEqual(await w.bodies(), ['first', 'second']);
@@ -285,7 +286,8 @@ test('a read of the queue that spans more blocks than the read cache holds reach
   const store = { gantryReadCacheBytes: 1 << 20, mappedFileSizeCommitLog: 4 << 20 };
   const w = await new TimerWorld({}, store).start();
   await w.settle(w.broker.context.timer.stop());
-  const [dueMs, body] = [w.clock.now() + 5000, 'x'.repeat(2 << 20)];
+  const dueMs = w.clock.now() + 5000;
+  const body = 'x'.repeat(2 << 20);
   await w.send({ TIMER_DELIVER_MS: String(dueMs), UNIQ_KEY: 'long' }, body);
   await w.at(dueMs, 'short');
   await w.stop();

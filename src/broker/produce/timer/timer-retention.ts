@@ -110,8 +110,13 @@ export class TimerRetention {
     const unit = new TimerUnit();
     let base = log.first;
     // A postponed unit follows those of newer records, so it says nothing about the files before it.
-    for (let at = base + log.fileSize; at < log.end && log.read(at, unit) && unit.offset <= offset; at += log.fileSize)
+    for (
+      let at = base + log.fileSize;
+      at < log.end && log.read(at, unit) && unit.offset <= offset;
+      at += log.fileSize
+    ) {
       if (!unit.isPostponed) base = at;
+    }
     return base;
   }
 }

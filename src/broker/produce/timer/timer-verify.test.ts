@@ -42,8 +42,9 @@ async function waiting(config: ConstructorParameters<typeof TimerWorld>[0] = {})
 function contents(w: TimerWorld): string {
   const hash = createHash('sha256');
   const wheels = w.fs.list(ROOT).filter((name) => name.startsWith('timerwheel'));
-  for (const path of [...timerFiles(w), ...wheels.map((name) => `${ROOT}/${name}`), `${ROOT}/config/timercheck`])
+  for (const path of [...timerFiles(w), ...wheels.map((name) => `${ROOT}/${name}`), `${ROOT}/config/timercheck`]) {
     hash.update(path).update(readWhole(w.fs, path) ?? '');
+  }
   return hash.digest('hex');
 }
 
@@ -104,11 +105,14 @@ test('bits that have flipped in units of the timer log, slots and the checkpoint
   for (const path of timerFiles(w)) {
     const content = Buffer.from(readWhole(w.fs, path)!);
     if (path.endsWith('timerwheel')) {
-      for (let at = 0; at < content.length; at += 32)
+      for (let at = 0; at < content.length; at += 32) {
         if (content.readBigInt64BE(at) * 1000n >= readMs) spots.push({ path, unit: at, bytes: 24 });
-    } else
-      for (let at = 0; at + 52 <= LOG_BYTES && content.readInt32BE(at) === 52; at += 52)
+      }
+    } else {
+      for (let at = 0; at + 52 <= LOG_BYTES && content.readInt32BE(at) === 52; at += 52) {
         spots.push({ path, unit: at, bytes: 44 });
+      }
+    }
   }
   const check = { path: `${ROOT}/config/timercheck`, bytes: 8 };
   const whole = w.fs;
@@ -116,7 +120,8 @@ test('bits that have flipped in units of the timer log, slots and the checkpoint
     w.fs = whole.clone();
     const field = 8 * (n % 3);
     const spot = n < 12 ? { ...check, unit: field } : spots[random.int(spots.length)]!;
-    const [at, mask] = [spot.unit + random.int(spot.bytes), 1 << random.int(8)];
+    const at = spot.unit + random.int(spot.bytes);
+    const mask = 1 << random.int(8);
     flip(w, spot.path, at, mask);
     const { faults } = await look(w);
     assert.ok(

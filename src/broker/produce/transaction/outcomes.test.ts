@@ -136,7 +136,8 @@ for (const [where, store] of Object.entries(STORES)) {
 
 test('a commit stands, and is not repeated, after a round of checks has passed it', async () => {
   const w = await new World().start();
-  const [repeated, contradicted] = [await w.half('r'), await w.half('c')];
+  const repeated = await w.half('r');
+  const contradicted = await w.half('c');
   for (const half of [repeated, contradicted]) await w.settled(w.end(half, COMMIT));
   await w.round();
   assert.equal((await w.settled(w.end(repeated, COMMIT))).code, 0);

@@ -27,17 +27,20 @@ function resumeCheck(context: Context, request: Request): void {
   const by = senderOf(request);
   const caller = context.rights.callerOf(request);
   answerLater(request, async (responder) => {
-    if (caller !== undefined)
+    if (caller !== undefined) {
       await context.rights.expectAt(caller, RequestCode.RESUME_CHECK_HALF_MESSAGE, offset, 'Update');
+    }
     const half = await messageAt(context.store, offset);
     if (half === undefined) refuse(ResponseCode.SYSTEM_ERROR, RESUME_THROWN);
     if (namesOtherMessage(half, messageId)) {
       refuse(ResponseCode.SYSTEM_ERROR, `${RESUME_FAILED} (another message has this offset)`);
     }
     const resumed = context.transactions.resume(half, (status, reason) => {
-      if (status !== PutMessageStatus.PUT_OK)
+      if (status !== PutMessageStatus.PUT_OK) {
         return responder.respond(ResponseCode.SYSTEM_ERROR, `${RESUME_FAILED} (${putStatusName(status)} ${reason})`);
-      const [topic, text] = [half.properties.get(PropertyName.REAL_TOPIC), 'A transaction is being checked again.'];
+      }
+      const topic = half.properties.get(PropertyName.REAL_TOPIC);
+      const text = 'A transaction is being checked again.';
       context.recordEvent({ kind: 'resumed', topic, msgIds: [half.messageId], by, text });
       responder.respond(ResponseCode.SUCCESS);
     });

@@ -30,8 +30,9 @@ test('a half message whose check fails, or that nobody can end, stops nobody', a
   for (let i = 1; i <= 10; i++) {
     halves.push(await w.half(`u${i}`));
     // The record doesn't name its producer group.
-    if (i === 6)
+    if (i === 6) {
       await w.broker.put(messageWith({ topic: TRANS_HALF_TOPIC, properties: new Map([['UNIQ_KEY', 'bad']]) }));
+    }
   }
   const sendOneway = w.producer.sendOneway.bind(w.producer);
   w.producer.sendOneway = (code, ext) => {

@@ -29,7 +29,9 @@ async function askedNext(w: World): Promise<string[]> {
 
 test('each transaction ends once, and an open one keeps its row', async () => {
   const w = await started(ROUNDS);
-  const [a, b] = [await w.half('a'), await w.half('b'), await w.half('open')];
+  const a = await w.half('a');
+  const b = await w.half('b');
+  await w.half('open');
   await Promise.all([w.end(a, COMMIT), w.end(a, COMMIT), w.end(b, ROLLBACK)]);
   await w.pass(35_000);
   for (const half of [a, b]) await w.end(half, COMMIT);
@@ -95,7 +97,8 @@ for (const isRemoved of [false, true]) {
 
 test('a cut of the log takes back half messages and ends', async () => {
   const w = await started();
-  const [kept, cut] = [await w.half('kept'), await w.half('cut')];
+  const kept = await w.half('kept');
+  const cut = await w.half('cut');
   await w.end(kept, COMMIT);
   await w.pass(2000);
   assert.ok(await w.broker.context.store.truncateTo(cut.offset));

@@ -238,8 +238,9 @@ export class SlowEnds {
     stats.stored(traffic.puts.of(origin.topic), result);
     stats.events?.committed(origin.topic, half.bornTimestamp);
     const logEnd = result.wroteOffset + result.wroteBytes;
-    if (!hasEnded && !this.#endInRows(half, origin))
+    if (!hasEnded && !this.#endInRows(half, origin)) {
       transactions.pending.addAlone(half.queueId, half.queueOffset, origin.topic, logEnd);
+    }
   }
 
   #answerCommit(responder: Responder, half: StoredMessage, end: End, status: PutMessageStatus, reason: string): void {

@@ -273,8 +273,9 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     await this.rows.round(() => !this.#running);
     // Only tools and a restore read this offset.
     const { offsets, brokerAddress } = this.#deps;
-    if (this.#running && this.rows.hasPosition)
+    if (this.#running && this.rows.hasPosition) {
       offsets.commit(brokerAddress, TRANS_GROUP, ROCKSDB_TRANS_HALF_TOPIC, 0, this.rows.position);
+    }
   }
 
   /** Resolves when the written records are in their queues, or can't get there at the moment. */

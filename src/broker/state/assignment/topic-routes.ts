@@ -72,8 +72,9 @@ export class TopicRoutes {
       this.#rounds.start();
       return queues;
     } catch (error) {
-      if (!this.#rounds.stopped)
+      if (!this.#rounds.stopped) {
         this.#warnings.warn('route', `the queues of ${topic} are not found: ${errorText(error)}`);
+      }
       return undefined;
     }
   }

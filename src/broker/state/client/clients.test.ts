@@ -89,7 +89,8 @@ test('a topic more or less is told, a newer version of a subscription is only ta
 
 test('members that subscribe to different topics each keep theirs, and the log says once that they disagree', () => {
   const w = new World();
-  const [a, b] = [w.client('a'), w.client('b')];
+  const a = w.client('a');
+  const b = w.client('b');
   w.consumers.register('G', a, CLUSTERING, [subscription('T'), subscription('Both')], true);
   w.consumers.register('G', b, CLUSTERING, [subscription('U'), subscription('Both')], true);
   const told = notified(a.channel);
@@ -222,7 +223,8 @@ test('locks of queues: kept by renewal, free after a minute, given back only by 
   const clock = new FakeClock();
   const config = { gantryRebalanceLockMaxLiveTime: 60_000 };
   const locks = new RebalanceLockManager(clock, new CollectingLogger(), config);
-  const [q0, q1] = [messageQueueOf('T', 0), messageQueueOf('T', 1)];
+  const q0 = messageQueueOf('T', 0);
+  const q1 = messageQueueOf('T', 1);
   assert.deepEqual(locks.tryLockBatch('G', [q0, q1], 'a'), [q0, q1]);
   assert.deepEqual(locks.tryLockBatch('G', [q0, q1], 'b'), []);
   assert.deepEqual(locks.tryLockBatch('H', [q0], 'b'), [q0], 'groups have locks of their own');
@@ -326,9 +328,11 @@ test('the closing of a connection with many groups is told where printChannelGro
 
 test('two members with one client id are reported, but not a client that has reconnected', () => {
   const w = new World();
-  const [first, second] = [w.client('a'), w.client('a', new FakeChannel(50_001))];
-  for (const client of [first, second, second])
+  const first = w.client('a');
+  const second = w.client('a', new FakeChannel(50_001));
+  for (const client of [first, second, second]) {
     w.consumers.register('G', client, CLUSTERING, [subscription('T')], true);
+  }
   assert.deepEqual(w.logger.texts('warn'), []);
   w.consumers.register('G', first, CLUSTERING, [subscription('T')], true);
   assert.match(
@@ -346,7 +350,9 @@ test('a client that leaves takes the dead connection that it has replaced with i
       w.consumers.register('G', client, CLUSTERING, [subscription('T')], true);
       return client.channel;
     };
-    const [older, , newer] = [beat('a'), beat('b'), beat('a')];
+    const older = beat('a');
+    beat('b');
+    const newer = beat('a');
     if (isAlive) beat('a', older);
     w.consumers.unregister('G', newer, true);
     assert.deepEqual(w.consumers.find('G')!.clientIds(), isAlive ? ['a', 'b'] : ['b']);

@@ -111,8 +111,9 @@ export class ConsumerGroupInfo {
   }
 
   findClient(clientId: string): ClientChannelInfo | undefined {
-    if (this.#ids.has(clientId) && !this.#found.has(clientId))
+    if (this.#ids.has(clientId) && !this.#found.has(clientId)) {
       this.#found.set(clientId, [...this.channels.values()].findLast((client) => client.clientId === clientId)!);
+    }
     return this.#found.get(clientId);
   }
 
@@ -234,8 +235,9 @@ export class ConsumerGroupInfo {
     this.channels.delete(channel);
     if (clientId !== undefined) this.#found.delete(clientId);
     // The last heartbeat on a client's broken connection can arrive after the first one on its new connection.
-    if (clientId !== undefined && count(this.#ids, clientId, -1) < 2)
+    if (clientId !== undefined && count(this.#ids, clientId, -1) < 2) {
       this.#findings.clear('client-id-shared', `${clientId}@${this.groupName}`);
+    }
     const own = this.#members.get(channel);
     if (own === undefined) return;
     const wasLikeOthers = this.#isLargeAndUniform;
@@ -252,8 +254,9 @@ export class ConsumerGroupInfo {
   #collectSubscriptions(): boolean {
     const before = [...this.subscriptions.keys()];
     this.subscriptions.clear();
-    for (const own of this.#members.values())
+    for (const own of this.#members.values()) {
       for (const { data } of own.values()) takeIfNewer(this.subscriptions, data);
+    }
     const dropped = before.filter((topic) => !this.subscriptions.has(topic));
     for (const topic of dropped) this.#logger.info(`group ${this.groupName} no longer subscribes to ${topic}`);
     if (dropped.length > 0) this.#told.clear();

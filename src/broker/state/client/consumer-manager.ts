@@ -192,11 +192,12 @@ export class ConsumerManager {
     const now = this.#clock.monotonic();
     for (const info of this.#groups.values()) {
       for (const client of info.channels.values()) {
-        if (now - client.lastUpdateMs > this.#config.channelExpiredTimeout)
+        if (now - client.lastUpdateMs > this.#config.channelExpiredTimeout) {
           this.#channelGroups.close(
             client.channel,
             `no heartbeat of consumer ${client.clientId}, group ${info.groupName}`,
           );
+        }
         yield;
       }
     }

@@ -9,7 +9,8 @@ const MAX_FINDINGS = 20;
 const MAX_TEXT_LENGTH = 1000;
 
 export function takeHeartbeatFindings(findings: Findings, { channel, header }: Request): void {
-  const [namespace, list] = [header.get('ns'), header.get('gantryFindings')];
+  const namespace = header.get('ns');
+  const list = header.get('gantryFindings');
   if (namespace) reportNamespace(findings, short(namespace));
   if (list !== undefined) takeProxyFindings(findings, list, channel.remoteAddress);
 }

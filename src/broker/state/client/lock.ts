@@ -28,8 +28,9 @@ export function registerLock(registry: HandlerRegistry, context: Dependencies): 
   registry.register(RequestCode.LOCK_BATCH_MQ, (request) => {
     const spec = readLockBody(request);
     // An old route can lead a client to a broker that does not know the owners. An empty grant would end its own locks.
-    if (!role.isActive && !spec.onlyThisBroker)
+    if (!role.isActive && !spec.onlyThisBroker) {
       return request.respond(ResponseCode.SERVICE_NOT_AVAILABLE, 'only the master locks queues');
+    }
     const held = locks.tryLockBatch(spec.group, spec.queues, spec.clientId);
     if (!isShared(spec)) return request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ lockOKMQSet: held }));
     answerLater(request, async (responder) => {

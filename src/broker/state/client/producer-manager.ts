@@ -122,8 +122,9 @@ export class ProducerManager {
     const now = this.#clock.monotonic();
     for (const [group, channels] of this.#groups) {
       for (const client of channels.values()) {
-        if (now - client.lastUpdateMs > CHANNEL_EXPIRED_TIMEOUT_MS)
+        if (now - client.lastUpdateMs > CHANNEL_EXPIRED_TIMEOUT_MS) {
           this.#channelGroups.close(client.channel, `no heartbeat of producer ${client.clientId}, group ${group}`);
+        }
         yield;
       }
     }

@@ -27,8 +27,9 @@ export class ReplyOwners {
 
   /** The first request with a correlation id counts, since its consumers learn that id. */
   noteRequest(correlationId: string | undefined, { username }: Caller, topic: string): void {
-    if (correlationId === undefined || correlationId.length > MAX_ID_LENGTH || this.#requests.has(correlationId))
+    if (correlationId === undefined || correlationId.length > MAX_ID_LENGTH || this.#requests.has(correlationId)) {
       return;
+    }
     this.#requests.set(correlationId, { username, topic });
     if (this.#requests.size > MAX_REQUESTS) this.#requests.delete(this.#requests.keys().next().value!);
   }
@@ -44,8 +45,9 @@ export class ReplyOwners {
     );
     if (claims.length === 0) return 'its user has not sent the request, or has lost the right to';
     // The request may have gone to another broker.
-    if (claims.some(([, { username }]) => username !== claims[0]![1].username))
+    if (claims.some(([, { username }]) => username !== claims[0]![1].username)) {
       return 'several users have that client id';
+    }
     return claims.at(-1)![0];
   }
 

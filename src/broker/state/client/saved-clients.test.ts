@@ -54,7 +54,8 @@ test('a lock that was released, or has expired during the stop, holds nobody up'
 });
 
 test("a slave that becomes master honours the locks in its copy of the master's table", async () => {
-  const [master, slave] = [await withTwoLocks(), await PopWorld.open()];
+  const master = await withTwoLocks();
+  const slave = await PopWorld.open();
   const entry = JSON.stringify(master.context.savedClients.locks.entry('G'));
   slave.context.savedClients.locks.adoptEntry('G', parseJson(Buffer.from(entry)) as Record<string, never>);
   slave.context.savedClients.start();
@@ -74,7 +75,8 @@ test('a master that leads again forgets the locks that were released at its succ
 });
 
 test('a slave forgets the locks of a failed handover once its master has released them', async () => {
-  const [master, slave] = [await withTwoLocks(), await PopWorld.open()];
+  const master = await withTwoLocks();
+  const slave = await PopWorld.open();
   slave.context.locks.replace(master.context.locks.held());
   slave.context.savedClients.locks.adoptEntry('G', { locks: [] });
   slave.context.savedClients.start();

@@ -95,7 +95,8 @@ export class SavedClients {
         const subscription = readObject(member, 'subscription');
         return { clientId: textOf(member, 'clientId'), data: subscription && readSubscription(subscription) };
       });
-      const [group, topic] = [textOf(entry, 'group'), textOf(entry, 'topic')];
+      const group = textOf(entry, 'group');
+      const topic = textOf(entry, 'topic');
       consumers.differences.restore(group, topic, this.#ageOf(entry, 'sinceMs'), variants, RETURN_MS);
       this.#deps.noteFilters(group, topic, { isLate: true, isTakeover: true });
     });
@@ -110,7 +111,8 @@ export class SavedClients {
     locks.sweep(this.#stoppedMs);
     yield* this.#restore(this.locks, (entry, group) => {
       for (const lock of objects(entry, 'locks')) {
-        const [queue, clientId] = [textOf(lock, 'queue'), textOf(lock, 'clientId')];
+        const queue = textOf(lock, 'queue');
+        const clientId = textOf(lock, 'clientId');
         locks.restore({ group, queue, clientId, ageMs: this.#ageOf(lock, 'renewedMs') }, RENEWALS_MS);
       }
     });

@@ -111,7 +111,8 @@ const FILTERS = {
 for (const [name, [before, after]] of Object.entries(FILTERS)) {
   test(`a pull stops at a message that only another member wants (${name})`, async () => {
     const w = await open();
-    const [old, fresh] = [await Member.join(w, before, { version: 9 }), await Member.join(w, after)];
+    const old = await Member.join(w, before, { version: 9 });
+    const fresh = await Member.join(w, after);
     await send(w, 'a0 x1 b2 a3');
     assert.deepEqual(await old.read(0), ['a0', 2]);
     assert.deepEqual(await old.read(1), ['', 2]);
@@ -165,7 +166,8 @@ test('members that list the same tags in another order agree', async () => {
 test('a waiting pull goes on when the other member leaves, and a little after its connection breaks', async () => {
   for (const isGraceful of [true, false]) {
     const w = await open();
-    const [one, other] = [await Member.join(w, 'a'), await Member.join(w, 'b')];
+    const one = await Member.join(w, 'a');
+    const other = await Member.join(w, 'b');
     await send(w, 'b0');
     const waiting = one.pull(0, HELD);
     await send(w, 'a1');
@@ -193,7 +195,8 @@ test('by default, the messages of other members are protected for 15 minutes', a
 
 test('after the grace period, messages are skipped, counted once, and logged', async () => {
   const w = await open();
-  const [one] = [await Member.join(w, 'a'), await Member.join(w, 'b')];
+  const one = await Member.join(w, 'a');
+  await Member.join(w, 'b');
   await one.pull(0);
   await send(w, 'b0 a1 x2 b3');
   await w.pass(GRACE_MS - 1000, 10_000);
@@ -224,7 +227,8 @@ test('each member of a broadcasting group gets what it subscribes to, and waits 
 
 test('a retry waits for a member that subscribes to its topic and tag', async () => {
   const w = await open();
-  const [old, fresh] = [await Member.join(w, 'a'), await Member.join(w, 'a || b', { topics: ['T', 'U'] })];
+  const old = await Member.join(w, 'a');
+  const fresh = await Member.join(w, 'a || b', { topics: ['T', 'U'] });
   const retry = { topic: '%RETRY%G' };
   await send(w, 'a0 x1 b2', retry.topic, 'T');
   await send(w, 'a3', retry.topic, 'U');
@@ -235,9 +239,12 @@ test('a retry waits for a member that subscribes to its topic and tag', async ()
 
 test('a pop leaves a message to the member that wants it, and wakes that one', async () => {
   const w = await open();
-  const [one, other] = [await Member.join(w, 'a'), await Member.join(w, 'b'), await Member.join(w, 'c')];
+  const one = await Member.join(w, 'a');
+  const other = await Member.join(w, 'b');
+  await Member.join(w, 'c');
   await send(w, 'c0 b1');
-  const [forOne, forOther] = [one.pop({ pollTime: 600_000 }), other.pop({ pollTime: 600_000 })];
+  const forOne = one.pop({ pollTime: 600_000 });
+  const forOther = other.pop({ pollTime: 600_000 });
   await w.turns(20);
   const { getMissed } = w.context.stats;
   await w.turns(20);

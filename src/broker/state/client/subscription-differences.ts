@@ -116,8 +116,9 @@ export class SubscriptionDifferences {
 
   /** Begins all grace periods anew at a change of role, since another master may see a difference end and begin. */
   renew(): void {
-    for (const topics of this.#groups.values())
+    for (const topics of this.#groups.values()) {
       for (const { group, topic } of topics.values()) this.restore(group, topic, 0, [], 0);
+    }
   }
 
   /** Adds a difference that an earlier master has saved. It began `ageMs` ago, and its members have `keptMs` to return. */

@@ -96,8 +96,9 @@ export class ClusterDefinitions {
       const answer = await this.#groupsOf(address);
       const names = Object.keys(answer['subscriptionGroupTable'] ?? {}).filter(isUsersGroup);
       await forEachInTurns(clock, names, (name) => {
-        if (!groups.has(name) && this.#deps.offsets.starts.deletedMs(name) < 0)
+        if (!groups.has(name) && this.#deps.offsets.starts.deletedMs(name) < 0) {
           this.#adoptGroup(answer, address, name, true);
+        }
       });
       answered.add(address);
     };
@@ -195,8 +196,9 @@ export class ClusterDefinitions {
       try {
         if (await take(address)) end();
       } catch (error) {
-        if (this.#mayChange)
+        if (this.#mayChange) {
           this.#warnings.warn(address, `${address} does not say how it defines ${name}: ${errorText(error)}`);
+        }
       }
     };
     void this.#otherMasters()
@@ -296,7 +298,8 @@ export class ClusterDefinitions {
     const { groups, logger, subscriptions } = this.#deps;
     const json = answer['subscriptionGroupTable']?.[name];
     if (!isJsonObject(json)) return false;
-    const [group, usual] = [readGroupConfig(json, name), defaultGroupConfig(name)];
+    const group = readGroupConfig(json, name);
+    const usual = defaultGroupConfig(name);
     const handlerMs = Number(answer['gantryHandlerMs']?.[name]) || undefined;
     // That master may have invented its defaults too, so another one's answer may still count.
     if (isDeepStrictEqual(group, usual) && handlerMs === undefined) return false;

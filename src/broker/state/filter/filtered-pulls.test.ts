@@ -409,7 +409,8 @@ test('with filter bits a message that matched nobody is passed over by its ext u
 });
 
 test('a changed filter ignores the bits of a message that was stored by a clock that was ahead', async () => {
-  const [ahead, clock] = [new FakeClock(), new FakeClock()];
+  const ahead = new FakeClock();
+  const clock = new FakeClock();
   const fs = new MemoryFileSystem({ clock, directories: ['/store/config'] });
   const config = { enableCalcFilterBitMap: true };
   const filters = new ConsumerFilterManager(

@@ -247,9 +247,11 @@ function joinRanges(ranges: readonly OffsetRange[]): OffsetRange[] {
   const joined: OffsetRange[] = [];
   for (const { queueId, from, to } of ranges.toSorted((a, b) => a.queueId - b.queueId || a.from - b.from)) {
     const last = joined.at(-1);
-    if (last?.queueId === queueId && from <= last.to)
+    if (last?.queueId === queueId && from <= last.to) {
       joined[joined.length - 1] = { ...last, to: Math.max(to, last.to) };
-    else if (joined.push({ queueId, from, to }) > MAX_RANGES) return joined.slice(0, MAX_RANGES);
+    } else if (joined.push({ queueId, from, to }) > MAX_RANGES) {
+      return joined.slice(0, MAX_RANGES);
+    }
   }
   return joined;
 }

@@ -59,15 +59,17 @@ function acknowledge(context: Context, request: Request): void {
 
 function silence(context: Context, request: Request): void {
   const { consumers, groups, history } = context;
-  const [group, by] = [request.header.required('group'), senderOf(request)];
+  const group = request.header.required('group');
+  const by = senderOf(request);
   const ofGroup = (): RecordedEvent[] => history.open().filter((event) => event.group === group);
   if (request.header.bool('undo', false)) {
     const ended = ofGroup().flatMap((event) => (isLoss(event) ? [] : history.close(event, by)));
     return answerWhenSaved(context, request, ended);
   }
   if (!groups.has(group)) refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`);
-  if (consumers.find(group)?.channels.size)
+  if (consumers.find(group)?.channels.size) {
     refuse(ResponseCode.SYSTEM_ERROR, `group ${group} is not abandoned: a consumer of it is connected`);
+  }
   const text =
     'The group is not reported until one of its consumers connects. What it loses meanwhile is counted here.';
   history.record({ kind: 'silenced', group, by, text });

@@ -64,8 +64,9 @@ export class Beginnings {
     const { offsets } = this.#deps;
     for (const { committed, group, key, topic } of offsets.entries()) {
       if (committed.size === 0 || offsets.starts.sinceMs(group, topic) !== undefined) continue;
-      if (this.#hasBeginning(group, topic) && !BUILT_IN_GROUP.test(group) && !isBroadcast(group))
+      if (this.#hasBeginning(group, topic) && !BUILT_IN_GROUP.test(group) && !isBroadcast(group)) {
         offsets.history.inherited(key, Object.fromEntries(committed));
+      }
     }
   }
 

@@ -130,8 +130,9 @@ function whyNotStored(context: Context, { channel, header }: HeaderRequest, posi
   // An operator means the offset as it is now, whatever the queue has lost.
   if (header.bool('gantryOperator', false) || limits.isTool(channel, position)) return undefined;
   const target = limits.atCommit(channel, position);
-  if (target >= 0)
+  if (target >= 0) {
     return `it may stem from messages that a restore or a failure has lost, or from a deleted topic; such commits are ignored until the group pulls from ${target}`;
+  }
   if (moves.admits(channel, group, topic, queueId, offset)) return undefined;
   return 'the group was moved, and has not pulled that offset since';
 }
@@ -175,8 +176,9 @@ function queryConsumerOffset(context: Context, request: HeaderRequest): void {
       return responder.respond(ResponseCode.SUCCESS, null, { offset: 0 });
     }
     // A client that is told "not found" asks for the end of the queue next, and would skip what has come until then.
-    if (isMember && end === 0 && config.gantryYoungQueueFromZero)
+    if (isMember && end === 0 && config.gantryYoungQueueFromZero) {
       return responder.respond(ResponseCode.SUCCESS, null, { offset: 0 });
+    }
     if (wantsNewOnly) return responder.respond(ResponseCode.SUCCESS, null, { offset: Math.max(first ?? end, min) });
     // The client decides: it may want all messages or those since a time, or keep its offsets elsewhere.
     responder.respond(
@@ -200,7 +202,8 @@ function pushesFromEnd({ behaviour }: ConsumerGroupInfo): boolean {
  */
 function maxOffset({ broadcasts, clock, config, consumers, limits, store }: Context, request: HeaderRequest): void {
   const { channel, header } = request;
-  const [topic, queueId] = [header.required('topic'), header.int('queueId')];
+  const topic = header.required('topic');
+  const queueId = header.int('queueId');
   const offset = store.maxOffsetInQueue(topic, queueId);
   limits.asked(channel, '', topic, queueId);
   // Gantry's client calls itself JAVA too, but finds its start by itself. Only Java 5 sends this field.
@@ -210,8 +213,9 @@ function maxOffset({ broadcasts, clock, config, consumers, limits, store }: Cont
     if (!isJava || member === undefined || !info.isBroadcasting || !pushesFromEnd(info)) return false;
     return info.subscriptions.has(topic) && !broadcasts.hasPulled(topic, info.groupName, queueId, member.clientId);
   });
-  if (!isBeginning || !config.gantryYoungQueueFromZero || offset === 0 || store.minOffsetInQueue(topic, queueId) > 0)
+  if (!isBeginning || !config.gantryYoungQueueFromZero || offset === 0 || store.minOffsetInQueue(topic, queueId) > 0) {
     return request.respond(ResponseCode.SUCCESS, null, { offset });
+  }
   answerLater(request, async (responder) => {
     const firstMs = await store.earliestMessageTime(topic, queueId);
     responder.respond(ResponseCode.SUCCESS, null, { offset: clock.now() - firstMs < NEW_QUEUE_MS ? 0 : offset });

@@ -284,8 +284,9 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** While a reset is pending, the committed offset of its queue is the reset's. */
   #dropOvertakenResets(offsets: GroupOffsets): void {
-    for (const [queueId, reset] of offsets.resets ?? [])
+    for (const [queueId, reset] of offsets.resets ?? []) {
       if ((offsets.committed.get(queueId) ?? reset) !== reset) this.#setReset(offsets, queueId, undefined);
+    }
   }
 
   /** Returns the topics in which a group has committed offsets. */

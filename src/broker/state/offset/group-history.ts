@@ -112,8 +112,9 @@ export class GroupHistory extends EntryTable {
   }
 
   reset(key: string, from: QueueOffsets, offsets: QueueOffsets, unfinished?: QueueOffsets): void {
-    for (const [queue, offset] of Object.entries(offsets))
+    for (const [queue, offset] of Object.entries(offsets)) {
       this.delivered(key, { queueId: Number(queue), from: offset, to: Number.POSITIVE_INFINITY });
+    }
     const { isApproximate: _, ...last } = this.of(key).steps.at(-1) ?? { filters: [], isApproximate: false };
     this.#add(key, { ...last, atMs: this.deps.clock.now(), from, offsets, unfinished });
   }
@@ -154,8 +155,9 @@ export class GroupHistory extends EntryTable {
   began(key: string, queueId: number, offset: number): void {
     const history = this.of(key);
     this.#put(key, { ...history, began: { ...history.began, [queueId]: offset } });
-    if (history.began === undefined)
+    if (history.began === undefined) {
       this.#record(key, 'subscribed', 'The group begins in the middle of the topic, and gets no earlier message.');
+    }
   }
 
   /** Notes the offsets with which a group has come from a broker that kept no history, unless that is known. */
@@ -172,8 +174,9 @@ export class GroupHistory extends EntryTable {
   }
 
   remove(isChosen: (topic: string, group: string) => boolean): void {
-    for (const key of this.keys())
+    for (const key of this.keys()) {
       if (isChosen(key.slice(0, groupAt(key)), key.slice(groupAt(key) + 1))) this.adoptEntry(key, undefined);
+    }
   }
 
   #add(key: string, step: HistoryStep): void {
@@ -194,7 +197,8 @@ export class GroupHistory extends EntryTable {
   }
 
   #record(key: string, kind: EventKind, text: string, which: Partial<NewEvent> = {}): void {
-    const [topic, group] = [key.slice(0, groupAt(key)), key.slice(groupAt(key) + 1)];
+    const topic = key.slice(0, groupAt(key));
+    const group = key.slice(groupAt(key) + 1);
     this.deps.recordEvent({ kind, text, topic, group, ...which });
   }
 

@@ -38,7 +38,9 @@ export function noteReset(
   topic: string,
   targets: ReadonlyMap<number, number>,
 ): void {
-  const [from, to, unfinished]: [QueueOffsets, QueueOffsets, QueueOffsets] = [{}, {}, {}];
+  const from: QueueOffsets = {};
+  const to: QueueOffsets = {};
+  const unfinished: QueueOffsets = {};
   for (const [queueId, offset] of targets) {
     const [, queue] = placeOf(group, topic, queueId);
     const committed = Math.max(0, deps.offsets.query(group, topic, queueId));
@@ -71,8 +73,9 @@ export function noteFilters(
     const positions: QueueOffsets = {};
     for (const name of [topic, ...popRetryTopics(topic, group)]) {
       const { committed, pulled } = offsets.find(group, name) ?? {};
-      for (const id of [...(committed?.keys() ?? []), ...(pulled?.keys() ?? [])])
+      for (const id of [...(committed?.keys() ?? []), ...(pulled?.keys() ?? [])]) {
         positions[placeOf(group, name, id)[1]] = positionOf(deps, group, name, id);
+      }
     }
     const mayUseSlaves = deps.config.slaveReadEnable && offsets.find(group, topic)?.pullers !== undefined;
     return { offsets: positions, isSeen: !mayUseSlaves && !isTakeover };

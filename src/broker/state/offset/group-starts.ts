@@ -162,7 +162,8 @@ export class GroupStarts extends KeyedManager {
   /** Notes that a member of a broadcasting group reads a topic, so that it is recognized after a loss. */
   noteMember(group: string, topic: string, clientId: string): void {
     const start = this.#startOf(broadcastGroup(group), topic);
-    const [seenMs, now] = [start.members?.get(clientId), Math.floor(this.deps.clock.now())];
+    const seenMs = start.members?.get(clientId);
+    const now = Math.floor(this.deps.clock.now());
     if (seenMs === undefined ? start.members?.size === MAX_MEMBERS : now - seenMs < RENEW_MEMBER_MS) return;
     start.members = (start.members ?? new Map()).set(clientId, now);
     this.groupChanged(broadcastGroup(group));

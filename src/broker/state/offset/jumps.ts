@@ -30,8 +30,9 @@ export class Jumps {
     const pulledTo = flow === undefined || this.#config.brokerId !== MASTER_ID ? -1 : flow.pulledTo;
     if (offset > pulledTo) this.#note(offsets, queueId, pulledTo, offset);
     // No pull will show that a group which pops gets these messages after all.
-    if (pulledTo < 0 && offset < (offsets.committed.get(queueId) ?? 0))
+    if (pulledTo < 0 && offset < (offsets.committed.get(queueId) ?? 0)) {
       this.#history.delivered(offsets.key, { queueId, from: offset, to: Number.POSITIVE_INFINITY });
+    }
   }
 
   /** Notes a pull at the offset `from`, whose client is told to go on at `to`. */

@@ -110,7 +110,8 @@ test('of several losses, a group keeps only the limits that still matter', async
 });
 
 test("a gateway's session is named if it commits on, and not if it has asked for its offset again", async (t) => {
-  const [group, light] = [new Group(t), { ...ASYNC, enableLmq: true, enableMultiDispatch: true }];
+  const group = new Group(t);
+  const light = { ...ASYNC, enableLmq: true, enableMultiDispatch: true };
   const session = (name: string) => ({ consumerGroup: `%LMQ%${name}`, topic: '%LMQ%room', queueId: 0 });
   const commit = (broker: Broker, name: string, commitOffset: number) =>
     group.ask(broker, RequestCode.UPDATE_CONSUMER_OFFSET, { ...session(name), commitOffset });

@@ -70,8 +70,9 @@ export class LimitChecks {
     const id = broadcaster ?? info?.channels.get(channel)?.clientId;
     const isBroadcasting = broadcaster !== undefined || (info?.isBroadcasting ?? this.#hasBroadcast(group, topic));
     const owner = isBroadcasting ? this.#broadcasterOf(group, topic) : group;
-    if (isPull && isBroadcasting && id !== undefined && !isLightQueue(topic))
+    if (isPull && isBroadcasting && id !== undefined && !isLightQueue(topic)) {
       offsets.starts.noteMember(group, topic, id);
+    }
     const limits = offsets.starts.limitsOf(owner, topic);
     if (!limits?.some((limit) => limit.queueId === queueId)) return -1;
     const entry = offsets.find(group, topic);
@@ -139,8 +140,9 @@ export class LimitChecks {
       yield;
     }
     // The reset may have gone to another master.
-    for (const [group, topic] of this.#named.values())
+    for (const [group, topic] of this.#named.values()) {
       if (this.#passed(group, topic).length === 0) this.report(group, topic);
+    }
   }
 
   forgetOver(owner: string, topic: string): void {

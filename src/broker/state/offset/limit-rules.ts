@@ -70,8 +70,9 @@ export function verdictOf(limit: OffsetLimit, visit: Visit): Verdict {
   const { address, id, isBroadcasting } = visit;
   const isLate = isPast(limit, visit.nowMs);
   if (limit.passedMs !== undefined) return 'trusted';
-  if (checked?.includes(address) || (id !== undefined && (isLate || !visit.isIdShared) && checked?.includes(id)))
+  if (checked?.includes(address) || (id !== undefined && (isLate || !visit.isIdShared) && checked?.includes(id))) {
     return 'valid';
+  }
   if (visit.offset <= Math.max(limit.offset, visit.floor)) return 'valid';
   if (visit.onlyCommits) return 'passes';
   if (!isBroadcasting && followsGroup(limit, visit, isLate)) return 'valid';

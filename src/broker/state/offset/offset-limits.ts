@@ -174,15 +174,17 @@ export class OffsetLimits {
     const { consumers, offsets } = this.#deps;
     for (const info of consumers.groups()) {
       for (const topic of [...info.subscriptions.keys()].filter((name) => names.has(name))) {
-        for (const id of info.isBroadcasting ? info.clientIds(topic) : [])
+        for (const id of info.isBroadcasting ? info.clientIds(topic) : []) {
           offsets.starts.noteMember(info.groupName, topic, id);
+        }
         yield [info.groupName, topic];
       }
       yield undefined;
     }
     for (const pair of offsets.starts.entries()) yield names.has(pair[1]) ? pair : undefined;
-    for (const { committed, group, pulled, topic } of offsets.entries())
+    for (const { committed, group, pulled, topic } of offsets.entries()) {
       yield names.has(topic) && committed.size + pulled.size > 0 ? [group, topic] : undefined;
+    }
   }
 
   /** @param lostMs the time of the loss, if that is earlier than now */
@@ -312,8 +314,9 @@ export class OffsetLimits {
     if (this.#isUnknown(group, topic)) return this.#limitUnknown({ group, topic, queueId, offset }, 0);
     // A member beyond the end of its queue shows a loss that the store could not notice, such as a disk's rollback.
     const isBeyond = consumers.find(group) !== undefined && offset > store.maxOffsetInQueue(topic, queueId, false);
-    if (isBeyond && !this.#questions.has(channel, group, topic, queueId))
+    if (isBeyond && !this.#questions.has(channel, group, topic, queueId)) {
       this.#limitUnnoticed(this.#ownerOf(group), topic, queueId);
+    }
   }
 
   #ownerOf(group: string): string {
@@ -351,8 +354,9 @@ export class OffsetLimits {
       (id) => !flows?.has(id) && !offsets.hasReset(owner, topic, id),
     );
     // The member's commits may have come before its first pull.
-    for (const id of queueIds)
+    for (const id of queueIds) {
       if ((committed?.get(id) ?? -1) > endOf(topic, id)) offsets.commit('a limit', owner, topic, id, endOf(topic, id));
+    }
     this.#limit({ owner, topic, queueIds }, endOf);
     logger.warn(
       `group ${groupOfOwner(owner)} is beyond the end of ${topic} queue ${queueId}, and is moved back; if this store was rolled back, other groups may skip messages`,
@@ -373,9 +377,11 @@ export class OffsetLimits {
     const { group, queueId, topic } = position;
     if (offsets.losses.size > 0 && this.#isUnknown(group, topic)) {
       // A gateway's new session may commit long after it has asked where to begin, and must not be named for that.
-      if (!onlyCommits(offsets, group, topic)) this.#limitUnknown(position, 0);
-      else if (!this.#questions.has(channel, group, topic, queueId))
+      if (!onlyCommits(offsets, group, topic)) {
+        this.#limitUnknown(position, 0);
+      } else if (!this.#questions.has(channel, group, topic, queueId)) {
         this.#limitUnknown(position, clock.now() - MEMBERS_RETURN_MS);
+      }
     }
     return this.#checks.check(channel, position, false, 0);
   }

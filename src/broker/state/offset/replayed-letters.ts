@@ -36,7 +36,8 @@ export class ReplayedLetters extends EntryTable {
     const entry = this.entry(`${group}@${queueId}`);
     if (entry === undefined) return new Map();
     const topic = dlqTopic(group);
-    const [start, end] = [from ?? this.start(group, queueId), store.maxOffsetInQueue(topic, queueId)];
+    const start = from ?? this.start(group, queueId);
+    const end = store.maxOffsetInQueue(topic, queueId);
     const pairs = Object.entries(entry).map(([offset, inLog]) => [Number(offset), Number(inLog)] as const);
     const deletedBelow = store.deletedBelow(topic);
     return new Map(pairs.filter(([offset, inLog]) => offset >= start && offset < end && inLog >= deletedBelow));
@@ -47,8 +48,9 @@ export class ReplayedLetters extends EntryTable {
     const { groups, offsets } = this.#tables;
     const singles = this.singles(group, queueId);
     const start = this.start(group, queueId);
-    for (const { queueOffset, physicalOffset } of letters)
+    for (const { queueOffset, physicalOffset } of letters) {
       if (queueOffset >= start) singles.set(queueOffset, physicalOffset);
+    }
     const reader = REPLAY_GROUP_PREFIX + group;
     if (letters.length > 0 && singles.has(start) && groups.findOrCreate(reader)) {
       let next = start;

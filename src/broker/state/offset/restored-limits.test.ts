@@ -66,8 +66,9 @@ async function member(
     messageModel,
     subscriptionDataSet: [{ topic: TOPIC, subString: '*', subVersion: 0, expressionType: 'TAG' }],
   };
-  if (earlyOffset !== undefined)
+  if (earlyOffset !== undefined) {
     await client.invoke(address, RequestCode.PULL_MESSAGE, { ...PULL, queueOffset: earlyOffset }, null, HOUR_MS);
+  }
   const heartbeat = toJsonBytes({ clientID, consumerDataSet: [consumer], producerDataSet: [] });
   assert.equal((await client.invoke(address, RequestCode.HEART_BEAT, {}, heartbeat, HOUR_MS)).code, SUCCESS);
   const pull = async (queueOffset: number, bname?: string) => {
@@ -206,8 +207,9 @@ for (const [consumerGroup, pulls] of [
       t,
       async (group, first) => {
         // A backup lists only the pulls since the broker's start, and an ordinary group is limited without any.
-        if (pulls && consumerGroup !== GROUP)
+        if (pulls && consumerGroup !== GROUP) {
           await group.ask(first, RequestCode.PULL_MESSAGE, { ...fields, queueOffset: 0 });
+        }
         await group.pull(first, 0);
         await group.ask(first, RequestCode.UPDATE_CONSUMER_OFFSET, { ...fields, commitOffset: 1 });
       },
@@ -273,7 +275,8 @@ for (const mode of ['direct', 'local', 'cluster']) {
     const { group, broker } = await restored(t, 3);
     const to =
       mode === 'direct' ? { address: broker.address, bname: undefined } : await proxyOf(t, group, broker, mode);
-    const [a, b] = [await member(t, to, 'a', 'CLUSTERING'), await member(t, to, 'b', 'CLUSTERING')];
+    const a = await member(t, to, 'a', 'CLUSTERING');
+    const b = await member(t, to, 'b', 'CLUSTERING');
     await b(3, to.bname);
     await b.commit(4, to.bname);
     await a.commit(6, to.bname);

@@ -77,7 +77,8 @@ export class OwedMessages {
     const start = Math.max(from, this.#positionOf(queue, scan !== undefined));
     const keys = this.#deps.keysOf(queue);
     if (keys !== undefined && start < keys.scanned) {
-      const [open, rest] = [keys.unfinishedBetween(start, to), this.between(queue, keys.scanned, to)];
+      const open = keys.unfinishedBetween(start, to);
+      const rest = this.between(queue, keys.scanned, to);
       return open === 0 ? rest : { first: start, count: open + rest.count };
     }
     const first = Math.min(to, scan?.firstWanted(start) ?? start);

@@ -312,7 +312,8 @@ test('the history counts what a reset skips as the lag does', async (t) => {
 test('a broadcasting member begins at 0 only in a young queue, and only before its first pull', async () => {
   const w = await open();
   const broadcaster = (id: string) => join(w, id, { messageModel: 'BROADCASTING' });
-  const [waiting, slow] = [await broadcaster('waiting'), await broadcaster('slow')];
+  const waiting = await broadcaster('waiting');
+  const slow = await broadcaster('slow');
   await w.send(['first']);
   await w.pass(1000);
   assert.deepEqual([await waiting.end(), await slow.end()], [0, 0]);

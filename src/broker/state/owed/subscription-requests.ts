@@ -30,16 +30,20 @@ function groupOf({ groups }: Context, { header }: Request): string {
 
 function unsubscribe(context: Context, request: Request): void {
   const { consumers, offsets, owed, recordEvent, store, subscriptions } = context;
-  const [topic, group] = [request.header.required('topic'), groupOf(context, request)];
-  if (consumers.subscription(group, topic) !== undefined)
+  const topic = request.header.required('topic');
+  const group = groupOf(context, request);
+  if (consumers.subscription(group, topic) !== undefined) {
     refuse(ResponseCode.SYSTEM_ERROR, `a connected consumer of ${group} still subscribes to ${topic}`);
+  }
   const mode = subscriptions.find(group, topic)?.mode;
-  if (isRetryTopic(topic) || (mode === undefined && !offsets.find(group, topic)?.committed.size))
+  if (isRetryTopic(topic) || (mode === undefined && !offsets.find(group, topic)?.committed.size)) {
     return request.respond(ResponseCode.SUCCESS, null, { found: false });
+  }
   let count = 0;
   for (const name of [topic, ...popRetryTopics(topic, group)]) {
     for (const queueId of offsets.find(group, name)?.committed.keys() ?? []) {
-      const [from, to] = [store.minOffsetInQueue(name, queueId), store.maxOffsetInQueue(name, queueId)];
+      const from = store.minOffsetInQueue(name, queueId);
+      const to = store.maxOffsetInQueue(name, queueId);
       count += owed.between({ group, topic: name, queueId }, from, to).count;
     }
   }
@@ -51,9 +55,11 @@ function unsubscribe(context: Context, request: Request): void {
 
 /** With 0, the time that the clients declare counts again. */
 function setHandlerTime(context: Context, request: Request): void {
-  const [ms, group] = [request.header.long('handlerMs'), groupOf(context, request)];
-  if (ms !== 0 && (ms < MIN_HANDLER_MS || ms > MAX_HANDLER_MS))
+  const ms = request.header.long('handlerMs');
+  const group = groupOf(context, request);
+  if (ms !== 0 && (ms < MIN_HANDLER_MS || ms > MAX_HANDLER_MS)) {
     refuse(ResponseCode.INVALID_PARAMETER, 'the time of a handler must be 0, or between a minute and 7 days');
+  }
   context.subscriptions.change(group, ALL_TOPICS, { handlerMs: ms || undefined });
   const text = `A handler of group ${group} may take ${ms === 0 ? 'as long as its client declares' : durationText(ms)}.`;
   context.recordEvent({ kind: 'change', text, group, by: senderOf(request) });

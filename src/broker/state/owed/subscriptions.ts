@@ -156,7 +156,9 @@ export class Subscriptions extends EntryTable {
 
   #index(key: string): void {
     const at = key.lastIndexOf('@');
-    const [topic, group, json] = [key.slice(0, at), key.slice(at + 1), this.entry(key)];
+    const topic = key.slice(0, at);
+    const group = key.slice(at + 1);
+    const json = this.entry(key);
     if (json === undefined) removeInner(this.#byGroup, group, topic);
     else innerMap(this.#byGroup, group).set(topic, { saved: savedIn(json), seenMs: this.deps.clock.monotonic() });
   }

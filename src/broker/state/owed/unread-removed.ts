@@ -83,8 +83,9 @@ export class UnreadRemoved implements RetentionFloor {
       for (const [queueId, offset] of committed) {
         const queue = { group, topic, queueId };
         // A queue that can't be read must not keep the disk full.
-        if (offset < store.maxOffsetInQueue(topic, queueId) && owed.isFiltered(queue))
+        if (offset < store.maxOffsetInQueue(topic, queueId) && owed.isFiltered(queue)) {
           await owed.examine(queue).catch(() => {});
+        }
         if (slice.step()) await slice.next();
       }
     }

@@ -111,8 +111,9 @@ export class FailingGroups {
     const topic = normalTopicOf(storedIn, group);
     const failures = this.#of(topic, group, popTime, how);
     if (how === 'left' && failures.leavers.size < MIN_REPEATS) failures.leavers.add(consumer);
-    if (how !== 'left' || failures.leavers.size >= MIN_REPEATS)
+    if (how !== 'left' || failures.leavers.size >= MIN_REPEATS) {
       this.#count(topic, group, failures, how, topic === storedIn);
+    }
   }
 
   /** Counts a message that a consumer has returned, after it had failed `earlier` times before. */
@@ -143,10 +144,13 @@ export class FailingGroups {
   repeats(topic: string, group: string, msgId: string, times: number): void {
     const failures = this.#groups.get(group)?.get(topic);
     if (failures === undefined) return;
-    const [known, atMs] = [failures.repeated, this.#deps.clock.now()];
-    if (times === 0 && known?.msgId === msgId) failures.repeated = undefined;
-    else if (times >= MIN_REPEATS && (known === undefined || times >= known.times || known.atMs < atMs - KEPT_MS))
+    const known = failures.repeated;
+    const atMs = this.#deps.clock.now();
+    if (times === 0 && known?.msgId === msgId) {
+      failures.repeated = undefined;
+    } else if (times >= MIN_REPEATS && (known === undefined || times >= known.times || known.atMs < atMs - KEPT_MS)) {
       failures.repeated = { msgId, times, atMs };
+    }
   }
 
   acknowledged(storedIn: string, group: string, count: number): void {
@@ -184,9 +188,9 @@ export class FailingGroups {
     for (const [group, topics] of this.#groups) {
       for (const [topic, failures] of topics) {
         const isWatched = offsets.find(group, topic) !== undefined && this.#deps.isWatched(group, topic);
-        if (isWatched && (failures.lastMs >= before || failures.findingId !== undefined))
+        if (isWatched && (failures.lastMs >= before || failures.findingId !== undefined)) {
           this.#judge(topic, group, failures);
-        else {
+        } else {
           removeInner(this.#groups, group, topic);
           if (failures.findingId !== undefined) findings.withdraw(failures.findingId, `${topic}@${group}`);
         }
@@ -238,11 +242,12 @@ export class FailingGroups {
 
   /** A consumer may send a message back, end before its commit, and send the same message back again. */
   #dropRepeatedReturns(topic: string, group: string): void {
-    for (const { flows, successes } of this.#entries(topic, group))
+    for (const { flows, successes } of this.#entries(topic, group)) {
       successes.returned = Math.min(
         successes.returned,
         sumBy(flows?.values() ?? [], ({ held }) => held),
       );
+    }
   }
 
   #judge(topic: string, group: string, failures: Failures): void {
@@ -264,7 +269,8 @@ export class FailingGroups {
   }
 
   #report(topic: string, group: string, failures: Failures, finding: StandingFinding | undefined): void {
-    const [{ findings }, subject] = [this.#deps, `${topic}@${group}`];
+    const { findings } = this.#deps;
+    const subject = `${topic}@${group}`;
     if (failures.findingId !== undefined && failures.findingId !== finding?.id) {
       if (finding === undefined) findings.clear(failures.findingId, subject);
       else findings.withdraw(failures.findingId, subject);

@@ -174,13 +174,15 @@ test('a limit of its own, or "unlimited", takes the place of the default, which 
     ['Topic:T', {}, /name a limit/],
     ['User:shop', { connections: 1 }, /needs access control/],
     ['Group:TOOLS_CONSUMER', { deliverMessages: 1 }, /groups of tools cannot be limited/],
-  ] as const)
+  ] as const) {
     assert.throws(() => context.quotas.set(resource, change), why);
+  }
 });
 
 test('limited pulls are only slowed, and members share the rate whatever their queues and batches', async (t) => {
   const { consumer, context, run } = await open(t, { 'Group:G': { deliverMessages: 100 } }, 2400);
-  const [many, small] = [consumer(1), consumer(2)];
+  const many = consumer(1);
+  const small = consumer(2);
   for (const queueId of [0, 1, 2]) many.pull(queueId);
   small.pull(3, 1, 4);
   await run(10_000);
@@ -207,7 +209,8 @@ test('a distant consumer gets its whole quota, which is named although no reques
 test("limited pops take nothing while they wait, and a topic's quota is shared by its groups", async (t) => {
   const quotas = { 'Topic:T': { deliverBytes: 10_000 }, 'Group:*': { deliverMessages: 80 } };
   const { consumer, context, run } = await open(t, quotas, 800);
-  const [eager, modest] = [consumer(1), consumer(2, 'H')];
+  const eager = consumer(1);
+  const modest = consumer(2, 'H');
   for (let i = 0; i < 5; i++) eager.pop();
   modest.pop(0);
   await run(10_000);

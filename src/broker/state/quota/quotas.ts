@@ -68,14 +68,18 @@ export class Quotas {
     const old = this.table.entry(resource);
     const limits = changedQuota(kind, old ?? {}, change);
     const { INVALID_PARAMETER } = ResponseCode;
-    if (kind === 'User' && !rights.knowsUsers)
+    if (kind === 'User' && !rights.knowsUsers) {
       refuse(INVALID_PARAMETER, 'the quota of a user needs access control, which is off on this broker');
-    if (kind === 'User' && typeof limits.connections === 'number' && rights.isSuper(name))
+    }
+    if (kind === 'User' && typeof limits.connections === 'number' && rights.isSuper(name)) {
       refuse(INVALID_PARAMETER, 'the connections of a super user cannot be limited');
-    if (kind === 'Group' && BUILT_IN_GROUP.test(name) && Object.values(limits).some(isLimit))
+    }
+    if (kind === 'Group' && BUILT_IN_GROUP.test(name) && Object.values(limits).some(isLimit)) {
       refuse(INVALID_PARAMETER, 'the groups of tools cannot be limited by name; limit the user who runs the tool');
-    if (old === undefined && this.table.size >= MAX_QUOTAS)
+    }
+    if (old === undefined && this.table.size >= MAX_QUOTAS) {
       refuse(INVALID_PARAMETER, `a broker keeps ${MAX_QUOTAS} quotas at most; use the default ${kind}:*`);
+    }
     this.#put(resource, Object.keys(limits).length === 0 ? undefined : (limits as JsonObject));
     return { resource, ...limits };
   }

@@ -136,8 +136,9 @@ export class SendLimiter {
   }
 
   #refuse(request: Request, text: string, nowMs: number): void {
-    if (request.oneway || this.#refusals.length >= MAX_REFUSALS)
+    if (request.oneway || this.#refusals.length >= MAX_REFUSALS) {
       return request.respond(ResponseCode.SYSTEM_BUSY, quotaRemark(text));
+    }
     request.takeOver();
     this.#refusals.push({ request: new TakenRequest(request), text, atMs: nowMs + MAX_DELAY_MS });
     if (this.#refusals.length === 1) this.#at(nowMs + MAX_DELAY_MS, () => this.#sendRefusals());

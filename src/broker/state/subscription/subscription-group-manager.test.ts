@@ -150,7 +150,8 @@ test('the finding about a missing group ends when the group is copied from the m
 });
 
 test('after a long save, the groups that clients create are saved together', async () => {
-  const [fs, clock] = [new MemoryFileSystem({ directories: ['/config'] }), new FakeClock()];
+  const fs = new MemoryFileSystem({ directories: ['/config'] });
+  const clock = new FakeClock();
   const deps = { fs, clock, ...onlyLogging(new CollectingLogger()), folder: '/config' };
   const groups = new SubscriptionGroupManager(deps, defaultBrokerConfig());
   for (let i = 0; i < 1000; i++) groups.findOrCreate(`old${i}`);

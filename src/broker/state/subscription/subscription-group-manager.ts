@@ -166,11 +166,13 @@ export class SubscriptionGroupManager extends KeyedManager {
   update(specs: readonly SubscriptionGroupConfig[]): void {
     const ready = specs.filter((spec) => !this.#isLight(spec.groupName)).map((spec) => this.altered(spec));
     const { logger } = this.deps;
-    if (ready.length > MAX_LOGGED_ENTRIES)
+    if (ready.length > MAX_LOGGED_ENTRIES) {
       logger.info(`subscription groups are created or changed: ${listText(ready.map(({ groupName }) => groupName))}`);
+    }
     for (const group of ready) {
-      if (ready.length <= MAX_LOGGED_ENTRIES)
+      if (ready.length <= MAX_LOGGED_ENTRIES) {
         logger.info(`subscription group ${group.groupName} is ${this.has(group.groupName) ? 'changed' : 'created'}`);
+      }
       this.#put(group);
     }
     if (ready.length > 0) this.saveSoon();
@@ -257,7 +259,8 @@ export class SubscriptionGroupManager extends KeyedManager {
   }
 
   entry(group: string): PrettyBean | undefined {
-    const [config, forbidden] = [this.#table.get(group), this.#forbidden.get(group)];
+    const config = this.#table.get(group);
+    const forbidden = this.#forbidden.get(group);
     return (config ?? forbidden) && { config: config && groupFields(config), forbidden };
   }
 

@@ -62,8 +62,9 @@ export class UnorderedReaders {
   }
 
   popped(group: string, topic: TopicConfig, isOrder: boolean): void {
-    if (!isOrder && this.#deps.groups.find(group)?.consumeMessageOrderly)
+    if (!isOrder && this.#deps.groups.find(group)?.consumeMessageOrderly) {
       return this.notInForce(group, topic.topicName, 'pops');
+    }
     if (!isFifo(topic)) return;
     const subject = `${topic.topicName}@${group}`;
     if (isOrder) return this.#end(subject);

@@ -114,8 +114,9 @@ export class TopicConfigManager extends KeyedManager {
     if (this.has(topic)) return undefined;
     const limit = this.#config.gantryMaxTopics;
     // The groups that exist need their retry and dead-letter topics.
-    if (this.#table.size + beside.length >= limit && !this.#belongsHere(topic))
+    if (this.#table.size + beside.length >= limit && !this.#belongsHere(topic)) {
       return `The topic ${topic} cannot be created: this broker may have ${limit} topics (gantryMaxTopics).`;
+    }
     const fault = nameFault(nameRules, topic, this.#table.keys()) ?? nameFault(nameRules, topic, beside);
     return fault === undefined ? undefined : `The topic ${topic} cannot be created: ${fault}.`;
   }
@@ -250,12 +251,14 @@ export class TopicConfigManager extends KeyedManager {
   update(specs: readonly TopicSpec[]): Promise<void> {
     const ready = specs.filter(({ topic }) => !this.#isLight(topic.topicName)).map((spec) => this.altered(spec));
     const { logger } = this.deps;
-    if (ready.length > MAX_LOGGED_ENTRIES)
+    if (ready.length > MAX_LOGGED_ENTRIES) {
       logger.info(`topics are created or changed: ${listText(ready.map(({ topicName }) => topicName))}`);
+    }
     for (const topic of ready) {
       const { perm, topicName, writeQueueNums: queues } = topic;
-      if (ready.length <= MAX_LOGGED_ENTRIES)
+      if (ready.length <= MAX_LOGGED_ENTRIES) {
         logger.info(`topic ${topicName} is ${this.#table.has(topicName) ? 'changed' : 'created'}`, { queues, perm });
+      }
       this.#put(topic);
     }
     return this.saved();
@@ -338,8 +341,9 @@ export class TopicConfigManager extends KeyedManager {
     const version = readDataVersion(json);
     if (alone) {
       const kept = new Set(loaded.map(([name]) => name));
-      for (const name of this.#table.keys())
+      for (const name of this.#table.keys()) {
         if (!kept.has(name) && !this.systemTopics.isSystem(name)) this.delete(name);
+      }
     }
     for (const [name, topic] of loaded) this.#table.set(name, topic);
     if (version !== undefined) this.dataVersion.assign(version);

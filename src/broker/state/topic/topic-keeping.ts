@@ -151,8 +151,9 @@ export class TopicKeeping {
     const moves: QueueMove[] = before
       .map((move) => ({ ...move, to: store.minOffsetInQueue(topic, move.queueId) }))
       .filter(({ from, to }) => to > from);
-    if (moves.length > 0)
+    if (moves.length > 0) {
       store.retention.announce({ start: 0, end: 0, forced: false, moves, what: `the topic ${topic}` });
+    }
   }
 
   /** With a bucket, the limits of the disk only move messages there, and need no grace period. */

@@ -58,8 +58,9 @@ export function withMessageOutput(of: Command): Command {
 }
 
 export function zeroOrMore(text: string): number {
-  if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text)))
+  if (!/^\d+$/.test(text) || !Number.isSafeInteger(Number(text))) {
     throw new InvalidArgumentError('It must be a whole number, 0 or more.');
+  }
   return Number(text);
 }
 

@@ -115,7 +115,8 @@ export class RunningMove {
 
   /** Takes each source out of the route on which nothing can surface any more, and returns what keeps the others. */
   async retireSources(): Promise<Remainder[]> {
-    const [cluster, { away, sources, topic }] = [this.#cluster, this.#plan];
+    const cluster = this.#cluster;
+    const { away, sources, topic } = this.#plan;
     // A group that the move has not waited for may still read its backlog, so only --finish gives rows up.
     const { finish, timeout = 0 } = this.#options;
     const [givenUp, deadlineMs] = finish ? [this.#options, deadlineOf(cluster.clock, { timeout })] : [{}, 0];
@@ -162,8 +163,9 @@ export class RunningMove {
     this.#plan = await refreshed(this.#cluster, this.#plan);
     await this.prepare();
     const rows = awaited(remains, this.record);
-    if (rows.some(({ kind }) => kind === 'topic'))
+    if (rows.some(({ kind }) => kind === 'topic')) {
       this.#cluster.warn('the source still grows after --grace; what arrives there from now on can be overtaken');
+    }
     for (const reader of readers.filter(({ group }) => rows.some(({ name }) => name === group))) {
       if (isAllOrdered || (await orderOf(this.#cluster, reader)).kind !== 'none') await this.#hold(reader.group);
     }
@@ -215,10 +217,12 @@ export class RunningMove {
 
   /** A run that finds a newer record ends, so that it can't undo the way back that somebody has taken meanwhile. */
   async #save(change: Partial<MoveRecord>): Promise<void> {
-    const [cluster, { topic }] = [this.#cluster, this.#plan];
+    const cluster = this.#cluster;
+    const { topic } = this.#plan;
     const nameServers = await cluster.view.responsiveNameServers();
-    if (((await readMoves(cluster, nameServers)).get(topic)?.revision ?? 0) > this.record.revision)
+    if (((await readMoves(cluster, nameServers)).get(topic)?.revision ?? 0) > this.record.revision) {
       throw refusal(`another command has taken over the move of ${topic}`);
+    }
     // With the time, a record also outranks one on a name server that was away when this move began.
     const record = { ...this.record, ...change, revision: Math.max(this.record.revision + 1, cluster.clock.now()) };
     const failures = await saveMove(cluster, nameServers, topic, record);

@@ -50,9 +50,11 @@ export async function readBroker(
   refuseSpecial(broker, topic);
   // A suspension by a move is no part of a group's definition.
   const groups = new Map(broker.groups);
-  for (const { brokerName, group } of held)
-    if (brokerName === broker.brokerName && groups.has(group))
+  for (const { brokerName, group } of held) {
+    if (brokerName === broker.brokerName && groups.has(group)) {
       groups.set(group, { ...groups.get(group), consume: true });
+    }
+  }
   const { perm = 0, readQueues = 0, writeQueues = 0 } = (broker.topics.get(topic) ?? {}) as Record<string, number>;
   const rules = broker.product === 'RocketMQ 4' ? {} : await rulesAt(cluster, broker.address, topic);
   const end = await endAt(cluster, broker.address, topic);
@@ -65,19 +67,23 @@ async function rulesAt(cluster: MoveAccess, address: string, topic: string): Pro
   const { forbiddenTable = {} } = await cluster.table(address, GROUP_PAGES);
   const rules: Record<string, unknown> = {};
   for (const [group, mode] of Object.entries(modes?.[topic] ?? {})) rules[MODE + group] = mode;
-  for (const [group, topics] of Object.entries(forbiddenTable as Record<string, Record<string, number>>))
+  for (const [group, topics] of Object.entries(forbiddenTable as Record<string, Record<string, number>>)) {
     if ((topics[topic] ?? 0) & Perm.READ) rules[FORBIDDEN + group] = true;
+  }
   return rules;
 }
 
 function refuseSpecial({ staticTopics, stored, topics }: BrokerDefinitions, topic: string): void {
   const definition = topics.get(topic);
   let why: string | undefined;
-  if (staticTopics.has(topic)) why = 'is a static topic; "gantry topics static" moves its queues';
-  else if (definition === undefined && stored.topics.has(topic)) why = 'belongs to its broker';
-  else if (definition?.[`${ATTRIBUTE}cleanup.policy`] === 'COMPACTION')
+  if (staticTopics.has(topic)) {
+    why = 'is a static topic; "gantry topics static" moves its queues';
+  } else if (definition === undefined && stored.topics.has(topic)) {
+    why = 'belongs to its broker';
+  } else if (definition?.[`${ATTRIBUTE}cleanup.policy`] === 'COMPACTION') {
     why = 'is compacted, and the latest values of its keys would stay behind';
-  else if (definition?.[`${ATTRIBUTE}message.type`] === 'LITE')
+  } else if (definition?.[`${ATTRIBUTE}message.type`] === 'LITE') {
     why = 'has lite topics, which are bound to their brokers';
+  }
   if (why !== undefined) throw refusal(`${topic} cannot be moved: it ${why}`);
 }

@@ -23,10 +23,12 @@ export async function prepareTargets(cluster: MoveAccess, { copies, readers, rec
       if (!target.stored.topics.has(retries)) await saveTopic(cluster, address, retries, config);
       await setStart(cluster, { address, group, topic: retries }, false);
     }
-    for (const [group, mode] of prefixed(rules, MODE))
+    for (const [group, mode] of prefixed(rules, MODE)) {
       if (groups.has(group)) await saveRequestMode(cluster, address, mode as RequestMode);
-    for (const [group] of prefixed(rules, FORBIDDEN))
+    }
+    for (const [group] of prefixed(rules, FORBIDDEN)) {
       await cluster.ask(address, 'UPDATE_AND_GET_GROUP_FORBIDDEN', { group, topic, readable: false });
+    }
   }
 }
 

@@ -52,29 +52,33 @@ export function copiesFor(parties: Parties, target: MoveBroker, records: readonl
     [record, ...records].map(({ prints }) => prints[broker]?.[subject]).find((print) => print !== undefined);
 
   const returning = (subject: string, all: Definition, present: Definition, from: string): Definition => {
-    const [theirs, own] = [printAt(from, subject), printAt(to, subject)];
+    const theirs = printAt(from, subject);
+    const own = printAt(to, subject);
     const changed = unmet(changedSince(withoutPlacement(all), theirs), present);
     const taken = only(
       changed,
       (field) => theirs !== undefined && own !== undefined && !hasChanged(present, field, own),
     );
     const kept = Object.keys(unmet(changed, taken));
-    if (kept.length > 0)
+    if (kept.length > 0) {
       caveats.push(`${to} keeps its own ${kept.join(', ')} of the ${subject}, unlike that on ${from}.`);
+    }
     if (hasLostFields(all, theirs)) caveats.push(`${to} keeps what was removed from the ${subject} on ${from}.`);
     return taken;
   };
 
   const wantedOf = (kind: Kind, name: string, model: BrokerDefinitions): Definition | undefined => {
-    const [subject, present] = [subjectText(kind, name), target[kind].get(name)];
+    const subject = subjectText(kind, name);
+    const present = target[kind].get(name);
     const all = withoutPlacement(model[kind].get(name)!);
     if (present === undefined) {
       // Without any fingerprint, a user that is missing on the way back may have been deleted too.
       const mayBeDeleted =
         printAt(to, subject) !== undefined || (kind === 'users' && record.isBack && !record.prints[to]);
       // A user that the other side has had since the move is nothing new, also to a broker that never had it.
-      if (record.isBack && kind === 'users' && !mayBeDeleted && printAt(model.brokerName, subject) !== undefined)
+      if (record.isBack && kind === 'users' && !mayBeDeleted && printAt(model.brokerName, subject) !== undefined) {
         return undefined;
+      }
       // On the way there, a topic is of no use without its groups. A broker that has lost the topic is a new one.
       if (mayBeDeleted && target.topics.has(topic) && (record.isBack || kind === 'users')) {
         caveats.push(`The ${subject} is not copied, since it may have been deleted on ${to}.`);
@@ -104,13 +108,16 @@ export function copiesFor(parties: Parties, target: MoveBroker, records: readonl
     changes.push(...changesFor(target, kind, name, wanted, model));
   }
   for (const { brokerName, users } of record.isBack && record.stage === 'copy' ? sources : []) {
-    for (const name of target.users.keys())
-      if (!users.has(name) && printAt(brokerName, subjectText('users', name)) !== undefined)
+    for (const name of target.users.keys()) {
+      if (!users.has(name) && printAt(brokerName, subjectText('users', name)) !== undefined) {
         caveats.push(`${to} keeps the user ${name}, which was deleted on ${brokerName}.`);
+      }
+    }
   }
   const rules = {};
-  for (const { brokerName, rules: all } of record.stage === 'copy' ? sources.toReversed() : [])
+  for (const { brokerName, rules: all } of record.stage === 'copy' ? sources.toReversed() : []) {
     Object.assign(rules, record.isBack ? returning(RULES, all, target.rules, brokerName) : all);
+  }
   return { target, changes, caveats, rules: target.product === 'RocketMQ 4' ? {} : rules };
 }
 
@@ -137,7 +144,8 @@ export function fingerprintsOf(parties: Parties): MoveRecord['prints'] {
 
 /** Rights and groups come before the topic, whose route attracts clients. */
 function subjectsOf(parties: Parties): Array<[Kind, string]> {
-  const [users, groups] = [usersOf(parties), [...new Set(parties.readers.map(({ group }) => group))]];
+  const users = usersOf(parties);
+  const groups = [...new Set(parties.readers.map(({ group }) => group))];
   const quotas = [
     `Topic:${parties.topic}`,
     ...groups.map((name) => `Group:${name}`),
@@ -157,8 +165,9 @@ export function usersOf({ readers, sources, topic }: Parties): string[] {
   for (const { settings, users } of sources) {
     const allowsAll = settings.get('authorizationEnabled') !== 'true' && settings.get('aclEnable') !== 'true';
     for (const [name, user] of users) {
-      if (allowsAll || user['super'] || prefixed(user, ACL).some(([, entry]) => matches(entry as AclEntry)))
+      if (allowsAll || user['super'] || prefixed(user, ACL).some(([, entry]) => matches(entry as AclEntry))) {
         names.add(name);
+      }
     }
   }
   return [...names];

@@ -39,8 +39,9 @@ export async function lateAt(cluster: MoveAccess, source: MoveBroker, topic: str
   );
   await ask('delayed', 'delayed messages', delayedAt(cluster, address, topic));
   await ask('timers', 'timed messages', timedAt(cluster, source, topic));
-  if (source.product === 'RocketMQ 5')
+  if (source.product === 'RocketMQ 5') {
     await ask('pops', 'notes of pops, of any topic,', popsAt(cluster, source, topic));
+  }
   const readers = await readersAt(cluster, source, topic);
   const stored = sumBy(await cluster.queuesAt(address, topic), ({ maxOffset, minOffset }) => maxOffset - minOffset);
   if (readers.length === 0) add('topic', topic, stored, 'read by no group', true);
@@ -62,10 +63,12 @@ async function delayedAt(cluster: MoveAccess, address: string, topic: string): P
     ...queue,
     minOffset: Math.max(queue.minOffset, byLevel[queue.queueId + 1] ?? 0),
   }));
-  if (Object.keys(byLevel).some((level) => Number(level) > queues.length))
+  if (Object.keys(byLevel).some((level) => Number(level) > queues.length)) {
     throw refusal(`only ${queues.length} levels can be read`);
-  if (sumBy(queues, ({ maxOffset, minOffset }) => maxOffset - minOffset) > MAX_DELAYED_READ)
+  }
+  if (sumBy(queues, ({ maxOffset, minOffset }) => maxOffset - minOffset) > MAX_DELAYED_READ) {
     throw refusal(`all topics together have more than ${MAX_DELAYED_READ}`);
+  }
   let count = 0;
   for (const { maxOffset, minOffset, queueId } of queues) {
     const fields = { consumerGroup: TOOLS_GROUP, topic: SCHEDULE_TOPIC, queueId, maxMsgNums: DELAYED_AT_ONCE };

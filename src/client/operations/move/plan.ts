@@ -65,15 +65,17 @@ export async function planMove(cluster: MoveAccess, topic: string, options: Move
   }
   if (record.stage === 'copy' && !options.unordered) caveats.push(...(await movedKeys(cluster, found, record)));
   caveats.push(...away.map((name) => awayText(found, record, name)));
-  if (record.isBack && record.from.length === 0 && found.saved === undefined)
+  if (record.isBack && record.from.length === 0 && found.saved === undefined) {
     caveats.push(
       `If ${topic} had moved to a broker that is away, what waits there is stranded. When it returns, run this command again.`,
     );
+  }
   const refusals =
     record.stage === 'copy' ? [...new Set(targets.flatMap((one) => [...obstaclesOf(parties, one)]))] : [];
   // The former brokers have served these clients before, and the way back must not be blocked.
   if (record.isBack) caveats.push(...refusals.map((refusal) => `Clients may be refused: ${refusal}.`));
-  const [isOrdered, obstacles] = [orderReasons.length > 0, record.isBack ? [] : refusals];
+  const isOrdered = orderReasons.length > 0;
+  const obstacles = record.isBack ? [] : refusals;
   return {
     ...parties,
     record: { ...record, isOrdered },
@@ -88,8 +90,9 @@ export async function planMove(cluster: MoveAccess, topic: string, options: Move
 export async function refreshed(cluster: MoveAccess, plan: MovePlan): Promise<MovePlan> {
   const found = await survey(cluster, plan.topic, { back: plan.record.isBack }, plan.away);
   const now = await partiesOf(cluster, found, plan.record);
-  if (now.record.stage !== plan.record.stage)
+  if (now.record.stage !== plan.record.stage) {
     throw refusal(`somebody else has changed the permissions of ${plan.topic}; run this command again`);
+  }
   return { ...plan, ...now };
 }
 
@@ -104,16 +107,19 @@ async function survey(
   // A slow name server may have the only current record.
   const all = await readMoves(cluster.within(ANSWER_MS), await cluster.view.allNameServers());
   const saved = all.get(topic);
-  if (saved === null)
+  if (saved === null) {
     throw refusal(
       `the record of the move is unreadable; remove it with "gantry kv delete ${MOVES_NAMESPACE} ${topic}"`,
     );
+  }
   if (route === undefined) throw refusal(`there is no topic ${topic}; see "gantry topics"`);
-  if (route.orderTopicConf)
+  if (route.orderTopicConf) {
     throw refusal(`the name servers fix the queues of ${topic} (ORDER_TOPIC_CONFIG), so producers would not follow`);
+  }
   const shapes = new Map<string, Placement[string]>();
-  for (const { brokerName, perm, readQueueNums: readQueues, writeQueueNums: writeQueues } of route.queueDatas)
+  for (const { brokerName, perm, readQueueNums: readQueues, writeQueueNums: writeQueues } of route.queueDatas) {
     shapes.set(brokerName, { readQueues, writeQueues, perm });
+  }
   const names = [...shapes.keys(), to, saved?.to, ...Object.keys(saved?.before ?? {})];
   const masters = scopeOf(cluster, routes, {}).masters.filter(
     ({ address, brokerName }) => (names.includes(brokerName) || address === to) && !away.includes(brokerName),
@@ -149,10 +155,11 @@ async function partiesOf(cluster: MoveAccess, { brokers, records, topic }: Surve
     (name) => !(name in ends) && !brokers.some(({ brokerName }) => brokerName === name),
   );
   const writers = targets.filter(({ brokerName }) => goal[brokerName]!.perm & Perm.WRITE);
-  if (targets.length === 0 || (writers.length === 0 && away.some((name) => name in goal)))
+  if (targets.length === 0 || (writers.length === 0 && away.some((name) => name in goal))) {
     throw refusal(
       `${named(away)} is away, so ${topic} cannot go there${course.isBack ? '' : '; --back undoes the move'}`,
     );
+  }
   let { stage } = course;
   if (sources.some(takesSends) || !writers.every(takesSends)) stage = 'copy';
   else if (stage !== 'copy' && writers.some(({ shape }) => shape.perm === Perm.WRITE)) stage = 'wait';
@@ -172,19 +179,23 @@ function refuseUnsafe(
 ): void {
   const { readers, record, sources, targets } = parties;
   const halfway = readers.find(({ source, unread }) => unread > 0 && source.shape.perm === Perm.WRITE)?.source;
-  if (halfway !== undefined && options.to !== undefined && !saved?.isBack)
+  if (halfway !== undefined && options.to !== undefined && !saved?.isBack) {
     throw refusal(
       `${topic} is on its way to ${halfway.brokerName}, which holds newer messages; finish that move first${saved ? ', or use --back' : ''}`,
     );
-  if (sources.length === 0 && targets.some(({ topics }) => !topics.has(topic)))
+  }
+  if (sources.length === 0 && targets.some(({ topics }) => !topics.has(topic))) {
     throw refusal(`no broker that answers has ${topic} in use; see "gantry topics route ${topic}"`);
+  }
   if (record.isBack || options.force || !isUnderWay(record)) return;
   let [away] = parties.away;
   // Without a record, any broker that is down may be the source of a move that has begun.
-  if (saved === undefined && targets[0]!.shape.perm === Perm.WRITE)
+  if (saved === undefined && targets[0]!.shape.perm === Perm.WRITE) {
     away ??= (options.from ? undefined : lost[0]) ?? (sources.length === 0 ? 'the source' : undefined);
-  if (away !== undefined)
+  }
+  if (away !== undefined) {
     throw refusal(`${away} is away, and may hold older messages of ${topic}; start it, or add --force`);
+  }
 }
 
 export function isOrderedTopic({ sources, topic }: Parties): boolean {
@@ -196,8 +207,9 @@ export function isOrderedTopic({ sources, topic }: Parties): boolean {
 async function reasonsForOrder(cluster: MoveAccess, parties: Parties): Promise<string[]> {
   const { readers, record, sources, targets, topic } = parties;
   if (sources.length === 0 || !isUnderWay(record)) return [];
-  if (targets.some(({ shape }) => shape.perm === Perm.WRITE) || (record.stage === 'wait' && record.isOrdered))
+  if (targets.some(({ shape }) => shape.perm === Perm.WRITE) || (record.stage === 'wait' && record.isOrdered)) {
     return ['the move has begun that way'];
+  }
   if (record.stage === 'wait') return [];
   if (isOrderedTopic(parties)) return [`${topic} is an ordered topic`];
   const awaitedReaders = readers.filter(({ group }) => !record.ignore.includes(group));

@@ -74,11 +74,14 @@ async function unreadOnJava(
 ): Promise<Progress> {
   const { address, product, rules } = source;
   const subscription = members?.subscriptionTable?.[topic] ?? (await subscriptionOf(cluster, source, group, topic));
-  let [unread, retries] = [0, 0];
-  for (const step of await previewReset(cluster, address, { group, topic }))
+  let unread = 0;
+  let retries = 0;
+  for (const step of await previewReset(cluster, address, { group, topic })) {
     unread += Math.max(0, step.to - (await firstWanted(cluster, { ...step, address, topic }, subscription)));
-  for (const name of product === 'RocketMQ 4' ? [] : popRetryTopics(topic, group))
+  }
+  for (const name of product === 'RocketMQ 4' ? [] : popRetryTopics(topic, group)) {
     retries += sumBy(await previewReset(cluster, address, { group, topic: name }), ({ skipped }) => skipped);
+  }
   const isKnownToPop =
     members?.consumeType === 'CONSUME_POP' || (rules[MODE + group] as { mode?: string })?.mode === 'POP';
   return { isOnline: subscription !== undefined, isKnownToPop, unread, retries };

@@ -54,8 +54,9 @@ export async function expectRoute(cluster: MoveAccess, topic: string, perms: Per
     (text) => text,
     deadlineOf(cluster.clock, { timeout: MAX_REGISTER_MS }),
   );
-  if (lack !== undefined)
+  if (lack !== undefined) {
     throw refusal(
       `the route lacks ${lack}; check the broker's namesrvAddr and that it is not drained, and run this command again`,
     );
+  }
 }

@@ -47,8 +47,9 @@ export async function applyMove(
   reached: (step: MoveStep) => void,
 ): Promise<MoveOutcome> {
   const { obstacles, readers, record, targets } = plan;
-  if (obstacles.length > 0 && !options.force)
+  if (obstacles.length > 0 && !options.force) {
     throw refusal(`clients would be refused: ${named(obstacles)}; correct that, or add --force`);
+  }
   const stuck = awaited(remainsOf(readers), record).filter(({ isStuck }) => isStuck);
   const isBeginning = record.stage === 'copy' && !record.isBack && !targets.some(isWriteOnly);
   if (stuck.length > 0 && isBeginning && !options.force && options.timeout === undefined) {
@@ -64,8 +65,9 @@ export async function applyMove(
     await move.closeSources();
     reached('closed');
     const { remains, waitsFor } = await move.awaitSources();
-    if (waitsFor !== undefined)
+    if (waitsFor !== undefined) {
       return { record: move.record, remains, failure: unfinishedText(move.record, targets, waitsFor) };
+    }
   }
   await move.checkGroups();
   const remains = await move.retireSources();

@@ -43,12 +43,13 @@ export function watchSources(
         };
       }),
     );
-    const [end, readers] = [sumBy(found, (one) => one.end), found.flatMap((one) => one.readers)];
+    const end = sumBy(found, (one) => one.end);
+    const readers = found.flatMap((one) => one.readers);
     if (end !== (lastEnd ?? end)) grownMs = nowMs;
     firstEnd ??= end;
     lastEnd = end;
     const remains = remainsOf(readers);
-    if (nowMs - grownMs <= Math.min(QUIET_MS, graceMs))
+    if (nowMs - grownMs <= Math.min(QUIET_MS, graceMs)) {
       remains.push({
         kind: 'topic',
         name: topic,
@@ -56,6 +57,7 @@ export function watchSources(
         text: 'new on the source, which still grows',
         isStuck: false,
       });
+    }
     const rows = awaited(remains, record);
     const isStuck = rows.length > 0 && rows.every((row) => row.isStuck);
     if (!isStuck) lastActiveMs = nowMs;

@@ -109,8 +109,9 @@ export class Leader {
   transfer(to: string, reply: Reply): void {
     const pusher = this.#pushers.get(to);
     if (pusher === undefined) return reply({ code: LedgerCode.UNKNOWN_MEMBER });
-    if (this.#transfer !== undefined || this.#ledger.committedIndex < this.#firstIndex)
+    if (this.#transfer !== undefined || this.#ledger.committedIndex < this.#firstIndex) {
       return reply({ code: LedgerCode.LEADER_TRANSFERRING });
+    }
     if (!pusher.isFit) return reply({ code: LedgerCode.TAKE_LEADERSHIP_FAILED });
     if (pusher.steadyTicks === 0 || this.#ledger.committedIndex - pusher.matched >= TRANSFER_LAG) {
       return reply({ code: LedgerCode.FALL_BEHIND_TOO_MUCH });

@@ -209,8 +209,9 @@ export class LedgerMember {
       else if (code === LedgerRequest.LEADERSHIP_TRANSFER) this.#transfer(packet, reply);
       else this.#fromPeer(code, packet, connection, reply);
     } catch (error) {
-      if (!reportBroken(this.#options.failStop, error))
+      if (!reportBroken(this.#options.failStop, error)) {
         this.#warn('request', `request ${code} was refused: ${errorText(error)}`);
+      }
       // This code makes a Java leader compare the logs and send again.
       reply({ code: packet.type === 'APPEND' ? LedgerCode.INCONSISTENT_STATE : LedgerCode.DISK_ERROR });
     }
@@ -301,8 +302,9 @@ export class LedgerMember {
       if (answer.voteResult === undefined) return;
       // A voter that has lost committed entries, as under ASYNC_FLUSH, can help to elect a member that never had them.
       const { store } = this.#options;
-      if (!request.pre && this.#election.role === 'candidate' && mayHaveLostEnd(answer, store.config.flushDiskType))
+      if (!request.pre && this.#election.role === 'candidate' && mayHaveLostEnd(answer, store.config.flushDiskType)) {
         store.lostEnd.note('failover');
+      }
       if (answer.voteResult !== 'REJECT_TERM_NOT_READY') return this.#election.voted(to, voteReply(request, answer));
       // A Java member moves to a new term in another thread, and wants to be asked again.
       this.#options.clock.after(TICK_MS, () => {
@@ -368,8 +370,9 @@ export class LedgerMember {
           done,
         ),
       established: () => {
-        if (this.#oldLog.isMissing)
+        if (this.#oldLog.isMissing) {
           this.#warn('unclean', 'this member leads although it lacks old messages of the last leader');
+        }
         this.#oldLog.forget();
         this.#standing.becomeCurrent();
         this.#standing.resume();

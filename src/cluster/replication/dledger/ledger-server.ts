@@ -86,8 +86,9 @@ export class LedgerServer {
   async #disconnected(connection: number): Promise<void> {
     const { member } = this;
     const address = this.#peers[member.leaderId ?? ''] ?? '';
-    if (await confirmExit(this.#client, this.#options.clock, address, () => member.isLeaderOn(connection)))
+    if (await confirmExit(this.#client, this.#options.clock, address, () => member.isLeaderOn(connection))) {
       member.disconnected(connection);
+    }
   }
 
   #receive(request: Request): void {
@@ -128,9 +129,11 @@ export class LedgerServer {
       else if (packet.type === 'APPEND' && factor > 1 && share < 1 / 8) this.#pushFactors.set(to, factor / 2);
       let answer = NO_ANSWER;
       try {
-        if (response?.code === LedgerCode.SUCCESS) answer = decodePacket(response.body);
-        else if (error === undefined && (code === LedgerRequest.HEART_BEAT || code === LedgerRequest.VOTE))
+        if (response?.code === LedgerCode.SUCCESS) {
+          answer = decodePacket(response.body);
+        } else if (error === undefined && (code === LedgerRequest.HEART_BEAT || code === LedgerRequest.VOTE)) {
           channel.close('it is no DLedger member');
+        }
       } catch (fault) {
         channel.close(errorText(fault));
       }

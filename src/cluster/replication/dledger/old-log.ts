@@ -30,7 +30,8 @@ export class OldLog {
   }
 
   get isMissing(): boolean {
-    const [own, leader] = [this.#deps.ownStart(), this.#leader];
+    const own = this.#deps.ownStart();
+    const leader = this.#leader;
     return own !== undefined && leader !== undefined && losesOldLog(own, this.#deps.store.watermarks.wrote, leader);
   }
 

@@ -123,7 +123,8 @@ export class Probation {
   /** Given a candidate's request for a vote, finds out whether its log is at least as new as those of the others. */
   check(candidate: string, { ledgerEndIndex = -1, ledgerEndTerm = -1 }: Packet, done: (isFit: boolean) => void): void {
     const asked = this.#host.others.filter((id) => id !== candidate);
-    let [lacking, open] = [this.#needed - 1, asked.length];
+    let lacking = this.#needed - 1;
+    let open = asked.length;
     if (lacking === 0) return done(true);
     for (const id of asked) {
       this.#compare(id, ledgerEndIndex, ledgerEndTerm, (isNotAhead) => {

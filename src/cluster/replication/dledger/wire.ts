@@ -47,8 +47,9 @@ export function encodePacket(
 export function decodePacket(body: Uint8Array, gantryPacket?: string): Packet {
   const packet = JSON.parse(gantryPacket ?? bufferOf(body).toString());
   if (typeof packet !== 'object' || packet === null) throw malformed('the body');
-  for (const name of NUMBERS)
+  for (const name of NUMBERS) {
     if (packet[name] !== undefined && !Number.isSafeInteger(packet[name])) throw malformed(name);
+  }
   for (const name of TEXTS) if (packet[name] !== undefined && typeof packet[name] !== 'string') throw malformed(name);
   if (gantryPacket !== undefined) packet.entries = body;
   else if (packet.batchEntry?.length > 0) packet.entries = Buffer.concat(packet.batchEntry.map(entryFromJson));

@@ -158,11 +158,12 @@ export class AutoSwitchHAService extends HAService {
     if (!allAckInSyncStateSet) {
       const voters = this.slaves.filter(({ hello }) => !hello!.asyncLearner);
       replication.needed = inSyncReplicas - 1;
-      if (!isShort)
+      if (!isShort) {
         this.confirmOn(
           replication.needed,
           voters.filter((slave) => this.isInSync(slave)),
         );
+      }
       return this.store.replicated(voters.map(({ acked }) => acked));
     }
     const { acked } = state;

@@ -117,9 +117,11 @@ export class Follower {
   tick(): void {
     // Only a handshake tells the master whether sends wait for this slave.
     const { asyncLearner } = this.#store.config;
-    if (this.isAppending && asyncLearner !== (this.#isLearner ?? asyncLearner))
+    if (this.isAppending && asyncLearner !== (this.#isLearner ?? asyncLearner)) {
       this.link?.closed('asyncLearner has changed');
-    else this.link?.tick();
+    } else {
+      this.link?.tick();
+    }
   }
 
   /** Reports to the master how far this log is safe, and stops reading from the master while the store lags. */
@@ -213,8 +215,9 @@ export class Follower {
     const isAllowed = isRepair || this.#store.config.gantryUncleanElections;
     const objection = isAllowed ? undefined : await this.#options.objectToCut(offset);
     if (this.#isStopped) return {};
-    if (objection !== undefined)
+    if (objection !== undefined) {
       throw this.#store.replication.standing.stop(this.address, objection.lacks, objection.advice);
+    }
     const path = await this.#store.replication.cutAndKeep(offset);
     this.#options.logger.warn(
       `this log has diverged from the master ${this.address} at ${offset} and was truncated there; ` +
@@ -263,8 +266,9 @@ export class Follower {
     let bytes = Buffer.alloc(asked - base);
     for (;;) {
       const piece = await link.next();
-      if (piece.bytes.length === 0 || piece.offset !== base + bytes.length)
+      if (piece.bytes.length === 0 || piece.offset !== base + bytes.length) {
         throw new GantryError('REMOVED', `it no longer has its log from ${base} on`);
+      }
       bytes = Buffer.concat([bytes, piece.bytes]);
       if (bytes.length < RECORD_HEAD_BYTES) continue;
       if (base === 0) {

@@ -7,7 +7,8 @@ import { MasterLink } from './master-link.ts';
 
 test('a slave that is far behind lets other work run, and keeps the bytes that it has not appended yet', () => {
   const soon: Array<() => void> = [];
-  let [nowMs, isPaused] = [0, false];
+  let nowMs = 0;
+  let isPaused = false;
   const clock = Object.assign(new FakeClock(), { monotonic: () => nowMs, soon: (work: () => void) => soon.push(work) });
   const pause = (paused: boolean) => (): void => {
     isPaused = paused;

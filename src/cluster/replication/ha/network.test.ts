@@ -39,8 +39,9 @@ test('a slave copies the log over TCP, and continues after a new connection', { 
     slave.ha.setMaster(undefined);
     slave.ha.setMaster(`127.0.0.1:${port}`);
     while (!slave.ha.isFollowing && !t.signal.aborted) await turn();
-    for (const size of [10, 1_200_000])
+    for (const size of [10, 1_200_000]) {
       assert.equal(await send(master.store, Buffer.alloc(size, round)), PutMessageStatus.PUT_OK);
+    }
   }
   const names = master.fs.list('/s/commitlog').sort().slice(0, 3);
   const [ours, theirs] = [slave, master].map(({ fs }) =>

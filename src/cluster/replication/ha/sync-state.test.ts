@@ -42,9 +42,11 @@ function groupOf(...slaveIds: number[]) {
       clock.advance(STEP_MS);
       if (isSending(ends.length)) watermarks.committed = ++watermarks.wrote;
       ends.push(watermarks.wrote);
-      for (const slave of slaves)
-        if (slave.hello.brokerId !== silent)
+      for (const slave of slaves) {
+        if (slave.hello.brokerId !== silent) {
           slave.acked = Math.max(slave.acked, ends.at(-1 - (delays.get(slave.hello.brokerId) ?? 0) / STEP_MS) ?? 0);
+        }
+      }
       state.update(slaves as unknown as SlaveFeed[]);
       await new Promise(setImmediate);
       if (state.acked < watermarks.wrote) waitedMs += STEP_MS;

@@ -110,8 +110,9 @@ export class SyncState {
   /** All slaves that are waited for have the log up to here; Infinity if there are none. */
   get acked(): number {
     let least = Number.POSITIVE_INFINITY;
-    for (const [id, replica] of this.#replicas)
+    for (const [id, replica] of this.#replicas) {
       if (this.#isWaitedFor(id, replica)) least = Math.min(least, replica.acked);
+    }
     return least;
   }
 
@@ -190,8 +191,9 @@ export class SyncState {
   get #joinLagMs(): number {
     const { config, replication } = this.#options.store;
     let usualMs = replication.disk.slowMs ?? 0;
-    for (const id of this.#set.members)
+    for (const id of this.#set.members) {
       usualMs = Math.max(usualMs, this.#replicas.get(id)?.latencies.slowMs(config.gantryDiskStallMillis) ?? 0);
+    }
     return JOIN_LAG_MS + 2 * usualMs;
   }
 

@@ -67,8 +67,9 @@ function apply(before: World, event: RoleEvent): World {
     model.isBusy = false;
     if (work!.type === 'stop-duties') model.duties = 'stopped';
     if (work!.type === 'reset-duties') model.duties = 'reset';
-    if (event.type === 'done' && 'assignment' in work! && work.assignment === change?.assignment)
+    if (event.type === 'done' && 'assignment' in work! && work.assignment === change?.assignment) {
       model.finished = [...model.finished, work.type];
+    }
   }
   const isTaken = event.type === 'assign' && state.change?.assignment === event.assignment;
   if (isTaken) model.finished = [];
@@ -182,7 +183,8 @@ function explore(): { states: number; transitions: Set<string> } {
     };
     const step = (world: World, event: RoleEvent): World => {
       const next = apply(world, event);
-      const [from, to] = [nameOf(world.state), nameOf(next.state)];
+      const from = nameOf(world.state);
+      const to = nameOf(next.state);
       const kind = event.type === 'assign' ? ` ${event.assignment.brokerRole === 'SLAVE' ? 'slave' : 'master'}` : '';
       if (from !== to) transitions.add(`${from} | ${event.type}${kind} | ${to}`);
       return next;

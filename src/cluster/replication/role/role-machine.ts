@@ -130,8 +130,9 @@ function note(state: Draft, event: RoleEvent, actions: RoleAction[]): void {
       assign(state, event.assignment, actions);
       break;
     case 'follow':
-      if (state.isFenced && state.standIn === undefined && !isMaster(state.change?.assignment))
+      if (state.isFenced && state.standIn === undefined && !isMaster(state.change?.assignment)) {
         follow(state, event.masterAddr, actions);
+      }
       break;
     case 'master-away':
       if (!isSettledSlave) break;

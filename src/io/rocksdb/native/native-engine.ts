@@ -60,7 +60,8 @@ export class NativeEngine implements Engine {
 
   async get(family: Family, key: Uint8Array): Promise<Buffer | undefined> {
     const { c, readOptions } = this.#library;
-    const [length, error] = [newSlot(), newSlot()];
+    const length = newSlot();
+    const error = newSlot();
     const value = await lanes.reads.call(
       c.get_cf,
       this.#db,
@@ -76,7 +77,8 @@ export class NativeEngine implements Engine {
 
   getSync(family: Family, key: Uint8Array): Buffer | undefined {
     const { c, readOptions } = this.#library;
-    const [length, error] = [newSlot(), newSlot()];
+    const length = newSlot();
+    const error = newSlot();
     const value = c.get_cf(this.#db, readOptions, this.#handle(family), key, key.length, length, error);
     return this.#takeValue(value, length, error);
   }
@@ -141,8 +143,9 @@ export class NativeEngine implements Engine {
     for (let polls = 0; ; polls++) {
       unflushed = unflushed.filter((handle) => this.#property(handle, 'num-immutable-mem-table') > 0);
       if (unflushed.length === 0) return;
-      if (polls === MAX_POLLS || errors() > errorsBefore)
+      if (polls === MAX_POLLS || errors() > errorsBefore) {
         throw databaseError('IO', this.#path, 'a flush did not end; its file LOG may tell why');
+      }
       yield { fn: library.usleep, args: [POLL_MICROSECONDS], check() {} };
     }
   }
@@ -184,7 +187,8 @@ export class NativeEngine implements Engine {
 
   #savedNames(): string[] {
     const library = this.#library;
-    const [count, error] = [newSlot(), newSlot()];
+    const count = newSlot();
+    const error = newSlot();
     const list = library.withOptions(this.#path, [{}], ([options]) =>
       library.c.list_column_families(options, this.#path, count, error),
     );
@@ -197,7 +201,8 @@ export class NativeEngine implements Engine {
   /** Older libraries have no call for a family's id, so it is read from the bytes of a batch. */
   #idOf(handle: Pointer): number {
     const { c } = this.#library;
-    const [batch, length] = [c.writebatch_create(), newSlot()];
+    const batch = c.writebatch_create();
+    const length = newSlot();
     c.writebatch_delete_cf(batch, handle, '', 0);
     const [change] = changesOf(this.#library.bytesAt(c.writebatch_data(batch, length), slotValue(length)));
     c.writebatch_destroy(batch);

@@ -76,8 +76,9 @@ export class Brokers {
     { only, inputFor }: { only?: string | undefined; inputFor?: (name: string) => Input } = {},
   ): Promise<Answers<Part<Name>>> {
     const groups = roll.groups.filter(({ name }) => name === (only ?? name));
-    if (groups.length === 0)
+    if (groups.length === 0) {
       throw only === undefined ? new Refusal(503, noBrokerText(roll)) : new Refusal(404, 'There is no such broker.');
+    }
     const answers: Array<Answer<Part<Name>>> = [];
     const missing = only === undefined ? unknownBrokers(roll) : [];
     const refusals: Refusal[] = [];

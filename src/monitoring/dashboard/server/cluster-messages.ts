@@ -31,8 +31,9 @@ export async function messages(call: SiteCall): Promise<MessageList> {
   const hasMore = answers.some(({ value }, at) => value.hasMore || taken[at]! < value.rows.length);
   const list = { rows, missing: named(missing) };
   if (isIndexed) return { ...list, cut: hasMore };
-  if (answers.some(({ value }) => value.cursors === undefined))
+  if (answers.some(({ value }) => value.cursors === undefined)) {
     return { ...list, someTopics: answers.some(({ value }) => value.someTopics) || undefined };
+  }
   // A broker that is missing keeps its cursor, and goes on from there when it is back.
   for (const [at, { name, value }] of answers.entries()) cursors.set(name, value.cursors![taken[at]!]!);
   return { ...list, next: hasMore ? cursorText(call, cursors) : undefined };

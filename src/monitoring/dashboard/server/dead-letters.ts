@@ -83,11 +83,12 @@ async function recording<T>(call: Call, group: string, work: (done: StoredMessag
   const { context } = call;
   const { replayed } = context;
   if (replaying.has(context)) throw new Refusal(409, 'Another replay is running. Try again.');
-  if (queueIdsOf(call, deadLetterTopic(group)).some((id) => replayed.singles(group, id).size >= MAX_SINGLE_REPLAYS))
+  if (queueIdsOf(call, deadLetterTopic(group)).some((id) => replayed.singles(group, id).size >= MAX_SINGLE_REPLAYS)) {
     throw new Refusal(
       409,
       `${MAX_SINGLE_REPLAYS} were replayed out of order. Run: gantry dead-letters replay ${group}`,
     );
+  }
   const done: StoredMessage[] = [];
   replaying.add(context);
   try {
@@ -103,7 +104,9 @@ async function* notReplayed(call: Call, group: string): AsyncGenerator<StoredMes
   const { peerClock, replayed, store } = call.context;
   const topic = deadLetterTopic(group);
   call.visitor.requireMessages(topic);
-  let [reads, count, bytes] = [0, 0, 0];
+  let reads = 0;
+  let count = 0;
+  let bytes = 0;
   for (const queue of queueIdsOf(call, topic)) {
     const singles = replayed.singles(group, queue);
     for (let offset = replayed.start(group, queue); count < MAX_READ && bytes < MAX_READ_BYTES; ) {
@@ -142,15 +145,17 @@ function isDurable({ status }: Sent): boolean {
 async function sendAgain(call: Call, message: StoredMessage): Promise<Sent> {
   const { context, input, visitor } = call;
   const { group, topic } = deadLetterOrigin(message)!;
-  if (input.oneOf('to', ['group', 'topic']) === 'topic')
+  if (input.oneOf('to', ['group', 'topic']) === 'topic') {
     return await sendTo(call, message, topic ?? missing('The property RETRY_TOPIC'));
+  }
   visitor.requireChange('Sub', 'Group', group);
   const target = replayTarget(context, group, topic ?? '');
   const facts = { targetOf: () => target, isOnlyReader: () => target.isOnlyReader === true };
   const way = await planReplay(group, message.properties, facts);
   // Where the broker can't tell how the group reads, the command warns, which a page would hardly show.
-  if ('refusal' in way || (target.topic ?? target.isPopped ?? target.refusal) === undefined)
+  if ('refusal' in way || (target.topic ?? target.isPopped ?? target.refusal) === undefined) {
     throw new Refusal(409, 'This group does not read a retry topic. Send the message to its topic.');
+  }
   if ('topic' in way) return await sendTo(call, message, way.topic);
   const stored = await replayToPops(context, group, message);
   if (typeof stored === 'string') throw new Refusal(409, stored);

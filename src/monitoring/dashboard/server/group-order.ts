@@ -7,10 +7,12 @@ import { Refusal } from './input.ts';
 
 export async function setOrderPart(call: Call): Promise<{ isChanged: boolean; risks?: readonly string[] }> {
   const { context, input, visitor } = call;
-  const [group, order] = [input.required('group'), input.required('order')];
+  const group = input.required('group');
+  const order = input.required('order');
   visitor.requireChange('Create', 'Group', group);
-  if (order !== 'none' && order !== 'queue' && order !== 'key')
+  if (order !== 'none' && order !== 'queue' && order !== 'key') {
     throw new Refusal(400, 'The order must be none, queue or key.');
+  }
   if (!context.groups.has(group)) return { isChanged: false };
   const requests = ownRequests(call);
   const scope = scopeOf(requests, NO_ROUTES, { broker: context.brokerAddress });

@@ -41,8 +41,9 @@ export class Logins {
     if (login === undefined) return undefined;
     await this.#lookUp(login.user);
     const { access, clock } = this.#options;
-    if (clock.monotonic() < login.until && (!access.enabled || access.hasPassword(login.user, login.password)))
+    if (clock.monotonic() < login.until && (!access.enabled || access.hasPassword(login.user, login.password))) {
       return login;
+    }
     this.logOut(token);
     return undefined;
   }

@@ -38,8 +38,9 @@ export async function search(call: ShelfCall): Promise<MessagePart> {
   if (by === 'id') {
     const message = await byOffsetId(shelf, input.required('id').trim().toUpperCase());
     if (message !== undefined && visitor.reads(message)) return { rows: [messageRow(message)], hasMore: false };
-    if (input.text('topic') === undefined)
+    if (input.text('topic') === undefined) {
       throw new Refusal(404, 'No message has this offset id. For the id that a producer gave, name the topic too.');
+    }
   }
   const topic = input.required('topic').trim();
   visitor.requireMessages(topic);
@@ -94,8 +95,9 @@ async function startsOf(
 ): Promise<Place[]> {
   const queueCount = ends.length;
   const only = input.whole('queue', queueCount - 1);
-  if (only === undefined && queueCount > MAX_MERGED_QUEUES)
+  if (only === undefined && queueCount > MAX_MERGED_QUEUES) {
     throw new Refusal(400, `This topic has more than ${MAX_MERGED_QUEUES} queues. Choose one.`);
+  }
   const queues = only === undefined ? [...Array(queueCount).keys()] : [only];
   const cursor = input.text('cursor', MAX_CURSOR_LENGTH)?.split('.');
   if (cursor !== undefined && (cursor.length !== queues.length || cursor.some((text) => !/^\d{1,15}$/.test(text)))) {

@@ -17,7 +17,8 @@ export function quotasPart({ context, visitor }: Call): BrokerQuotas {
   const isOperator = visitor.has({ type: 'Cluster', name: context.config.brokerClusterName, actions: ['Get'] });
   const isVisible = ({ resource }: { resource: string }): boolean => {
     if (isOperator) return true;
-    const [kind, name] = [resource.split(':', 1)[0], resource.slice(resource.indexOf(':') + 1)];
+    const kind = resource.split(':', 1)[0];
+    const name = resource.slice(resource.indexOf(':') + 1);
     return name === '*' || (kind === 'Topic' || kind === 'Group' ? visitor.sees(kind, name) : name === visitor.user);
   };
   return { brokerName, quotas: quotas.filter(isVisible), uses: uses.filter(isVisible) };

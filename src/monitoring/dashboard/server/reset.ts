@@ -35,7 +35,8 @@ export async function reset(call: SiteCall): Promise<Reset> {
   const topic = input.required('topic');
   visitor.requireChange('Update', 'Group', group);
   visitor.requireChange('Update', 'Topic', topic, group);
-  const [queue, offset] = [input.whole('queue', MAX_QUEUE_ID), input.whole('offset')];
+  const queue = input.whole('queue', MAX_QUEUE_ID);
+  const offset = input.whole('offset');
   if (offset !== undefined && queue === undefined) missing('queue');
   // A reset to the end uses the time of the preview, so that messages which arrive after it are not skipped.
   const time = input.whole('time') ?? deployment.now() + 1;
@@ -45,11 +46,12 @@ export async function reset(call: SiteCall): Promise<Reset> {
   const [silent] = silentGroups(roll).filter((one) => one.broker === (only ?? one.broker) && one.reason !== STOPPED);
   // A reset that leaves out a silent broker would look complete, so it is refused. A broker that was stopped in good
   // order does not prevent it, because that broker may have been retired.
-  if (silent !== undefined)
+  if (silent !== undefined) {
     throw new Refusal(
       409,
       `There is no answer from ${silent.broker}: ${silent.reason}. Wait for it, or name one broker.`,
     );
+  }
   const client = new RemotingClient({ clock, logger, findings, failStop, tls, credentials: visitor.credentials });
   try {
     const invoke: Invoke = (...request) => client.invoke(...request);

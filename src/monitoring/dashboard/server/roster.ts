@@ -90,14 +90,16 @@ export class Roster {
     const own = this.#deployment.broker?.internals;
     const places: BrokerPlace[] = routes.flatMap(({ brokers, lost }) => [...brokers, ...lost]);
     const routed = new Set(places.map(({ brokerName }) => brokerName));
-    if (own !== undefined)
+    if (own !== undefined) {
       places.push({
         cluster: this.#deployment.clusterName,
         brokerName: own.config.brokerName,
         address: own.brokerAddress,
       });
-    for (const [address, { at }] of this.#met)
+    }
+    for (const [address, { at }] of this.#met) {
       if (this.#clock.monotonic() - at > REMEMBER_MS) this.#met.delete(address);
+    }
     const gone = [...routes.flatMap(({ stopped }) => stopped), ...this.#met.values()];
     return [...places, ...gone.filter(({ brokerName }) => !routed.has(brokerName))];
   }

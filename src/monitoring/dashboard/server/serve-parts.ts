@@ -32,8 +32,9 @@ export function serveParts(broker: Broker, clock: Clock): () => void {
     const { access } = broker;
     // If this request were on the whitelist, its signature would not be checked, and anybody could claim to be any
     // user.
-    if (access.config.authentication.whitelist.has(String(CODE)) && access.enabled)
+    if (access.config.authentication.whitelist.has(String(CODE)) && access.enabled) {
       throw new Refusal(403, `The request ${CODE} must not be in authenticationWhitelist.`);
+    }
     const { host, port } = splitAddress(request.channel.remoteAddress);
     const ip = request.header.get('visitorIp') ?? host;
     if (isIP(ip) === 0) throw new Refusal(400, 'visitorIp must be an IP address.');
@@ -43,7 +44,8 @@ export function serveParts(broker: Broker, clock: Clock): () => void {
       { user, password: '' },
       { ip, port, via: access.trustsProxy(host) ? undefined : host },
     );
-    const [name, input] = [request.header.get('part') ?? '', inputOf(request)];
+    const name = request.header.get('part') ?? '';
+    const input = inputOf(request);
     parts ??= import('./parts.ts').then(({ Parts }) => new Parts(broker, clock, history));
     return (await parts).run(name, input, visitor);
   };

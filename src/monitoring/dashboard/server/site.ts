@@ -125,8 +125,9 @@ export class Site {
       if (!visitor.mayRead) throw new Refusal(401, 'Please log in.');
       return this.#run(READS, name, visitor, new Input(new URLSearchParams(query)));
     }
-    if (name === 'login')
+    if (name === 'login') {
       return { token: await this.#logins.logIn(await readJson(request, MAX_LOGIN_BYTES), visitor.ip) };
+    }
     if (visitor.user === undefined) throw new Refusal(401, 'Please log in.');
     if (name === 'logout') return this.#logins.logOut(token);
     const answer = await this.#run(CHANGES, name, visitor, await readJson(request, MAX_CHANGE_BYTES));

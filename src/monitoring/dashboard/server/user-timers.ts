@@ -48,10 +48,12 @@ export class UserTimers {
   }
 
   async #extend(until: number): Promise<void> {
-    const [min, end] = [this.#store.minOffsetInQueue(TIMER_TOPIC, 0), this.#store.maxOffsetInQueue(TIMER_TOPIC, 0)];
+    const min = this.#store.minOffsetInQueue(TIMER_TOPIC, 0);
+    const end = this.#store.maxOffsetInQueue(TIMER_TOPIC, 0);
     // After a long pause, the newest records matter more than those that were found.
-    if (this.#known === undefined || end - this.#known.to > 100 * WINDOW)
+    if (this.#known === undefined || end - this.#known.to > 100 * WINDOW) {
       this.#known = { from: end, to: end, offsets: [] };
+    }
     const known = this.#known;
     while (this.#clock.monotonic() < until) {
       const isAhead = known.to < end;

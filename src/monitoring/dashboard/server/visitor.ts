@@ -82,8 +82,9 @@ export class Visitor {
    */
   requireChange(action: Action, type: Need['type'], name: string, group?: string): void {
     const need = needOf(type, name, [action], group);
-    for (const ip of new Set([this.#via ?? this.ip, this.ip]))
+    for (const ip of new Set([this.#via ?? this.ip, this.ip])) {
       if (this.#access.refusal(this.user!, [need], ip, 'dashboard') !== undefined) throw this.#lacks(need);
+    }
   }
 
   has(need: Need): boolean {

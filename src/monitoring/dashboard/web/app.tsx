@@ -167,12 +167,13 @@ function Preferences() {
 }
 
 function Account({ session, onLogin }: { session: Session; onLogin(): void }) {
-  if (session.user === undefined)
+  if (session.user === undefined) {
     return (
       <button type="button" onClick={onLogin}>
         {t('Log in')}
       </button>
     );
+  }
   const forget = () => change('token', '');
   return (
     <button type="button" title={session.user} onClick={() => post('logout', {}).then(forget, forget)}>

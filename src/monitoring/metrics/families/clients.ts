@@ -40,7 +40,8 @@ function retryLabels(reading: Reading, group: string, topic: string, is_retry: b
 export async function trafficMetrics(reading: Reading): Promise<Family[]> {
   const { context, events } = reading;
   const slice = new TimeSlice(context.clock);
-  const [ins, outs] = [new Map<string, Traffic>(), new Map<string, Traffic>()];
+  const ins = new Map<string, Traffic>();
+  const outs = new Map<string, Traffic>();
   const add = (sums: Map<string, Traffic>, labels: Labels, { messages, bytes }: Traffic['counts']): void => {
     const { counts } = getOrCreate(sums, Object.values(labels).join('\n'), () => ({ labels, counts: { ...NOTHING } }));
     counts.messages += messages;
@@ -78,7 +79,8 @@ export async function trafficMetrics(reading: Reading): Promise<Family[]> {
 
 export async function connectionMetrics({ context, groups }: Reading): Promise<Family[]> {
   const slice = new TimeSlice(context.clock);
-  const [producers, consumers] = [new Sums(), new Sums()];
+  const producers = new Sums();
+  const consumers = new Sums();
   for (const [, clients] of context.producers.groups()) {
     for (const client of clients.values()) {
       producers.add(clientLabels(client), 1);

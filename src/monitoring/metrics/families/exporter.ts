@@ -63,19 +63,23 @@ function addBroker(reading: Reading, add: Add): void {
   const labels = { broker, brokerIP: address };
   add('broker_tps', labels, rateOf(reading, 'BROKER_PUT_NUMS', cluster) ?? 0);
   add('broker_qps', labels, rateOf(reading, 'BROKER_GET_NUMS', cluster) ?? 0);
-  for (const slave of replication.replicas)
+  for (const slave of replication.replicas) {
     add('broker_commitlog_diff', { broker, brokerIP: slave.address }, slave.behindBytes);
-  for (const [group, clients] of reading.context.producers.groups())
+  }
+  for (const [group, clients] of reading.context.producers.groups()) {
     add('producer_count', { broker, group }, clients.size);
+  }
 }
 
 function addTopics(reading: Reading, topics: readonly TopicSnapshot[], add: Add): void {
   const broker = reading.broker.name;
   for (const { topic, kind, queues } of topics) {
     const end = queues.reduce((sum, queue) => sum + queue.maxOffset, 0);
-    if (kind === 'deadLetter')
+    if (kind === 'deadLetter') {
       add('topic_dlq_offset', { broker, group: topic.slice(topicNames.DLQ_GROUP_TOPIC_PREFIX.length) }, end);
-    else add(kind === 'retry' ? 'topic_retry_offset' : 'producer_offset', { broker, topic }, end);
+    } else {
+      add(kind === 'retry' ? 'topic_retry_offset' : 'producer_offset', { broker, topic }, end);
+    }
     add('producer_tps', { broker, topic }, rateOf(reading, 'TOPIC_PUT_NUMS', topic));
     add('producer_message_size', { broker, topic }, rateOf(reading, 'TOPIC_PUT_SIZE', topic));
   }

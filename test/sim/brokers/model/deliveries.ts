@@ -113,8 +113,9 @@ export class Deliveries implements Feature {
     const open = await operator.insist('listing transactions', (at) =>
       new BrokerTransactions(operator.requests, at).open(),
     );
-    for (const name of open.map(({ message }) => nameIn(message.body)))
+    for (const name of open.map(({ message }) => nameIn(message.body))) {
       assert.ok(!this.state.waiting.get(name)?.isEnded, `${name} is listed as open, although an operator has ended it`);
+    }
     for (const { lateCommit } of this.state.waiting.values()) {
       if (lateCommit === undefined || this.#world.random.int(2) === 0) continue;
       await attempt(operator.atMaster((master) => operator.requests.ask(master, 'END_TRANSACTION', lateCommit)));
@@ -123,8 +124,9 @@ export class Deliveries implements Feature {
 
   settled(): void {
     const { elapsed, now } = this.#world.time;
-    for (const one of this.state.waiting.values())
+    for (const one of this.state.waiting.values()) {
       if (!one.mayRepeat && elapsed - (one.arrivedAt ?? elapsed) >= SETTLE_MS) one.settledAt ??= now;
+    }
   }
 
   async missing(): Promise<string[]> {
@@ -153,8 +155,9 @@ export class Deliveries implements Feature {
     assert.ok(storeTimestamp < (waiting.settledAt ?? Infinity), `${name} is delivered again much later`);
     waiting.offset ??= queueOffset;
     const isNearFault = (at: number) => this.#world.faultTimes.some(({ from, to }) => at > from - REPEAT_MS && at < to);
-    if (queueOffset !== waiting.offset && waiting.storedAt !== undefined)
+    if (queueOffset !== waiting.offset && waiting.storedAt !== undefined) {
       assert.ok(waiting.storedAt.some(isNearFault), `${name} is stored twice, although no fault came near it`);
+    }
   }
 
   #note(kind: string, delayMs: number): [string, Waiting] {
@@ -231,7 +234,8 @@ export class Deliveries implements Feature {
     const { application, operator, random, time, trace } = this.#world;
     const [body, waiting] = this.#note('undecided', 0);
     waiting.outcome = 'UNKNOW';
-    const [message, queue] = [{ topic: TOPIC, body }, queueOf(TOPIC)];
+    const message = { topic: TOPIC, body };
+    const queue = queueOf(TOPIC);
     const sent = await attempt(application.producer.sendInTransaction(message, async () => 'UNKNOW', { queue }));
     // A longer pause lets checks store further copies of the half message.
     await time.sleep(this.#world.isCalm ? 20 : random.int(2500));
@@ -244,8 +248,9 @@ export class Deliveries implements Feature {
       await transactions.end(found.message, commit);
       const { physicalOffset: commitLogOffset, queueOffset: tranStateTableOffset } = found.message;
       const commitOrRollback = SysFlag.TRANSACTION_COMMIT;
-      if (!commit)
+      if (!commit) {
         waiting.lateCommit = { producerGroup: 'shop', commitLogOffset, tranStateTableOffset, commitOrRollback };
+      }
       return true;
     };
     const isEnded = (await attempt(operator.atMaster(end))) === true;

@@ -15,8 +15,9 @@ function afterThreePops(isLease: boolean) {
 test('a blocked key is confirmed only with its message, and with no more failures than attempts', () => {
   const { attempts } = afterThreePops(true);
   assert.ok(attempts.confirms(FAILING, 10));
-  for (const wrong of [{ key: 'b' }, { msgId: 'OTHER' }, { failures: 2 }, { failures: 4 }])
+  for (const wrong of [{ key: 'b' }, { msgId: 'OTHER' }, { failures: 2 }, { failures: 4 }]) {
     assert.ok(!attempts.confirms({ ...FAILING, ...wrong }, 10), JSON.stringify(wrong));
+  }
   attempts.unanswered({ atMs: 3, isLease: true });
   assert.ok(attempts.confirms({ ...FAILING, failures: 4 }, 10));
 });

@@ -118,7 +118,8 @@ export class KeyedPops implements Feature {
 
   async #send(): Promise<void> {
     const { application, random, time } = this.#world;
-    const [body, key] = [`booking${this.#serial++}`, pick(random, KEYS)];
+    const body = `booking${this.#serial++}`;
+    const key = pick(random, KEYS);
     const booking: Booking = { key, sentAt: time.now, offset: undefined, isDone: false };
     this.state.set(body, booking);
     this.#attempts.sending(body, key);
@@ -141,7 +142,8 @@ export class KeyedPops implements Feature {
   async #pop(invisibleTime: number): Promise<void> {
     const gantryLease = this.#world.random.int(2) === 0;
     const keys = new Set<string>();
-    const [pop, calm] = [{ atMs: this.#world.time.now, isLease: gantryLease }, this.#calm];
+    const pop = { atMs: this.#world.time.now, isLease: gantryLease };
+    const calm = this.#calm;
     const answer = await this.#pops.pop({ order: true, gantryOrder: 'key', gantryLease, invisibleTime });
     if (answer === undefined) this.#attempts.unanswered(pop);
     for (const popped of answer ?? []) {
@@ -163,14 +165,16 @@ export class KeyedPops implements Feature {
 
   async #acknowledge(held: Held): Promise<void> {
     this.state.get(held.body)!.isDone = true;
-    if ((await this.#pops.ack(held)) && this.#isUndisturbed(held))
+    if ((await this.#pops.ack(held)) && this.#isUndisturbed(held)) {
       this.#attempts.ended(held.body, held.pop, 'acknowledged');
+    }
   }
 
   async #giveBack(held: Held): Promise<void> {
     const outcome = await this.#pops.change(held, 0, { suspend: true });
-    if (typeof outcome === 'object' && this.#isUndisturbed(held))
+    if (typeof outcome === 'object' && this.#isUndisturbed(held)) {
       this.#attempts.ended(held.body, held.pop, 'given back');
+    }
   }
 
   #isUndisturbed({ calm }: Held): boolean {

@@ -67,8 +67,9 @@ export class Pops implements Feature {
 
   async step(): Promise<void> {
     const { application, random, time } = this.#world;
-    if (random.int(2) === 0)
+    if (random.int(2) === 0) {
       return await this.#pop(pick(random, [3000, HOUR_MS, 30 * HOUR_MS]), () => random.int(2) === 0);
+    }
     const body = `job${this.#serial++}`;
     const job = { sentAt: time.now, isStored: false, isDone: false, mayRepeat: false, hiddenUntil: 0 };
     this.state.set(body, job);
@@ -92,8 +93,9 @@ export class Pops implements Feature {
     const poppedAt = time.now;
     const messages = await receive(this.#consumer!, 8, invisibleMs);
     // The client gives no error for each pop whose answer is lost, so any message that was visible may be affected.
-    if (!isCalm || messages === undefined)
+    if (!isCalm || messages === undefined) {
       for (const job of this.state.values()) job.mayRepeat ||= job.hiddenUntil < time.now + MARGIN_MS * 2;
+    }
     for (const message of messages ?? []) {
       const name = nameIn(message.body);
       const job = this.state.get(name);
@@ -153,8 +155,9 @@ export class OrderedPops implements Feature {
     const name = nameIn(message.body);
     trace?.(`popped ${name} in order`);
     assert.ok(time.now >= state.heldUntil, `${name} is popped while an ordered pop holds its queue`);
-    while (state.open[0]?.name !== name && mayHaveExpired(this.#world, state.open[0]?.sentAt ?? time.now))
+    while (state.open[0]?.name !== name && mayHaveExpired(this.#world, state.open[0]?.sentAt ?? time.now)) {
       state.open.shift();
+    }
     assert.equal(name, state.open[0]?.name, `${name} is popped in order, where ${state.open[0]?.name} is next`);
     state.heldUntil = time.now + 10 * HOUR_MS - MARGIN_MS;
     if (random.int(2) === 0) return;

@@ -7,7 +7,8 @@ import { GantryError } from '../../../../src/common/index.ts';
 import { ResponseCode } from '../../../../src/remoting/index.ts';
 import { createGroup, createTopic, type Feature, type World } from './feature.ts';
 
-const [GROUP, TOPIC] = ['billing', 'invoices'];
+const GROUP = 'billing';
+const TOPIC = 'invoices';
 const QUEUE = { consumerGroup: GROUP, topic: TOPIC, queueId: 0 };
 /** The flags say that the pull has a subscription, and commits an offset. */
 const PULL = { ...QUEUE, sysFlag: 4 | 1, maxMsgNums: 2, suspendTimeoutMillis: 0, subscription: '*', subVersion: 0 };
@@ -82,9 +83,11 @@ export class Progress implements Feature {
       this.state.position = next;
       return;
     }
-    if (reset !== undefined) assert.ok(isMoved && next === reset, `the reset of ${GROUP} to ${reset} is forgotten`);
-    else if (isMoved)
+    if (reset !== undefined) {
+      assert.ok(isMoved && next === reset, `the reset of ${GROUP} to ${reset} is forgotten`);
+    } else if (isMoved) {
       assert.ok(next > position && next === Number(ext['minOffset']), `${GROUP} is moved from ${position} to ${next}`);
+    }
     this.state = { position: next, committed: reset ?? position };
   }
 }

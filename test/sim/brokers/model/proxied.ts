@@ -11,7 +11,8 @@ import { PROXY_PORT, proxyMachine } from '../proxy.ts';
 import { ADMIN } from '../set-up.ts';
 import { createGroup, createTopic, type Feature, isAtRisk, mayHaveExpired, nameIn, type World } from './feature.ts';
 
-const [TOPIC, GROUP] = ['letters', 'postmen'];
+const TOPIC = 'letters';
+const GROUP = 'postmen';
 const INVISIBLE_MS = 10_000;
 /** It includes one refresh of the proxy's routes. */
 const MAX_RECOVERY_MS = 30_000;
@@ -63,8 +64,9 @@ export class Proxied implements Feature {
     // The client has no keep-alive, so it would not notice that a firewall has forgotten its connection.
     this.#startClient();
     for (const protocol of ['gRPC', 'remoting'] as const) {
-      for (const end = time.elapsed + MAX_RECOVERY_MS; !(await this.#send(protocol)); await time.sleep(250))
+      for (const end = time.elapsed + MAX_RECOVERY_MS; !(await this.#send(protocol)); await time.sleep(250)) {
         assert.ok(time.elapsed < end, `the group is healthy, but the proxy takes no send over ${protocol}`);
+      }
     }
     await this.#receive();
   }

@@ -10,7 +10,8 @@ import { attempt } from '../operator.ts';
 import { MAX_SKEW_MS } from '../set-up.ts';
 import { createGroup, createTopic, type Feature, pick, queueOf, type World } from './feature.ts';
 
-const [TOPIC, GROUP] = ['ledger', 'bookkeepers'];
+const TOPIC = 'ledger';
+const GROUP = 'bookkeepers';
 const MEMBERS = ['rival', 'owner'] as const;
 type Member = (typeof MEMBERS)[number];
 /** Renewals are not counted, since skipped time passes without a save. Each failover may add the skew of two clocks. */

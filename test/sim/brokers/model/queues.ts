@@ -108,7 +108,8 @@ export class Queues implements Feature {
   /** Notes the place of a message, at which it must then stay. */
   noteSeen(topic: string, queueId: number, offset: number, name: string): void {
     const { queues, unsure } = this.state.get(topic)!;
-    const [known, place] = [queues[queueId]!.get(offset), `${topic}:${queueId}@${offset}`];
+    const known = queues[queueId]!.get(offset);
+    const place = `${topic}:${queueId}@${offset}`;
     if (known !== undefined) return assert.ok(known.name === name, `${place} is ${name}, but was ${known.name}`);
     assert.ok(unsure.has(name), `${place} is ${name}, which was deleted or lies elsewhere`);
     queues[queueId]!.set(offset, { name, sentAt: unsure.get(name)! });
@@ -154,8 +155,9 @@ export class Queues implements Feature {
 
   /** Compares what consumers get from a slave with the model. */
   async auditSlave(address: string): Promise<void> {
-    for (const kind of KINDS.filter(({ isDeleted }) => !isDeleted))
+    for (const kind of KINDS.filter(({ isDeleted }) => !isDeleted)) {
       for (let queueId = 0; queueId < kind.queues; queueId++) await this.#auditQueue(kind, queueId, address);
+    }
   }
 
   async #auditQueue({ topic, liteTopic }: Kind, queueId: number, slave?: string): Promise<void> {

@@ -27,7 +27,8 @@ import {
   type World,
 } from './feature.ts';
 
-const [TOPIC, QUEUES] = ['news', 2];
+const TOPIC = 'news';
+const QUEUES = 2;
 const MAX_DELIVERY_MS = 75_000;
 
 type Receive = (message: ReceivedMessage) => void;
@@ -121,7 +122,8 @@ export class Readers implements Feature {
     const generation = this.#generation;
     const isSteady = generation % 2 === 0;
     if (isSteady && setUp.features.includes('deletions') && random.int(40) === 0) return await this.#recreate();
-    const [body, sentAt] = [`news${this.#serial++}`, time.now];
+    const body = `news${this.#serial++}`;
+    const sentAt = time.now;
     const result = await attempt(this.#producer!.send({ topic: TOPIC, body }));
     trace?.(`send ${body}: ${result?.status ?? 'failed'} ${result?.queue.queueId ?? ''}@${result?.queueOffset ?? ''}`);
     if (result?.status !== 'SEND_OK') return;
@@ -137,8 +139,9 @@ export class Readers implements Feature {
     // A replica that is late may have the deletion, and not what followed it.
     if (!setUp.waitsForReplicas) await createTopic(world, TOPIC, QUEUES);
     const stored = new Set<string>();
-    for (let queueId = 0; queueId < QUEUES; queueId++)
+    for (let queueId = 0; queueId < QUEUES; queueId++) {
       for (const name of (await readQueue(world, TOPIC, queueId)).names.values()) stored.add(name);
+    }
     for (const [name, { isKept, sentAt }] of this.state) {
       if (stored.has(name)) continue;
       assert.ok(!isKept || mayHaveExpired(world, sentAt), `${name} is lost from ${TOPIC}`);

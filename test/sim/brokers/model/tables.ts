@@ -137,7 +137,8 @@ export class Tables implements Feature {
 
   async audit(): Promise<void> {
     for (const { name, read } of this.#entries) {
-      const [found, expected] = [String((await read()) ?? NONE), this.state.get(name)];
+      const found = String((await read()) ?? NONE);
+      const expected = this.state.get(name);
       assert.equal(found, expected, `${name} is ${found}, but was set to ${expected}`);
     }
   }

@@ -64,7 +64,8 @@ for (const [name, config, store] of [
 test('a restore has the settings of the name server that shares the store', async (t) => {
   const group = new Group(t);
   const broker = await group.start(ON);
-  const [path, text] = ['/store/gantry/kvConfig.json', '{"configTable":{"ORDER_TOPIC_CONFIG":{"T":"broker-a:4"}}}'];
+  const path = '/store/gantry/kvConfig.json';
+  const text = '{"configTable":{"ORDER_TOPIC_CONFIG":{"T":"broker-a:4"}}}';
   writeWhole(broker.internals.fs, path, text);
   await group.send(broker);
   await broker.stop();

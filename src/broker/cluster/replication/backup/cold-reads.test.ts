@@ -193,13 +193,15 @@ async function checkFailover(
     await group.until(async () => {
       const { backup, store } = master().internals;
       // A DLedger follower would drop its log if its leader removed the files that it lacks.
-      if (brokers.some(({ internals: context }) => context.store.watermarks.dispatched !== store.watermarks.wrote))
+      if (brokers.some(({ internals: context }) => context.store.watermarks.dispatched !== store.watermarks.wrote)) {
         return false;
+      }
       await backup!.uploader.uploadNow().catch(() => {});
       await backup!.cold.check();
       // By itself, a slave asks for a newer catalog only once a minute.
-      for (const { internals: context } of brokers)
+      for (const { internals: context } of brokers) {
         if (context.role.isSlave) await context.backup!.cold.refresh().catch(() => {});
+      }
       for (const { internals: context } of brokers) context.store.retention.request();
       const end = store.maxOffsetInQueue('T', 0);
       return brokers.every(({ internals: context }) => context.store.older.localMin('T', 0) === end);

@@ -76,8 +76,10 @@ test('verify names damaged objects of the cold tier, but none that expire while 
     (await verifyBucket(bucket, { quick }))!.problems.map(({ key }) => key).sort();
   assert.deepEqual(await named(false), []);
 
-  const [index, packed] = [world.keys('cold/log/').at(-1)!, world.keys('cold/topics/')[0]!];
-  const [indexBytes, packedBytes] = [bucket.objects.get(index)!, bucket.objects.get(packed)!];
+  const index = world.keys('cold/log/').at(-1)!;
+  const packed = world.keys('cold/topics/')[0]!;
+  const indexBytes = bucket.objects.get(index)!;
+  const packedBytes = bucket.objects.get(packed)!;
   assert.ok(packedBytes.length > 40_000, 'the damage lies behind the first block');
   bucket.objects.delete(index);
   bucket.objects.set(packed, packedBytes.subarray(0, -1));

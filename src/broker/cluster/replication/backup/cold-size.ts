@@ -45,7 +45,8 @@ export class ColdSize {
     const catalogNumber = this.#deps.catalogNumber();
     if (catalogNumber === undefined || catalogNumber === this.#counted?.catalogNumber) return;
     if (clock.monotonic() < this.#dueAtMs) return;
-    let [bytes, objects] = [0, 0];
+    let bytes = 0;
+    let objects = 0;
     for await (const { size } of listAll(bucket, 'cold/')) {
       if (this.#deps.catalogNumber() === undefined) return;
       bytes += size;

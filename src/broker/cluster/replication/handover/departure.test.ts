@@ -17,7 +17,8 @@ test('a master that is to stop hands over and forwards, and is no successor afte
 test('a slave that its group needs may stop only when another has caught up', async (t) => {
   const group = new Group(t);
   const start = await controlledGroup(t, group);
-  const [master, away] = [await start(), await start()];
+  const master = await start();
+  const away = await start();
   await away.stop();
   const needed = await start();
   await untilFit(group, master);

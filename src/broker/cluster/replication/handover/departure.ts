@@ -45,8 +45,9 @@ export class Departure {
   /** Begins a departure for a command, and returns its id. */
   begin(spec: DepartureSpec & HandoverSpec): number {
     const { peerClock, random } = this.#deps;
-    if (this.#liveCommands().size >= MAX_COMMANDS)
+    if (this.#liveCommands().size >= MAX_COMMANDS) {
       throw new GantryError('RESPONSE', `${MAX_COMMANDS} handovers were asked for just now; try again later`);
+    }
     const id = random.int(2 ** 31);
     const steps = this.#steps(spec, () => !this.#liveCommands().has(id));
     const expiresMs = peerClock.monotonic() + LEASE_MS;

@@ -49,10 +49,12 @@ export class Forwarded {
       return request.respond(ResponseCode.SUCCESS);
     }
     const code = header.int('gantryCode');
-    if (!requestRow(code).isRelayed)
+    if (!requestRow(code).isRelayed) {
       return request.respond(ResponseCode.SYSTEM_ERROR, `request ${code} cannot be forwarded`);
-    if (!clients.has(id) && clients.size >= MAX_CLIENTS)
+    }
+    if (!clients.has(id) && clients.size >= MAX_CLIENTS) {
       return request.respond(ResponseCode.SYSTEM_BUSY, `a broker may forward for at most ${MAX_CLIENTS} clients`);
+    }
     const client = clients.get(id) ?? this.#connect(header, channel);
     clients.set(id, client);
     const isOneway = header.bool('gantryOneway', false);

@@ -30,9 +30,11 @@ async function underLoad(group: Group, broker: Broker, work: () => Promise<void>
 /** Makes a broker answer some requests with a code in place of its handlers. */
 function refuse(broker: Broker, code: number, isChosen: (request: { code: number; step: unknown }) => boolean): void {
   broker.server.setGate((request, handle) => {
-    if (isChosen({ code: request.code, step: request.header.get('step') }))
+    if (isChosen({ code: request.code, step: request.header.get('step') })) {
       request.respond(code, 'refused by the test');
-    else handle(request);
+    } else {
+      handle(request);
+    }
   });
 }
 
@@ -43,8 +45,9 @@ initAuthenticationUser={"username":"root","password":"secret-of-root"}`;
   const group = new Group(t, readBrokerSettings({ file: { path: '/broker.conf', text } }));
   const [first, second] = await controlledPair(t, group);
   const codes = await underLoad(group, first, async () => {
-    for (const master of [first, second, first])
+    for (const master of [first, second, first]) {
       assert.equal((await handOver(group, master)).attempt?.error, undefined);
+    }
   });
   assert.deepEqual(new Set(codes), new Set([ResponseCode.SUCCESS]));
   assert.ok(first.internals.role.isSlave);

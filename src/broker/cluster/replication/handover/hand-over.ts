@@ -161,8 +161,9 @@ export class HandOver {
       const { dispatched, flushed } = store.watermarks;
       return dispatched >= logEnd() && (flushed >= logEnd() || hungMs !== undefined);
     };
-    if (!(await reached(this.#deps, leftMs(), isSafe)))
+    if (!(await reached(this.#deps, leftMs(), isSafe))) {
       throw new GantryError('RESPONSE', 'the last messages were not synced and confirmed in time');
+    }
     offsets.settle();
     return logEnd();
   }

@@ -71,11 +71,9 @@ export function registerHandover(
   registry.register(RequestCode.GANTRY_GET_HANDOVER, (request) => {
     const { header } = request;
     if (header.get('departure') !== undefined) return answer(request, progressOf(header.int('departure')));
-    const [spec, asksForPlan, asksIfNeeded] = [
-      specOf(header),
-      header.bool('plan', false),
-      header.bool('needed', false),
-    ];
+    const spec = specOf(header);
+    const asksForPlan = header.bool('plan', false);
+    const asksIfNeeded = header.bool('needed', false);
     const parts = Promise.all([asksForPlan && planned(spec), asksIfNeeded && needOf(deps, elector)]);
     answer(
       request,

@@ -48,7 +48,8 @@ export async function needOf(
   elector: Elector,
 ): Promise<Pick<HandoverState, 'neededBecause' | 'others'>> {
   if (role.isSlave && (elector.kind === 'dledger' || (!role.isInSyncSet && !role.isFollowing()))) return {};
-  const [replicas, needed] = [await elector.replicas(), elector.neededReplicas()];
+  const replicas = await elector.replicas();
+  const needed = elector.neededReplicas();
   const stages = await Promise.all(replicas.map((replica) => stageOf(reach, replica)));
   const inSync = (...wanted: Stage[]): number =>
     stages.filter((stage, at) => replicas[at]!.inSync && wanted.includes(stage)).length;
@@ -120,9 +121,11 @@ function* warningsOf({ store }: PlanDependencies, elector: Elector, others: read
   const { dLegerSelfId, preferredLeaderId } = store.config;
   const left = others.filter(({ inSync }) => inSync).length;
   const needed = elector.neededReplicas();
-  if (left < needed)
+  if (left < needed) {
     yield `A send needs ${needed} brokers in sync, and only ${left} would be left. Sends will fail if you stop this one.`;
+  }
   const preferred = preferredLeaderId?.split(';').map((id) => id.trim());
-  if (elector.kind === 'dledger' && preferred?.includes(dLegerSelfId!))
+  if (elector.kind === 'dledger' && preferred?.includes(dLegerSelfId!)) {
     yield 'This member is named in preferredLeaderId. It gets the lead back after 15 s, and sends can fail then.';
+  }
 }

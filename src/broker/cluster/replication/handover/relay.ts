@@ -134,8 +134,9 @@ export class Relay {
   #liveTarget(): Target | undefined {
     const { peerClock, role } = this.#deps;
     const target = this.#target;
-    if (target !== undefined && (!role.isSlave || peerClock.monotonic() - target.sinceMs > FORMER_MASTER_MS))
+    if (target !== undefined && (!role.isSlave || peerClock.monotonic() - target.sinceMs > FORMER_MASTER_MS)) {
       this.#target = undefined;
+    }
     return (role.electedAddr ?? target?.successor) === undefined ? undefined : this.#target;
   }
 
@@ -186,8 +187,9 @@ export class Relay {
     const { channel, code, header } = request;
     // For a moment, two slaves may each believe that the other is the master. No broker forwards a request twice.
     const via = header.get('gantryVia')?.split(';') ?? [];
-    if (via.includes(brokerAddress))
+    if (via.includes(brokerAddress)) {
       return request.respond(ResponseCode.SERVICE_NOT_AVAILABLE, 'the group has no master now');
+    }
     const { kind, waitField } = requestRow(code);
     const pollMs = waitField === undefined ? 0 : Math.max(0, header.longOr(waitField, 0));
     const fields: ExtFields = {
@@ -218,8 +220,9 @@ export class Relay {
     void reach
       .invoke(address, RequestCode.GANTRY_FORWARD, fields, body, ANSWER_MS + Math.min(pollMs, MAX_POLL_MS))
       .then((answer) => {
-        if (answer.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED)
+        if (answer.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) {
           throw new GantryError('REMOTING_CONNECT', 'it takes no forwarded requests');
+        }
         responder.respond(answer.code, answer.remark, answer.ext, answer.body);
       })
       .catch((error: unknown) => {

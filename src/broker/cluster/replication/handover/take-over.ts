@@ -69,14 +69,16 @@ export class TakeOver {
     const { peerClock, role, store } = this.#deps;
     if (!role.isSlave) throw new GantryError('RESPONSE', 'it is no slave');
     const sinceMs = peerClock.monotonic();
-    if (!(await reached(this.#deps, limitMs, () => store.watermarks.dispatched >= logEnd)))
+    if (!(await reached(this.#deps, limitMs, () => store.watermarks.dispatched >= logEnd))) {
       throw new GantryError('RESPONSE', `it still lacks ${logEnd - store.watermarks.dispatched} bytes of the log`);
+    }
     const hasTables = async (): Promise<boolean> => {
       await role.synchronized();
       return role.hasCopiedSince(sinceMs);
     };
-    if (!(await reached(this.#deps, sinceMs + limitMs - peerClock.monotonic(), hasTables)))
+    if (!(await reached(this.#deps, sinceMs + limitMs - peerClock.monotonic(), hasTables))) {
       throw new GantryError('RESPONSE', 'it has not copied the topics, groups and offsets in time');
+    }
   }
 
   async #expect(logEnd: number, limitMs: number, locks: readonly HeldLock[]): Promise<void> {
@@ -110,8 +112,9 @@ export class TakeOver {
   async #confirm(): Promise<void> {
     const { peerClock, role, store } = this.#deps;
     if (role.isSlave) this.#elector.refresh?.();
-    if (!(await reached(this.#deps, ELECTION_MS, () => !role.isSlave)))
+    if (!(await reached(this.#deps, ELECTION_MS, () => !role.isSlave))) {
       throw new GantryError('RESPONSE', 'it has not become master');
+    }
     await endsWithin(peerClock, REGISTER_MS, this.#registration.registerAll());
     await reached(this.#deps, REPLICAS_MS, () => !this.isExpecting);
     const reason = store.unwritableReason ?? store.replication.shortage;

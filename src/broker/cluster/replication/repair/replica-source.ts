@@ -17,8 +17,9 @@ export function registerLogRange(registry: HandlerRegistry, store: Pick<MessageS
   let reads = 0;
   registry.register(RequestCode.GANTRY_GET_LOG_RANGE, (request) => {
     const [offset, length] = ['offset', 'length'].map((name) => wholeNumber(request.header.get(name)));
-    if (offset === undefined || length === undefined)
+    if (offset === undefined || length === undefined) {
       return request.respond(ResponseCode.SYSTEM_ERROR, 'offset and length must be whole numbers from 0 on');
+    }
     if (reads >= MAX_READS) return request.respond(ResponseCode.SYSTEM_BUSY, `${MAX_READS} ranges are being read`);
     const read = store.replication.readForRepair(offset, Math.min(length, MAX_RANGE_BYTES));
     if (read === undefined) return request.respond(ResponseCode.SYSTEM_ERROR, 'its self-repair is off');

@@ -34,8 +34,9 @@ test('a new master that is alone has the changes and topics of its unconfirmed l
   await group.send(master);
   const deletion = await group.ask(master, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'Again' });
   assert.equal(deletion.code, ResponseCode.SUCCESS);
-  for (const topic of ['Again', 'Again', 'New'])
+  for (const topic of ['Again', 'Again', 'New']) {
     assert.equal(await group.send(master, {}, topic), ResponseCode.SUCCESS);
+  }
   await master.stop();
   await group.until(() => slave.internals.role.isActive);
   confirm.mock.restore();

@@ -11,11 +11,12 @@ function controllers() {
   const clock = new FakeClock(0);
   const world = { vanished: new Set<string>(), leader: 'x:1' };
   const invoke = async (address: string, _code: number, _ext: unknown, _body: unknown, timeoutMs: number) => {
-    if (!world.vanished.has(address))
+    if (!world.vanished.has(address)) {
       return {
         code: 0,
         ext: { address, isLeader: `${address === world.leader}`, controllerLeaderAddress: world.leader },
       };
+    }
     await pause(clock, timeoutMs);
     throw new GantryError('REMOTING_TIMEOUT', 'no answer');
   };

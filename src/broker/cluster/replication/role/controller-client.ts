@@ -72,8 +72,9 @@ export class ControllerClient {
       };
       const sent = this.#send(leader, code, header, body);
       const successor = await this.#leaderWhileAwaiting(sent, leader);
-      if (successor !== undefined)
+      if (successor !== undefined) {
         throw new GantryError('REMOTING_TIMEOUT', `${leader} is silent, and ${successor} leads`);
+      }
       const response = await sent;
       if (response.code === ResponseCode.CONTROLLER_NOT_LEADER) throw refused(response, `${leader}: `);
       this.noteContact();
@@ -127,8 +128,9 @@ export class ControllerClient {
   /** Closes the connections that carry the heartbeats. The controller then finds the port closed, and elects at once. */
   close(): void {
     this.#closed = true;
-    for (const address of this.#addresses)
+    for (const address of this.#addresses) {
       for (const channel of this.#client.channelsTo(address)) channel.close('this broker stops');
+    }
   }
 
   async #send(address: string, code: number, ext: ExtFields, body: Uint8Array | null): Promise<RemotingResponse> {

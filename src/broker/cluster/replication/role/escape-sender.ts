@@ -92,8 +92,9 @@ export class EscapeSender {
     const response = await reach.invoke(address, RequestCode.SEND_MESSAGE, header, body, SEND_TIMEOUT_MS);
     // A message that is stored, but not synced or replicated, can still be lost there. So it is sent again.
     // SLAVE_NOT_AVAILABLE is accepted: it can last for hours, and each further attempt would store another copy.
-    if (response.code !== ResponseCode.SUCCESS && response.code !== ResponseCode.SLAVE_NOT_AVAILABLE)
+    if (response.code !== ResponseCode.SUCCESS && response.code !== ResponseCode.SLAVE_NOT_AVAILABLE) {
       throw refused(response, `${brokerName} refuses a message of ${topic}: `);
+    }
   }
 
   /**

@@ -193,8 +193,9 @@ test('an acting slave hands over one copy of an open transaction, and none of an
   await cluster.until(() => stored(master, TRANS_HALF_TOPIC) === 3);
   const { store, storeHost, transactions } = master.internals;
   const halves = await messagesOf(store, await selectLater(store, TRANS_HALF_TOPIC, 0, 0, 3, 65_536));
-  for (const half of halves)
+  for (const half of halves) {
     putInternal(store, renewed(half, { TRAN_PREPARED_QUEUE_OFFSET: String(half.queueOffset) }), storeHost, () => {});
+  }
   transactions.ended(0, 0, TOPIC);
   transactions.ops.flush();
   transactions.outcomes.set(halves[1]!, { commit: false, by: 'operator' });

@@ -161,8 +161,9 @@ export class LedgerRole implements Elector {
   /** Becomes the master of `term`, or a slave without one. */
   #become(term: number | undefined): Promise<boolean> {
     const { role, store } = this.#deps;
-    if (term === undefined)
+    if (term === undefined) {
       return role.become({ brokerRole: 'SLAVE', brokerId: slaveIdOf(store.config.dLegerSelfId!), by: 'election' });
+    }
     return role.become({ brokerRole: 'SYNC_MASTER', brokerId: MASTER_ID, by: 'election' }, async () => {
       if (store.config.gantryUncleanElections) store.lostEnd.note('unclean-election');
       await store.replication.prepareToLead();

@@ -75,8 +75,9 @@ export class PeerBroker {
     const requests = new ServerRequests((...request) => this.#invoke(...request), TABLE_TIMEOUT_MS);
     const json = await requests.table(this.address, table);
     // Every broker has built-in entries. Taking an empty table would delete all of ours.
-    if (Object.keys(readObject(json, table.maps[0]) ?? {}).length === 0)
+    if (Object.keys(readObject(json, table.maps[0]) ?? {}).length === 0) {
       throw new GantryError('RESPONSE', `${table.maps[0]} is incomplete`);
+    }
     return json;
   }
 
@@ -97,8 +98,9 @@ export class PeerBroker {
     for (let offset = 0; offset < end; ) {
       const { body, ext } = await this.ask('GANTRY_GET_COMPACTED', { topic, queueId, offset, end }, TABLE_TIMEOUT_MS);
       const next = readInteger(ext, 'next') ?? 0;
-      if (next <= offset)
+      if (next <= offset) {
         throw new GantryError('RESPONSE', `its compaction log of ${topic} does not continue at ${offset}`);
+      }
       offset = next;
       yield body;
     }

@@ -40,7 +40,8 @@ async function controlled(t: TestContext, minInSyncReplicas = 1) {
 
 test('the slave takes over from a master that stops, and that one returns as slave under its old id', async (t) => {
   const { group, start, bothInSync } = await controlled(t);
-  const [first, second] = [await start(), await start()];
+  const first = await start();
+  const second = await start();
   await bothInSync();
   assert.deepEqual([await group.send(first), await group.send(second)], [ResponseCode.SUCCESS, ResponseCode.SUCCESS]);
   // The slave has forwarded its send.
@@ -61,7 +62,8 @@ test('the slave takes over from a master that stops, and that one returns as sla
 
 test('a master whose sync has failed hands over to its slave', async (t) => {
   const { group, start, bothInSync } = await controlled(t);
-  const [first, second] = [await start(), await start()];
+  const first = await start();
+  const second = await start();
   await bothInSync();
   assert.equal(await group.send(first), ResponseCode.SUCCESS);
   (first.internals.fs as MemoryFileSystem).fail({ operation: 'sync', path: '/commitlog/' });
@@ -78,8 +80,9 @@ test('running brokers swap roles again and again, and news of an old election ch
     await group.ask(controller, RequestCode.CONTROLLER_ELECT_MASTER, { ...NAMES, brokerId, designateElect: true });
     const master = brokers[brokerId - 1]!;
     await group.until(() => brokers.every((broker) => broker.internals.role.isSlave === (broker !== master)));
-    for (const wait of [{}, { DELAY: '1' }, { TIMER_DELAY_SEC: '3600' }])
+    for (const wait of [{}, { DELAY: '1' }, { TIMER_DELAY_SEC: '3600' }]) {
       assert.equal(await group.send(master, wait), 0);
+    }
   }
   assert.deepEqual(brokers[0]!.internals.role.electors, [controller.address]);
   const old = { masterBrokerId: 2, masterAddress: brokers[1]!.address, masterEpoch: 2, syncStateSetEpoch: 2 };
@@ -91,7 +94,8 @@ test('running brokers swap roles again and again, and news of an old election ch
 
 test('a master whose minimum is lowered takes sends only after the controller has dropped the eligible', async (t) => {
   const { group, controller, start, bothInSync } = await controlled(t, 2);
-  const [master, slave] = [await start(), await start()];
+  const master = await start();
+  const slave = await start();
   const eligible = async (): Promise<unknown> => {
     const { body } = await group.ask(controller, RequestCode.CONTROLLER_GET_REPLICA_INFO, NAMES);
     return (parseJson(body) as { gantryEligible?: number[] }).gantryEligible?.join();
@@ -108,7 +112,8 @@ test('a master whose minimum is lowered takes sends only after the controller ha
 
 test('a clone of a replica is refused while the original runs, and takes its place once that has stopped', async (t) => {
   const { group, controller, start, bothInSync } = await controlled(t);
-  const [master, original] = [await start(), await start()];
+  const master = await start();
+  const original = await start();
   await bothInSync();
   const fs = new MemoryFileSystem({ clock: systemClock });
   fs.makeDirectory('/store');
@@ -123,7 +128,8 @@ test('a clone of a replica is refused while the original runs, and takes its pla
 
 test('a master whose id has passed to a clone steps down, and joins again when the clone is gone', async (t) => {
   const { group, controller, start, bothInSync } = await controlled(t);
-  const [original, slave] = [await start(), await start()];
+  const original = await start();
+  const slave = await start();
   await bothInSync();
   // The first registration ends the original's heartbeats, as a partition would.
   const clone = { ...NAMES, brokerId: 1, brokerAddress: '127.0.0.1:1', brokerAddr: '127.0.0.1:1' };
@@ -140,7 +146,8 @@ test('a master whose id has passed to a clone steps down, and joins again when t
 
 test('the wait for absent members begins only when the controller has admitted a restarted replica', async (t) => {
   const { group, controller, start, bothInSync } = await controlled(t, 2);
-  const [master, slave] = [await start(), await start()];
+  const master = await start();
+  const slave = await start();
   await bothInSync();
   await slave.stop();
   await master.stop();
@@ -163,7 +170,8 @@ test('the wait for absent members begins only when the controller has admitted a
 
 test('a new master learns from the election itself that it was clean, and moves no consumer back', async (t) => {
   const { group, controller, start, bothInSync } = await controlled(t);
-  const [master, slave] = [await start(), await start()];
+  const master = await start();
+  const slave = await start();
   await bothInSync();
   // By this setting alone, any election might have been unclean.
   await group.ask(controller, RequestCode.UPDATE_CONTROLLER_CONFIG, {}, 'enableElectUncleanMaster=true');

@@ -318,8 +318,9 @@ export class ReplicasManager implements Elector {
   /** Notes a loss, unless this broker is known to have all that the former master has shown to consumers. */
   async #noteLoss({ isUnclean }: Election): Promise<void> {
     const { store } = this.#deps;
-    if (!store.config.allAckInSyncStateSet || store.config.gantryUncleanElections)
+    if (!store.config.allAckInSyncStateSet || store.config.gantryUncleanElections) {
       return void store.lostEnd.note('failover');
+    }
     const cause = isUnclean === undefined ? await this.#askForLoss() : isUnclean && 'unclean-election';
     if (cause) store.lostEnd.note(cause);
   }
@@ -345,8 +346,9 @@ export class ReplicasManager implements Elector {
     const { ha } = this;
     const { brokerAddress, role } = this.#deps;
     const isMine = masterId === this.#id;
-    if (isMine && epoch > role.epoch && masterAddr !== brokerAddress)
+    if (isMine && epoch > role.epoch && masterAddr !== brokerAddress) {
       return await this.#giveUpId(`its id ${masterId} was elected for the broker at ${masterAddr}`);
+    }
     const assignment = isMine
       ? ({ brokerRole: 'SYNC_MASTER', brokerId: MASTER_ID } as const)
       : ({ brokerRole: 'SLAVE', brokerId: this.#id, masterAddr } as const);

@@ -125,8 +125,9 @@ export class Replication {
       if (
         this.#replicas !== undefined ||
         (store.config.brokerRole === 'SYNC_MASTER' && store.config.inSyncReplicas > 1)
-      )
+      ) {
         throw error;
+      }
       logger.warn(`${errorText(error)}; no slave can copy this broker until haListenPort names a free port`);
     }
     await this.#copyBack?.check();
@@ -156,8 +157,9 @@ export class Replication {
       await role.synchronized();
     }
     if (role.masterAddr === masterAddr) this.ha.setMaster(store.config.haMasterAddress || haAddress);
-    if (store.config.syncMasterFlushOffsetWhenStartup && this.#masterFlushOffset === 0)
+    if (store.config.syncMasterFlushOffsetWhenStartup && this.#masterFlushOffset === 0) {
       await this.#noteFlushOffset(masterAddr);
+    }
   }
 
   async #noteFlushOffset(masterAddr: string): Promise<void> {

@@ -84,11 +84,13 @@ for (const messages of [0, 1]) {
     await pair.send(lone, 'A', messages);
     await lone.stop();
     const copy = () => ({ internals: { fs: (lone.internals.fs as MemoryFileSystem).clone() } });
-    const [second, third] = [copy(), copy()];
+    const second = copy();
+    const third = copy();
     const master = await pair.group.start({}, MASTER, lone);
     const witness = await pair.slaveOf(master);
-    for (const password of ['second', 'third'])
+    for (const password of ['second', 'third']) {
       await pair.must(master, 'AUTH_UPDATE_USER', { username: 'changed' }, { password });
+    }
     await pair.createUser(master, 'created', 'new');
     await witness.stop();
     const slave = await pair.group.start({ brokerId: 1 }, SLAVE, second);
@@ -96,8 +98,9 @@ for (const messages of [0, 1]) {
     const next = await pair.promote(master, slave);
     const late = await pair.group.start({ brokerId: 2 }, SLAVE, third);
     await pair.current(next, late);
-    for (const member of [next, late])
+    for (const member of [next, late]) {
       assert.deepEqual([passwordOf(member, 'changed'), passwordOf(member, 'created')], ['third', 'new']);
+    }
     assert.ok(!findings(late).includes('users-differ'));
   });
 }

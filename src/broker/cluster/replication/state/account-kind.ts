@@ -133,8 +133,9 @@ export class AccountKind implements StateKind {
     const isForGroup = 'base' in before || isConfirmedByOthers(store.config) || store.replication.needed > 0;
     // Unlike a counter, the time also exceeds a version that a deposed master has given to only some members.
     const version = Math.max(clock.now(), versionOf(before) + 1);
-    if (!accounts.isCopy())
+    if (!accounts.isCopy()) {
       versions.adoptEntry(username, versionEntry(version, isForGroup ? baseOf(before) : undefined));
+    }
     versions.persistIfChanged();
     const others = note.noted.disputedUsers.filter((name) => name !== username);
     const isDisputed = accounts.isCopy() && this.#differs(username);

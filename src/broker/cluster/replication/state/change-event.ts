@@ -14,7 +14,8 @@ const MAX_NAMED = 5;
  */
 export function changeEvent(request: Request): (changes: Changes) => NewEvent | undefined {
   const { header } = request;
-  const [by, topic] = [senderOf(request), header.get('topic')];
+  const by = senderOf(request);
+  const topic = header.get('topic');
   const group = header.get('group') ?? header.get('groupName') ?? header.get('destGroup');
   return (changes) => {
     const changed = changes.kinds.filter((kind) => changes.has(kind));

@@ -180,15 +180,17 @@ export class ChangeFeed {
       }
       // An older Gantry needs the version of the groups, although it doesn't ask for their entries.
       if (!isWanted && kind.isSecret) continue;
-      for (const [name, text] of Object.entries(kind.fields?.(withStatistics) ?? {}))
+      for (const [name, text] of Object.entries(kind.fields?.(withStatistics) ?? {})) {
         if (text !== undefined) yield `,"${name}":${text}`;
+      }
     }
     reader.pageChars = hasMore ? 2 * pageChars : FIRST_PAGE_CHARS;
     const { dispatched, wrote: logWritten } = store.watermarks;
     // A reader waits until it has dispatched up to `logEnd`. Below minInSyncReplicas nothing more is confirmed until a
     // replica joins, and a new one needs this answer to do so.
     const isHeld = store.config.enableControllerMode && store.replication.shortage !== undefined;
-    const [logStart, logEnd] = [store.older.minimum, isHeld ? dispatched : logWritten];
+    const logStart = store.older.minimum;
+    const logEnd = isHeld ? dispatched : logWritten;
     const isMaster = !isSlaveRole(store.config.brokerRole);
     yield `,${toJson({ hasMore, isMaster, logEnd, logStart, logWritten, page, reader: id }).slice(1)}`;
   }

@@ -183,7 +183,8 @@ test("a new copy saves the timer's progress before it is in sync, and a master t
   await group.until(() => stored(master, 'Later') === 1);
   const slave = await group.startSlave(unsaved);
   await group.until(() => !slave.internals.state.lacksSnapshot);
-  const [ofMaster, ofSlave] = [killed(master), killed(slave)];
+  const ofMaster = killed(master);
+  const ofSlave = killed(slave);
   t.mock.method(slave.ha!, 'setMaster', () => {});
   await master.stop();
 
@@ -361,7 +362,8 @@ test('a copy that stays behind is a finding until it is current again', () => {
 });
 
 test('a master or controller that is away gets a warning only when that has lasted', async () => {
-  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const clock = new FakeClock();
+  const logger = new CollectingLogger();
   const away = new GantryError('REMOTING_CONNECT', 'nobody listens');
   const deps = { config: { gantrySlaveSyncInterval: 3000 }, ...onlyLogging(logger), peerClock: clock };
   const status = new CopyStatus(deps as unknown as ConstructorParameters<typeof CopyStatus>[0], 'm:1', ['topics']);

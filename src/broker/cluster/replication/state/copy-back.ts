@@ -256,7 +256,8 @@ export class CopyBack {
     const { peerClock, store } = this.#deps;
     const { ext } = await slave.ask('EXCHANGE_BROKER_HA_INFO', { gantryLend: true });
     this.#ha.setMaster(readText(ext, 'gantryHaAddress'));
-    let [reached, reachedAt] = [-1, 0];
+    let reached = -1;
+    let reachedAt = 0;
     for (; store.watermarks.wrote < logEnd; await pause(peerClock, POLL_INTERVAL_MS)) {
       const { wrote } = store.watermarks;
       if (wrote > reached) [reached, reachedAt] = [wrote, peerClock.monotonic()];

@@ -126,8 +126,9 @@ function groupEntries(json: JsonObject): JsonObject {
     ['subscriptionGroupTable', 'config'],
     ['forbiddenTable', 'forbidden'],
   ] as const) {
-    for (const [group, value] of Object.entries(readObject(json, table) ?? {}))
+    for (const [group, value] of Object.entries(readObject(json, table) ?? {})) {
       entries[group] = { ...entries[group], [field]: value };
+    }
   }
   return entries;
 }

@@ -241,7 +241,8 @@ export class Journal {
    */
   async replay(isFinal = false): Promise<number | undefined> {
     const { logger, store } = this.#deps;
-    const [from, listed] = [this.applied, store.maxOffsetInQueue(JOURNAL_TOPIC, 0)];
+    const from = this.applied;
+    const listed = store.maxOffsetInQueue(JOURNAL_TOPIC, 0);
     const end = isFinal ? this.end : listed;
     if (from >= end) return undefined;
     const unlisted = end > listed ? await store.replication.undispatched(JOURNAL_TOPIC) : [];
@@ -285,8 +286,9 @@ export class Journal {
   async #adopt(message: StoredMessage): Promise<void> {
     const { body, bornHost, physicalOffset, properties, queueOffset, storeHost, topic } = message;
     // A master without a journal accepts sends to its topic. Every broker gives a client's message the property CLUSTER.
-    if (topic !== JOURNAL_TOPIC || bornHost !== storeHost || properties.has(PropertyName.CLUSTER))
+    if (topic !== JOURNAL_TOPIC || bornHost !== storeHost || properties.has(PropertyName.CLUSTER)) {
       throw new GantryError('BODY', `it was sent by the client ${bornHost}`);
+    }
     const record = parseJson(body) as JsonObject;
     const absent = readObject(record, 'absent');
     if (absent !== undefined) return await this.#deps.removeRemains(readAbsent(absent), physicalOffset);

@@ -55,13 +55,15 @@ export async function readCompacted(
     bytes = Buffer.allocUnsafe(result.totalBytes);
     await copyLater(store, result, bytes);
     let length = 0;
-    while (length < result.totalBytes && Number(bytes.readBigInt64BE(length + QUEUE_OFFSET_AT)) < end)
+    while (length < result.totalBytes && Number(bytes.readBigInt64BE(length + QUEUE_OFFSET_AT)) < end) {
       length += bytes.readInt32BE(length);
+    }
     bytes = bytes.subarray(0, length);
   }
   if (result.nextBeginOffset > offset) return { bytes, next: result.nextBeginOffset };
   // The last messages of a queue may have no key, and so no place in the compaction log.
-  if ((store.compaction?.find(topic, queueId)?.taken ?? 0) >= end && result.maxOffset <= offset)
+  if ((store.compaction?.find(topic, queueId)?.taken ?? 0) >= end && result.maxOffset <= offset) {
     return { bytes, next: end };
+  }
   throw new GantryError('IO', `the compaction log of ${topic} queue ${queueId} cannot be read at ${offset} now`);
 }

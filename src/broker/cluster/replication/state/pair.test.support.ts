@@ -69,8 +69,9 @@ export class Pair {
   }
 
   async send(broker: Broker, topic: string, count: number, properties: Record<string, string> = {}): Promise<void> {
-    for (let i = 0; i < count; i++)
+    for (let i = 0; i < count; i++) {
       assert.equal(await this.group.send(broker, properties, topic), ResponseCode.SUCCESS);
+    }
     await broker.internals.store.whenDispatched(broker.internals.store.watermarks.wrote);
   }
 

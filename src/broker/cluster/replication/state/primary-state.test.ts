@@ -189,8 +189,9 @@ test('what an operator was told is done reaches the next master by the log alone
   assert.deepEqual([passwordOf(next, 'shop'), passwordOf(next, 'leaver')], ['shop-secret', undefined]);
   assert.equal(requestModes.find(TOPIC, GROUP)?.mode, 'POP');
   assert.match(JSON.stringify(coldData.info()), /"G":77/);
-  for (const name of fs.list('/store/commitlog'))
+  for (const name of fs.list('/store/commitlog')) {
     assert.ok(!Buffer.from(readWhole(fs, `/store/commitlog/${name}`)!).includes('shop-secret'));
+  }
 });
 
 test("a drain, its undoing and an operator's rollback reach the next master by the log alone", async (t) => {
@@ -341,7 +342,8 @@ test('a repeated request is written to the journal again, since its first attemp
   master.internals.offsets.commit('test', GROUP, TOPIC, 0, 2);
   master.internals.offsets.commit('test', GROUP, 'B', 0, 0);
   const queues = { readQueueNums: 2, writeQueueNums: 2, perm: 6, topicFilterType: 'SINGLE_TAG' };
-  const [user, subject] = [{ username: 'shop' }, 'User:shop'];
+  const user = { username: 'shop' };
+  const subject = 'User:shop';
   const acl = { subject, policies: [{ entries: [{ resource: 'Topic:A', actions: ['Pub'], decision: 'Allow' }] }] };
   const requests: Array<[keyof typeof RequestCode, ExtFields, unknown?]> = [
     ['UPDATE_AND_CREATE_TOPIC', { topic: 'A', defaultTopic: 'TBW102', ...queues }],
@@ -375,7 +377,8 @@ test('a repeated request is written to the journal again, since its first attemp
       const records = await messagesOf(store, await selectLater(store, JOURNAL_TOPIC, 0, from, 32, 1 << 20));
       return records.map((record) => JSON.parse(Buffer.from(record.body).toString()).kind);
     };
-    const [first, second] = [await kindsWritten(), await kindsWritten()];
+    const first = await kindsWritten();
+    const second = await kindsWritten();
     if (first.length === 0) lacking.push(name);
     for (const kind of first) if (!second.includes(kind)) lacking.push(`${name}: ${kind}`);
   }
@@ -431,10 +434,13 @@ test('a new slave of a Java master gets its snapshot although a table was refuse
   await pair.send(master, TOPIC, 3);
   let refusals = 3;
   master.server.setGate((request, handle) => {
-    if (request.code === RequestCode.GANTRY_GET_STATE_CHANGES) request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED);
-    else if (request.code === RequestCode.GET_ALL_CONSUMER_OFFSET && refusals-- > 0)
+    if (request.code === RequestCode.GANTRY_GET_STATE_CHANGES) {
+      request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED);
+    } else if (request.code === RequestCode.GET_ALL_CONSUMER_OFFSET && refusals-- > 0) {
       request.respond(ResponseCode.SYSTEM_BUSY);
-    else handle(request);
+    } else {
+      handle(request);
+    }
   });
   assert.ok(findings(await pair.slaveOf(master)).includes('master-lacks-state-feed'));
 });
@@ -478,8 +484,9 @@ test('as in RocketMQ, messages that wait for their time or commit outlast the de
   const [master, slave] = await pair.start();
   const commitLogOffset = master.internals.store.watermarks.wrote;
   const half = { TRAN_MSG: 'true', PGROUP: 'P', UNIQ_KEY: 'order' };
-  for (const properties of [half, { DELAY: '1' }, { TIMER_DELAY_SEC: '1800' }, {}])
+  for (const properties of [half, { DELAY: '1' }, { TIMER_DELAY_SEC: '1800' }, {}]) {
     await pair.send(master, TOPIC, 1, properties);
+  }
   await pair.must(master, 'DELETE_TOPIC_IN_BROKER', { topic: TOPIC });
   await pair.createTopic(master, TOPIC);
   assert.equal(stored(master), 0);

@@ -140,8 +140,9 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
     const { note } = this.#deps;
     const { disputedUsers, usersId } = note.noted;
     const noted = toJsonBytes({ version: 1, journal: this.journal.applied, usersId, disputedUsers });
-    if (this.journal.end > 0 || this.hasReplicas())
+    if (this.journal.end > 0 || this.hasReplicas()) {
       yield { name: `gantry/${note.fileName}`, isProgress: true, read: () => noted };
+    }
     yield* this.registry.files();
   }
 

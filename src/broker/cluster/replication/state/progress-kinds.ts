@@ -49,8 +49,9 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
       ...progress(LOSSES, 'past losses', offsets.losses),
       adopt(part, peer) {
         // The journal has the loss, but only the change feed brings the limits that were set for it.
-        if (peer === undefined)
+        if (peer === undefined) {
           for (const atMs of part.keys) store.lostEnd.noteMissedMaster(Number(atMs), store.lastStoreTimestamp);
+        }
         return adoptEntries(clock, part, offsets.losses);
       },
     },

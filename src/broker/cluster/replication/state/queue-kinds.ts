@@ -127,8 +127,9 @@ function endKind({ logger, findings, peerClock: clock, store, topics }: QueueKin
         for (const [queueId, maxOffset] of theirs) lacking.push({ topic, queueId, maxOffset });
       });
       await queues.continueQueues(lacking);
-      if (lacking.length > 0)
+      if (lacking.length > 0) {
         logger.info(`${lacking.length} queues without a message here continue at the master's ends`);
+      }
       reportDiffering(findings, [...differing]);
     },
     files() {

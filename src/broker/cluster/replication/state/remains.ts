@@ -46,8 +46,9 @@ export function forgetGroup(deps: RemainsDependencies, group: string, forgetsOff
 /** Repeats on a copy what the master had done before the record of the journal at the physical offset `position`. */
 export async function removeRemains(deps: RemainsDependencies, absent: Absent, position: number): Promise<void> {
   const { clock, store } = deps;
-  if (absent.of === 'groups')
+  if (absent.of === 'groups') {
     return await forEachInTurns(clock, absent.names, (group) => forgetGroup(deps, group, absent.cleanOffset === true));
+  }
   const parents = new Set(absent.names);
   const liteEnds = new Map<string, number>();
   await forEachInTurns(clock, store.replication.queues.topics(), (name) => {

@@ -71,7 +71,8 @@ export class SettingKind implements StateKind {
    */
   restore(): void {
     const { isMember, logger, settings, table } = this.#deps;
-    const [copyId, folderId] = [this.#deps.copyId(), this.#deps.folderId()];
+    const copyId = this.#deps.copyId();
+    const folderId = this.#deps.folderId();
     for (const key of [...table.keys()]) {
       const entry = table.entry(key)!;
       // Each copy makes a change only once, because its file keeps it. A copy of that copy may have another file.
@@ -85,8 +86,9 @@ export class SettingKind implements StateKind {
       const { isGiven, value: configured } = this.#configured(key);
       const isNewlyGiven = isGiven && entry['wasGiven'] === false && !isRestored;
       if (isNewlyGiven || !bases.includes(configured)) {
-        if (saved !== configured)
+        if (saved !== configured) {
           logger.info(`${key}=${configured} is configured, so the saved value ${saved} is not used`);
+        }
         if (entry['isKept'] === true) table.adoptEntry(key, { ...entry, isKept: false });
         continue;
       }
@@ -178,8 +180,9 @@ export class SettingKind implements StateKind {
     const { clock, findings, settings } = this.#deps;
     try {
       // An earlier change may be in force without being in the file, if the disk was full.
-      if (value !== this.#valueOf(key) || this.#atStart.has(key))
+      if (value !== this.#valueOf(key) || this.#atStart.has(key)) {
         settings.change(Buffer.from(editProperties('', key, value)), from, clock.now());
+      }
       findings.clear(FINDING, key);
       return true;
     } catch (error) {

@@ -164,8 +164,9 @@ export class StateCopy {
   /** A master that has lost its disk must not wipe out the only copy of the state. */
   #checkLog(masterEnd: number, ownEnd: number): void {
     if (masterEnd < ownEnd) throw new GantryError('RESPONSE', 'its log ends before the log of this slave');
-    if (this.#deps.store.replication.standing.stopped !== undefined)
+    if (this.#deps.store.replication.standing.stopped !== undefined) {
       throw new GantryError('RESPONSE', 'it lacks messages of this slave');
+    }
   }
 
   #enqueue(pass: Waiting): void {

@@ -138,8 +138,9 @@ export class StateReader {
       const fields = await asking.catch((error: unknown) => {
         const code = error instanceof GantryError ? error.code : '';
         if (code === 'REMOTING_TIMEOUT') this.#pace.late();
-        if (code.startsWith('REMOTING_') && seen === this.#seen && this.#id !== undefined)
+        if (code.startsWith('REMOTING_') && seen === this.#seen && this.#id !== undefined) {
           this.#begun = { parts, isFirst };
+        }
         throw error;
       });
       if (seen !== this.#seen) throw new GantryError('RESPONSE', 'the copy has begun again');

@@ -105,8 +105,9 @@ export class TopicRecovery {
     const from = Math.max(knownTo, store.deletedBelow(name));
     // A send to the topic itself is the likeliest, and the quickest to find.
     const own = queues.filter(({ topic }) => topic === name);
-    for (const { topic, queueId } of [...own, ...queues.filter(({ topic }) => isWaitingTopic(topic))])
+    for (const { topic, queueId } of [...own, ...queues.filter(({ topic }) => isWaitingTopic(topic))]) {
       if (await this.#mayHave(topic, queueId, from, isSend)) return false;
+    }
     return true;
   }
 

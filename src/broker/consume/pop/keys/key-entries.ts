@@ -94,8 +94,9 @@ function readKey(queue: KeyQueue, reader: PackedRows, errors: ReadonlyArray<stri
   key.dueMs = row[Field.DUE_MS]!;
   key.popTime = row[Field.POP_TIME]!;
   key.lastError = errors[row[Field.ERROR]!];
-  if (reader.at > bytes.length || Buffer.byteLength(key.name) > MAX_NAME_BYTES || queue.find(key.name))
+  if (reader.at > bytes.length || Buffer.byteLength(key.name) > MAX_NAME_BYTES || queue.find(key.name)) {
     return undefined;
+  }
   return key.count >= 1 && key.state <= MessageState.FAILED && key.last < queue.scanned ? key : undefined;
 }
 

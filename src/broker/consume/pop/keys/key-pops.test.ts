@@ -266,7 +266,8 @@ for (const gantryOrder of ['key', 'queue']) {
 }
 
 test('a slave saves the open keys that it has copied from its master', async () => {
-  const [master, slave] = [await worldWith(['a1', 'a2']), await worldWith(['a1', 'a2'])];
+  const master = await worldWith(['a1', 'a2']);
+  const slave = await worldWith(['a1', 'a2']);
   await master.pop(BY_KEY);
   const { byKey } = master.context.orders;
   const { table } = parseJson(Buffer.from(byKey.text())) as { table: Record<string, JsonObject> };

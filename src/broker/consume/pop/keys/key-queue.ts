@@ -213,8 +213,9 @@ export class KeyQueue {
       if (key.gapFrom >= from && key.gapFrom < to && !overflowing.has(key)) this.#setGap(key, to);
     }
     // These keys have no message where they were expected. The filter rejects it, or it is corrupt.
-    for (let key = this.searching.first; key && key.offset >= from && key.offset < to; key = this.searching.first)
+    for (let key = this.searching.first; key && key.offset >= from && key.offset < to; key = this.searching.first) {
       this.finish(key);
+    }
   }
 
   /** Adds a key with its saved fields. */

@@ -71,8 +71,9 @@ export class KeyReader {
     if (
       markOffset >= store.maxOffsetInQueue(topic, queueId) &&
       markOffset < store.maxOffsetInQueue(topic, queueId, false)
-    )
+    ) {
       return;
+    }
     if (!(yield* this.#read(queue, markOffset, 1, MATCH_ALL))) return;
     const found = this.#result.count > 0 ? this.#messageAt(queue, 0, this.#pop.bodyBytes) : undefined;
     queue.isVerified = found?.storeTimestamp === queue.markStoreMs;
@@ -86,8 +87,9 @@ export class KeyReader {
     if (!(yield* this.#read(queue, from, SCAN_MESSAGES, filter)) || !this.hasAdvanced(queue, from)) return;
     const { count, nextBeginOffset, sizes } = this.#result;
     const found: Array<typeof message> = [];
-    for (let i = 0, at = this.#pop.bodyBytes; i < count; at += sizes[i++]!)
+    for (let i = 0, at = this.#pop.bodyBytes; i < count; at += sizes[i++]!) {
       found.push({ ...this.#messageAt(queue, i, at) });
+    }
     queue.searched(from, nextBeginOffset, found);
     this.#context.pop.keys.commit(queue);
   }

@@ -69,7 +69,8 @@ function compareWithModel(seed: number): void {
     },
     function settle(_queue, _own, now) {
       for (const [queueId, offset] of out.splice(random.int(out.length + 1), 1)) {
-        const [message, key] = [stored[queueId]![offset]!, queues[queueId]!.deliveredAt(offset)!];
+        const message = stored[queueId]![offset]!;
+        const key = queues[queueId]!.deliveredAt(offset)!;
         Object.assign(message, { isDone: random.int(4) > 0, dueMs: now + random.int(50) });
         if (message.isDone) key.queue.finish(key);
         else key.queue.change(key, { kind: 'failure' }, message.dueMs);
@@ -165,6 +166,7 @@ test('a corrupt entry is named, wherever its keys are truncated', () => {
   const saved = savedOf(variedQueue());
   assert.throws(() => loaded({ ...saved, scanned: 3 }), /T@G@0 has an invalid key/);
   const bytes = Buffer.from(saved.keys, 'base64');
-  for (let end = 0; end < bytes.length; end++)
+  for (let end = 0; end < bytes.length; end++) {
     assert.throws(() => loaded({ ...saved, keys: bytes.toString('base64', 0, end) }), /T@G@0 has/);
+  }
 });

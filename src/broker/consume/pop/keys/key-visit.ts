@@ -76,8 +76,9 @@ export class KeyVisit {
     const { clock, pop: pops, topics } = deps.context;
     const { table } = queues[0]!;
     // A queue that can no longer be read must hold back no key.
-    if (pop.isByKey && table.queues.size > queues.length)
+    if (pop.isByKey && table.queues.size > queues.length) {
       for (const queue of table.queues) if (!queues.includes(queue)) pops.order.byKey.remove(queue);
+    }
     table.setMerged(topics.select(pop.topic)?.attributes.get('message.type') !== 'PRIORITY');
     table.release(clock.now());
     this.#deps = deps;
@@ -173,8 +174,9 @@ export class KeyVisit {
     const isOver = (): boolean => reader.isSpent || reader.isStalled;
     for (;;) {
       const searched = this.#queues.filter(({ searching }) => searching.size > 0);
-      for (const queue of searched)
+      for (const queue of searched) {
         if (!isOver() && queue.searching.size > 0) yield* reader.search(queue, this.#scanFilter(queue));
+      }
       const horizon = this.#table.horizon(this.#queues, endOf);
       let lacking = this.#pop.room;
       for (const { fresh } of this.#served) lacking -= fresh.countBelow(horizon, lacking);
@@ -188,8 +190,9 @@ export class KeyVisit {
   /** A queue that the pop does not take from is scanned only as far as the ready keys of the others need. */
   #queuesToScan(): KeyQueue[] {
     let needed = Number.NEGATIVE_INFINITY;
-    for (const { clearTo, due, fresh } of this.#served)
+    for (const { clearTo, due, fresh } of this.#served) {
       if (due.size + fresh.size > 0) needed = Math.max(needed, clearTo);
+    }
     const isBehind = (queue: KeyQueue): boolean =>
       this.#serves(queue) ? queue.fresh.size < SCAN_MESSAGES : queue.clearTo < needed;
     return this.#queues

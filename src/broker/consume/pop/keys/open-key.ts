@@ -53,8 +53,9 @@ export class OpenKey extends OpenMessage {
 
   get total(): number {
     let sum = 0;
-    for (let key = this.queue.table.siblingsOf(this.name || this.queue.keyless); key; key = key.sibling)
+    for (let key = this.queue.table.siblingsOf(this.name || this.queue.keyless); key; key = key.sibling) {
       sum += key.count;
+    }
     return sum;
   }
 

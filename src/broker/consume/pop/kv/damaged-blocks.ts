@@ -22,7 +22,8 @@ export async function readableAfter(
   };
   // The search begins with small steps and doubles them, so that it seldom jumps over intact rows between two damaged
   // blocks. A binary search within the last step follows.
-  let [low, step] = [damagedMs, 1];
+  let low = damagedMs;
+  let step = 1;
   for (; low + step < toMs && !(await isReadable(low + step)); step *= 2) low += step;
   let high = Math.min(low + step, toMs);
   while (high - low > 1) {

@@ -29,8 +29,9 @@ const MAX_TEXT_LENGTH = 1024;
 export function openKvStore(deps: PopStateDependencies): KvPut | undefined {
   const { config, fs, logger, store } = deps;
   const path = `${store.config.storePathRootDir}/kvStore`;
-  if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable)
+  if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable) {
     return new KvPut(deps, new PopRows(deps, path));
+  }
   if (isDatabase(fs, path)) {
     logger.warn(
       `${path} is not read, so unacknowledged messages in it don't come back; ` +
@@ -183,8 +184,9 @@ export class KvPut extends RevivePut {
       const keyOf = keysOf(dueMs, ack.group, ack.topic, ack.queueId);
       for (const offset of offsets) this.rows.delete(keyOf(offset));
       this.#logStep('acknowledged', ack, offsets);
-      if (ack.popTime <= this.exportedMs && !offsets.every((offset) => this.#ackExported(ack, offset, dueMs)))
+      if (ack.popTime <= this.exportedMs && !offsets.every((offset) => this.#ackExported(ack, offset, dueMs))) {
         return false;
+      }
     }
     if (!this.#usesRows) return ackInLog();
     return ack.popTime > this.#loggedMs || this.#noted(ackInLog());
@@ -217,7 +219,8 @@ export class KvPut extends RevivePut {
 
   #logStep(what: string, { group, queueId, topic }: AckMsg | PopCheckPoint, offsets: readonly number[]): void {
     const { config, logger } = this.#deps;
-    if (config.popConsumerKVServiceLog)
+    if (config.popConsumerKVServiceLog) {
       logger.info(`kvStore: ${group} ${what} ${topic} queue ${queueId} at ${offsets}`);
+    }
   }
 }

@@ -88,8 +88,9 @@ export class KvRevive {
   }
 
   #sleep(ms: number): void {
-    if (this.#state.running)
+    if (this.#state.running) {
       this.#timer = this.#state.deps.clock.after(ms, () => void this.#work.run(() => this.#round()));
+    }
   }
 
   get #rowsPerRead(): number {
@@ -99,8 +100,10 @@ export class KvRevive {
   async #round(): Promise<void> {
     const { rows } = this.#put;
     const { clock } = this.#state.deps;
-    const [fromMs, toMs] = [rows.earliestMs, clock.now() - GRACE_MS];
-    let [leftFromMs, pauseMs] = [fromMs, ROUND_MS];
+    const fromMs = rows.earliestMs;
+    const toMs = clock.now() - GRACE_MS;
+    let leftFromMs = fromMs;
+    let pauseMs = ROUND_MS;
     // `earliestMs` is raised before the scan and not after it, because a pop during the round may have to lower it.
     rows.earliestMs = toMs;
     try {
@@ -167,8 +170,9 @@ export class KvRevive {
     if (ck.isLease && deps.leases.protectedAt(ck.popTime, knownMs)) return LATER;
     const end = await this.#reviver.revive(ck, row.offset);
     if (end === GONE) return giveUp('gone', 'they are gone');
-    if (end === NEVER && row.attemptTimes >= deps.config.popReviveMaxAttemptTimes)
+    if (end === NEVER && row.attemptTimes >= deps.config.popReviveMaxAttemptTimes) {
       return giveUp('dropped', 'no try has succeeded');
+    }
     // A retry topic that can't be created must not hold up the rows that go to other retry topics.
     const lacksTopic = end === LATER && !this.#retries.isReady(this.#retries.retryTopicOf(ck), ck.group);
     if (end === NEVER || lacksTopic) return this.#backOff(row);

@@ -78,8 +78,9 @@ export class EarlierCopies {
       for (const copy of await messagesOf(store, result)) {
         const { bodyCrc, physicalOffset, properties, reconsumeTimes, storeTimestamp } = copy;
         const key = properties.get(PropertyName.UNIQ_KEY);
-        if (key !== undefined && physicalOffset < this.#startEnd)
+        if (key !== undefined && physicalOffset < this.#startEnd) {
           copies.set(nameOf(key, reconsumeTimes, bodyCrc), { physicalOffset, storeTimestamp });
+        }
       }
       if (result.nextBeginOffset <= at) break;
       at = result.nextBeginOffset;

@@ -99,8 +99,9 @@ export class RetryPut {
   #markedProperties(ck: PopCheckPoint, message: StoredMessage): string | undefined {
     const properties = new Map(message.properties);
     properties.delete(PropertyName.CRC32);
-    if (message.reconsumeTimes === 0 || !properties.has(FIRST_POP_TIME))
+    if (message.reconsumeTimes === 0 || !properties.has(FIRST_POP_TIME)) {
       properties.set(FIRST_POP_TIME, String(ck.popTime));
+    }
     if (ck.lastError !== undefined) setLastError(properties, ck.lastError);
     properties.set(PropertyName.ORIGIN_GROUP, ck.group);
     const text = propertiesTextInJavaOrder(inJavaOrder(properties), MAP_CAPACITY);

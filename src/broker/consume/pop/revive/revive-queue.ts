@@ -288,8 +288,9 @@ export class ReviveQueue {
     this.#state.counts.dropped++;
     this.#state.logDropped(point.ck, point.pending, reason);
     // If the topic was deleted and created again, its count of messages in flight doesn't include these.
-    if (point.physicalOffset >= this.#state.deps.store.deletedBelow(point.ck.topic))
+    if (point.physicalOffset >= this.#state.deps.store.deletedBelow(point.ck.topic)) {
       this.#endInFlight(point.ck, point.pending);
+    }
     point.pending.length = 0;
   }
 

@@ -17,8 +17,9 @@ export async function loadOverview(last: Overview | undefined, member: string | 
   const kept = last?.samples.filter(([time]) => time > next.now - HISTORY_MS && time <= next.now) ?? [];
   remember('lag', [next.now, next.lag]);
   // The lag is recorded here too, so that the plot of a group that is far behind is not empty when it is opened.
-  for (const { name, lag } of next.groups)
+  for (const { name, lag } of next.groups) {
     if (currentRoute().query.name !== name) remember(`group ${name}`, [next.now, lag]);
+  }
   return { ...next, samples: [...kept, ...next.samples] };
 }
 

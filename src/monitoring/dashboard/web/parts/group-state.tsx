@@ -10,7 +10,9 @@ const STATES: Record<GroupRow['state'], [label: Phrase, tone: string]> = {
   'keeping-up': ['keeping up', 'good'],
   offline: ['offline', ''],
 };
-const [WIDTH, HEIGHT, MARGIN] = [96, 22, 3];
+const WIDTH = 96;
+const HEIGHT = 22;
+const MARGIN = 3;
 
 const REASONS: Record<GroupRow['state'], Phrase> = {
   stuck: 'A message blocks its queue.',

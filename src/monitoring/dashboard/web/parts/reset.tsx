@@ -28,7 +28,7 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
     if (edits.current === editsBefore) setPreview({ spec, reset });
   };
   const apply = async () => setDone(await post('reset', { ...preview!.spec, time: preview!.reset.time, apply: true }));
-  if (done)
+  if (done) {
     return (
       <>
         <p class="notice good" role="status">
@@ -38,6 +38,7 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
         <Broadcasts reset={done} />
       </>
     );
+  }
   return (
     <>
       <Form action={t('Preview')} onSubmit={submit} onInput={edited}>
