@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { after, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { pointInTime } from '../../src/cli/commands/store/options.ts';
 import { Producer, PullConsumer, PushConsumer, TransactionProducer } from '../../src/client/index.ts';
@@ -69,6 +70,17 @@ test('find says when there are more messages than it prints', async () => {
   assert.deepEqual(two.bodies, ['1', '2']);
   assert.match(two.stderr, /more messages with this key than the 2 shown/);
   assert.match((await find('all --count 200')).stderr, /at most 64 messages for a key and may have more/);
+});
+
+test('find applies --since and --until to the millisecond, before it counts', async () => {
+  for (let i = 0; i < 12; i++) {
+    await producer.send({ topic: 'timed', body: `${i}`, keys: 'k' });
+    await sleep(3);
+  }
+  const times = (await broker.messages('timed')).map(({ storeTimestamp }) => storeTimestamp).sort();
+  const { stdout, stderr } = await gantry(`find timed k --since ${times[3]} --until ${times[4]} --count 2 --json`);
+  const bodies = JSON.parse(stdout).map(({ body }: { body: string }) => body);
+  assert.deepEqual({ bodies, stderr }, { bodies: ['3', '4'], stderr: '' });
 });
 
 test('changing a group that does not exist says that it is created, and names the similar one', async () => {

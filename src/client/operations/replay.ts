@@ -2,7 +2,7 @@
 //
 //   the group                                           the copy goes to
 //   reads its retry topic                               that topic
-//   pops without order, or in order on a shared topic                                  the retry topic of its pops, where the broker stores it
+//   pops without order, or in order on a shared topic   the retry topic of its pops, where the broker stores it
 //   reads no retry topic, and alone reads the topic     that topic
 //   reads no retry topic, and shares the topic          nowhere, unless the caller names a topic
 

@@ -16,9 +16,11 @@
 // `flushed` a power loss. The log answers no sender. ../flush calls `commit` and `flush`, and releases an answer when
 // `committed` has passed its record, or `flushed` under SYNC_FLUSH.
 //
-// At all times, flushed <= committed <= wrote (I4). A record never spans two chunks or two files. A filler of at least
-// 8 bytes closes each file. Only its first 8 bytes are written; the rest of the file stays empty. Written and
-// dispatched chunks stay in memory for readers, within a budget.
+// At all times, flushed <= committed <= wrote. A record never spans two chunks or two files. A filler of at least
+// 8 bytes closes each file. Only its first 8 bytes are written; the rest of the file stays empty.
+//
+// A chunk is a buffer, or a mapped part of its file, whose write then only moves `committed`. It stays in memory until
+// its records are dispatched, which means entered in the queues and the index, and then for readers, within a budget.
 
 import { assert, type Clock, type GantryError, guarded, type Latencies } from '../../common/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
@@ -37,7 +39,7 @@ export class CommitLog {
   committed: number;
   /** Chunks above this offset must stay in memory, since dispatch needs them. */
   dispatched: number;
-  /** The time of the oldest append that is not written yet, or 0 if all are. */
+  /** Since when appended bytes have waited without any progress of the writes, or 0 if all are written. */
   uncommittedSince = 0;
   /**
    * The time in ms from the first append to the end of the last write. The statistics code resets it to -1 after
@@ -52,10 +54,10 @@ export class CommitLog {
    */
   hasSends = false;
 
-  /** From this offset on the log consists of DLedger entries. */
+  /** From this offset on the log consists of the entries of DLedger, RocketMQ's Raft log. */
   entriesFrom: number = Number.POSITIVE_INFINITY;
 
-  /** Counts the truncations since the start. */
+  /** Counts the calls that give positions a new meaning: truncations and `moveTo`. It is unrelated to `isCut`. */
   cuts = 0;
 
   readonly fileSize: number;
@@ -174,7 +176,11 @@ export class CommitLog {
 
   // --- Write
 
-  /** Writes new bytes to the files. It is called once in each turn of the event loop that appended something. */
+  /**
+   * Writes new bytes to the files. It is called once in each turn of the event loop that appended something. It first
+   * collects the writes that a thread has finished. It stops at a file that is still being made, or that is too far
+   * ahead of the last flush of the queues (`mayCommitInto`).
+   */
   commit(): void {
     if (!this.isHalted) this.#writer.poll();
     while (!this.isWriting && this.committed < this.wrote && !this.isHalted) {
@@ -482,7 +488,7 @@ export class CommitLog {
     return this.#sync.lastBytes;
   }
 
-  /** Returns the error of a failed sync, after which the log accepts no more appends. */
+  /** Returns the error of a failed sync, or that given to `fail` or `halt`. Callers check it before they append. */
   get syncFailure(): GantryError | undefined {
     return this.#sync.failure;
   }

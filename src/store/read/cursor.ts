@@ -4,12 +4,16 @@
 //            ─► the caller reserves `result.totalBytes` of memory, usually in its answer
 //   copy     reads those records into that memory, and checks them
 //
+// A unit is RocketMQ's name for an entry of a queue: the position, size and tag hash of one record. All bytes come
+// through ../segment/range-reader.ts, which reads from the page cache until the first miss, and the rest in a thread.
+//
 // Each call returns undefined if it has finished, which it does while the bytes are in memory or in the page cache.
 // Otherwise it returns a promise, and continues where it has waited (../segment/steps.ts). Until then the request, the
 // result and the target belong to the cursor. Every failure to read rejects the promise.
 //
 // Messages may be truncated, expire or be deleted during a wait. A selection then begins again. A copy whose records
-// are gone fails with REMOVED, and its caller selects again.
+// are gone fails with REMOVED, and its caller selects again. For this, `consistently` compares a version before and
+// after each wait, and restarts the steps if it has changed.
 
 import { type FailStop, GantryError, reportBroken } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
@@ -28,8 +32,9 @@ interface CompactedTopics {
 export interface CursorParts {
   readonly failStop: FailStop;
   readonly log: CommitLog;
-  /** These read the CommitLog, the messages that have left it for a bucket, and the logs of compacted topics. */
+  /** Reads the messages in the CommitLog. */
   readonly reader: MessageReader;
+  /** Wraps `reader`, and adds the messages that have left the log for a bucket. So its versions cover both. */
   readonly older: OlderReads;
   readonly compaction: CompactedTopics | undefined;
 }
@@ -85,8 +90,9 @@ export class Cursor {
     const { result } = this;
     const version = (): string => `${log.cuts} ${result.positions[0]! < log.minimum}`;
     return consistently(version, () => {
-      // After a truncation, other records may lie at the same positions.
+      // After a truncation, other records may lie at the same positions. An expired file fails by itself when it is read.
       if (log.cuts !== this.#cuts) throw removed(result.positions[0]!);
+      // Records in a bucket or in the log of a compacted topic bring their own reader.
       return (result.elsewhere ?? reader.records).copySteps(result, target, at);
     });
   }
