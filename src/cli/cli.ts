@@ -82,7 +82,7 @@ export async function main(args: readonly string[]): Promise<number> {
   });
   program.hook('preAction', findOwnBroker);
   try {
-    const words = await ownWords(program, args);
+    const words = ROCKETMQ_COMMAND.test(args[0] ?? '') ? await ownWords(program, args) : args;
     // In mqadmin's updateBrokerConfig, -v names the new value, so it must not be read as --version.
     program.enablePositionalOptions(MQADMIN_NAMES.includes(words[0] ?? ''));
     await program.parseAsync(words, { from: 'user' });
@@ -94,7 +94,7 @@ export async function main(args: readonly string[]): Promise<number> {
   }
 }
 
-const ROCKETMQ_SCRIPT = /^mq(namesrv|broker|proxy|controller|admin)$/;
+const ROCKETMQ_COMMAND = /^(sh|bash|mq(namesrv|broker|proxy|controller|admin))$/;
 
 /** Translates a command line that begins with the name of one of RocketMQ's scripts. */
 async function ownWords(program: Command, args: readonly string[]): Promise<readonly string[]> {
@@ -102,7 +102,6 @@ async function ownWords(program: Command, args: readonly string[]): Promise<read
   if (first === 'sh' || first === 'bash') {
     usage(`unknown command '${first}'; for the commands of RocketMQ's image, build ours with --target rocketmq`);
   }
-  if (!ROCKETMQ_SCRIPT.test(first)) return args;
   return (await import('./rocketmq/scripts.ts')).prepareScript(program, first, rest);
 }
 

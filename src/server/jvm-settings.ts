@@ -32,6 +32,13 @@ export function tlsOptionsIn(options: Options): Override[] {
   return TLS_SETTINGS.settings.flatMap(({ key }) => (options.has(key) ? { key, ...options.get(key)! } : []));
 }
 
+/** A mistyped option would otherwise leave a server unprotected without a word. */
+export function warningsOfUnknownTls(options: Options): string[] {
+  return [...options]
+    .filter(([name]) => /^tls/i.test(name) && !TLS_SETTINGS.settings.some(({ key }) => key === name))
+    .map(([name, { from }]) => `-D${name} (${from}) is not a TLS setting, and has no effect`);
+}
+
 function tlsOverrides(own: Settings, options: Options, asRocketMq: boolean): Override[] {
   const given = tlsOptionsIn(options);
   if (given.length === 0 && !asRocketMq) return [];

@@ -8,6 +8,7 @@ import { banner, readyLine, type ServerFacts } from './banner.ts';
 import { bootLines, noteBootInLogFiles } from './boot-lines.ts';
 import { notifySystemd, serveReadiness, startWatchdog } from './health/index.ts';
 import { jvmOptions, warningsOfScriptOnly } from './jvm-options.ts';
+import { warningsOfUnknownTls } from './jvm-settings.ts';
 import { openLogger, type ProcessLogger } from './log/pino-logger.ts';
 import { npmGone } from './npm-parent.ts';
 import { ownCommand } from './own-command.ts';
@@ -64,6 +65,7 @@ export async function run(
     logger.info(`Gantry ${BUILD.version} is starting (${buildText(BUILD)})`);
     for (const warning of settings.flatMap((part) => part.warnings)) logger.warn(warning);
     for (const warning of otherLimits(settings)) logger.warn(warning);
+    for (const warning of warningsOfUnknownTls(jvmOptions(process.env))) logger.warn(warning);
     if (!options.asRocketMq) {
       for (const warning of warningsOfScriptOnly(jvmOptions(process.env))) logger.warn(warning);
     }

@@ -83,7 +83,7 @@ export abstract class Closable<Own extends EventName = never> {
    * Calls `listener` at each such event, and returns a function that removes it. The client does not wait for a
    * listener, and logs what it throws.
    * @throws GantryError CONFIG_VALUE for an event that this client does not have
-   * @example consumer.on('handlerFailed', ({ message, error }) => log.warn({ id: message.msgId, error }));
+   * @example client.on('disconnected', (event) => log.warn(event));
    */
   on<Name extends Own | 'connected' | 'disconnected'>(event: Name, listener: EventListener<Name>): () => void {
     return this.clientEvents.on(event, listener);
