@@ -488,6 +488,11 @@ export class MessageStore {
     return this.messageStoreTimestamp(topic, queueId, this.minOffsetInQueue(topic, queueId));
   }
 
+  /** @internal Whether a reader waits for a thread. */
+  get isReading(): boolean {
+    return this.#log.reads.isBusy;
+  }
+
   /** @internal Begins a read of a queue. A caller that reads often passes a result object that it reuses. */
   cursor(result: GetResult = new GetResult()): Cursor {
     return new Cursor(this.#cursorParts, result);

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { test } from 'node:test';
+import { type FileHandle, nodeFileSystem, withFile } from '../io/index.ts';
 import { startBroker } from './index.ts';
 import { TestClock } from './test-clock.ts';
 
@@ -18,4 +21,20 @@ test('idle days take few steps, and no message is leapt over', async (t) => {
     minutes.map((late) => late - (late % 2)),
     [120, 1440],
   );
+});
+
+test('an advance waits for a due message that a slow disk has yet to read', async (t) => {
+  const dir = mkdtempSync(`${tmpdir()}/gantry-travel-`);
+  const broker = await startBroker({ dir, topics: ['T'] });
+  t.after(() => broker.stop().finally(() => rmSync(dir, { recursive: true })));
+  await broker.publish('T', { body: 'due', delaySeconds: 600 });
+  await broker.restart();
+  await broker.advance('9m');
+  const handles: FileHandle = withFile(nodeFileSystem, `${dir}/probe`, 'create', Object.getPrototypeOf);
+  const { read } = handles;
+  t.mock.method(handles, 'read', function (this: FileHandle, ...values: Parameters<FileHandle['read']>) {
+    setTimeout(() => read.apply(this, values), 300);
+  });
+  await broker.advance('1m');
+  assert.equal((await broker.messages('T')).length, 1);
 });

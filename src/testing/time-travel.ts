@@ -2,6 +2,7 @@
 
 import type { Broker } from '../broker/index.ts';
 import { nextTurn, pause, systemClock } from '../common/index.ts';
+import { nodeFileSystem } from '../io/index.ts';
 import { idleMsOf } from './next-due.ts';
 import { RunningHandlers } from './running-handlers.ts';
 import type { MovableClock } from './test-clock.ts';
@@ -72,14 +73,14 @@ async function quiet(brokers: readonly Broker[], patience: { leftMs: number }): 
     }
     if (!brokers.some(awaitsReplicas)) patience.leftMs = MAX_COPY_MS;
     const now = position(brokers);
-    if (
-      now !== last ||
-      brokers.some(({ internals: context }) => context.timer.readsRows || context.transactions.rows?.isChecking)
-    ) {
-      turns = 0;
-    }
+    if (now !== last || brokers.some(awaitsDisk)) turns = 0;
     last = now;
   }
+}
+
+/** A real read takes any number of turns. A simulated one may need the clock to move, so it is not awaited. */
+function awaitsDisk({ internals: { fs, store, timer, transactions } }: Broker): boolean {
+  return (fs === nodeFileSystem && store.isReading) || timer.readsRows || transactions.rows?.isChecking === true;
 }
 
 function awaitsReplicas({ internals: { store } }: Broker): boolean {

@@ -82,6 +82,11 @@ export class LogReads {
     return Math.max(log.ownFrom, log.committed - this.#inMemoryBytes());
   }
 
+  /** @internal Whether a thread is reading from the log, a queue or the index, which share the lanes. */
+  get isBusy(): boolean {
+    return this.#paced.inFlight + this.#paced.unpaced.inFlight > 0;
+  }
+
   /** @internal */
   fileAt(offset: number): SegmentFile {
     const file = segmentAt(this.#log.files, offset);
