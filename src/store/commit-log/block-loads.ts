@@ -28,8 +28,8 @@ export class BlockLoads {
   readonly #verified = new Set<number>();
   /** The readers that wait for each block. The blocks of one load share the list. */
   readonly #loading = new Map<number, Ready[]>();
-  /** Counts the scattered records that have missed the page cache, by their offset divided by LOAD_BYTES. */
-  readonly #singleReads = new Map<number, number>();
+  /** The offsets of scattered records that have missed the page cache, by their offset divided by LOAD_BYTES. */
+  readonly #singleReads = new Map<number, number[]>();
   #trustedUntil = 0;
   #cuts = 0;
 
@@ -76,10 +76,14 @@ export class BlockLoads {
     this.#expire();
     let crowded = 0;
     for (let i = next; i < end; i++) {
-      const stretch = Math.floor(ranges.positions[i]! / LOAD_BYTES);
-      const count = (this.#singleReads.get(stretch) ?? 0) + 1;
-      this.#singleReads.set(stretch, count);
-      if (count > MAX_SINGLE_READS) crowded++;
+      const position = ranges.positions[i]!;
+      const stretch = Math.floor(position / LOAD_BYTES);
+      const missed = this.#singleReads.get(stretch);
+      // A record counts once, since only its first reader needs the disk.
+      if (missed?.includes(position)) continue;
+      if (missed === undefined) this.#singleReads.set(stretch, [position]);
+      else if (missed.length < MAX_SINGLE_READS) missed.push(position);
+      else crowded++;
     }
     return 2 * crowded > end - next;
   }
