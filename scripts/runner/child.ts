@@ -65,7 +65,8 @@ async function run(): Promise<void> {
 }
 
 function endFile(code: number): void {
-  if (code === 0 && progress.isComplete && countTimers() === 0 && process.memoryUsage.rss() < MAX_RSS_BYTES) {
+  const hasPassed = code === 0 && progress.isComplete && !progress.hasFailed;
+  if (hasPassed && countTimers() === 0 && process.memoryUsage.rss() < MAX_RSS_BYTES) {
     nodeTest.mock.reset();
     process.channel!.ref();
     report({ kind: 'free' });

@@ -6,7 +6,8 @@ import { report } from './messages.ts';
 
 const SUMMARY = /^(tests|suites|pass|fail|cancelled|skipped|todo|duration_ms) [\d.]+$/;
 
-export const progress: { isComplete: boolean } = { isComplete: false };
+/** Newer versions of Node set the exit code only at the very end, so a failure is noted here. */
+export const progress: { isComplete: boolean; hasFailed: boolean } = { isComplete: false, hasFailed: false };
 
 export default async function* reporter(events: AsyncIterable<TestEvent>): AsyncGenerator<string> {
   for await (const { type, data } of events) {
@@ -14,6 +15,7 @@ export default async function* reporter(events: AsyncIterable<TestEvent>): Async
     if (type !== 'test:pass' && type !== 'test:fail') continue;
     const ended = { kind: 'ended', title: data.name, ms: data.details.duration_ms } as const;
     if (type === 'test:fail') {
+      progress.hasFailed = true;
       const { error } = data.details;
       const isRepeated = 'failureType' in error && error.failureType === 'subtestsFailed';
       if (!isRepeated) report({ ...ended, verdict: 'failed', error: inspect(error.cause ?? error) });
