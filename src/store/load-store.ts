@@ -190,7 +190,8 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
       if (!isIndexed) return undefined;
       const options = {
         ...indexOptionsOf(saved, clean),
-        ranges,
+        // A look-up makes one short read at a time, which must not wait behind the loads of consumers that catch up.
+        ranges: new RangeReader(reads.unpaced, clock),
         progress: bounds.index,
         scanned: await indexScan?.end(),
       };

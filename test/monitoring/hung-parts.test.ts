@@ -156,8 +156,8 @@ test('a client that is being closed can give up on a server that hangs, and on o
 
 test('a disk that hangs makes the count of waiting retries incomplete', async (t) => {
   const clock = new FakeClock();
-  const select = t.mock.fn(() => false);
-  const store = { watchLog() {}, maxOffsetInQueue: () => 1, select } as unknown as MessageStore;
+  const select = t.mock.fn(never);
+  const store = { watchLog() {}, maxOffsetInQueue: () => 1, cursor: () => ({ select }) } as unknown as MessageStore;
   const retries = new WaitingRetries(clock, store);
   for (let snapshot = 0; snapshot < 2; snapshot++) {
     const counts = retries.count({ of: () => 0 });

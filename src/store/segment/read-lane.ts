@@ -56,7 +56,7 @@ export class ReadLane {
   readonly rate: ReadRate;
   /** This many bytes may be read now. It is negative after a read that was longer. */
   #allowed = 0;
-  #allowedAt = 0;
+  #allowedAt = Number.NEGATIVE_INFINITY;
   #resting = false;
   readonly #waiting = new Fifo<WaitingRead>();
   #yielding = false;
