@@ -125,13 +125,13 @@ test('a group of the same name under other controllers is refused, whatever its 
 test('another cluster does not get a name while its owner restarts', async (t) => {
   const { clock, connect } = await start(t);
   const owner = connect(FIRST);
-  const stranger = connect({ ...SECOND, clusterName: 'D' });
+  const outsider = connect({ ...SECOND, clusterName: 'D' });
   await owner.register();
-  await stranger.register();
+  await outsider.register();
   await owner.ask(RequestCode.UNREGISTER_BROKER, {});
   for (const isRefused of [true, false]) {
     clock.advance(61_000);
-    assert.equal((await stranger.register()) !== undefined, isRefused);
+    assert.equal((await outsider.register()) !== undefined, isRefused);
   }
 });
 

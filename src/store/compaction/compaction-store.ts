@@ -389,7 +389,7 @@ export class CompactionStore implements RetentionFloor {
       await repairAt(log, pair, position);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      this.#warnings.warn('mend', `${pair.log.path} cannot be repaired (${errorText(error)})`);
+      this.#warnings.warn('repair', `${pair.log.path} cannot be repaired (${errorText(error)})`);
     }
   }
 
