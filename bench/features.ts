@@ -9,9 +9,10 @@ import { ACL_CONF, ADMIN, createShop, createTopic, grant, SHOP, STATEFUL, World 
 import { loadOn, type Security, withPeakMemory } from './drive.ts';
 import type { WorkloadResult } from './report.ts';
 import { setQuota } from './requests.ts';
+import { inTurns } from './rounds.ts';
 import type { RowDependencies } from './rows.ts';
 import { type SharedBroker, startShared } from './shared-brokers.ts';
-import { type Figures, SEND, sendFigures } from './workloads.ts';
+import { SEND, sendFigures } from './workloads.ts';
 
 export interface Feature {
   name: string;
@@ -26,7 +27,6 @@ export interface Feature {
 
 /** The user SHOP may use topics whose names begin so. */
 const TOPIC = 'orders-bench';
-const TURNS_PER_ROUND = 3;
 /** After this long, the code is compiled and the backup uploads at the pace of the sends. */
 const WARM_SECONDS = 6;
 const UNREACHED = { sendMessages: 1e8, sendBytes: 1e11 };
@@ -76,8 +76,7 @@ export async function measureFeature(feature: Feature, deps: RowDependencies): P
         return sendFigures(await withPeakMemory(pid, load));
       };
       await inTurns(brokers, 1, turnOf(WARM_SECONDS));
-      const turn = turnOf(effort.seconds / TURNS_PER_ROUND);
-      const [without, withIt] = await inTurns(brokers, effort.rounds * TURNS_PER_ROUND, turn);
+      const [without, withIt] = await inTurns(brokers, effort.rounds, turnOf(effort.seconds));
       const title = `${feature.name}, 8 × 64 in flight, ${size} B, keys`;
       results.push({
         name: `${feature.name}-${size}`,
@@ -93,24 +92,6 @@ export async function measureFeature(feature: Feature, deps: RowDependencies): P
     rmSync(dir, { recursive: true, force: true });
   }
   return results;
-}
-
-/**
- * Returns the figures of each broker's turns. Every second round goes in the opposite order, so that a machine whose
- * speed drifts treats them alike. A broker is paused outside its turns, so it pays for all of its background work.
- */
-export async function inTurns(
-  brokers: readonly SharedBroker[],
-  rounds: number,
-  turn: (broker: SharedBroker) => Promise<Figures>,
-): Promise<Figures[][]> {
-  const turns = new Map(brokers.map((broker) => [broker, [] as Figures[]]));
-  for (let round = 0; round < rounds; round++) {
-    for (const broker of round % 2 === 0 ? brokers : brokers.toReversed()) {
-      turns.get(broker)!.push(await broker.run(() => turn(broker)));
-    }
-  }
-  return [...turns.values()];
 }
 
 /** Creates topics, and with `hasAcl` the user SHOP. */

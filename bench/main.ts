@@ -16,13 +16,13 @@ import { AGAINST_ROWS, compareWith } from './against.ts';
 import { writePage } from './page.ts';
 import { addRow, type RowRecord, readRecord } from './record.ts';
 import { linesOf, table } from './report.ts';
-import { ROWS, type Row } from './rows.ts';
+import { ROWS, TABLE } from './rows.ts';
 import { DIMENSION_NAMES, measureScale } from './scale/main.ts';
 import { SharedBrokers } from './shared-brokers.ts';
 import { type Effort, workloads } from './workloads.ts';
 
 const USAGE = `usage: npm run bench -- [options] [ROW…]
-  --table            the rows of docs/internals/performance.md in short rounds, or only the named ones.
+  --table            the rows of docs/internals/performance.md in five rounds, or only the named ones.
                      After each row, it updates the record and that page
   --against COMMIT   compare the CPU time for a message with that of a commit, or with \`release\`, the latest one.
                      OLD..NEW compares two commits.
@@ -32,7 +32,7 @@ const USAGE = `usage: npm run bench -- [options] [ROW…]
   --quick            2 s a run, one round and little data: to see that it works
   --rounds N         runs against each broker (default 3)
   --seconds N        measured seconds of a run (default 10), after --warmup N (default 5)
-  --jvm-warmup N     seconds of load that a new JVM gets before it is measured (default 30)
+  --jvm-warmup N     the least seconds of load for a new JVM, which is warm when its rate stops rising (default 30)
   --topics N         topics of many-topics (default 2000)
   --no-java          Gantry alone; otherwise also RocketMQ's broker, from ROCKETMQ_HOME (needs Java) or by Maven (needs a JDK, too)
   --java-options S   options of the broker's JVM, with blanks (default: none, so the JVM's own heap size)
@@ -75,8 +75,8 @@ const isScale = positionals[0] === 'scale';
 const words = isScale ? DIMENSION_NAMES : ROWS.map(({ name }) => name);
 const unknown = positionals.slice(isScale ? 1 : 0).find((word) => !words.includes(word));
 if (unknown !== undefined) refuse(`there is no row ${unknown}`);
-const chosen = ROWS.filter(({ name, tableRounds }) =>
-  positionals.length > 0 ? positionals.includes(name) : !values.table || tableRounds !== undefined,
+const chosen = ROWS.filter(({ name }) =>
+  positionals.length > 0 ? positionals.includes(name) : !values.table || name in TABLE,
 );
 const processor = `${cpus().length} × ${cpus()[0]?.model}`;
 const machine = `${processor}, ${Math.round(totalmem() / 2 ** 30)} GiB, Linux ${release()}, Node ${process.version}`;
@@ -92,7 +92,7 @@ else if (values.against !== undefined) {
   const other = names.find((name) => !workloads.some((workload) => workload.name === name));
   if (other !== undefined) refuse(`the row ${other} cannot be compared with a commit`);
   process.stdout.write(`${machine}\n`);
-  process.exit((await compareWith(values.against, names, temporaryFolder(), effortOf({}), say)) ? 0 : 1);
+  process.exit((await compareWith(values.against, names, temporaryFolder(), effortOf(), say)) ? 0 : 1);
 } else {
   const rows = await measureAll();
   const results = rows.flatMap((row) => row.results);
@@ -121,11 +121,21 @@ async function measureAll(): Promise<RowRecord[]> {
   for (const [i, row] of chosen.entries()) {
     const { name, setup } = row;
     const began = new Date();
-    const effort = effortOf(row);
-    const record: RowRecord = { name, began: began.toISOString(), seconds: 0, effort, results: [] };
+    const effort = effortOf(TABLE[name]);
+    const record: RowRecord = { name, began: began.toISOString(), seconds: 0, effort, warmUps: [], results: [] };
     try {
       const brokers = setup === undefined ? [] : await shared.get(setup);
-      const deps = { systems, gantry, brokers, ports, base, effort, isQuick: values.quick, say };
+      const deps = {
+        systems,
+        gantry,
+        brokers,
+        ports,
+        base,
+        effort,
+        isQuick: values.quick,
+        warmUps: record.warmUps,
+        say,
+      };
       record.results = [await row.run(deps)].flat();
       for (const { error } of record.results) if (error !== undefined) record.error = error;
     } catch (error) {
@@ -144,16 +154,10 @@ async function measureAll(): Promise<RowRecord[]> {
   return records;
 }
 
-function effortOf({ tableRounds = 1, tableWarmSeconds = 25, tableSeconds = 2 }: Partial<Row>): Effort {
+function effortOf(tableSeconds = 3): Effort {
   const usual = { rounds: 3, seconds: 10, warmup: 5, jvmWarmSeconds: 30, manyTopics: 2000 };
   const quick = { rounds: 1, seconds: 2, warmup: 1, jvmWarmSeconds: 1, manyTopics: 100 };
-  const forTable = {
-    ...usual,
-    rounds: tableRounds,
-    seconds: tableSeconds,
-    warmup: 0.5,
-    jvmWarmSeconds: tableWarmSeconds,
-  };
+  const forTable = { ...usual, rounds: 5, seconds: tableSeconds, warmup: 0.5, jvmWarmSeconds: 60 };
   const against = { ...usual, rounds: 12, seconds: 1.5, warmup: 0.3 };
   const preset = values.quick ? quick : values.table ? forTable : values.against === undefined ? usual : against;
   return {

@@ -1,7 +1,7 @@
 // Draws latency against rate as an SVG picture, with logarithmic axes.
 
-import { MAX_P99_MS } from './mixed.ts';
-import type { WorkloadResult } from './report.ts';
+import { MAX_P99_MS } from './day/main.ts';
+import { spread, type WorkloadResult } from './report.ts';
 import type { Figures } from './workloads.ts';
 
 const WIDTH = 760;
@@ -20,14 +20,14 @@ const QUANTILES = [
 ];
 
 export function latencyPlot(steps: NonNullable<WorkloadResult['steps']>): string {
-  const all = [...steps.java, ...steps.gantry];
+  const all = [...medians(steps.java), ...medians(steps.gantry)];
   const values = (name: string): number[] => all.map((step) => step[name]!).filter((value) => value > 0);
   const x = axis(values('rate'), LEFT, RIGHT);
   const y = axis([...values('p50 ms'), ...values('p99 ms'), MAX_P99_MS], BOTTOM, TOP);
   const limit = y.place(MAX_P99_MS);
   const parts = [
     `<rect width="${WIDTH}" height="${HEIGHT}" fill="#fff"/>`,
-    text(LEFT, 22, 'Producers and consumers at once: 100 topics, 1 KiB, keys and tags', 'font-size="15"'),
+    text(LEFT, 22, 'An ordinary day: the median of the steps at each rate', 'font-size="15"'),
     ...x.ticks.map((tick) => line(x.place(tick), TOP, x.place(tick), BOTTOM, 'stroke="#e6e6e6"')),
     ...x.ticks.map((tick) => text(x.place(tick), BOTTOM + 18, tick.toLocaleString('en-US'), 'text-anchor="middle"')),
     ...y.ticks.map((tick) => line(LEFT, y.place(tick), RIGHT, y.place(tick), 'stroke="#e6e6e6"')),
@@ -42,7 +42,9 @@ export function latencyPlot(steps: NonNullable<WorkloadResult['steps']>): string
     for (const { name, dashes } of QUANTILES) {
       const stroke = `stroke="${colour}" stroke-width="2" stroke-dasharray="${dashes}"`;
       const pointOf = (step: Figures) => [x.place(step['rate']!), y.place(step[`${name} ms`]!)];
-      const points = steps[kind].filter((step) => step[`${name} ms`]! > 0).map(pointOf);
+      const points = medians(steps[kind])
+        .filter((step) => step[`${name} ms`]! > 0)
+        .map(pointOf);
       parts.push(
         `<polyline points="${points.join(' ')}" fill="none" ${stroke}/>`,
         ...points.map(([cx, cy]) => `<circle cx="${cx}" cy="${cy}" r="3" fill="${colour}"/>`),
@@ -55,6 +57,15 @@ export function latencyPlot(steps: NonNullable<WorkloadResult['steps']>): string
   const frame = `viewBox="0 0 ${WIDTH} ${HEIGHT}" width="${WIDTH}" font-family="sans-serif" font-size="12" fill="#222"`;
   const title = '<title>End-to-end latency against rate</title>';
   return `<svg xmlns="http://www.w3.org/2000/svg" ${frame}>\n${[title, ...parts].join('\n')}\n</svg>\n`;
+}
+
+function medians(steps: readonly Figures[]): Figures[] {
+  const rates = [...new Set(steps.map((step) => step['rate']!))].sort((a, b) => a - b);
+  return rates.map((rate) => {
+    const atRate = steps.filter((step) => step['rate'] === rate);
+    const median = (name: string): number => spread(atRate.map((step) => step[name]!))!.median;
+    return { rate, 'p50 ms': median('p50 ms'), 'p99 ms': median('p99 ms') };
+  });
 }
 
 /** The ticks are 1, 2 and 5 times the powers of ten, and the outer ones enclose all values. */

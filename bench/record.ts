@@ -11,6 +11,8 @@ export interface RowRecord {
   /** This includes starting the brokers and warming them up. */
   seconds: number;
   effort: Effort;
+  /** The rate in each window of each warm-up. */
+  warmUps: Array<{ who: string; rates: number[] }>;
   results: WorkloadResult[];
   error?: string;
 }

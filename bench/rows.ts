@@ -7,9 +7,9 @@ import { memory } from '../src/cli/bench/index.ts';
 import type { Ports } from '../test/interop/ports.ts';
 import type { System } from '../test/interop/system.ts';
 import { hasCommand } from '../test/interop/toolchain.ts';
-import { measureActiveQueues } from './active-queues.ts';
 import { measureBacklog } from './backlog.ts';
 import { measureColdReads } from './cold-reads.ts';
+import { measureDay } from './day/main.ts';
 import { measureDLedger } from './dledger.ts';
 import { measureFailover } from './failover.ts';
 import { FEATURES, measureFeature } from './features.ts';
@@ -19,16 +19,18 @@ import { measureJobs } from './jobs.ts';
 import { measureKeyLookups } from './key-lookups.ts';
 import { measureLight } from './light-queues.ts';
 import { measureEcho, measureLoop, measureWrite } from './limits.ts';
-import { measureMixed } from './mixed.ts';
+import { measureManyQueues } from './many-queues.ts';
+import { measureNats } from './nats.ts';
 import { measureNeighbour } from './neighbour.ts';
-import { KAFKA, measurePeer, NATS } from './peers.ts';
 import { measureProduction } from './production.ts';
 import { measureQueueStores } from './queue-stores.ts';
 import { measureClients } from './real-clients.ts';
+import type { RowRecord } from './record.ts';
 import { measureReplication } from './replication.ts';
 import type { WorkloadResult } from './report.ts';
 import { startTimed } from './requests.ts';
 import { measureQueues, measureRestart, type RestartEffort } from './restart.ts';
+import { warmUp } from './rounds.ts';
 import type { Setup, SharedBroker } from './shared-brokers.ts';
 import { measureSharedLog } from './shared-log.ts';
 import { measureSlowDisk } from './slow-disk.ts';
@@ -47,6 +49,7 @@ export interface RowDependencies {
   effort: Effort;
   /** Chooses small amounts of data. */
   isQuick: boolean;
+  warmUps: RowRecord['warmUps'];
   say(line: string): void;
 }
 
@@ -54,12 +57,6 @@ export interface Row {
   name: string;
   /** A row without a setup starts its own servers. */
   setup?: Setup;
-  /** The row is part of the table in docs/internals/performance.md, with this many rounds. */
-  tableRounds?: number;
-  /** In the table's run, the row's JVM gets this many seconds of load if it is new, rather than the usual. */
-  tableWarmSeconds?: number;
-  /** In the table's run, a round takes this many seconds, rather than the usual. */
-  tableSeconds?: number;
   run(deps: RowDependencies): Promise<WorkloadResult | WorkloadResult[]> | WorkloadResult;
 }
 
@@ -67,14 +64,8 @@ function workloadRow(workload: Workload): Row {
   return { name: workload.name, setup: workload.setup, run: (deps) => measureWorkload(workload, deps) };
 }
 
-function tableRows(tableRounds: number, ...names: string[]): Row[] {
-  return names.map((name) => ({ ...workloadRow(workloads.find((one) => one.name === name)!), tableRounds }));
-}
-
-function mixedRow(name: string, setup: Setup, how: string): Row {
-  const title = `producers and consumers, ${how}: the highest rate with an end-to-end p99 below 20 ms`;
-  const run: Row['run'] = (d) => measureMixed({ name, title, java: [], gantry: [] }, d.brokers, d.effort, d.say);
-  return { name, setup, run };
+function dayRow(name: string, setup: Setup): Row {
+  return { name, setup, run: (deps) => measureDay(name, deps) };
 }
 
 function clientRow(protocol: 'remoting' | 'grpc', setup: Setup): Row {
@@ -82,51 +73,42 @@ function clientRow(protocol: 'remoting' | 'grpc', setup: Setup): Row {
   return { name: `client-${protocol}`, setup, run };
 }
 
-function featureRow(name: string): Row {
-  return { name, run: (deps) => measureFeature(FEATURES.find((feature) => feature.name === name)!, deps) };
-}
-
 function restartEffort({ effort, isQuick }: RowDependencies): RestartEffort {
   return { rounds: effort.rounds, bytes: isQuick ? 2e8 : 1.7e9, topics: isQuick ? 100 : 2500 };
 }
 
-/** In a shorter round, one pause of the machine would decide the p99. */
-const LATENCY = { tableSeconds: 10 };
-
-/** Rows with the same setup follow each other, so that a JVM is warmed up once and few stores are on the disk. */
-const TABLE: readonly Row[] = [
-  { ...tableRows(3, '64x1')[0]!, tableWarmSeconds: 45 },
-  ...tableRows(3, '1000x1', '1x1', 'send'),
-  ...tableRows(2, 'batch', 'pull', 'pop', 'by-key'),
-  { ...mixedRow('mixed', 'async', 'async flush'), ...LATENCY, tableRounds: 1 },
-  { ...clientRow('remoting', 'async'), tableRounds: 2 },
-  { name: 'neighbour', setup: 'async', ...LATENCY, tableRounds: 2, run: measureNeighbour },
-  { ...tableRows(3, 'latency')[0]!, ...LATENCY },
-  ...tableRows(2, 'pull-4k', 'job-1k', 'job-4k', 'job-64k', 'job-3s', '4k', '64k'),
-  ...tableRows(2, 'sync-8x64', 'sync-1x1'),
-  { name: 'shared-log', tableRounds: 3, run: measureSharedLog },
-  { name: 'active-queues', tableRounds: 1, run: measureActiveQueues },
-  { name: 'backlog', tableRounds: 2, run: measureBacklog },
-  { name: 'slow-disk', tableRounds: 2, run: measureSlowDisk },
-  { name: 'production', tableRounds: 3, tableWarmSeconds: 60, run: measureProduction },
-  ...['acl', 'tls', 'quota', 'bucket'].map((name) => ({ ...featureRow(name), tableRounds: 2 })),
-  { name: 'start', tableRounds: 1, run: measureStarts },
-  { name: 'grpc', setup: 'grpc', tableRounds: 1, run: (d) => measureGrpc(d.brokers, d.effort, d.say) },
-  { name: 'failover', tableRounds: 1, run: (d) => measureFailover(d.systems, d.base, d.effort.rounds, d.say) },
-  { name: 'spare-core', tableRounds: 3, run: measureSpareCore },
-  { name: 'nats', tableRounds: 2, run: (d) => measurePeer(NATS, d) },
-  { name: 'bullmq', tableRounds: 2, run: measureJobs },
-  { name: 'kafka', tableRounds: 2, tableWarmSeconds: 30, run: (d) => measurePeer(KAFKA, d) },
-];
-
-const isInTable = ({ name }: { name: string }): boolean => TABLE.some((row) => row.name === name);
+/** The rows of docs/internals/performance.md, with the seconds of a turn. Those of one setup share a warm JVM. */
+export const TABLE: Readonly<Record<string, number>> = {
+  day: 5,
+  '64x1': 3,
+  '1000x1': 3,
+  'job-4k': 0,
+  'shared-log': 1.5,
+  production: 5,
+  acl: 3,
+  start: 0,
+  'many-queues': 20,
+};
 
 export const ROWS: readonly Row[] = [
-  ...TABLE,
-  ...workloads.filter((workload) => !isInTable(workload)).map(workloadRow),
-  ...FEATURES.filter((feature) => !isInTable(feature)).map(({ name }) => featureRow(name)),
-  mixedRow('mixed-sync', 'sync', 'sync flush'),
-  mixedRow('mixed-replica', 'replica', 'a synchronous slave'),
+  dayRow('day', 'async'),
+  ...workloads.map(workloadRow),
+  clientRow('remoting', 'async'),
+  { name: 'neighbour', setup: 'async', run: measureNeighbour },
+  dayRow('day-sync', 'sync'),
+  dayRow('day-replica', 'replica'),
+  { name: 'shared-log', run: measureSharedLog },
+  { name: 'backlog', run: measureBacklog },
+  { name: 'slow-disk', run: measureSlowDisk },
+  { name: 'production', run: measureProduction },
+  ...FEATURES.map((feature): Row => ({ name: feature.name, run: (deps) => measureFeature(feature, deps) })),
+  { name: 'start', run: measureStarts },
+  { name: 'many-queues', run: measureManyQueues },
+  { name: 'failover', run: (d) => measureFailover(d.systems, d.base, d.effort.rounds, d.say) },
+  { name: 'spare-core', run: measureSpareCore },
+  { name: 'nats', run: measureNats },
+  { name: 'bullmq', run: measureJobs },
+  { name: 'grpc', setup: 'grpc', run: (d) => measureGrpc(d.brokers, d.effort, d.say) },
   clientRow('grpc', 'grpc'),
   { name: 'restart', run: (d) => measureRestart(d.systems, d.base, restartEffort(d), d.say) },
   {
@@ -149,17 +131,16 @@ export const ROWS: readonly Row[] = [
 ];
 
 /** In each round, the brokers and the limit take turns. */
-async function measureWorkload(
-  workload: Workload,
-  { brokers, base, effort, say }: RowDependencies,
-): Promise<WorkloadResult> {
-  const { name, title, limit } = workload;
+async function measureWorkload(workload: Workload, deps: RowDependencies): Promise<WorkloadResult> {
+  const { brokers, base, effort, say } = deps;
+  const { name, title, limit, warm = workload.run } = workload;
   const result: WorkloadResult = { name, title, java: [], gantry: [] };
   for (const broker of brokers) {
     const seconds = broker.warmSeconds(effort.jvmWarmSeconds, workload.warmShare);
     await broker.run(async () => {
       await workload.prepare?.(broker, effort);
-      await workload.run(broker, { ...effort, warmup: 0, seconds });
+      const load = (window: number) => warm(broker, { ...effort, warmup: 0, seconds: Math.max(1, window) });
+      await warmUp(`${name} ${broker.kind}`, seconds, load, deps);
     });
   }
   const limits: Figures[] = [];
@@ -168,7 +149,7 @@ async function measureWorkload(
       rounds.push(figures);
       say(`${name} round ${round} ${who}: ${headline(figures)}`);
     };
-    for (const broker of brokers) {
+    for (const broker of round % 2 === 1 ? brokers : brokers.toReversed()) {
       note(broker.kind, result[broker.kind], await broker.run(() => workload.run(broker, effort)));
     }
     if (limit?.kind === 'write') note('write', limits, measureWrite(limit.shape.size!, base, effort));

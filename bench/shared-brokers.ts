@@ -20,7 +20,7 @@ export class SharedBroker implements Target {
   readonly brokerName: string;
   readonly pid: number;
   readonly master: RunningBroker;
-  readonly #all: readonly RunningBroker[];
+  #all: readonly RunningBroker[];
   readonly #stop: () => Promise<void>;
   #isWarm = false;
 
@@ -37,7 +37,7 @@ export class SharedBroker implements Target {
   }
 
   /**
-   * Returns the seconds of load that the broker needs before a row. A JVM needs the whole warm-up once, and `share` of
+   * Returns the least seconds of load that the broker needs before a row. A JVM needs the whole warm-up once, and `share` of
    * it for each further kind of work. V8 compiles within seconds.
    */
   warmSeconds(jvmWarmSeconds: number, share: number): number {
@@ -60,6 +60,7 @@ export class SharedBroker implements Target {
   }
 
   remove(): Promise<void> {
+    this.#all = [];
     return this.#stop();
   }
 

@@ -3,12 +3,13 @@
 
 import { join } from 'node:path';
 import { cpuMicros, topicNames } from '../src/cli/bench/index.ts';
+import { GantrySystem } from '../test/interop/gantry-system.ts';
 import { drivePops, loadOn } from './drive.ts';
-import { inTurns } from './features.ts';
 import { PACED } from './paced.ts';
 import { pickedReads } from './picked-reads.ts';
 import type { WorkloadResult } from './report.ts';
 import { createAll, untilDispatched } from './requests.ts';
+import { inTurns, warmUp } from './rounds.ts';
 import type { RowDependencies } from './rows.ts';
 import { type SharedBroker, startShared } from './shared-brokers.ts';
 import type { Workload } from './workloads.ts';
@@ -59,28 +60,31 @@ const pops: SharedLogWorkload = {
   },
 };
 
-export async function measureSharedLog(deps: RowDependencies): Promise<WorkloadResult[]> {
-  const { base, effort, gantry, isQuick, say, systems } = deps;
-  const count = isQuick ? 40_000 : 400_000;
-  const workloads = [
+export function sharedLogWorkloads(count: number): SharedLogWorkload[] {
+  return [
     catchUp(20, 256, count),
     pops,
     catchUp(20, 1024, count / 2),
     ...[100, 5, 2].map((topics) => catchUp(topics, 256, count)),
     ...pickedReads(count / 4),
   ];
+}
+
+export async function measureSharedLog(deps: RowDependencies): Promise<WorkloadResult[]> {
+  const { base, effort, isQuick, ports, say, systems } = deps;
   const results: WorkloadResult[] = [];
   const brokers: SharedBroker[] = [];
   try {
-    for (const system of systems) {
-      brokers.push(await startShared(system, 'async', join(base, `shared-${system.kind}`), CONF));
+    const portable = new GantrySystem(ports, join(base, 'portable'), undefined, [process.execPath, '--no-addons']);
+    for (const [i, system] of [...systems, portable].entries()) {
+      brokers.push(await startShared(system, 'async', join(base, `store-shared-${i}`), CONF));
     }
-    brokers.push(await withoutAddons(() => startShared(gantry, 'async', join(base, 'shared-portable'), CONF)));
-    for (const { name, title, prepare, run } of workloads) {
+    for (const { name, title, prepare, run } of sharedLogWorkloads(isQuick ? 40_000 : 400_000)) {
       for (const broker of brokers) {
         await broker.run(async () => {
           await prepare?.(broker, effort);
-          await run(broker, { ...effort, seconds: broker.warmSeconds(effort.jvmWarmSeconds, 0.15) });
+          const least = broker.warmSeconds(effort.jvmWarmSeconds / 2, 0.2);
+          await warmUp(`${name} ${broker.kind}`, least, (seconds) => run(broker, { ...effort, seconds }), deps);
         });
       }
       const rounds = await inTurns(brokers, effort.rounds, (broker) => run(broker, effort));
@@ -92,14 +96,4 @@ export async function measureSharedLog(deps: RowDependencies): Promise<WorkloadR
     for (const broker of brokers) await broker.remove();
   }
   return results;
-}
-
-async function withoutAddons(start: () => Promise<SharedBroker>): Promise<SharedBroker> {
-  const before = process.env['NODE_OPTIONS'] ?? '';
-  process.env['NODE_OPTIONS'] = `${before} --no-addons`;
-  try {
-    return await start();
-  } finally {
-    process.env['NODE_OPTIONS'] = before;
-  }
 }

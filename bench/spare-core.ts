@@ -1,8 +1,8 @@
 // Measures what the copy lane gains and costs, beside a broker that does all its copying on the event loop.
 
 import { join } from 'node:path';
-import { inTurns } from './features.ts';
 import type { WorkloadResult } from './report.ts';
+import { inTurns } from './rounds.ts';
 import type { RowDependencies } from './rows.ts';
 import { type SharedBroker, startShared } from './shared-brokers.ts';
 import { workloads } from './workloads.ts';

@@ -4,7 +4,7 @@
 import type { LoadFigures } from '../src/cli/bench/index.ts';
 import { loadOn } from './drive.ts';
 import { createTopic, untilDispatched } from './requests.ts';
-import type { Effort, Figures, Target, Workload } from './workloads.ts';
+import type { Figures, Target, Workload } from './workloads.ts';
 
 const QUEUES = 8;
 const MAX_SECONDS = 300;
@@ -17,27 +17,20 @@ const cpuOf = ({ serverCpuMicros, messages }: LoadFigures): number => serverCpuM
 interface Burst {
   size: number;
   window: number;
-  count?: number;
+  count: number;
   seconds?: number;
 }
 
 export function wholeJob(name: string, burst: Burst): Workload {
-  const length = burst.count === undefined ? `${burst.seconds} s of` : `${burst.count} ×`;
   let jobs = 0;
   return {
     name,
-    title: `a burst of ${length} ${burst.size} B, read by a new group, and again beside ${BESIDE.rate} sends/s`,
+    title: `a burst of ${burst.count} × ${burst.size} B, read by a new group, and again beside ${BESIDE.rate} sends/s`,
     setup: 'async',
     warmShare: 0.12,
     prepare: (target) => createTopic(target.addr, BESIDE.topic, QUEUES),
-    // A job is never shortened. It is repeated for a JVM's warm-up, and the last one counts.
-    async run(target: Target, { seconds }: Effort): Promise<Figures> {
-      const end = performance.now() + 1000 * seconds;
-      for (;;) {
-        const figures = await runJob(target, `Bench${name}-${++jobs}`, burst);
-        if (performance.now() >= end) return figures;
-      }
-    },
+    warm: (target, { seconds }) => runJob(target, `Bench${name}-${++jobs}`, { ...burst, seconds }),
+    run: (target) => runJob(target, `Bench${name}-${++jobs}`, burst),
   };
 }
 

@@ -7,7 +7,6 @@ import { maxOffset, storedMessages } from '../test/interop/probe.ts';
 import type { SendOptions } from './drive.ts';
 import { type DrivenFigures, drive, driveDelays, drivePops, driveTransactions } from './drive.ts';
 import { compareKeyPops, fillKeys } from './key-pops.ts';
-import { keyQueries } from './key-queries.ts';
 import type { Limit } from './limits.ts';
 import { follow, PACED } from './paced.ts';
 import { createTopic, untilDispatched } from './requests.ts';
@@ -26,7 +25,7 @@ export interface Effort {
   seconds: number;
   warmup: number;
   rounds: number;
-  /** A JVM goes on compiling for half a minute of load, and gets up to twice as fast. */
+  /** A new JVM gets load for at least this long, and then until its rate has stopped rising. */
   jvmWarmSeconds: number;
   /** Topics of the workload with many topics. */
   manyTopics: number;
@@ -47,6 +46,8 @@ export interface Workload {
   /** This is measured beside the brokers, with the same load. */
   limit?: { kind: Limit; shape: Partial<SendOptions> };
   prepare?(target: Target, effort: Effort): Promise<void>;
+  /** A shorter form of `run` for the warm-up, if that has a fixed size. */
+  warm?(target: Target, effort: Effort): Promise<Figures>;
   run(target: Target, effort: Effort): Promise<Figures>;
 }
 
@@ -191,7 +192,6 @@ export const workloads: readonly Workload[] = [
   wholeJob('job-1k', { size: 1024, window: 64, count: 600_000 }),
   wholeJob('job-4k', { size: 4096, window: 64, count: 300_000 }),
   wholeJob('job-64k', { size: 65_536, window: 8, count: 20_000 }),
-  wholeJob('job-3s', { size: 4096, window: 64, seconds: 3 }),
   {
     name: 'latency',
     title: `from send to consumer at ${PACED.rate}/s, 1 KiB`,
@@ -213,17 +213,8 @@ export const workloads: readonly Workload[] = [
   sending('replica-sync', 'sends that wait for a slave, 8 × 64 in flight, 128 B', {}, 'replica'),
   sending('send', 'async flush, 8 × 64 in flight, 128 B', {}),
   sending('send-keys', 'the same with keys, all queues in turn', { topic: 'BenchKeys', keys: true, mixQueues: true }),
-  sending('paced', '300,000/s, 8 × 256 in flight at most', { topic: 'BenchPaced', rate: 300_000, window: 256 }),
-  sending('paced-keys', 'the same with keys, all queues in turn', {
-    topic: 'BenchPacedKeys',
-    rate: 300_000,
-    window: 256,
-    keys: true,
-    mixQueues: true,
-  }),
   sending('batch', 'async flush, batches of 32, 8 × 8 in flight', { topic: 'BenchBatch', batch: 32, window: 8 }),
   pulling('pull', 128, 500_000),
-  keyQueries,
   {
     name: 'pop',
     title: 'pop of 32 × 128 B, 8 queues, each message acknowledged by itself; 4 × 64 in flight',

@@ -27,9 +27,12 @@ export class GantrySystem implements System {
   readonly #ports: PortSource;
   readonly #dir: string;
   readonly #entry: string;
+  readonly #launcher: readonly string[];
   #started = 0;
 
-  constructor(ports: PortSource, dir: string, entry: string = GANTRY_ENTRY) {
+  /** `launcher` is the command that runs `entry`. */
+  constructor(ports: PortSource, dir: string, entry: string = GANTRY_ENTRY, launcher: string[] = [process.execPath]) {
+    this.#launcher = launcher;
     this.#ports = ports;
     this.#dir = dir;
     this.#entry = entry;
@@ -120,7 +123,7 @@ export class GantrySystem implements System {
 
   #gantry(name: string, dir: string, words: readonly string[]): Child {
     if (!existsSync(this.#entry)) throw new InteropError(`${this.#entry} is missing: npm run build`);
-    return Child.server(name, process.execPath, [this.#entry, ...words], {
+    return Child.server(name, this.#launcher[0]!, [...this.#launcher.slice(1), this.#entry, ...words], {
       cwd: dir,
       env: { ...process.env, HOME: dir, TZ: 'UTC' },
       logFile: join(dir, 'process.log'),

@@ -224,11 +224,6 @@ export function prepareOldServers(
   return { java: 'java', classPath: `${prepareJars(log, folder)}/*` };
 }
 
-/** Returns the class path of Kafka's broker and tools, which the benchmarks measure beside Gantry. */
-export function prepareKafka(log: (line: string) => void): string {
-  return `${prepareJars(log, 'peers/kafka')}/*`;
-}
-
 /** Returns the folder with the programs `nats-server` and `nats`, which the benchmarks measure beside Gantry. */
 export function prepareNats(log: (line: string) => void): string {
   const source = join(ROOT, 'test/interop/peers/nats');

@@ -1,8 +1,8 @@
-// Measures NATS JetStream and Kafka with their own generators, and Gantry with the same sizes and windows. All keep one
-// copy and answer when a message is in the page cache. Gantry also syncs twice a second, and the peers far less often.
+// Measures NATS JetStream with its own generator, and Gantry with the same sizes and windows. Both keep one
+// copy and answer when a message is in the page cache. Gantry also syncs twice a second, and NATS far less often.
 
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { cpuMicros } from '../src/cli/bench/index.ts';
@@ -10,7 +10,7 @@ import { Child } from '../test/interop/child.ts';
 import { untilReady } from '../test/interop/java-system.ts';
 import type { Ports } from '../test/interop/ports.ts';
 import type { System } from '../test/interop/system.ts';
-import { prepareKafka, prepareNats } from '../test/interop/toolchain.ts';
+import { prepareNats } from '../test/interop/toolchain.ts';
 import { until } from '../test/interop/wait.ts';
 import { drive, withPeakMemory } from './drive.ts';
 import type { WorkloadResult } from './report.ts';
@@ -23,7 +23,6 @@ interface Shape {
   conns: number;
   window: number;
   size: number;
-  batch: number;
   queues: number;
 }
 
@@ -41,54 +40,38 @@ interface RunningPeer {
 
 type Say = (line: string) => void;
 
-export interface Peer {
-  name: string;
-  shapes: readonly Shape[];
-  isJvm: boolean;
-  start(dir: string, ports: Ports, say: Say): Promise<RunningPeer>;
-}
-
 /** A stream of NATS is one sequence, as one queue is. */
-export const NATS: Peer = {
-  name: 'NATS',
-  shapes: [
-    { name: 'nats-64x1', conns: 64, window: 1, size: 1024, batch: 1, queues: 1 },
-    { name: 'nats-128', conns: 8, window: 64, size: 128, batch: 1, queues: 1 },
-    { name: 'nats-4k', conns: 8, window: 64, size: 4096, batch: 1, queues: 1 },
-  ],
-  isJvm: false,
-  start: startNats,
-};
+const SHAPES: readonly Shape[] = [
+  { name: 'nats-64x1', conns: 64, window: 1, size: 1024, queues: 1 },
+  { name: 'nats-128', conns: 8, window: 64, size: 128, queues: 1 },
+  { name: 'nats-4k', conns: 8, window: 64, size: 4096, queues: 1 },
+];
 
-/** Kafka's generator has one connection. With one partition, a request holds one batch. */
-export const KAFKA: Peer = {
-  name: 'Kafka',
-  shapes: [
-    { name: 'kafka-1k', conns: 1, window: 64, size: 1024, batch: 1, queues: 1 },
-    { name: 'kafka-4k', conns: 1, window: 64, size: 4096, batch: 1, queues: 1 },
-    { name: 'kafka-batch', conns: 1, window: 5, size: 128, batch: 110, queues: 1 },
-  ],
-  isJvm: true,
-  start: startKafka,
-};
-
-export async function measurePeer(
-  peer: Peer,
-  { gantry, ports, base, effort, say }: { gantry: System; ports: Ports; base: string; effort: Effort; say: Say },
-): Promise<WorkloadResult[]> {
-  const dir = join(base, `peer-${peer.name}`);
+export async function measureNats({
+  gantry,
+  ports,
+  base,
+  effort,
+  say,
+}: {
+  gantry: System;
+  ports: Ports;
+  base: string;
+  effort: Effort;
+  say: Say;
+}): Promise<WorkloadResult[]> {
+  const dir = join(base, 'nats');
   mkdirSync(dir, { recursive: true });
   const results: WorkloadResult[] = [];
   const own = await startShared(gantry, 'async', join(dir, 'gantry'));
   let running: RunningPeer | undefined;
   try {
-    running = await peer.start(dir, ports, say);
+    running = await startNats(dir, ports, say);
     const { pid } = running.server;
     await own.run(() => createTopic(own.addr, SEND.topic, 1));
-    for (const [i, shape] of peer.shapes.entries()) {
-      const { name, conns, window, size, batch } = shape;
-      const warmup = peer.isJvm ? effort.jvmWarmSeconds * (i === 0 ? 1 : 0.25) : effort.warmup;
-      const theirs = await measureLoad(pid, running.load(shape), { ...effort, warmup });
+    for (const shape of SHAPES) {
+      const { name, conns, window, size } = shape;
+      const theirs = await measureLoad(pid, running.load(shape), effort);
       process.kill(pid, 'SIGSTOP');
       execFileSync('sync', ['--file-system', dir]);
       const ours: Figures[] = [];
@@ -97,9 +80,9 @@ export async function measurePeer(
         ours.push(sendFigures(await own.run(() => drive('send', options, undefined))));
       }
       process.kill(pid, 'SIGCONT');
-      const title = `${conns} × ${window} in flight, ${batch > 1 ? `batches of ${batch} × ` : ''}${size} B`;
-      results.push({ name, title, java: [], gantry: ours, others: { [peer.name]: theirs } });
-      say(`${name}: ${peer.name} ${JSON.stringify(theirs)}, Gantry ${JSON.stringify(ours)}`);
+      const title = `${conns} × ${window} in flight, ${size} B`;
+      results.push({ name, title, java: [], gantry: ours, others: { NATS: theirs } });
+      say(`${name}: NATS ${JSON.stringify(theirs)}, Gantry ${JSON.stringify(ours)}`);
     }
   } finally {
     await running?.server.kill();
@@ -157,50 +140,6 @@ async function startNats(dir: string, ports: Ports, say: Say): Promise<RunningPe
     const stream = ['--create', '--storage=file', '--replicas=1', '--maxbytes=6GB'];
     const args = [`--server=127.0.0.1:${port}`, 'bench', 'js', 'pub', ...mode, 'bench', ...amount, ...stream];
     return { generator: Child.server('nats bench', join(programs, 'nats'), args, options('generator')), stored };
-  };
-  return { server, load };
-}
-
-async function startKafka(dir: string, ports: Ports, say: Say): Promise<RunningPeer> {
-  const jvm = [`-Duser.home=${dir}`, '-Djava.net.preferIPv4Stack=true', '-cp', prepareKafka(say)];
-  const port = await ports.take();
-  const address = `127.0.0.1:${port}`;
-  const controller = `127.0.0.1:${port + 1}`;
-  const conf = join(dir, 'server.properties');
-  const settings = [
-    'process.roles=broker,controller',
-    'node.id=1',
-    `controller.quorum.voters=1@${controller}`,
-    `listeners=PLAINTEXT://${address},CONTROLLER://${controller}`,
-    'controller.listener.names=CONTROLLER',
-    `log.dirs=${join(dir, 'logs')}`,
-    // The broker must outlast the time in which it is paused.
-    'broker.session.timeout.ms=300000',
-  ];
-  writeFileSync(conf, settings.join('\n'));
-  const format = ['kafka.tools.StorageTool', 'format', '-t', 'Z2FudHJ5LWJlbmNobWFyaw', '-c', conf];
-  execFileSync('java', ['-XX:TieredStopAtLevel=1', ...jvm, ...format], { stdio: 'pipe' });
-  // Kafka's start script sets this heap and collector.
-  const heap = ['-Xms1G', '-Xmx1G', '-XX:+UseG1GC', '-XX:MaxGCPauseMillis=20'];
-  const server = Child.server('Kafka', 'java', [...heap, ...jvm, 'kafka.Kafka', conf], {
-    logFile: join(dir, 'server.log'),
-  });
-  const load = ({ name, window, size, batch }: Shape): PeerLoad => {
-    // Kafka's default of 16 KiB for a batch holds about 110 messages of 128 B.
-    const single = ['batch.size=0', 'linger.ms=0', 'buffer.memory=1048576'];
-    const inFlight = `max.in.flight.requests.per.connection=${window}`;
-    const properties = [`bootstrap.servers=${address}`, 'acks=1', 'enable.idempotence=false', inFlight];
-    const args = [
-      ...['org.apache.kafka.tools.ProducerPerformance', '--topic', name, '--record-size', `${size}`],
-      ...['--num-records', '2000000000', '--throughput', '-1', '--reporting-interval', '100'],
-      ...['--command-property', ...properties, ...(batch === 1 ? single : [])],
-    ];
-    const logFile = join(dir, `${name}.log`);
-    const generator = Child.server('ProducerPerformance', 'java', [...jvm, ...args], { logFile });
-    // The generator prints how many messages were acknowledged since its last line.
-    const stored = async (): Promise<number> =>
-      [...readFileSync(logFile, 'utf8').matchAll(/^(\d+) records sent/gm)].reduce((sum, [, n]) => sum + Number(n), 0);
-    return { generator, stored };
   };
   return { server, load };
 }
