@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { SeededRandom } from '../../common/index.ts';
 import { Sql92Filter } from './sql92-filter.ts';
 
 interface Table {
@@ -72,4 +73,19 @@ test('an expression that nests without end is refused, one with very many terms 
   assert.throws(() => new Sql92Filter(`${'('.repeat(200_000)}a${')'.repeat(200_000)}`), { code: 'SUBSCRIPTION' });
   const many = new Sql92Filter(Array.from({ length: 20_000 }, (_, i) => `a <> ${i + 2}`).join(' AND '));
   assert.equal(many.matches(Buffer.from('a\u00011\u0002'), 0, 4), true);
+});
+
+test('the search for a few names finds what the pass over all properties finds, also in malformed ones', () => {
+  const random = new SeededRandom(3);
+  const pieces = ['a', 'b', 'aba', 'aba\u0001', 'a\u0001', '\u0001', '\u0002', '\u0002'];
+  for (const expression of ["aba = 'a'", "a = 'b' OR aba IS NULL", 'a = aba']) {
+    const few = new Sql92Filter(expression);
+    const many = new Sql92Filter(`(${expression}) AND x IS NULL AND y IS NULL AND z IS NULL`);
+    for (let i = 0; i < 20_000; i++) {
+      const bytes = Buffer.from(Array.from({ length: 12 }, () => pieces[random.int(pieces.length)]).join(''));
+      const start = random.int(4);
+      const end = bytes.length - random.int(4);
+      assert.equal(few.verdict(bytes, start, end), many.verdict(bytes, start, end), bytes.toString('hex', start, end));
+    }
+  }
 });

@@ -1,4 +1,4 @@
-// Compiles an SQL92 expression to closures that run on a record's property bytes. One pass finds the needed values as
+// Compiles an SQL92 expression to closures that run on a record's property bytes. The needed values are found as
 // byte ranges. Only rare cases allocate: comparing two properties, and numbers with exponents.
 //
 // SQL's three-valued logic has a fourth result here: FAIL, for a Java exception. It ends the evaluation with no match.
@@ -22,6 +22,8 @@ const NAME_END = 0x01;
 const PAIR_END = 0x02;
 /** If an IN has at least this many alternatives, a set is faster than a linear search. */
 const MANY_TEXTS = 12;
+/** For up to this many properties, a search for each is faster than one pass over all. */
+const FEW_NAMES = 3;
 const EMPTY = new Uint8Array(0);
 
 /**
@@ -39,6 +41,7 @@ class Properties {
   #first: Int32Array = new Int32Array(0);
   #next: Int32Array = new Int32Array(0);
 
+  #shifts: Uint8Array[] = [];
   readonly #slots = new Map<string, number>();
 
   slot(name: string): number {
@@ -48,6 +51,7 @@ class Properties {
   /** Builds the tables for `scan`. It must be called once, after all names have got their slots. */
   seal(): void {
     const count = this.names.length;
+    if (count <= FEW_NAMES) this.#shifts = this.names.map(shiftsFor);
     this.starts = new Int32Array(count);
     this.ends = new Int32Array(count);
     this.#next = new Int32Array(count);
@@ -62,8 +66,12 @@ class Properties {
   /** Reads properties as RocketMQ does: a pair needs a name and a value, and the last duplicate wins. */
   scan(bytes: Uint8Array, start: number, end: number): void {
     this.bytes = bytes;
-    this.ends.fill(0);
     const { names } = this;
+    if (names.length <= FEW_NAMES) {
+      for (let slot = 0; slot < names.length; slot++) this.#search(slot, bytes, start, end);
+      return;
+    }
+    this.ends.fill(0);
     const longest = this.#first.length;
     let at = start;
     while (at < end) {
@@ -90,11 +98,35 @@ class Properties {
     }
   }
 
+  /** Searches backwards for one name by Horspool's method, which looks at few of the bytes. */
+  #search(slot: number, bytes: Uint8Array, start: number, end: number): void {
+    const name = this.names[slot]!;
+    const shifts = this.#shifts[slot]!;
+    const { length } = name;
+    const first = name[0];
+    for (let at = (end - length - 2) | 0; at >= start; at -= shifts[bytes[at]!]!) {
+      if (bytes[at] !== first || bytes[at + length] !== NAME_END || bytes[at + length + 1] === PAIR_END) continue;
+      if ((at > start && bytes[at - 1] !== PAIR_END) || !sameBytes(name, 0, bytes, at, length)) continue;
+      this.starts[slot] = at + length + 1;
+      this.ends[slot] = indexOfByte(bytes, PAIR_END, at + length + 1, end);
+      return;
+    }
+    this.ends[slot] = 0;
+  }
+
   text(slot: number): string {
     const { bytes } = this;
     const start = this.starts[slot]!;
     return Buffer.from(bytes.buffer, bytes.byteOffset + start, this.ends[slot]! - start).toString('utf8');
   }
+}
+
+/** Returns, for each byte, how far before it the name with its separator can begin at the nearest. */
+function shiftsFor(name: Uint8Array): Uint8Array {
+  const pattern = [...name, NAME_END].slice(0, 255);
+  const shifts = new Uint8Array(256).fill(pattern.length);
+  for (let i = pattern.length - 1; i > 0; i--) shifts[pattern[i]!] = i;
+  return shifts;
 }
 
 /** A compiled expression. RocketMQ calls it SqlFilter. */
