@@ -133,3 +133,19 @@ test('a read from the disk is one of a file whose system does not read ahead by 
   release();
   assert.deepEqual(asked, ['no more', 'read']);
 });
+
+test('the default rate does not hold up reads while the clock stands still, but does if they take time', () => {
+  const endedReads = (msForEach: number): number => {
+    const { clock, file, release } = rig();
+    const lane = new ReadLane({ clock, maxBytes: 200, bytesPerSecond: 1000, adapts: true });
+    lane.wroteAt = clock.monotonic();
+    let ended = 0;
+    for (let i = 0; i < 10; i++) lane.read(file, new Uint8Array(100), 100, 0, () => ended++);
+    for (let i = 0; i < 10; i++) {
+      clock.advance(msForEach);
+      release();
+    }
+    return ended;
+  };
+  assert.deepEqual([endedReads(0), endedReads(1)], [10, 1]);
+});

@@ -210,7 +210,13 @@ export class ReadLane {
     this.count++;
     const length = gatheredBytes(ranges);
     const bytes = target ?? this.#buffers.take(length);
+    const beganAt = this.#clock.monotonic();
     const ended: DoneBytes = (error, got) => {
+      // A read that took no time has delayed no send. A test's clock that stands still would never earn its cost back.
+      if (this.#deps.adapts && this.#clock.monotonic() === beganAt) {
+        this.#allowed += cost;
+        this.#resting = false;
+      }
       if (this.isClosed) file.close();
       file.unpin();
       this.#reads--;
