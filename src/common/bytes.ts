@@ -76,6 +76,13 @@ export function writeDigits(value: number, target: Uint8Array, at: number): numb
   return end;
 }
 
+/** Works like `String` for a number such as a time in ms. V8 formats one above 2^31 as a double, which is slow. */
+export function longText(value: number): string {
+  if (value < 1e9 || !Number.isSafeInteger(value)) return `${value}`;
+  const low = (value % 1e9) | 0;
+  return `${((value - low) / 1e9) | 0}${`${low}`.padStart(9, '0')}`;
+}
+
 /**
  * Returns whether two ranges hold the same bytes. It is meant for names and keys: below about 100 bytes, a loop is
  * faster than a native call.

@@ -66,3 +66,29 @@ export function sameEntries<K, V>(a: ReadonlyMap<K, V>, b: ReadonlyMap<K, V>): b
   for (const [key, value] of a) if (b.get(key) !== value) return false;
   return true;
 }
+
+const MAX_MEMOIZED = 4096;
+const MAX_MEMOIZED_LENGTH = 512;
+
+/**
+ * Memoizes a function of two names. It is meant for keys of maps: V8 must flatten and hash a string that was just
+ * joined, which costs much more than two look-ups with known strings.
+ */
+export function memoizeByNames<T>(make: (first: string, second: string) => T): (first: string, second: string) => T {
+  const known = new Map<string, Map<string, T>>();
+  let count = 0;
+  return (first, second) => {
+    const found = known.get(first)?.get(second);
+    if (found !== undefined) return found;
+    const made = make(first, second);
+    if (first.length + second.length > MAX_MEMOIZED_LENGTH) return made;
+    if (++count % MAX_MEMOIZED === 0) known.clear();
+    innerMap(known, first).set(second, made);
+    return made;
+  };
+}
+
+/** Shortens a short list. Setting its length would call into V8's runtime, and give up its memory. */
+export function shorten(list: unknown[], length: number): void {
+  while (list.length > length) list.pop();
+}

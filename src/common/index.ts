@@ -8,6 +8,7 @@ export {
   copyBytes,
   endOfData,
   indexOfByte,
+  longText,
   peekI64,
   readI64,
   sameBytes,
@@ -26,9 +27,11 @@ export {
   innerMap,
   innerSet,
   lazy,
+  memoizeByNames,
   removeInner,
   sameEntries,
   setNewest,
+  shorten,
   sumBy,
 } from './collections.ts';
 export { coreLimit } from './core-limit.ts';

@@ -83,3 +83,16 @@ test('headers of one length and different shapes are all known', () => {
   );
   assert.deepEqual(known, [false, false, true, true]);
 });
+
+test('an interned name is the text of its field, however many names there are', () => {
+  const view = new HeaderView();
+  const layouts = new HeaderLayouts();
+  const odd = ['', '订单', 'a"b', 'x'.repeat(300)];
+  for (let i = 1; i < 30_000; i++) {
+    const topic = odd[i % 100] ?? `T${random.int(12_000)}`;
+    const bytes = Buffer.from(header(i, { topic }));
+    decodeJsonHeader(bytes, 0, bytes.length, view, layouts);
+    assert.equal(view.name('topic'), topic);
+  }
+  assert.throws(() => view.name('consumerGroup'), /<consumerGroup> is null/);
+});

@@ -24,8 +24,10 @@
 import type { HeaderView } from './header-view.ts';
 import { TextMask } from './text-mask.ts';
 
-/** The cache has this many slots. The length of a header chooses its slot. */
-const SLOTS = 128;
+/** The cache has this many slots. */
+const SLOTS = 256;
+/** Most clients begin a header with `{"code":`, so its first digit is here. */
+const CODE_AT = 8;
 /** Headers of one length can differ in shape, such as a longer topic with a shorter queue id. The oldest layout goes. */
 const MAX_LAYOUTS_PER_SLOT = 4;
 const MAX_HEADER_BYTES = 2048;
@@ -161,7 +163,7 @@ export class HeaderLayouts {
 
   /** Fills `view` if the header is a known one. */
   read(buffer: Buffer, start: number, end: number, view: HeaderView): boolean {
-    const layouts = this.#layouts[(end - start) & (SLOTS - 1)]!;
+    const layouts = this.#layouts[slotOf(buffer, start, end)]!;
     for (let i = 0; i < layouts.length; i++) {
       const layout = layouts[i]!;
       if (layout.length === end - start && layout.read(buffer, view.wordsOf(buffer), start, view)) return true;
@@ -171,7 +173,7 @@ export class HeaderLayouts {
 
   /** Caches an unknown header that was just scanned into `view`. */
   note(buffer: Buffer, start: number, end: number, view: HeaderView): void {
-    const slot = (end - start) & (SLOTS - 1);
+    const slot = slotOf(buffer, start, end);
     const unknown = this.#unknown[slot]!++;
     if (unknown > MAX_MISSES && unknown % MAX_MISSES !== 0) return;
     const layouts = this.#layouts[slot]!;
@@ -181,4 +183,12 @@ export class HeaderLayouts {
     if (!isPlain || end - start > MAX_HEADER_BYTES) return;
     if (layouts.unshift(new HeaderLayout(buffer, start, end, view)) > MAX_LAYOUTS_PER_SLOT) layouts.pop();
   }
+}
+
+/**
+ * The length of a header chooses its slot. Sends (310, 320) have half of the slots to themselves: with properties that
+ * differ they have countless shapes, which would evict those of pulls, pops and acknowledgements.
+ */
+function slotOf(buffer: Buffer, start: number, end: number): number {
+  return (2 * (end - start) + (buffer[start + CODE_AT] === ZERO + 3 ? 1 : 0)) & (SLOTS - 1);
 }

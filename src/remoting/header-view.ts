@@ -1,7 +1,7 @@
 // Shows a frame's header as ranges over the received bytes. Fields are decoded only on demand. header-scanner.ts and
 // binary-header.ts reuse one object for all frames.
 
-import { GantryError, setOwn, viewOf } from '../common/index.ts';
+import { ByteTable, GantryError, setOwn, viewOf } from '../common/index.ts';
 import { LANGUAGE_NAMES, LanguageCode } from './codes.ts';
 import type { HeaderLayout } from './header-layouts.ts';
 import { unescapeText } from './json-unescape.ts';
@@ -15,7 +15,12 @@ const EMPTY = Buffer.alloc(0);
 const KEPT_BYTES = 65_536;
 /** A number holds this many digits without losing precision. */
 const SAFE_DIGITS = 15;
+const MAX_NAMES = 8192;
+const MAX_NAME_BYTES = 255;
 const I64_MAX = 0x7fff_ffff_ffff_ffffn;
+
+let names = new ByteTable<string>();
+let nameCount = 0;
 
 /**
  * The header of the current frame, valid as long as `buffer` is. Each of the `count` fields is a key range and a value
@@ -164,6 +169,23 @@ export class HeaderView {
     const value = this.get(name);
     if (value === undefined) throw missing(name);
     return value;
+  }
+
+  /**
+   * @internal Works like `required`, for a topic or group. It interns the name, so the many maps that a request consults
+   * need not hash it, and mostly compare only its address.
+   */
+  name(field: string): string {
+    const index = this.parsed === undefined ? this.indexOf(field) : -1;
+    if (index < 0 || this.escaped[index] === 1) return this.required(field);
+    const start = this.valueStart(index);
+    const end = this.valueEnd(index);
+    const known = names.find(this.buffer, start, end);
+    if (known !== undefined) return known;
+    const text = this.valueAt(index);
+    if (++nameCount % MAX_NAMES === 0) names = new ByteTable();
+    if (end - start <= MAX_NAME_BYTES) names.add(text, this.buffer.subarray(start, end));
+    return text;
   }
 
   /** Reads a field as an i32. @throws GantryError HEADER if absent or not a number. */

@@ -6,7 +6,7 @@
 // Others stay empty, as they do in RocketMQ: GROUP_GET_FROM_DISK_..., BROKER_GET_FROM_DISK_..., DLQ_PUT_NUMS and
 // COMMERCIAL_...
 
-import { type Clock, InTurns, MINUTE_MS, type Timer } from '../../common/index.ts';
+import { type Clock, InTurns, MINUTE_MS, memoizeByNames, type Timer } from '../../common/index.ts';
 import { isLightQueue, LIGHT_QUEUE_PREFIX, SCHEDULE_TOPIC } from '../../protocol/index.ts';
 
 /** Totals since startup. */
@@ -306,7 +306,7 @@ export class TrafficStats {
    * `enableLmqStats` is on.
    */
   groupKey(topic: string, group: string): string {
-    return `${this.#shown(topic)}@${this.#shown(group)}`;
+    return joinedKey(this.#shown(topic), this.#shown(group));
   }
 
   #shown(name: string): string {
@@ -404,3 +404,5 @@ function addTo(count: TrafficCount, bytes: number): void {
   count.bytes += bytes;
   count.requests++;
 }
+
+const joinedKey = memoizeByNames((topic, group) => `${topic}@${group}`);

@@ -2,7 +2,7 @@
 // acknowledgements. Both are JSON with sorted names and no nulls. RocketMQ calls this PopCheckPoint, AckMsg and
 // BatchAckMsg.
 
-import { attempt, isJsonObject } from '../../common/index.ts';
+import { attempt, isJsonObject, longText } from '../../common/index.ts';
 import { wholeNumber, wholeNumbers } from './java-numbers.ts';
 
 /** What one pop has taken from one queue. */
@@ -84,17 +84,17 @@ export function rePutTimesOf(ck: PopCheckPoint): number {
 // --- Ids (UNIQ_KEY)
 
 export function ckUniqueId(ck: PopCheckPoint): string {
-  return `${ck.topic}@${ck.queueId}@${ck.startOffset}@${ck.group}@${ck.popTime}@${ck.brokerName}@ck`;
+  return `${ck.topic}@${ck.queueId}@${ck.startOffset}@${ck.group}@${longText(ck.popTime)}@${ck.brokerName}@ck`;
 }
 
 /** Returns the unique id of a single acknowledgement, or of a client's batch. */
 export function ackUniqueId(ack: AckMsg): string {
-  return `${ack.topic}@${ack.queueId}@${ack.ackOffset}@${ack.group}@${ack.popTime}@${ack.brokerName}@ack`;
+  return `${ack.topic}@${ack.queueId}@${ack.ackOffset}@${ack.group}@${longText(ack.popTime)}@${ack.brokerName}@ack`;
 }
 
 /** Returns the unique id of a batch from the merge buffer. */
 export function batchAckUniqueId(ack: BatchAckMsg): string {
-  return `${ack.topic}@${ack.queueId}@[${ack.ackOffsets.join(', ')}]@${ack.group}@${ack.popTime}@bAck`;
+  return `${ack.topic}@${ack.queueId}@[${ack.ackOffsets.join(', ')}]@${ack.group}@${longText(ack.popTime)}@bAck`;
 }
 
 /**
@@ -102,7 +102,7 @@ export function batchAckUniqueId(ack: BatchAckMsg): string {
  * collide.
  */
 export function mergeKey(of: PopCheckPoint | AckMsg): string {
-  return `${of.topic}@${of.group}@${of.queueId}@${of.startOffset}@${of.popTime}@${of.brokerName}`;
+  return `${of.topic}@${of.group}@${of.queueId}@${of.startOffset}@${longText(of.popTime)}@${of.brokerName}`;
 }
 
 // --- JSON
@@ -121,8 +121,8 @@ export function encodeCheckPoint(ck: PopCheckPoint): string {
   const lease = ck.isLease === true ? '"gl":true,' : '';
   const rePut = ck.rePutTimes === undefined ? '' : `"rp":${text(ck.rePutTimes)},`;
   return (
-    `{"bm":${bitMap},${nameField(brokerName)}"c":${text(group)},${diffs}${error}${failed}${lease}"it":${invisibleTimeMs},"n":${num},"pt":${popTime},` +
-    `"q":${queueId},"reviveTime":${reviveTimeOf(ck)},"ro":${ck.reviveOffset},${rePut}"so":${ck.startOffset},"sp":${ck.suspend},"t":${text(ck.topic)}}`
+    `{"bm":${bitMap},${nameField(brokerName)}"c":${text(group)},${diffs}${error}${failed}${lease}"it":${invisibleTimeMs},"n":${num},"pt":${longText(popTime)},` +
+    `"q":${queueId},"reviveTime":${longText(reviveTimeOf(ck))},"ro":${ck.reviveOffset},${rePut}"so":${ck.startOffset},"sp":${ck.suspend},"t":${text(ck.topic)}}`
   );
 }
 
@@ -135,7 +135,7 @@ export function encodeBatchAckMsg(ack: BatchAckMsg): string {
 }
 
 function tailOfAck({ brokerName, group, popTime, queueId, startOffset, topic }: AckMsg): string {
-  return `${nameField(brokerName)}"c":${text(group)},"pt":${popTime},"q":${queueId},"so":${startOffset},"t":${text(topic)}}`;
+  return `${nameField(brokerName)}"c":${text(group)},"pt":${longText(popTime)},"q":${queueId},"so":${startOffset},"t":${text(topic)}}`;
 }
 
 function parseObject(json: string): Record<string, unknown> | undefined {

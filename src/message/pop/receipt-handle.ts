@@ -34,7 +34,7 @@ const ORDER_WORDS = 4;
  * Parses a handle, or returns a text that says what is wrong with it. Unlike RocketMQ, it refuses numbers beyond 2^53.
  */
 export function parseReceiptHandle(text: string, orderFirst = false): ReceiptHandle | string {
-  const parts = text.split(' ');
+  const parts = wordsOf(text);
   // As Java's split does, this drops empty parts at the end, unless the text has no blank at all.
   while (parts.length > 1 && parts.at(-1) === '') parts.pop();
   const { length } = parts;
@@ -62,6 +62,18 @@ export function parseReceiptHandle(text: string, orderFirst = false): ReceiptHan
     queueId: queueId !== undefined && isJavaInt(queueId) ? Number(queueId) : -1,
     queueOffset: safeLong(queueOffset ?? ''),
   };
+}
+
+/** Works like `split`, which calls into V8's runtime and costs several times as much. */
+function wordsOf(text: string): string[] {
+  const words: string[] = [];
+  let start = 0;
+  for (let end = text.indexOf(' '); end >= 0; end = text.indexOf(' ', start)) {
+    words.push(text.slice(start, end));
+    start = end + 1;
+  }
+  words.push(text.slice(start));
+  return words;
 }
 
 export function receiptHandleText(handle: ReceiptHandle): string {

@@ -17,7 +17,7 @@
 // A line has a single timer for its earliest deadline, and waking a request does not cancel it. The request of a busy
 // consumer waits and is woken thousands of times a second, and so needs no new timer each time.
 
-import { type Clock, InTurns, type Timer, TimeSlice } from '../../../common/index.ts';
+import { type Clock, InTurns, shorten, type Timer, TimeSlice } from '../../../common/index.ts';
 import { Polling, type PollingLimits, type PollingRequest, type WaitingRequest } from './waiting-request.ts';
 
 /** As RocketMQ does, we answer a pop this many ms before its deadline, so that its client doesn't give up first. */
@@ -144,7 +144,7 @@ export class WaitingRoom<R extends WaitingRequest, K> {
       if (test(wait.request, argument)) this.#wake(line, wait.request);
       else waits[kept++] = wait;
     }
-    waits.length = kept;
+    shorten(waits, kept);
   }
 
   /** Immediately ends the waits that `test` selects. Their requests run again if their clients are still connected. */

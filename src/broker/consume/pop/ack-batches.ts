@@ -4,6 +4,7 @@
 //
 // Only the first request is parsed completely. The following ones are compared with it, and only their offset is read.
 
+import { shorten } from '../../../common/index.ts';
 import type { ReceiptHandle } from '../../../message/index.ts';
 import { type Channel, type HeaderView, type Request, ResponseCode } from '../../../remoting/index.ts';
 import { ackCode, sendAnswer } from '../../base/requests/connection-answers.ts';
@@ -60,9 +61,12 @@ export class AckBatches {
   }
 
   /** Creates the entry for a request that was checked. */
-  begin(request: Request, group: string, topic: string, queueId: number, handle: ReceiptHandle): PendingAck {
+  begin(
+    { group, topic, queueId }: Omit<AckedPop, 'handleStart'>,
+    handle: ReceiptHandle,
+    extraInfo: string,
+  ): PendingAck {
     const { store } = this.#context;
-    const { header } = request;
     const pending = this.#free.pop() ?? new PendingAck();
     pending.group = group;
     pending.topic = topic;
@@ -70,7 +74,7 @@ export class AckBatches {
     pending.handle = handle;
     pending.minOffset = store.minOffsetInQueue(topic, queueId);
     pending.maxOffset = store.maxOffsetInQueue(topic, queueId);
-    pending.handleStart = handleStartOf(header.required('extraInfo'));
+    pending.handleStart = handleStartOf(extraInfo);
     this.#pending.push(pending);
     return pending;
   }
@@ -91,9 +95,9 @@ export class AckBatches {
     this.#pending = [];
     for (const pending of all) {
       this.#store(pending);
-      pending.offsets.length = 0;
-      pending.channels.length = 0;
-      pending.opaques.length = 0;
+      shorten(pending.offsets, 0);
+      shorten(pending.channels, 0);
+      shorten(pending.opaques, 0);
       if (this.#free.length < KEPT) this.#free.push(pending);
     }
   }

@@ -78,8 +78,8 @@ export class AckMessageProcessor {
       return this.#ackInOrder(request, this.#ordered);
     }
     const { pop, store, topics } = this.#context;
-    const group = header.required('consumerGroup');
-    const topic = header.required('topic');
+    const group = header.name('consumerGroup');
+    const topic = header.name('topic');
     const queueId = header.int('queueId');
     const extraInfo = header.required('extraInfo');
     const offset = header.long('offset');
@@ -120,11 +120,12 @@ export class AckMessageProcessor {
       request.respond(ResponseCode.MESSAGE_ILLEGAL, noReviveQueue(reviveQueueId));
       return;
     }
-    if (pop.checkPoints.acknowledgeInMemory({ group, topic, queueId, handle }, [offset])) {
+    const receipt = { group, topic, queueId, handle };
+    if (pop.checkPoints.acknowledgeInMemory(receipt, [offset])) {
       request.respond(ResponseCode.SUCCESS);
       return;
     }
-    this.#turn.add(this.#turn.begin(request, group, topic, queueId, handle), request, offset);
+    this.#turn.add(this.#turn.begin(receipt, handle, extraInfo), request, offset);
   }
 
   #ackInOrder(request: Request, receipt: Receipt): void {

@@ -96,8 +96,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
 
   #handle(request: Request): void {
     const { header } = request;
-    const group = header.required('consumerGroup');
-    const topic = header.required('topic');
+    const group = header.name('consumerGroup');
+    const topic = header.name('topic');
     const filter = this.#filters.of(topic, header.get('exp'), header.get('expType'), request.channel);
     const isOrder = header.bool('order', false);
     const order = isOrder ? header.get('gantryOrder') : undefined;

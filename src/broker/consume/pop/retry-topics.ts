@@ -1,5 +1,6 @@
 // Names and creates the retry topics that hold the messages that a group has popped from a topic and not acknowledged.
 
+import { memoizeByNames } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../../protocol/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
@@ -14,14 +15,18 @@ export interface RetryTopicDependencies {
   readonly topics: TopicConfigManager;
 }
 
+const namesOf = memoizeByNames((topic, group) => ({
+  v1: popRetryTopicV1(topic, group),
+  v2: popRetryTopicV2(topic, group),
+}));
+
 /**
  * Returns the names of the retry topics, beginning with the one that new retries go to. Unlike in RocketMQ, the V2
  * topic is read even if enableRetryTopicV2 is off: the setting may have been on earlier, and a message whose properties
  * have no room for ORIGIN_GROUP always goes there.
  */
 export function retryTopicsToRead(config: BrokerConfig, topic: string, group: string): string[] {
-  const v1 = popRetryTopicV1(topic, group);
-  const v2 = popRetryTopicV2(topic, group);
+  const { v1, v2 } = namesOf(topic, group);
   if (!config.enableRetryTopicV2) return [v1, v2];
   return config.retrieveMessageFromPopRetryTopicV1 ? [v2, v1] : [v2];
 }

@@ -3,7 +3,7 @@
 // and the check point until one second earlier. Their properties are written from a fixed template, which gives the
 // same bytes as RocketMQ's buildCkMsg and appendAck.
 
-import type { Clock, Random } from '../../../common/index.ts';
+import { type Clock, longText, type Random } from '../../../common/index.ts';
 import {
   ACK_TAG,
   ACK_TIME_INTERVAL_MS,
@@ -158,7 +158,7 @@ export class RevivePut {
       return false;
     }
     const now = clock.now();
-    let properties = `TIMER_DELIVER_MS\u0001${due}\u0002UNIQ_KEY\u0001${uniqKey}\u0002TAGS\u0001${tag}\u0002`;
+    let properties = `TIMER_DELIVER_MS\u0001${longText(due)}\u0002UNIQ_KEY\u0001${uniqKey}\u0002TAGS\u0001${tag}\u0002`;
     const isLater = due > now;
     if (isLater) {
       const out = timerSlotOf(this.#deps, due, now);
@@ -167,7 +167,7 @@ export class RevivePut {
         result.reason = out.reason;
         return false;
       }
-      properties = `REAL_TOPIC\u0001${this.topic}\u0002${properties}TIMER_OUT_MS\u0001${out}\u0002REAL_QID\u0001${reviveQueueId}\u0002`;
+      properties = `REAL_TOPIC\u0001${this.topic}\u0002${properties}TIMER_OUT_MS\u0001${longText(out)}\u0002REAL_QID\u0001${reviveQueueId}\u0002`;
     }
     const room = UNIT_BYTES * (body.length + properties.length);
     if (room > this.#scratch.length) this.#scratch = Buffer.alloc(2 * room);

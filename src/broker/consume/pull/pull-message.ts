@@ -106,7 +106,7 @@ export class PullMessageProcessor {
       this.#pull(request, way, mapped);
       return;
     }
-    const group = header.required('consumerGroup');
+    const group = header.name('consumerGroup');
     const { queueId } = logic.leader;
     const asked = { group, askedTopic: detail.topic, queueId, channel: request.channel };
     if (!this.#context.delivery.permits(request, way, asked)) return;
@@ -140,8 +140,8 @@ export class PullMessageProcessor {
   #pull(request: Request, way: ReadWay, mapped: MappedPull | undefined): void {
     const { header } = request;
     const { config, delivery } = this.#context;
-    const group = header.required('consumerGroup');
-    const topic = header.required('topic');
+    const group = header.name('consumerGroup');
+    const topic = header.name('topic');
     const queueId = mapped === undefined ? header.int('queueId') : mapped.item.queueId;
     const offset = mapped === undefined ? header.long('queueOffset') : mapped.queueOffset;
     const maxMsgNums = header.int('maxMsgNums');
