@@ -32,7 +32,7 @@ const WARM_SECONDS = 6;
 const UNREACHED = { sendMessages: 1e8, sendBytes: 1e11 };
 
 export const FEATURES: readonly Feature[] = [
-  { name: 'acl', sizes: [128, 1024], conf: () => ACL_CONF, security: { credentials: SHOP } },
+  { name: 'acl', sizes: [1024], conf: () => ACL_CONF, security: { credentials: SHOP } },
   {
     name: 'acl-stateful',
     sizes: [128, 1024],

@@ -90,7 +90,7 @@ function filtering(perQueue: number, expressionType: string, subscription: strin
   };
 }
 
-function dueTimers(count: number): SharedLogWorkload {
+export function dueTimers(count: number): SharedLogWorkload {
   let rounds = 0;
   return {
     name: 'timers',
@@ -150,6 +150,5 @@ export function pickedReads(count: number): SharedLogWorkload[] {
       assert.equal((await ask(connection, RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, query)).code, ResponseCode.SUCCESS);
       return 1;
     }),
-    dueTimers(count / 10),
   ];
 }

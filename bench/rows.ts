@@ -22,6 +22,7 @@ import { measureEcho, measureLoop, measureWrite } from './limits.ts';
 import { measureManyQueues } from './many-queues.ts';
 import { measureNats } from './nats.ts';
 import { measureNeighbour } from './neighbour.ts';
+import { dueTimers } from './picked-reads.ts';
 import { measureProduction } from './production.ts';
 import { measureQueueStores } from './queue-stores.ts';
 import { measureClients } from './real-clients.ts';
@@ -32,7 +33,7 @@ import { startTimed } from './requests.ts';
 import { measureQueues, measureRestart, type RestartEffort } from './restart.ts';
 import { warmUp } from './rounds.ts';
 import type { Setup, SharedBroker } from './shared-brokers.ts';
-import { measureSharedLog } from './shared-log.ts';
+import { measureSharedLog, sharedLogWorkloads } from './shared-log.ts';
 import { measureSlowDisk } from './slow-disk.ts';
 import { measureSpareCore } from './spare-core.ts';
 import { type Effort, type Figures, REFUSED, type Workload, workloads } from './workloads.ts';
@@ -97,7 +98,8 @@ export const ROWS: readonly Row[] = [
   { name: 'neighbour', setup: 'async', run: measureNeighbour },
   dayRow('day-sync', 'sync'),
   dayRow('day-replica', 'replica'),
-  { name: 'shared-log', run: measureSharedLog },
+  { name: 'shared-log', run: (d) => measureSharedLog(sharedLogWorkloads(d.isQuick ? 40_000 : 400_000), d) },
+  { name: 'due-timers', run: (d) => measureSharedLog([dueTimers(d.isQuick ? 1000 : 10_000)], d) },
   { name: 'backlog', run: measureBacklog },
   { name: 'slow-disk', run: measureSlowDisk },
   { name: 'production', run: measureProduction },

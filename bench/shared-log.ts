@@ -70,8 +70,11 @@ export function sharedLogWorkloads(count: number): SharedLogWorkload[] {
   ];
 }
 
-export async function measureSharedLog(deps: RowDependencies): Promise<WorkloadResult[]> {
-  const { base, effort, isQuick, ports, say, systems } = deps;
+export async function measureSharedLog(
+  workloads: readonly SharedLogWorkload[],
+  deps: RowDependencies,
+): Promise<WorkloadResult[]> {
+  const { base, effort, ports, say, systems } = deps;
   const results: WorkloadResult[] = [];
   const brokers: SharedBroker[] = [];
   try {
@@ -79,7 +82,7 @@ export async function measureSharedLog(deps: RowDependencies): Promise<WorkloadR
     for (const [i, system] of [...systems, portable].entries()) {
       brokers.push(await startShared(system, 'async', join(base, `store-shared-${i}`), CONF));
     }
-    for (const { name, title, prepare, run } of sharedLogWorkloads(isQuick ? 40_000 : 400_000)) {
+    for (const { name, title, prepare, run } of workloads) {
       for (const broker of brokers) {
         await broker.run(async () => {
           await prepare?.(broker, effort);

@@ -8,7 +8,8 @@ import { QUEUES, TAGS, TOPICS, uniqueKey } from './traffic.ts';
 
 /** The places in a record whose hosts are IPv4. Of an offset, only the lower six bytes are read. */
 const At = { QUEUE_ID: 12, QUEUE_OFFSET: 22, PHYSICAL_OFFSET: 30, BODY_LENGTH: 84, BODY: 88 } as const;
-const INVISIBLE_MS = 60_000;
+/** A broker works off its pops' records after this time. It is short, so that this work is part of the measurement. */
+const INVISIBLE_MS = 5000;
 /** A failed message returns after a second, which is also the first delay level. */
 const RETRY_MS = 1000;
 const POLL_MS = 5000;

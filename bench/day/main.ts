@@ -15,8 +15,8 @@ const FIXED_RATE = 1000;
 const RATE_FACTOR = 1.15;
 const LOWEST_RANK = -10;
 const MIN_SHARE_OF_RATE = 0.98;
-/** After this long, delayed messages and retries arrive at their full rate. */
-const LEAD_SECONDS = 3;
+/** After this long, delayed messages, retries and the records of pops fall due at their full rate. */
+const LEAD_SECONDS = 6;
 
 const rateAt = (rank: number): number => Number((FIXED_RATE * RATE_FACTOR ** rank).toPrecision(3));
 
@@ -51,6 +51,7 @@ export async function measureDay(name: string, deps: RowDependencies): Promise<W
       };
       await step(LEAD_SECONDS, FIXED_RATE);
       const fixed = await measure(FIXED_RATE);
+      await step(LEAD_SECONDS, Math.max(lastRate[kind], rateAt(LOWEST_RANK)));
       lastRate[kind] = await highestRate(lastRate[kind], measure);
       return { 'highest rate/s': lastRate[kind], ...fixed };
     });
