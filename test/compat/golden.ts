@@ -185,7 +185,9 @@ export function goldenDamage(name: string): GoldenDamage {
 
 /** The files of an archive by path below the store's root; folders that hold nothing end in `/` and have no bytes. */
 export function goldenFiles(name: string): Map<string, Uint8Array> {
-  return readTar(gunzipSync(readFileSync(join(storesFolder(), `${name}.tar.gz`))));
+  const archive = readFileSync(join(storesFolder(), `${name}.tar.gz`));
+  // A gzip file ends with the length of its content. One chunk that holds it all saves joining thousands.
+  return readTar(gunzipSync(archive, { chunkSize: archive.readUInt32LE(archive.length - 4) + 1 }));
 }
 
 const BLOCK = 512;
@@ -214,6 +216,8 @@ export function readTar(tar: Uint8Array): Map<string, Uint8Array> {
   return files;
 }
 
+const HOLE = Buffer.alloc(128 * 1024);
+
 /** Writes files below `root`, which is made. */
 export function unpack(fs: FileSystem, root: string, files: ReadonlyMap<string, Uint8Array>): void {
   fs.makeDirectory(root);
@@ -225,7 +229,13 @@ export function unpack(fs: FileSystem, root: string, files: ReadonlyMap<string, 
     const slash = path.lastIndexOf('/');
     if (slash > 0) fs.makeDirectory(`${root}/${path.slice(0, slash)}`);
     const file = fs.open(`${root}/${path}`, 'create');
-    if (bytes.length > 0) file.writeSync(bytes, 0, bytes.length, 0);
+    // Most of a store is zeros, such as the 39 MB of its timer wheel. Holes cost nothing to write, sync or clone.
+    file.truncateSync(0);
+    file.truncateSync(bytes.length);
+    for (let at = 0; at < bytes.length; at += HOLE.length) {
+      const part = bytes.subarray(at, at + HOLE.length);
+      if (!HOLE.equals(part)) file.writeSync(part, 0, part.length, at);
+    }
     file.close();
   }
 }
