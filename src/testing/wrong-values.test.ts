@@ -171,8 +171,10 @@ test('a producer outlives wrong values', async () => {
   await producer.send(message);
   const [received] = await broker.messages('T');
   const options = { timeoutMs: 20_000, queue: undefined, selector: undefined, signal };
+  // A send to a broker that does not exist waits for its route until the time is over.
+  const briefly = { timeoutMs: 1000 };
   const good = {
-    send: [message, { ...options, queue }],
+    send: [message, { ...options, ...briefly, queue }],
     sendOneway: [{ ...rare, ...delays }, { signal }],
     sendBatch: [[message], options],
     // Nobody answers, and a wrong topic ends it before the wait.
@@ -193,7 +195,7 @@ test('a producer outlives wrong values', async () => {
     ...calls,
     ['request', (first: never) => waits[1](first, { timeoutMs: 1 } as never), waits[2].slice(0, 1)],
   ]);
-  await tryAll([['send', (result: never) => producer.send(message, { selector: () => result }), [queue]]]);
+  await tryAll([['send', (result: never) => producer.send(message, { ...briefly, selector: () => result }), [queue]]]);
   await tryAll([['send', (copy: never) => producer.send(copy), [received!.toJSON()]]], [null, {}, Symbol('wrong')]);
   const typed = { message: [1, { tags: 'a' }], send: [producer, 1, {}, {}], handler: [() => {}] };
   await tryAll(methods(new client.TypedTopic('T', schema), typed), WRONG, 10);
