@@ -1,15 +1,28 @@
 // Runs built test files side by side, and adds up their results.
 
-import { availableParallelism } from 'node:os';
+import { availableParallelism, cpus } from 'node:os';
+import { setTimeout as delay } from 'node:timers/promises';
 import { TestProcess } from './test-process.ts';
+
+const IDLE_SAMPLE_MS = 500;
 
 export interface RunTestsOptions {
   /** Whether the output of files that pass is printed too. */
   readonly isVerbose?: boolean;
-  /** The default is one more than there are cores, since many tests wait for a timer or the disk. */
+  /**
+   * The default is one more than there are cores, since many tests wait for a timer or the disk. Whenever those leave
+   * half a core idle, a further process takes the last file, which is the shortest.
+   */
   readonly jobs?: number | undefined;
   /** Receives the seconds of each file that passes. */
   readonly durations?: Map<string, number>;
+}
+
+async function hasIdleCore(): Promise<boolean> {
+  const idleMs = (): number => cpus().reduce((sum, { times }) => sum + times.idle, 0);
+  const before = idleMs();
+  await delay(IDLE_SAMPLE_MS);
+  return idleMs() - before > IDLE_SAMPLE_MS / 2;
 }
 
 /** Starts the files in their order, and returns the exit code. */
@@ -18,9 +31,15 @@ export async function runTests(files: readonly string[], options: RunTestsOption
   const sum = { passed: 0, failed: 0, skipped: 0 };
   const failedFiles: string[] = [];
   const queue = [...files];
-  const work = async (): Promise<void> => {
+  const lastWhenIdle = async (): Promise<string | undefined> => {
+    while (queue.length > 0) {
+      if (await hasIdleCore()) break;
+    }
+    return queue.pop();
+  };
+  const work = async (next: () => Promise<string | undefined>): Promise<void> => {
     const child = new TestProcess();
-    for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
+    for (let file = await next(); file !== undefined; file = await next()) {
       const startMs = performance.now();
       const result = await child.run({ file });
       const { failed, output, passed, skipped } = result;
@@ -34,7 +53,9 @@ export async function runTests(files: readonly string[], options: RunTestsOption
     }
     child.close();
   };
-  await Promise.all(Array.from({ length: jobs }, work));
+  const workers = Array.from({ length: jobs }, () => work(async () => queue.shift()));
+  if (options.jobs === undefined) workers.push(work(lastWhenIdle));
+  await Promise.all(workers);
   for (const file of failedFiles) console.log(`failed: ${file}`);
   console.log(`${sum.passed} passed, ${sum.failed} failed, ${sum.skipped} skipped`);
   return sum.failed === 0 ? 0 : 1;
