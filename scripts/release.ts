@@ -1,8 +1,8 @@
 // Makes a release: `npm run release -- VERSION`. The default is the version in package.json.
 //
 // The release is built in a temporary worktree, from the lock file, because the bundles contain libraries. This
-// repository gets the commit, the tag and the tarball only after the installed tarball has delivered a message. Nothing
-// is pushed or published.
+// repository gets the commit, the tag and the tarball only after the installed tarball has delivered a message, and
+// .ci/release has passed. Nothing is pushed or published.
 
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -83,9 +83,9 @@ async function release(version: string): Promise<void> {
     const commit = commitVersion(sources, version, changelog);
     npm(sources, 'ci', '--no-audit', '--no-fund');
     npm(sources, 'run', 'lint');
-    npm(sources, 'run', 'promises');
     npm(sources, 'pack', '--silent', '--ignore-scripts', '--pack-destination', scratch);
     await tryPackage(join(scratch, 'project'), join(scratch, tarball), version, commit);
+    execFileSync('bash', ['.ci/release'], { cwd: sources, env, stdio: ['ignore', 1, 2] });
     git(root, 'merge', '--quiet', '--ff-only', commit);
     git(root, 'tag', '--annotate', '--message', `Gantry ${version}`, tag);
     copyFileSync(join(scratch, tarball), tarball);

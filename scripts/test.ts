@@ -3,16 +3,28 @@
 //   npm test                        all files but those that test/long-tests.txt lists
 //   npm run test:long               the listed ones
 //   npm test -- WORD…               all files whose path holds a word, long or not
+//   npm test -- --all-seeds         the files that otherwise run a part of their seeds, with all; words choose among them
 //   npm run test:watch [-- WORD…]   after each change: the files of the words, or the tests beside what changed
 //
 // --jobs N runs so many files at a time. --record saves how long they took, so that later runs begin with the longest.
+// GANTRY_RECORD_DURATIONS=FILE does the same into that file, which may belong to another checkout.
 
 import { spawnSync } from 'node:child_process';
 import { existsSync, watch } from 'node:fs';
 import { posix } from 'node:path';
 import { parseArgs } from 'node:util';
 import { runTests } from './runner/run-tests.ts';
-import { builtOf, FOLDERS, LONG_TESTS, pathIn, recordDurations, secondsOf, testFiles } from './runner/test-files.ts';
+import {
+  builtOf,
+  DURATIONS,
+  FOLDERS,
+  hasMoreSeeds,
+  LONG_TESTS,
+  pathIn,
+  recordDurations,
+  secondsOf,
+  testFiles,
+} from './runner/test-files.ts';
 
 /** An editor saves in several steps, and a formatter may follow. */
 const SETTLE_MS = 200;
@@ -23,10 +35,13 @@ const { values, positionals: words } = parseArgs({
     long: { type: 'boolean' },
     watch: { type: 'boolean' },
     record: { type: 'boolean' },
+    'all-seeds': { type: 'boolean' },
     jobs: { type: 'string' },
   },
 });
 const jobs = values.jobs === undefined ? undefined : Number(values.jobs);
+const recordPath = process.env['GANTRY_RECORD_DURATIONS'] || (values.record ? DURATIONS : undefined);
+if (values['all-seeds']) process.env['GANTRY_ALL_SEEDS'] = '1';
 
 function hasWord(path: string): boolean {
   return words.some((word) => path.includes(word));
@@ -40,7 +55,7 @@ async function run(files: string[]): Promise<number> {
   const durations = new Map<string, number>();
   const longestFirst = files.toSorted((a, b) => secondsOf(b) - secondsOf(a));
   const exitCode = await runTests(longestFirst.map(builtOf), { isVerbose: words.length > 0, jobs, durations });
-  if (values.record) recordDurations(durations);
+  if (recordPath !== undefined) recordDurations(recordPath, durations);
   return exitCode;
 }
 
@@ -85,7 +100,11 @@ if (gone.length > 0) {
   console.error('--jobs takes a number from 1');
   process.exitCode = 2;
 } else if (values.watch) runAfterChanges();
-else {
+else if (values['all-seeds']) {
+  process.exitCode = await run(
+    testFiles().filter((path) => hasMoreSeeds(path) && (words.length === 0 || hasWord(path))),
+  );
+} else {
   const isChosen = (path: string): boolean => LONG_TESTS.includes(path) === (values.long ?? false);
   process.exitCode = await run(testFiles().filter(words.length > 0 ? hasWord : isChosen));
 }

@@ -63,3 +63,27 @@ test('each suite of .ci/run is in a shard, and the workflow runs them all', opti
   assert.ok(read('.github/workflows/ci.yml').includes(`shard: [${shards.join(', ')}]`));
   assert.equal(spawnSync('bash', ['.ci/run', 'no-such-shard']).status, 2);
 });
+
+/** Returns the command of each suite that a script would start. */
+function planOf(script: string, ...words: string[]): string[] {
+  const dry = [
+    'source .ci/common',
+    ...['install', 'finish'].map((name) => `${name}() { :; }`),
+    ...['suite', 'background', 'in_spare_time'].map((name) => `${name}() { shift 2; echo "$*"; }`),
+    read(script).replace(/^source .*/m, ''),
+  ];
+  const { stdout } = spawnSync('bash', ['-c', dry.join('\n'), script, ...words], { encoding: 'utf8' });
+  return stdout.replaceAll(' --silent', '').trim().split('\n');
+}
+
+test('a release runs what .ci/run leaves out', options, () => {
+  const ofCommit = planOf('.ci/run');
+  const ofRelease = planOf('.ci/release');
+  const moved = ['npm run promises', 'npm test -- --all-seeds', 'npm run sim -- --seeds 6 --brokers'];
+  for (const command of [...moved, ...planOf('.ci/run', 'chaos')]) {
+    assert.ok(ofRelease.includes(command) && !ofCommit.includes(command), command);
+  }
+  const simulations = (plan: string[]): string[] =>
+    plan.filter((command) => command.startsWith('npm run sim')).map((command) => command.replace(/\d+/, 'N'));
+  assert.deepEqual(simulations(ofCommit), simulations(ofRelease));
+});

@@ -1,10 +1,11 @@
 // The runner of `npm test` must notice every way in which a file can fail.
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { runTests } from '../scripts/runner/run-tests.ts';
+import { hasMoreSeeds, recordDurations } from '../scripts/runner/test-files.ts';
 import { TestProcess } from '../scripts/runner/test-process.ts';
 
 // Under `node --test`, this would make the children report in a binary format.
@@ -59,4 +60,16 @@ test('a test that hangs is named, with what is pending', async (t) => {
   );
   assert.equal(failed, 1);
   assert.match(output, /the test "stuck" has not ended within 100 s\n {2}pending: a server at .*127\.0\.0\.1/);
+});
+
+test('the durations of several runs add up, however short, and deleted files drop out', (t) => {
+  const file = `${sample(t, '')}.json`;
+  writeFileSync(file, '{ "test/deleted.test.ts": 9, "test/ci.test.ts": 9 }');
+  recordDurations(file, new Map([['dist/test/ci.test.js', 0]]));
+  recordDurations(file, new Map([['dist/test/tidy.test.js', 2.5]]));
+  assert.deepEqual(JSON.parse(readFileSync(file, 'utf8')), { 'test/ci.test.ts': 1, 'test/tidy.test.ts': 3 });
+});
+
+test('--all-seeds finds the files that run a part of their seeds', () => {
+  assert.deepEqual(['test/ci.test.ts', 'test/sim/pop.test.ts'].filter(hasMoreSeeds), ['test/sim/pop.test.ts']);
 });

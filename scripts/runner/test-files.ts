@@ -9,10 +9,8 @@ export const LONG_TESTS: readonly string[] = readFileSync('test/long-tests.txt',
   .filter((line) => line !== '' && !line.startsWith('#'));
 
 /** Seconds by file. They decide only the order, so they may be out of date. */
-const DURATIONS = 'test/durations.json';
-const durations: Record<string, number> = JSON.parse(readFileSync(DURATIONS, 'utf8'));
-/** The order of shorter files does not matter. */
-const MIN_RECORDED_SECONDS = 4;
+export const DURATIONS = 'test/durations.json';
+const durations = readDurations(DURATIONS);
 /** A long file that was never measured could be the longest. */
 const UNKNOWN_LONG_SECONDS = 30;
 
@@ -36,10 +34,20 @@ export function secondsOf(path: string): number {
   return durations[path] ?? (LONG_TESTS.includes(path) ? UNKNOWN_LONG_SECONDS : 0);
 }
 
-/** `measured` has the seconds by built file. Other files keep theirs. */
-export function recordDurations(measured: ReadonlyMap<string, number>): void {
-  const entries = testFiles()
-    .map((path) => [path, Math.ceil(measured.get(builtOf(path)) ?? durations[path] ?? 0)] as const)
-    .filter(([path, seconds]) => seconds >= (LONG_TESTS.includes(path) ? 1 : MIN_RECORDED_SECONDS));
-  writeFileSync(DURATIONS, `${JSON.stringify(Object.fromEntries(entries), undefined, 2)}\n`);
+export function hasMoreSeeds(path: string): boolean {
+  return /^import .*\/seeds\.test\.support\.ts';/m.test(readFileSync(path, 'utf8'));
+}
+
+function readDurations(file: string): Record<string, number> {
+  return existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : {};
+}
+
+/** `measured` has the seconds by built file. Other tests keep what `file` says, so several runs add up. */
+export function recordDurations(file: string, measured: ReadonlyMap<string, number>): void {
+  const known = readDurations(file);
+  const entries = testFiles().flatMap((path) => {
+    const seconds = measured.get(builtOf(path)) ?? known[path];
+    return seconds === undefined ? [] : [[path, Math.max(1, Math.ceil(seconds))]];
+  });
+  writeFileSync(file, `${JSON.stringify(Object.fromEntries(entries), undefined, 2)}\n`);
 }

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../common/index.ts';
+import { STRIDE } from '../common/seeds.test.support.ts';
 import { writeWhole } from '../io/index.ts';
 import { layoutsIn, TABLE_LAYOUTS, type TableLayout, writeTable } from '../store/tables/index.ts';
 import { ROOT, TableWorld } from './table-layouts.test.support.ts';
@@ -33,7 +34,7 @@ for (const from of TABLE_LAYOUTS) {
     test(`from ${from} to ${to}: after a power cut at any point, every layout has it all`, async () => {
       const origin = await used(from);
       await origin.stop();
-      for (let point = 0, isDone = false; !isDone; point++) {
+      for (let point = 0, isDone = false; !isDone; point += STRIDE) {
         const fs = origin.fs.clone();
         fs.powerOffAfter(point);
         await new TableWorld(fs).start(to).catch((error) => assert.ok(fs.isDown, error));

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../src/common/index.ts';
+import { seedCount } from '../../src/common/seeds.test.support.ts';
 import { readWhole } from '../../src/io/index.ts';
 import { verifyStore } from '../../src/offline/verify/index.ts';
 import { defaultStoreConfig } from '../../src/store/index.ts';
@@ -131,7 +132,7 @@ for (const { archive, folder, bytes, matters, counts } of JAVA_KINDS) {
       }
     }
     assert.ok(units.length > 0);
-    for (let n = 0; n < 30; n++) {
+    for (let n = 0; n < seedCount(30); n++) {
       const fs = whole.clone();
       const [path, at] = units[random.int(units.length)]!;
       let inUnit = random.int(bytes);

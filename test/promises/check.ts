@@ -18,11 +18,13 @@ export interface Check {
   readonly name: string;
   /** Whether it runs only with `--full`, or if it is named. */
   readonly isSlow?: boolean;
+  /** Whether `--latest` runs it for older releases too. */
+  readonly isEssential?: boolean;
   /** Why the check can't run on this machine. */
   readonly skipped?: string | undefined;
-  /** `folder` is empty, and is removed afterwards. */
   /** Of the checks for which this returns the same, only that of the latest release runs. */
   identity?(): string;
+  /** `folder` is empty, and is removed afterwards. */
   run(folder: string): Promise<Outcome>;
 }
 

@@ -3,6 +3,7 @@
 //
 //   npm run promises                        the quick checks of all releases
 //   npm run promises -- --full              the slow ones too
+//   npm run promises -- --latest            the latest release's quick checks; the types and one store of the others
 //   npm run promises -- WORD…               the checks whose names contain a word, slow or not
 //   npm run promises -- --against COMMIT    checks that commit instead of the working tree
 
@@ -24,7 +25,12 @@ import { declarations, typedPrograms } from './types.ts';
 
 const { values, positionals: words } = parseArgs({
   allowPositionals: true,
-  options: { full: { type: 'boolean' }, against: { type: 'string' }, list: { type: 'boolean' } },
+  options: {
+    full: { type: 'boolean' },
+    latest: { type: 'boolean' },
+    against: { type: 'string' },
+    list: { type: 'boolean' },
+  },
 });
 const counts = { passed: 0, failed: 0, skipped: 0 };
 const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'gantry-promises-')));
@@ -77,14 +83,21 @@ const subjects = RELEASES.slice(0, last < 0 ? undefined : last + 1).map(
   }),
 );
 
+function isChosen(subject: Subject, { isEssential, isSlow, name }: Check): boolean {
+  if (words.length > 0) return words.some((word) => `${subject.release.commit} ${name}`.includes(word));
+  if (values.full) return true;
+  if (values.latest && subject !== subjects.at(-1)) return isEssential === true;
+  return !isSlow;
+}
+
 const chosen = (kinds: ReadonlyArray<(subject: Subject) => Check[]>) =>
-  kinds
-    .flatMap((kind) => subjects.flatMap((subject) => kind(subject).map((check) => ({ ...subject.release, check }))))
-    .filter(({ commit, check }) =>
-      words.length === 0
-        ? values.full || !check.isSlow
-        : words.some((word) => `${commit} ${check.name}`.includes(word)),
-    );
+  kinds.flatMap((kind) =>
+    subjects.flatMap((subject) =>
+      kind(subject)
+        .filter((check) => isChosen(subject, check))
+        .map((check) => ({ ...subject.release, check })),
+    ),
+  );
 
 const blocking = chosen([declarations]);
 const all = chosen([

@@ -209,6 +209,7 @@ function checks(subject: Subject, isRollback: boolean): Check[] {
   return LAYOUTS.filter(({ since }) => since <= storeFormat).map((layout) => ({
     name: `${isRollback ? 'rollback' : 'store'} ${layout.name}`,
     isSlow: !layout.quickFor.includes(storeFormat),
+    isEssential: layout === LAYOUTS[0],
     skipped: layout.needsRocksDb && withLibrary().skip ? "RocksDB's library is missing" : undefined,
     async run(folder) {
       const deployment = await deploy(layout, folder, storeFormat >= 2 ? ACCESS_CONTROL : {});

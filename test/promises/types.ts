@@ -46,7 +46,7 @@ export function declarations({ current, released }: Subject): Check[] {
     }
     return { compared: result.pairCount, breaks };
   };
-  return [{ name: 'types declarations', run }];
+  return [{ name: 'types declarations', isEssential: true, run }];
 }
 
 /** The example programs of a release, by their names. The first release imported its sources instead of the package. */
@@ -88,5 +88,5 @@ export function typedPrograms({ current, release, released }: Subject): Check[] 
       breaks: [...errors].map(([name, detail]) => ({ id: `program ${name}`, detail })),
     };
   };
-  return [{ name: 'types programs', run }];
+  return [{ name: 'types programs', isEssential: true, run }];
 }

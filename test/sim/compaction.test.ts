@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '../../src/common/seeds.test.support.ts';
 import { runCompactionHistory } from './compaction-history.ts';
 
-const SEEDS = 20;
+const SEEDS = seedCount(20);
 /**
  * With seed 1074, a sync failed while files were being replaced, and what was taken in again went into the old ones.
  * With 2466, the name of a folder was never synced after its first sync had failed, and a power cut took it with

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { STRIDE, seedCount } from '../../src/common/seeds.test.support.ts';
 import { type PopReport, runPopHistory } from './pop-history.ts';
 import { PopSimWorld } from './pop-world.ts';
 
@@ -12,7 +13,7 @@ const total: Partial<Record<keyof PopReport, number>> = {};
 
 for (let from = 0; from < SEEDS; from += CHUNK) {
   test(`pops, seeds ${from} to ${from + CHUNK - 1}: all comes until it is acknowledged, and nothing after`, async () => {
-    for (let seed = from; seed < from + CHUNK; seed++) {
+    for (let seed = from; seed < from + CHUNK; seed += STRIDE) {
       try {
         for (const [name, n] of Object.entries(await runPopHistory(seed))) {
           const key = name as keyof PopReport;
@@ -38,7 +39,7 @@ test('the histories of pops were hard enough', () => {
   };
   for (const [name, perSeed] of Object.entries(least)) {
     const n = total[name as keyof PopReport] ?? 0;
-    assert.ok(n > perSeed * SEEDS, `${name}: ${n}`);
+    assert.ok(n > perSeed * seedCount(SEEDS), `${name}: ${n}`);
   }
 });
 
@@ -113,14 +114,15 @@ test('a check point that cannot be written: nobody gets the messages, and they c
   assert.equal(got.size, 10);
 });
 
-test('a slow consumer, 10 messages a second in batches of 32 with 60 s each: none of 10,000 comes again', async () => {
+test('a slow consumer, 10 messages a second in batches of 32 with 60 s each: none of thousands comes again', async () => {
   const w = await opened(3, 4);
   const seen = new Map<string, number>();
   let sent = 0;
   const send = async (count: number): Promise<void> => {
     for (let i = 0; i < count; i++) assert.ok(await w.trySend(`m${sent}`, 'T', sent++ % 4));
   };
-  const many = 10_000;
+  // The shorter run has one restart.
+  const many = STRIDE === 1 ? 10_000 : 3500;
   await send(64);
   while (seen.size < many) {
     const batch = (await w.tryPop('G', 'T', 32, 60_000)) ?? [];

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '../../src/common/seeds.test.support.ts';
 import { runKindsHistory } from './kinds-history.ts';
 
-const SEEDS = 40;
+const SEEDS = seedCount(40);
 
 test(`${SEEDS} histories with all kinds of queues: they are always what the log says`, async () => {
   let puts = 0;
@@ -13,7 +14,7 @@ test(`${SEEDS} histories with all kinds of queues: they are always what the log 
       throw new Error(`seed ${seed}; replay: npm run sim -- --kinds --seed ${seed}`, { cause: error });
     }
   }
-  assert.ok(puts > 5000, `${puts} puts`);
+  assert.ok(puts > 125 * SEEDS, `${puts} puts`);
 });
 
 test('a torn address in the newest unit does not cut the ext units of those before it', async () => {

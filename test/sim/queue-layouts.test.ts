@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { seedCount } from '../../src/common/seeds.test.support.ts';
 import { runHistory } from './power-cut.ts';
 
-const SEEDS = 40;
+const SEEDS = seedCount(40);
 
 for (const queues of ['rocksdb', 'both', 'rocksdb-leads', 'switching']) {
   test(`${SEEDS} seeded histories with the queue layout ${queues} lose nothing that was promised`, async () => {

@@ -3,13 +3,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { GantryError } from '../../src/common/index.ts';
+import { seedCount } from '../../src/common/seeds.test.support.ts';
 import { type MessageStoreConfig, PutMessageStatus } from '../../src/store/index.ts';
 import { dispatched, pull, ROOT } from './engine.ts';
 import type { SegmentsUnderTest } from './history-options.ts';
 import { runHistory } from './power-cut.ts';
 import { LOG, SmallStore } from './small-store.ts';
 
-const SEEDS = 40;
+const SEEDS = seedCount(40);
 const POOL = { transientStorePoolEnable: true } as const;
 const MAPPED = { gantrySegments: 'mapped' } as const;
 const FIRST_FILE = `${LOG}/00000000000000000000`;

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { STRIDE } from '../../common/seeds.test.support.ts';
 import { repairStore, verifyStore } from '../../offline/verify/index.ts';
 import { GetResult, getStatusName } from '../read/get.ts';
 import { Bench, ROOT } from './queue-kinds.test.support.ts';
@@ -74,7 +75,7 @@ for (const [unit, step] of [
   [29, 1],
 ] as const) {
   test(`bits of unit ${unit}: no other record is lost, and none comes twice`, async () => {
-    for (let bit = 0; bit < 8 * UNIT_BYTES; bit += step) {
+    for (let bit = 0; bit < 8 * UNIT_BYTES; bit += step * STRIDE) {
       const b = await closed();
       flip(b, unit, bit);
       await b.open();
@@ -110,7 +111,7 @@ test('verify finds every bit of every unit that somebody reads, and nothing in a
   assert.deepEqual(whole.faults, []);
   assert.deepEqual([whole.units, whole.lag], [RECORDS, 0]);
   for (const unit of [0, 9, 13, 29]) {
-    for (let bit = 0; bit < 38 * 8; bit++) {
+    for (let bit = 0; bit < 38 * 8; bit += STRIDE) {
       // What lies in the upper half of the tagsCode nobody reads.
       if (bit >= 12 * 8 && bit < 16 * 8) continue;
       const b = await closed();

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { CollectingLogger, SeededRandom, silentLogger } from '../../common/index.ts';
+import { seedCount } from '../../common/seeds.test.support.ts';
 import { MemoryFileSystem, readWhole } from '../../io/index.ts';
 import { hostField } from '../../message/index.ts';
 import { MessageStore, type MessageStoreConfig, PutMessageStatus, PutRequest, PutResult } from '../index.ts';
@@ -95,7 +96,7 @@ function flip(fs: MemoryFileSystem, position: number): void {
 }
 
 describe('enableBuildConsumeQueueConcurrently', () => {
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= seedCount(12); seed++) {
     it(`a rebuild by threads is the serial one, byte for byte, seed ${seed}`, async () => {
       const fs = await randomStore(seed);
       const serial = await rebuilt(fs, false);
@@ -110,7 +111,7 @@ describe('enableBuildConsumeQueueConcurrently', () => {
   for (const gantryDamagedRecord of ['refuse', 'cut', 'skip'] as const) {
     it(`a bad record somewhere ends at the same place with the same words (${gantryDamagedRecord})`, async () => {
       const random = new SeededRandom(7);
-      for (let n = 0; n < 12; n++) {
+      for (let n = 0; n < seedCount(12); n++) {
         const fs = await randomStore(100 + n);
         const files = fs.list('/store/commitlog').length - 1;
         if (n % 3 === 0) {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { SeededRandom } from '../../../common/index.ts';
+import { seedCount } from '../../../common/seeds.test.support.ts';
 import { readWhole, writeWhole } from '../../../io/index.ts';
 import { SCHEDULE_TOPIC, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { parseJson } from '../../../remoting/index.ts';
@@ -386,8 +387,8 @@ test('delayed messages delivered again after restart: a kill repeats no more tha
   await w.stop();
 });
 
-test('what the file says is never ahead of what is synced: no synced message is lost by 60 power cuts', async () => {
-  for (let seed = 1; seed <= 60; seed++) {
+test('what the file says is never ahead of what is synced: no synced message is lost by power cuts', async () => {
+  for (let seed = 1; seed <= seedCount(60); seed++) {
     const w = new World({ flushCommitLogThoroughInterval: 3000 }, { flushDelayOffsetInterval: 300 }, seed);
     await w.start();
     const sends = 5 + w.random.int(30);

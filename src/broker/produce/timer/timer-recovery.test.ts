@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, viewOf, writeI64 } from '../../../common/index.ts';
+import { seedCount } from '../../../common/seeds.test.support.ts';
 import { readWhole, writeWhole } from '../../../io/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { numbered } from '../../clock-world.test.support.ts';
@@ -145,8 +146,8 @@ test('file size setting differs from the files on disk: the start refuses a time
   await w.stop();
 });
 
-test('lost between two flushes: after 60 kills and power cuts all that was synced arrives, none early', async () => {
-  for (let seed = 1; seed <= 60; seed++) {
+test('lost between two flushes: after kills and power cuts all that was synced arrives, none early', async () => {
+  for (let seed = 1; seed <= seedCount(60); seed++) {
     const random = new SeededRandom(seed);
     const w = new TimerWorld(
       { timerFlushIntervalMs: 200, mappedFileSizeTimerLog: 52 * 5 + 20, timerRollWindowSlot: 8 },

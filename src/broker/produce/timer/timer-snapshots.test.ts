@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../../common/index.ts';
+import { seedCount } from '../../../common/seeds.test.support.ts';
 import { numbered } from '../../clock-world.test.support.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
 
@@ -63,8 +64,8 @@ test('what came after the last snapshot is added from the timer log, and each sw
   await w.stop();
 });
 
-test('after 40 kills and power cuts with snapshots all that was synced arrives', async () => {
-  for (let seed = 1; seed <= 40; seed++) {
+test('after kills and power cuts with snapshots all that was synced arrives', async () => {
+  for (let seed = 1; seed <= seedCount(40); seed++) {
     const random = new SeededRandom(seed);
     const w = new TimerWorld(
       { ...ON, timerWheelSnapshotIntervalMs: 700, timerFlushIntervalMs: 200, mappedFileSizeTimerLog: 52 * 5 + 20 },
