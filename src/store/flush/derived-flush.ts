@@ -222,15 +222,17 @@ export class DerivedFlush {
     const saveBounds = (error: GantryError | undefined): void => {
       if (error !== undefined || this.#closed || cuts !== this.#cuts) return finish(error);
       const source = { ...this.#bounds(), logicsPhysicalOffset: lastPhysicalOffset, times };
-      saveQueueBoundsLater(fs, clock, root, source, (boundsError) => {
+      const saved = (boundsError: unknown): void => {
         if (boundsError === undefined) saveSucceeded(findings, BOUNDS);
+        else if (!(boundsError instanceof GantryError)) throw boundsError;
         else if (!this.#closed) saveFailed(findings, BOUNDS, boundsError);
         if (furtherFlush === undefined) return finish(undefined);
         void furtherFlush.then((whole) => {
           lags = !whole && this.#filesAhead(log.wrote) < LAG_FILES;
           finish(undefined);
         });
-      });
+      };
+      void saveQueueBoundsLater(fs, clock, root, source).then(saved, saved);
     };
     kinds.flush((error) => {
       if (error !== undefined) return finish(error);
@@ -358,7 +360,7 @@ export class DerivedFlush {
   async saveBounds(): Promise<void> {
     const { clock, fs, findings, root } = this.#deps;
     try {
-      await promised((done) => saveQueueBoundsLater(fs, clock, root, this.#bounds(), done));
+      await saveQueueBoundsLater(fs, clock, root, this.#bounds());
       saveSucceeded(findings, BOUNDS);
     } catch (error) {
       saveFailed(findings, BOUNDS, error);

@@ -23,7 +23,15 @@ import {
   type Logger,
   TimeSlice,
 } from '../../common/index.ts';
-import { type Done, type FileHandle, type FileSystem, readWhole, replaceWhole } from '../../io/index.ts';
+import {
+  type FileSystem,
+  readWhole,
+  replaceWhole,
+  syncFile,
+  syncFolder,
+  withFileAsync,
+  writeAt,
+} from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { AnyQueue } from '../consume-queue/index.ts';
 import type { IndexProgress } from '../index-file/index.ts';
@@ -246,64 +254,32 @@ export function saveQueueBounds(fs: FileSystem, root: string, source: BoundsSour
 }
 
 /** Does the same as `saveQueueBounds`, but in slices. All waiting for the disk happens in threads. */
-export function saveQueueBoundsLater(
+export async function saveQueueBoundsLater(
   fs: FileSystem,
   clock: Clock,
   root: string,
   source: BoundsSource,
-  done: Done,
-): void {
-  const path = pathOf(root);
-  const fresh = `${path}.tmp`;
-  const rest = pieces(source);
-  const { deleted } = source;
-  const { deletions } = deleted;
+): Promise<void> {
+  const { deletions } = source.deleted;
   const body = new SealedBody();
-  let file: FileHandle | undefined;
-  const end: Done = (error) => {
-    file?.close();
-    file = undefined;
-    if (error !== undefined) return done(error);
-    attempt(() => {
-      fs.rename(fresh, path);
-      fs.syncDirectoryLater(`${root}/gantry`, (syncError) => {
-        if (syncError === undefined) deleted.boundsSaved(deletions);
-        done(syncError);
-      });
-    });
-  };
-  const attempt = (step: () => void): void => {
-    try {
-      step();
-    } catch (error) {
-      if (!(error instanceof GantryError)) throw error;
-      if (file !== undefined) end(error);
-      else done(error);
-    }
-  };
-  const collect = (): void => {
-    const texts: string[] = [];
-    const slice = new TimeSlice(clock);
-    let isOver = false;
-    do {
-      const next = rest.next();
-      if (next.done) isOver = true;
-      else texts.push(next.value);
-    } while (!isOver && !slice.step());
-    body.add(texts);
-    if (isOver) attempt(write);
-    else clock.soon(collect);
-  };
-  const write = (): void => {
-    const bytes = body.end();
-    file = fs.open(fresh, 'create');
+  const slice = new TimeSlice(clock);
+  const texts: string[] = [];
+  for (const text of pieces(source)) {
+    texts.push(text);
+    if (!slice.step()) continue;
+    body.add(texts.splice(0));
+    await slice.next();
+  }
+  body.add(texts);
+  const fresh = `${pathOf(root)}.tmp`;
+  await withFileAsync(fs, fresh, 'create', async (file) => {
     file.truncateSync(0);
-    file.write(bytes, 0, bytes.length, 0, (error) => {
-      if (error !== undefined) return end(error);
-      attempt(() => file!.sync(end));
-    });
-  };
-  collect();
+    await writeAt(file, body.end(), 0);
+    await syncFile(file);
+  });
+  fs.rename(fresh, pathOf(root));
+  await syncFolder(fs, `${root}/gantry`);
+  source.deleted.boundsSaved(deletions);
 }
 
 /**
