@@ -6,7 +6,7 @@
 // Invariant: pairs are ordered by first position and by queue offset; all but the last are full or closed.
 
 import { viewOf } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, syncFile, syncFolder, withFile } from '../../io/index.ts';
+import { type FileSystem, makeDirectoryDurably, syncFolder, withFile } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
 import { SegmentFile } from '../segment/index.ts';
 import { type CompactionSizes, END_UNIT, UNIT_BYTES, writeUnit } from './compaction-format.ts';
@@ -200,8 +200,7 @@ export class PairList {
     for (const pair of dirty) {
       pair.dirty = false;
       try {
-        await syncSegment(pair.log);
-        await syncSegment(pair.queue);
+        for (const file of [pair.log, pair.queue]) await file.pinned((handle, done) => handle.sync(done));
       } catch (error) {
         pair.dirty = true;
         throw error;
@@ -243,15 +242,4 @@ function grown(buffer: Uint8Array, used: number, more: number): Uint8Array {
   const larger = new Uint8Array(Math.max(used + more, buffer.length * 2));
   larger.set(buffer.subarray(0, used));
   return larger;
-}
-
-/** Makes the written bytes of a file durable. @throws GantryError IO, DISK_FULL. */
-async function syncSegment(file: SegmentFile): Promise<void> {
-  const handle = file.handle();
-  file.pin();
-  try {
-    await syncFile(handle);
-  } finally {
-    file.unpin();
-  }
 }

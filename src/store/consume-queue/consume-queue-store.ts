@@ -7,7 +7,7 @@
 // Syncing: `flush` writes every queue, then syncs all changed files and their folders, in slices. Only after that may
 // the caller save a position (I5).
 
-import { assert, type FailStop, Fifo, type GantryError, promised, sumBy, TimeSlice } from '../../common/index.ts';
+import { assert, type FailStop, Fifo, type GantryError, sumBy, TimeSlice } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import {
   endOfBytes,
@@ -260,13 +260,11 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     }
     const stop = Math.min(end, queue.tailStart, file.end / CQ_UNIT_BYTES);
     const position = queueOffset * CQ_UNIT_BYTES - file.base;
-    const handle = this.#folders.handle(file);
-    file.pin();
-    return promised((done) => {
-      handle.read(target, 0, (stop - queueOffset) * CQ_UNIT_BYTES, position, (error, got) => {
-        file.unpin();
-        done(error, got / CQ_UNIT_BYTES);
-      });
+    this.#folders.opened(file);
+    return file.pinned((handle, done) => {
+      handle.read(target, 0, (stop - queueOffset) * CQ_UNIT_BYTES, position, (error, got) =>
+        done(error, got / CQ_UNIT_BYTES),
+      );
     });
   }
 

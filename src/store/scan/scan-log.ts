@@ -1,7 +1,7 @@
 // Reads the CommitLog of a starting store from a given record on, and decides where the log ends. RocketMQ does this in
 // CommitLog#recoverNormally and #recoverAbnormally.
 
-import { type Clock, type Logger, nextTurn, promised } from '../../common/index.ts';
+import { type Clock, type Logger, nextTurn } from '../../common/index.ts';
 import { BLANK_BYTES, RecordView, Verify } from '../../message/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { Found, LogReader, ZEROS } from './log-reader.ts';
@@ -276,15 +276,8 @@ class LogScan {
       this.#aheadBytes = new Uint8Array(CARRY_BYTES + WINDOW_BYTES);
     }
     const bytes = this.#aheadBytes;
-    const handle = file.handle();
     // If the start fails meanwhile, it closes the file. The pin delays that until the read has ended.
-    file.pin();
-    const ahead = promised<number>((done) => {
-      handle.read(bytes, CARRY_BYTES, length, position, (error, got) => {
-        file.unpin();
-        done(error, got);
-      });
-    });
+    const ahead = file.pinned<number>((handle, done) => handle.read(bytes, CARRY_BYTES, length, position, done));
     // The failure is reported to whoever awaits `#ahead`. Until then the rejection must not count as unhandled.
     ahead.catch(() => {});
     this.#ahead = ahead;

@@ -7,7 +7,7 @@
 //
 // `files` is always sorted and contiguous. Files are opened when first used and closed by whoever owns the directory.
 
-import { assert, endOfData, GantryError, type Logger } from '../../common/index.ts';
+import { assert, endOfData, GantryError, type Logger, promised } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 
 /** The log is checksummed, and loaded for dense readers, in blocks of this length. They count from a file's start. */
@@ -89,6 +89,13 @@ export class SegmentFile {
     if (this.#pins > 0) return;
     if (this.#closeWhenFree) this.close();
     this.onFree?.();
+  }
+
+  /** @internal Runs a read or sync with the file pinned. @throws GantryError IO at once, if it can't be opened. */
+  pinned<T = void>(start: (handle: FileHandle, done: (error?: Error, value?: T) => void) => void): Promise<T> {
+    const handle = this.handle();
+    this.pin();
+    return promised<T>((done) => start(handle, done)).finally(() => this.unpin());
   }
 
   /** Tells whether a read or a sync of the file is under way. */
