@@ -22,7 +22,7 @@ import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
 import type { ConsumeQueueExt } from './consume-queue-ext.ts';
 import { QueueFolders } from './queue-folders.ts';
 import type { QueueStore } from './queue-store.ts';
-import { QueueTable } from './queue-table.ts';
+import { QueueTable, readTail } from './queue-table.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE } from './unit.ts';
 import { UnsyncedCuts } from './unsynced-cuts.ts';
 import { UnsyncedFiles } from './unsynced-files.ts';
@@ -215,57 +215,39 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
 
   /** @internal */
   *fetchUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Steps<number> {
-    const end = Math.min(queue.maxOffset, queueOffset + count);
-    if (queue.inTail(queueOffset)) {
-      queue.copyTail(queueOffset, end, target);
-      return end - queueOffset;
-    }
-    const byte = queueOffset * CQ_UNIT_BYTES;
-    const file = segmentAt(queue.files, byte);
-    if (file === undefined) return 0;
-    const units = Math.min(end, queue.tailStart, file.end / CQ_UNIT_BYTES) - queueOffset;
-    this.#folders.handle(file);
-    yield* this.#options.ranges.readOne(file, byte - file.base, units * CQ_UNIT_BYTES, target);
-    return units;
+    const span = this.#inFile(queue, queueOffset, count);
+    if (span === undefined) return readTail(queue, queueOffset, count, target);
+    yield* this.#options.ranges.readOne(span.file, span.position, span.length, target);
+    return span.length / CQ_UNIT_BYTES;
   }
 
   readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number {
-    const end = Math.min(queue.maxOffset, queueOffset + count);
-    if (queueOffset >= end) return 0;
-    if (queue.inTail(queueOffset)) {
-      queue.copyTail(queueOffset, end, target);
-      return end - queueOffset;
-    }
-    const byte = queueOffset * CQ_UNIT_BYTES;
-    const file = segmentAt(queue.files, byte);
-    if (file === undefined) return 0;
-    const stop = Math.min(end, queue.tailStart, file.end / CQ_UNIT_BYTES);
-    const length = (stop - queueOffset) * CQ_UNIT_BYTES;
-    return this.#folders.handle(file).readSync(target, 0, length, byte - file.base) / CQ_UNIT_BYTES;
+    const span = this.#inFile(queue, queueOffset, count);
+    if (span === undefined) return readTail(queue, queueOffset, count, target);
+    return span.handle.readSync(target, 0, span.length, span.position) / CQ_UNIT_BYTES;
+  }
+
+  async readUnitsOnce(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Promise<number> {
+    const span = this.#inFile(queue, queueOffset, count);
+    if (span === undefined) return readTail(queue, queueOffset, count, target);
+    const got = await span.file.pinned<number>((file, done) => file.read(target, 0, span.length, span.position, done));
+    return got / CQ_UNIT_BYTES;
   }
 
   mendUnit(queue: ConsumeQueue, queueOffset: number, unit: Uint8Array): boolean {
-    const file = segmentAt(queue.files, queueOffset * CQ_UNIT_BYTES);
-    if (file === undefined || queue.inTail(queueOffset)) return false;
-    const handle = this.#folders.handle(file);
-    handle.writeSync(unit, 0, CQ_UNIT_BYTES, queueOffset * CQ_UNIT_BYTES - file.base);
-    return true;
+    const span = this.#inFile(queue, queueOffset, 1);
+    span?.handle.writeSync(unit, 0, span.length, span.position);
+    return span !== undefined;
   }
 
-  readUnitsOnce(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Promise<number> {
-    const end = Math.min(queue.maxOffset, queueOffset + count);
-    const file = segmentAt(queue.files, queueOffset * CQ_UNIT_BYTES);
-    if (queueOffset >= end || queue.inTail(queueOffset) || file === undefined) {
-      return Promise.resolve(this.readUnitsSync(queue, queueOffset, count, target));
-    }
-    const stop = Math.min(end, queue.tailStart, file.end / CQ_UNIT_BYTES);
-    const position = queueOffset * CQ_UNIT_BYTES - file.base;
-    this.#folders.opened(file);
-    return file.pinned((handle, done) => {
-      handle.read(target, 0, (stop - queueOffset) * CQ_UNIT_BYTES, position, (error, got) =>
-        done(error, got / CQ_UNIT_BYTES),
-      );
-    });
+  /** Opens the file from which a unit is read, if there is one. Returns where up to `count` units lie in it. */
+  #inFile(queue: ConsumeQueue, queueOffset: number, count: number) {
+    const byte = queueOffset * CQ_UNIT_BYTES;
+    const end = Math.min(queue.tailStart, queueOffset + count) * CQ_UNIT_BYTES;
+    const file = byte < end ? segmentAt(queue.files, byte) : undefined;
+    if (file === undefined) return undefined;
+    const handle = this.#folders.handle(file);
+    return { file, handle, position: byte - file.base, length: Math.min(end, file.end) - byte };
   }
 
   /**

@@ -5,6 +5,7 @@ import { existing, walkable } from './by-queue-id.ts';
 import { ConsumeQueue, type SharedByQueues } from './consume-queue.ts';
 import type { CreationListener, TopicQueues } from './queue-store.ts';
 import { TailBlocks } from './tail-blocks.ts';
+import { CQ_UNIT_BYTES } from './unit.ts';
 
 /**
  * The number of written units that each tail keeps for readers, as long as all tails together are not larger than
@@ -129,4 +130,10 @@ export function highestEnd(store: { all(): Iterable<ConsumeQueue> }): number {
   let end = 0;
   for (const queue of store.all()) end = Math.max(end, queue.maxPhysicalEnd);
   return end;
+}
+
+/** Copies up to `count` units from the tail, and returns their number. It is 0 outside the tail. */
+export function readTail(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number {
+  const end = Math.min(queue.maxOffset, queueOffset + count);
+  return queue.inTail(queueOffset) && queueOffset < end ? queue.copyTail(queueOffset, end, target) / CQ_UNIT_BYTES : 0;
 }

@@ -24,7 +24,7 @@ import { loadRows } from './load-rows.ts';
 import { openQueueDatabase } from './queue-database.ts';
 import { BOUND_FAMILY, CHECKPOINT_KEY, parseCheckpoint, queueDatabasePath, UNIT_FAMILY } from './queue-rows.ts';
 import type { QueueStore } from './queue-store.ts';
-import { highestEnd, QueueTable } from './queue-table.ts';
+import { highestEnd, QueueTable, readTail } from './queue-table.ts';
 import { RowReader } from './row-reader.ts';
 import { RowWriter } from './row-writer.ts';
 import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
@@ -367,9 +367,4 @@ function rowsAt(queue: ConsumeQueue, queueOffset: number, count: number): number
   return queue.inTail(queueOffset) || queueOffset < queue.firstKept
     ? 0
     : Math.min(count, queue.tailStart - queueOffset);
-}
-
-function readTail(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number {
-  const end = Math.min(queue.maxOffset, queueOffset + count);
-  return queue.inTail(queueOffset) && queueOffset < end ? queue.copyTail(queueOffset, end, target) / CQ_UNIT_BYTES : 0;
 }
