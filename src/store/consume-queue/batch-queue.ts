@@ -328,7 +328,7 @@ export class BatchQueueStore {
     while (end > queue.firstUnit && !(this.readSync(queue, end - 1, unit) && keeps(unit))) end--;
     if (end === queue.endUnit) return;
     // `endAt` forgets the tail, so units that are only in memory must be written first.
-    this.#streams.writeNow(queue.stream);
+    this.#streams.write(queue.stream);
     this.endAt(queue, end);
   }
 

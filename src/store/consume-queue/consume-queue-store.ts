@@ -303,7 +303,6 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     this.ext?.beforeCut(this, queue, queueOffset, true);
     const byte = queueOffset * CQ_UNIT_BYTES;
     for (const file of queue.files) {
-      if (file.end <= byte) continue;
       if (file.base >= byte) this.#forget(file);
     }
     const oldEnd = this.#oldEnds.get(queue) ?? 0;

@@ -145,16 +145,6 @@ export class QueueKinds {
     else this.ext.flush(plain);
   }
 
-  /** Works as QueueStore.syncPages. Batch queues and extended units wait for `flush`. */
-  syncPages(leastPages: number, done: (error: GantryError | undefined) => void): void {
-    this.queues.syncPages(leastPages, done);
-  }
-
-  /** Works as QueueStore.toFlush. Batch queues and extended units are few, and are not included. */
-  get toFlush(): number {
-    return this.queues.toFlush;
-  }
-
   /** Returns whether nothing waits to be written or synced. */
   get isDurable(): boolean {
     return this.queues.isDurable && this.batch.isDurable && (this.ext?.isDurable ?? true);

@@ -39,10 +39,6 @@ const MAX_OPEN = 64;
 export interface StreamStoreOptions extends Omit<QueueFoldersOptions, 'maxOpen'> {
   clock: Clock;
   ranges: RangeReader;
-  /** The number of bytes of one file, and the name of the setting that gives them. */
-  fileSize: number;
-  /** The length of one unit, if all units have the same length. */
-  unitBytes?: number;
 }
 
 export class Stream {
@@ -163,7 +159,7 @@ export class StreamStore {
       const due = stream.end - stream.written >= WRITE_BYTES || this.#waitingBytes > WAITING_BUDGET_BYTES;
       if (!due || writes === 0) left.push(stream);
       else {
-        this.#write(stream);
+        this.write(stream);
         stream.listed = false;
         writes--;
       }
@@ -177,7 +173,7 @@ export class StreamStore {
     try {
       while (this.#waiting.length > 0) {
         const stream = this.#waiting[0]!;
-        if (stream.end > stream.written) this.#write(stream);
+        this.write(stream);
         stream.listed = false;
         this.#waiting.shift();
       }
@@ -219,7 +215,6 @@ export class StreamStore {
   /** Removes everything from `position` on from memory and, durably, from disk. */
   cut(stream: Stream, position: number): void {
     for (const file of stream.files) {
-      if (file.end <= position) continue;
       if (file.base >= position) this.#forget(file);
     }
     if (stream.files.length > 0 && stream.files.at(-1)!.end > position) {
@@ -300,12 +295,8 @@ export class StreamStore {
     this.#folders.close();
   }
 
-  /** Writes the tail of a stream now. */
-  writeNow(stream: Stream): void {
-    if (stream.end > stream.written) this.#write(stream);
-  }
-
-  #write(stream: Stream): void {
+  /** Writes the tail of a stream, if any of it waits. */
+  write(stream: Stream): void {
     while (stream.written < stream.end) {
       const from = stream.written;
       const file = segmentAt(stream.files, from) ?? this.#folders.create(stream, from);

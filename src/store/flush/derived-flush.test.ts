@@ -32,7 +32,7 @@ async function load(mibPerSecond: number, flushMs: number) {
     ...{ clock, logger, fs, root: '/s', log, dispatcher, checkpoint, disk: {} },
     config: {},
     deleted: DeletedTopics.load(fs, '/s', logger),
-    kinds: { toFlush: 20_000, all: () => [], flush: after(flushMs) },
+    kinds: { queues: { toFlush: 20_000 }, all: () => [], flush: after(flushMs) },
     replicas: { limit: Infinity },
     onCheckpoint() {},
     compaction() {},

@@ -156,7 +156,8 @@ export class DerivedFlush {
     const isFarAhead = this.#filesAhead(log.wrote) >= FLUSH_AHEAD_FILES;
     if (leastPages === 0 || isDue || isFarAhead) return this.flush();
     this.#flushing = true;
-    kinds.syncPages(leastPages, (error) => {
+    // Batch queues and extended units are few, and wait for the next flush.
+    kinds.queues.syncPages(leastPages, (error) => {
       this.#notFlushing();
       if (error !== undefined && !this.#closed) this.#warnOf(error);
     });
@@ -269,7 +270,7 @@ export class DerivedFlush {
     const { log, kinds } = this.#deps;
     // `durableTo` counts too, or the next flush would begin while the checkpoint of the last one is being written.
     const from = Math.max(this.#checkpointed, this.durableTo, log.minimum);
-    const more = Math.max(kinds.toFlush * FLUSH_AHEAD_BYTES_PER_QUEUE, isResting ? FLUSH_AHEAD_BYTES : 0);
+    const more = Math.max(kinds.queues.toFlush * FLUSH_AHEAD_BYTES_PER_QUEUE, isResting ? FLUSH_AHEAD_BYTES : 0);
     return from + FLUSH_AHEAD_BYTES + more;
   }
 

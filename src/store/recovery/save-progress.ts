@@ -43,7 +43,7 @@ export class ProgressSaver {
 
   get isDue(): boolean {
     const { clock, kinds, saveEveryMs } = this.#input;
-    const laterMs = saveEveryMs * Math.floor(kinds.toFlush / QUEUES_PER_PERIOD);
+    const laterMs = saveEveryMs * Math.floor(kinds.queues.toFlush / QUEUES_PER_PERIOD);
     return this.lastOffset > 0 && clock.monotonic() >= this.#dueAt + laterMs;
   }
 
