@@ -226,7 +226,7 @@ test('a sync that fails is final for the file: the index stands still, and the n
   await assert.rejects(flushed(index));
   assert.equal(index.durableOffset, 9 * SIZE + 1);
   assert.equal(put(index, T, ['late'], 5000, T0), false);
-  assert.ok(index.standstill !== undefined);
+  assert.match(index.trouble ?? '', /takes no keys until the next start/);
   assert.equal(b.logger.texts('error').length, 1);
   await assertComplete(index, 20);
   await index.close();

@@ -114,13 +114,6 @@ export class IndexService {
     return this.#files.at(-1)?.header.endPhyOffset ?? 0;
   }
 
-  /**
-   * Returns why indexing has stopped, or undefined if it has not. The next start adds the missing keys from the log.
-   */
-  get standstill(): string | undefined {
-    return this.#standstill;
-  }
-
   /** Returns why new keys don't reach the disk now. */
   get trouble(): string | undefined {
     if (this.#standstill !== undefined) return `${this.#standstill}; it takes no keys until the next start`;
