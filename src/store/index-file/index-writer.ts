@@ -5,6 +5,7 @@
 // Disk steps run one at a time. A failed write is retried. A failed sync may have lost data, so the file is given up
 // (`fault`) and rebuilt from the log.
 
+import { dirname } from 'node:path';
 import {
   assert,
   type Clock,
@@ -21,6 +22,7 @@ import {
   type DoneBytes,
   type FileHandle,
   type FileSystem,
+  makeDirectoryDurably,
   withFile,
 } from '../../io/index.ts';
 import {
@@ -374,7 +376,7 @@ export class IndexWriter {
       }
       this.#previous = undefined;
       try {
-        this.#makeFolder();
+        makeDirectoryDurably(this.#fs, dirname(this.path));
       } catch (error) {
         return done(error as GantryError);
       }
@@ -392,13 +394,6 @@ export class IndexWriter {
 
   #creationSettled(): void {
     for (const fn of this.#afterCreation.splice(0)) fn();
-  }
-
-  #makeFolder(): void {
-    const folder = this.path.slice(0, this.path.lastIndexOf('/'));
-    if (this.#fs.stat(folder) !== undefined) return;
-    this.#fs.makeDirectory(folder);
-    this.#fs.syncDirectory(folder.slice(0, folder.lastIndexOf('/')));
   }
 
   #sync(next: Done): void {
@@ -444,7 +439,7 @@ export class IndexWriter {
     const creating = !this.#exists && this.#previous !== undefined && !this.#previous.#exists;
     if (creating || this.#troubled || this.fault !== undefined) return;
     try {
-      if (!this.#exists) this.#makeFolder();
+      if (!this.#exists) makeDirectoryDurably(this.#fs, dirname(this.path));
       // Creates the file if needed. The queued creation step makes its name durable before any sync.
       withFile(this.#fs, this.path, 'create', (file) => {
         if (file.size() < this.#layout.fileBytes) file.truncateSync(this.#layout.fileBytes);
