@@ -143,7 +143,7 @@ export class CompactionRun {
 
   /** Finds the newest message of each key after `position`, for as many keys as the map can hold. */
   async #newest(fresh: FilePair[], position: number, check: () => void, progress: Progress): Promise<OffsetMap> {
-    const { clock, reads, logger } = this.#log.parts;
+    const { logger } = this.#log.parts;
     const map = new OffsetMap(
       this.#maxKeys,
       sumBy(fresh, (pair) => pair.units),
@@ -155,7 +155,7 @@ export class CompactionRun {
       isFull = !map.put(bytes, key.keyStart, key.keyEnd, record.queueOffset);
     };
     for (const pair of fresh) {
-      await walkRecords(clock, reads, pair, 0, {
+      await walkRecords(this.#log.parts, pair, {
         record: (bytes, _start, record) => {
           progress.done++;
           note(bytes, record);
@@ -193,7 +193,6 @@ export class CompactionRun {
    * `gantry/compaction-damaged`.
    */
   async #keep(old: FilePair[], map: OffsetMap, made: PairList, check: () => void, progress: Progress): Promise<number> {
-    const { clock, reads } = this.#log.parts;
     const key = new KeyLook();
     let kept = 0;
     const take = (bytes: Uint8Array, start: number, record: RecordView, queueOffset: number): void => {
@@ -206,7 +205,7 @@ export class CompactionRun {
       kept++;
     };
     for (const pair of old) {
-      await walkRecords(clock, reads, pair, 0, {
+      await walkRecords(this.#log.parts, pair, {
         record: (bytes, start, record, unit) => {
           progress.done++;
           take(bytes, start, record, unit.queueOffset);

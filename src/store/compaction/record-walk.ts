@@ -1,4 +1,4 @@
-// Reads all records of a pair of files in the background, in order. It is used to compact, verify and repair.
+// Reads all records of a pair of files in the background, in order.
 
 import { type Clock, nextTurn, promised, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
@@ -14,17 +14,15 @@ const CHUNK_UNITS = 512;
 export interface WalkVisitor {
   record(bytes: Uint8Array, start: number, record: RecordView, unit: CompactionUnit): void;
   /** Called for a unit whose record is damaged, and awaited before the walk continues. */
-  damaged?(unit: CompactionUnit, reason: string): Promise<void> | void;
+  damaged(unit: CompactionUnit, reason: string): Promise<void> | void;
   /** Called after each chunk; the walk ends if it returns false. */
-  goesOn?(): boolean;
+  goesOn(): boolean;
 }
 
-/** Visits the units from `first` to the end of the pair. @throws GantryError IO. */
+/** Visits all written units of the pair. @throws GantryError IO. */
 export async function walkRecords(
-  clock: Clock,
-  reads: ReadLane,
+  { clock, reads }: { clock: Clock; reads: ReadLane },
   pair: FilePair,
-  first: number,
   visitor: WalkVisitor,
 ): Promise<void> {
   const read = (file: SegmentFile, target: Uint8Array, length: number, position: number): Promise<number> =>
@@ -36,13 +34,13 @@ export async function walkRecords(
   let bytes = new Uint8Array(CHUNK_BYTES);
   const end = pair.unitsWritten;
   const logEnd = pair.logWritten;
-  for (let index = first; index < end; ) {
+  for (let index = 0; index < end; ) {
     const wanted = Math.min(CHUNK_UNITS, end - index);
     const got = Math.floor((await read(pair.queue, units, wanted * UNIT_BYTES, index * UNIT_BYTES)) / UNIT_BYTES);
     if (got === 0) return;
     for (let i = 0; i < got; ) {
       if (!unit.read(unitView, i * UNIT_BYTES)) {
-        await visitor.damaged?.(unit, `unit ${index + i} is invalid`);
+        await visitor.damaged(unit, `unit ${index + i} is invalid`);
         i++;
         continue;
       }
@@ -50,7 +48,7 @@ export async function walkRecords(
       const from = unit.position - pair.base;
       const firstSize = unit.size;
       if (from < 0 || from + firstSize > logEnd) {
-        await visitor.damaged?.(unit, `unit ${index + i} names ${firstSize} bytes outside the log file`);
+        await visitor.damaged(unit, `unit ${index + i} names ${firstSize} bytes outside the log file`);
         i++;
         continue;
       }
@@ -63,13 +61,13 @@ export async function walkRecords(
         if (start < 0 || start + unit.size > have) break;
         const reason = faultOf(bytes, view, start, unit, record);
         if (reason === undefined) visitor.record(bytes, start, record, unit);
-        else await visitor.damaged?.(unit, reason);
+        else await visitor.damaged(unit, reason);
       }
       if (i < got && unit.position - pair.base === from && unit.size > have) {
-        await visitor.damaged?.(unit, 'the log file ends within the record');
+        await visitor.damaged(unit, 'the log file ends within the record');
         i++;
       }
-      if (visitor.goesOn?.() === false) return;
+      if (!visitor.goesOn()) return;
       await nextTurn(clock);
     }
     index += got;
