@@ -210,3 +210,13 @@ export class FakeClock implements Clock {
     };
   }
 }
+
+/** @internal Returns a function that is true at most once in each interval, and not in the first. It paces progress lines. */
+export function onceEvery(clock: Pick<Clock, 'monotonic'>, intervalMs: number): () => boolean {
+  let last = clock.monotonic();
+  return () => {
+    if (clock.monotonic() - last < intervalMs) return false;
+    last = clock.monotonic();
+    return true;
+  };
+}

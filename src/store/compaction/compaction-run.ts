@@ -8,7 +8,7 @@
 // A record without a body deletes its key, and is removed with the older records. RocketMQ does this in
 // CompactionLog#compactAndReplace and #shouldRetainMsg.
 
-import { nextTurn, SharedRun, sumBy } from '../../common/index.ts';
+import { nextTurn, onceEvery, SharedRun, sumBy } from '../../common/index.ts';
 import type { RecordView } from '../../message/index.ts';
 import { COMPACTING_FOLDER } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
@@ -91,7 +91,7 @@ export class CompactionRun {
     const fresh = old.filter((pair) => pair.lastOffset > position);
     if (fresh.length === 0) return undefined;
     const started = parts.clock.monotonic();
-    const progress = new Progress(log, 2 * sumBy(old, (pair) => pair.units));
+    const records = sumBy(old, (pair) => pair.units);
     // Flush first: a record that a crash could still remove must not replace older records of its key.
     const { cuts } = log;
     await log.flush();
@@ -105,11 +105,20 @@ export class CompactionRun {
     const check = (): void => {
       if (cuts !== log.cuts) throw new Overtaken();
     };
+    const isLineDue = onceEvery(parts.clock, LOG_EVERY_MS);
+    const progress: Progress = {
+      done: 0,
+      pause: () => {
+        check();
+        const percent = Math.round((100 * progress.done) / (2 * records));
+        if (isLineDue()) parts.logger.info(`${log.topic} queue ${log.queueId} is being compacted: ${percent} %`);
+      },
+    };
     let made: PairList | undefined;
     try {
-      const map = await this.#newest(fresh, position, check, progress);
+      const map = await this.#newest(fresh, position, progress);
       made = this.#freshList();
-      const kept = await this.#keep(old, map, made, check, progress);
+      const kept = await this.#keep(old, map, made, progress);
       await made.sync();
       check();
       const plan: ReplacementPlan = {
@@ -126,7 +135,6 @@ export class CompactionRun {
       this.#begun = { plan, old, made };
       await this.#finish();
       const ms = Math.round(parts.clock.monotonic() - started);
-      const records = sumBy(old, (pair) => pair.units);
       parts.logger.info(
         `${log.topic} queue ${log.queueId} is compacted up to ${map.lastOffset}: ${kept} of ${records} records in ${files} of ${old.length} files, ${ms} ms`,
       );
@@ -142,7 +150,7 @@ export class CompactionRun {
   }
 
   /** Finds the newest message of each key after `position`, for as many keys as the map can hold. */
-  async #newest(fresh: FilePair[], position: number, check: () => void, progress: Progress): Promise<OffsetMap> {
+  async #newest(fresh: FilePair[], position: number, progress: Progress): Promise<OffsetMap> {
     const { logger } = this.#log.parts;
     const map = new OffsetMap(
       this.#maxKeys,
@@ -165,8 +173,7 @@ export class CompactionRun {
           if (mended !== undefined) note(mended.bytes, mended.record);
         },
         goesOn: () => {
-          check();
-          progress.tell();
+          progress.pause();
           return !isFull;
         },
       });
@@ -192,7 +199,7 @@ export class CompactionRun {
    * Copies the records to keep and returns their number. A damaged record that can't be repaired goes to
    * `gantry/compaction-damaged`.
    */
-  async #keep(old: FilePair[], map: OffsetMap, made: PairList, check: () => void, progress: Progress): Promise<number> {
+  async #keep(old: FilePair[], map: OffsetMap, made: PairList, progress: Progress): Promise<number> {
     const key = new KeyLook();
     let kept = 0;
     const take = (bytes: Uint8Array, start: number, record: RecordView, queueOffset: number): void => {
@@ -215,9 +222,8 @@ export class CompactionRun {
           if (mended !== undefined) take(mended.bytes, 0, mended.record, unit.queueOffset);
         },
         goesOn: () => {
-          check();
+          progress.pause();
           made.writeOut();
-          progress.tell();
           return true;
         },
       });
@@ -273,24 +279,8 @@ export class CompactionRun {
   }
 }
 
-/** Logs the progress of a long compaction. */
-class Progress {
-  done = 0;
-  readonly #log: CompactionLog;
-  readonly #all: number;
-  #loggedAt: number;
-
-  constructor(log: CompactionLog, all: number) {
-    this.#log = log;
-    this.#all = all;
-    this.#loggedAt = log.parts.clock.monotonic();
-  }
-
-  tell(): void {
-    const { topic, queueId, parts } = this.#log;
-    const now = parts.clock.monotonic();
-    if (now - this.#loggedAt < LOG_EVERY_MS) return;
-    this.#loggedAt = now;
-    parts.logger.info(`${topic} queue ${queueId} is being compacted: ${Math.round((100 * this.done) / this.#all)} %`);
-  }
+/** Counts the records that a compaction has read. `pause` is called between chunks. @throws Overtaken */
+interface Progress {
+  done: number;
+  pause(): void;
 }

@@ -1,6 +1,6 @@
 // The report of a start: what it found, what it did, and how long that took.
 
-import type { BaseDependencies, Clock } from '../../common/index.ts';
+import { type BaseDependencies, type Clock, onceEvery } from '../../common/index.ts';
 import type { Aside } from '../truncation/keep-aside.ts';
 
 const PROGRESS_EVERY_MS = 2000;
@@ -86,12 +86,10 @@ export class Stopwatch {
 /** @internal Returns a function to call for each queue of a phase. It logs their number if the phase is long. */
 export function queueProgress({ clock, logger }: Pick<BaseDependencies, 'clock' | 'logger'>, done: string): () => void {
   let count = 0;
-  let loggedAt = clock.monotonic();
+  const isDue = onceEvery(clock, PROGRESS_EVERY_MS);
   return () => {
     count++;
-    if (clock.monotonic() - loggedAt < PROGRESS_EVERY_MS) return;
-    loggedAt = clock.monotonic();
-    logger.info(`recovering: ${count} queues are ${done}`);
+    if (isDue()) logger.info(`recovering: ${count} queues are ${done}`);
   };
 }
 

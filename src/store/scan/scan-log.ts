@@ -1,7 +1,7 @@
 // Reads the CommitLog of a starting store from a given record on, and decides where the log ends. RocketMQ does this in
 // CommitLog#recoverNormally and #recoverAbnormally.
 
-import { type Clock, type Logger, nextTurn } from '../../common/index.ts';
+import { type Clock, type Logger, nextTurn, onceEvery } from '../../common/index.ts';
 import { BLANK_BYTES, RecordView, Verify } from '../../message/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { Found, LogReader, ZEROS } from './log-reader.ts';
@@ -75,12 +75,11 @@ export function scanProgress(
   why: string,
 ): (scannedBytes: number) => Promise<void> | undefined {
   const started = clock.monotonic();
-  let loggedAt = started;
+  const isDue = onceEvery(clock, PROGRESS_EVERY_MS);
   let turnAt = SLICE_BYTES;
   return (scanned) => {
-    if (clock.monotonic() - loggedAt >= PROGRESS_EVERY_MS) {
-      loggedAt = clock.monotonic();
-      const rate = scanned / (loggedAt - started) / 1000;
+    if (isDue()) {
+      const rate = scanned / (clock.monotonic() - started) / 1000;
       logger.info(`recovering: ${mib(scanned)} of at most ${mib(total)} scanned, ${rate.toFixed(0)} MB/s (${why})`);
     }
     if (scanned < turnAt) return undefined;
