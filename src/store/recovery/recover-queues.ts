@@ -1,7 +1,7 @@
 // Finds out at the start where each plain ConsumeQueue really ends and begins, from its own units, its saved bounds and
 // the log. RocketMQ calls this ConsumeQueue#recover, #truncateDirtyLogicFiles and #correctMinOffset.
 
-import { firstReached, type Logger } from '../../common/index.ts';
+import { endOfData, firstReached, type Logger } from '../../common/index.ts';
 import {
   type AnyQueue,
   type ConsumeQueue,
@@ -22,7 +22,6 @@ import { lastPhysicalEnd, readUnit } from '../truncation/truncate-queues.ts';
 const STEP_UNITS = 3200;
 /** The first read takes this many units (about a page) past the saved end. */
 const FEW_UNITS = 204;
-const ZEROS = Buffer.alloc(STEP_UNITS * CQ_UNIT_BYTES);
 
 export interface QueueEndsOptions {
   clean: boolean;
@@ -171,7 +170,7 @@ export class QueueEnds {
       if (end === first) queue.minPhysicalOffset = placeOf(view);
       for (let at = 0; at < got * CQ_UNIT_BYTES; at += CQ_UNIT_BYTES) {
         if (!isUnit(view, at)) {
-          dirty = holdsBytes(step, at, got * CQ_UNIT_BYTES);
+          dirty = endOfData(step, got * CQ_UNIT_BYTES) > at;
           break scan;
         }
         if (unitSize(view, at) !== FILLER_SIZE) physicalEnd = unitOffset(view, at) + unitSize(view, at);
@@ -185,7 +184,7 @@ export class QueueEnds {
     if (end === from) while (end > first && !this.#isUnitAt(queue, end - 1)) end--;
     if (!dirty && !this.#clean && end < limit && end % store.unitsPerFile !== 0) {
       const got = store.readUnitsSync(queue, end, this.#strayUnits, step);
-      dirty = holdsBytes(step, 0, got * CQ_UNIT_BYTES);
+      dirty = endOfData(step, got * CQ_UNIT_BYTES) > 0;
     }
     if (physicalEnd < 0) physicalEnd = lastPhysicalEnd(store, queue, end);
     if (end > first && from > first && store.readUnitsSync(queue, first, 1, step) === 1) {
@@ -298,8 +297,4 @@ export function continueExpiredQueues(
     kinds.continueAt(queue, bound, logMinimum);
     logger.warn(`${topic} queue ${queueId} was lost; its messages are gone from the log, and it continues at ${bound}`);
   }
-}
-
-function holdsBytes(bytes: Uint8Array, start: number, end: number): boolean {
-  return !ZEROS.subarray(0, end - start).equals(bytes.subarray(start, end));
 }

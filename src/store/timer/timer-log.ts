@@ -4,7 +4,7 @@
 // New units stay in memory until `flush`. After a crash they are rebuilt from the timer's queue. RocketMQ calls this
 // TimerLog.
 
-import { GantryError, type TimeSlice, viewOf, writeI64 } from '../../common/index.ts';
+import { endOfData, GantryError, type TimeSlice, viewOf, writeI64 } from '../../common/index.ts';
 import {
   type FileHandle,
   type FileSystem,
@@ -15,7 +15,7 @@ import {
   withFileAsync,
   writeAt,
 } from '../../io/index.ts';
-import { basesIn, segmentName } from '../segment/index.ts';
+import { basesIn, segmentName, zeroBytes } from '../segment/index.ts';
 import {
   FILLER_BYTES,
   FILLER_MAGIC,
@@ -415,10 +415,9 @@ export class TimerLog {
 /** Zeroes a file's non-zero bytes from `at` on. */
 function zeroFrom(file: FileHandle, at: number, end: number): void {
   const chunk = new Uint8Array(ZERO_CHUNK);
-  const zeros = new Uint8Array(ZERO_CHUNK);
   for (let position = at; position < end; position += ZERO_CHUNK) {
     const length = Math.min(ZERO_CHUNK, end - position);
     const got = file.readSync(chunk, 0, length, position);
-    if (Buffer.compare(chunk.subarray(0, got), zeros.subarray(0, got)) !== 0) file.writeSync(zeros, 0, got, position);
+    if (endOfData(chunk, got) > 0) zeroBytes(file, position, got);
   }
 }
