@@ -60,25 +60,6 @@ export class CompactionUnit {
   }
 }
 
-export function writeUnit(
-  view: DataView,
-  at: number,
-  position: number,
-  size: number,
-  tagsCode: number,
-  storeTimestamp: number,
-  queueOffset: number,
-): void {
-  writeI64(view, at, position);
-  view.setInt32(at + 8, size);
-  writeI64(view, at + 12, tagsCode);
-  writeI64(view, at + 20, storeTimestamp);
-  writeI64(view, at + 28, queueOffset);
-  view.setInt16(at + 36, 1);
-  view.setInt32(at + 38, -1);
-  view.setInt32(at + 42, 0);
-}
-
 /**
  * The unit that ends a file which is closed before it is full. RocketMQ does this in
  * SparseConsumeQueue#putEndPositionInfo.

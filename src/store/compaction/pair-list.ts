@@ -8,8 +8,9 @@
 import { viewOf } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, syncFolder, withFile } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
+import { writeBatchUnit } from '../consume-queue/index.ts';
 import { SegmentFile } from '../segment/index.ts';
-import { type CompactionSizes, END_UNIT, UNIT_BYTES, writeUnit } from './compaction-format.ts';
+import { type CompactionSizes, END_UNIT, UNIT_BYTES } from './compaction-format.ts';
 import { copyWithPosition } from './record-copy.ts';
 
 const FIRST_BUFFER_BYTES = 16 * 1024;
@@ -122,7 +123,7 @@ export class PairList {
     this.#log = grown(this.#log, this.#logLength, size);
     copyWithPosition(bytes, start, size, this.#log, this.#logLength, position);
     this.#queue = grown(this.#queue, this.#queueLength, UNIT_BYTES);
-    writeUnit(viewOf(this.#queue), this.#queueLength, position, size, tagsCode, storeTimestamp, queueOffset);
+    writeBatchUnit(viewOf(this.#queue), this.#queueLength, position, size, tagsCode, storeTimestamp, queueOffset);
     this.#logLength += size;
     this.#queueLength += UNIT_BYTES;
     pair.logEnd += size;

@@ -2,8 +2,9 @@
 
 import { javaHashUtf8, viewOf, writeI64 } from '../../common/index.ts';
 import { PHYSICAL_OFFSET_AT, type RecordView } from '../../message/index.ts';
+import { writeBatchUnit } from '../consume-queue/index.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
-import { UNIT_BYTES, writeUnit } from './compaction-format.ts';
+import { UNIT_BYTES } from './compaction-format.ts';
 
 /** Copies a record, and replaces its position in the CommitLog by its position in the compaction log. */
 export function copyWithPosition(
@@ -43,7 +44,7 @@ export class KeyLook {
   unitOf(bytes: Uint8Array, record: RecordView): Uint8Array {
     const { physicalOffset, totalSize, storeTimestamp, queueOffset } = record;
     this.look(bytes, record);
-    writeUnit(viewOf(this.#unit), 0, physicalOffset, totalSize, this.tagsCode, storeTimestamp, queueOffset);
+    writeBatchUnit(viewOf(this.#unit), 0, physicalOffset, totalSize, this.tagsCode, storeTimestamp, queueOffset);
     return this.#unit;
   }
 }

@@ -153,15 +153,7 @@ export class BatchQueueStore {
     const { stream } = queue;
     const isFirst = queue.isFresh;
     const at = stream.extend(BATCH_UNIT_BYTES);
-    const view = stream.tailView;
-    writeI64(view, at, physicalOffset);
-    view.setInt32(at + 8, size);
-    writeI64(view, at + 12, tagsCode);
-    writeI64(view, at + 20, storeTimestamp);
-    writeI64(view, at + 28, base);
-    view.setInt16(at + 36, count);
-    view.setInt32(at + 38, -1);
-    view.setInt32(at + 42, 0);
+    writeBatchUnit(stream.tailView, at, physicalOffset, size, tagsCode, storeTimestamp, base, count);
     this.#streams.appended(stream, BATCH_UNIT_BYTES);
     const outcome = base === queue.maxOffset || isFirst ? UnitPut.APPENDED : UnitPut.AFTER_GAP;
     if (isFirst) queue.minOffset = base;
@@ -377,4 +369,25 @@ function vote(first: number, end: number, isBefore: (index: number) => boolean |
 export function isBeforeByVote(own?: boolean, previous?: boolean, next?: boolean): boolean {
   const weight = (isBefore?: boolean): number => (isBefore === undefined ? 0 : isBefore ? 1 : -1);
   return 1.5 * weight(own) + weight(previous) + weight(next) > 0;
+}
+
+/** The queue files of a compaction log have the same units, with one message each. */
+export function writeBatchUnit(
+  view: DataView,
+  at: number,
+  position: number,
+  size: number,
+  tagsCode: number,
+  storeTimestamp: number,
+  queueOffset: number,
+  count = 1,
+): void {
+  writeI64(view, at, position);
+  view.setInt32(at + 8, size);
+  writeI64(view, at + 12, tagsCode);
+  writeI64(view, at + 20, storeTimestamp);
+  writeI64(view, at + 28, queueOffset);
+  view.setInt16(at + 36, count);
+  view.setInt32(at + 38, -1);
+  view.setInt32(at + 42, 0);
 }

@@ -5,6 +5,7 @@ export {
   BatchQueueStore,
   BatchUnit,
   isBeforeByVote,
+  writeBatchUnit,
 } from './batch-queue.ts';
 export { isPossibleQueueId } from './by-queue-id.ts';
 export { CombinedQueues } from './combined-queues.ts';
