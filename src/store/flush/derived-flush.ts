@@ -223,7 +223,7 @@ export class DerivedFlush {
     const saveBounds = (error: GantryError | undefined): void => {
       if (error !== undefined || this.#closed || cuts !== this.#cuts) return finish(error);
       const source = { ...this.#bounds(), logicsPhysicalOffset: lastPhysicalOffset, times };
-      const saved = (boundsError: unknown): void => {
+      const saved = guarded(failStop, (boundsError: unknown): void => {
         if (boundsError === undefined) saveSucceeded(findings, BOUNDS);
         else if (!(boundsError instanceof GantryError)) throw boundsError;
         else if (!this.#closed) saveFailed(findings, BOUNDS, boundsError);
@@ -232,7 +232,7 @@ export class DerivedFlush {
           lags = !whole && this.#filesAhead(log.wrote) < LAG_FILES;
           finish(undefined);
         });
-      };
+      });
       void saveQueueBoundsLater(fs, clock, root, source).then(saved, saved);
     };
     kinds.flush((error) => {
