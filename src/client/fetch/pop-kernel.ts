@@ -141,17 +141,18 @@ export class PopKernel {
   }
 
   /**
-   * Waits up to `pollMs` for something to pop, and takes nothing. Returns false if the server refuses to wait.
+   * Waits up to `pollMs` for something to pop, and takes nothing. A server may refuse to wait.
    * @throws GantryError NO_ROUTE and REMOTING_...
    */
-  async notification(request: NotificationRequest): Promise<boolean> {
+  async notification(request: NotificationRequest): Promise<'found' | 'empty' | 'refused'> {
     const address = await this.#client.masterAddress(request.queue);
-    if (this.#withoutNotifications.has(address)) return false;
+    if (this.#withoutNotifications.has(address)) return 'refused';
     const header = this.#readHeader(request, this.#client.clock.now());
     const timeoutMs = request.pollMs + ANSWER_MS;
     const { code, ext } = await this.#client.invokeBroker(address, RequestCode.NOTIFICATION, header, null, timeoutMs);
     if (code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) this.#withoutNotifications.add(address);
-    return code === ResponseCode.SUCCESS && ext['pollingFull'] !== 'true';
+    if (code !== ResponseCode.SUCCESS || ext['pollingFull'] === 'true') return 'refused';
+    return ext['hasMsg'] === 'false' ? 'empty' : 'found';
   }
 
   /**

@@ -46,7 +46,8 @@ export class ReceiveCalls {
   constructor(client: ClientInstance, options: Options) {
     this.#client = client;
     this.#options = options;
-    this.#watches = new SourceWatches(client.clock, options, () => this.sources.fillSoon());
+    const hasOpenCall = (): boolean => this.#calls.size > 0;
+    this.#watches = new SourceWatches(client.clock, { ...options, hasOpenCall }, () => this.sources.fillSoon());
     this.sources = new PopSources(client, {
       ...options,
       order: undefined,

@@ -1,7 +1,8 @@
 // Waits for messages at empty sources without taking any. A long poll can't be cancelled, so one at each source would
 // take messages after another source has ended the call. A NOTIFICATION only says that there is something to pop.
 //
-// It is merely a hint: however it ends, the source is popped again, and that pop reports errors.
+// It is merely a hint: however a watch ends, the source is popped again, and that pop reports errors. Pops take turns, so
+// those of idle sources would delay a message. A watch therefore repeats its notification while a call is open.
 
 import type { Clock } from '../../common/index.ts';
 import type { PopSource, PopSourcesOptions } from './pop-sources.ts';
@@ -14,8 +15,12 @@ const POLL_INTERVAL_MS = 200;
 const MS_PER_SOURCE = 50;
 /** A broker may announce messages that a pop can't take. Such watches begin at least this far apart. */
 const MIN_INTERVAL_MS = 50;
+/** An idle source is still popped as often as by long polls, since brokers know a group's members by their pops. */
+const MAX_WATCH_MS = 15_000;
 
-type Options = Pick<PopSourcesOptions, 'kernel' | 'subscription' | 'waiter'>;
+interface Options extends Pick<PopSourcesOptions, 'kernel' | 'subscription' | 'waiter'> {
+  hasOpenCall(): boolean;
+}
 
 export class SourceWatches {
   readonly #clock: Clock;
@@ -39,7 +44,7 @@ export class SourceWatches {
   begin(source: PopSource, inOrder: boolean, sourceCount: number): void {
     if (this.has(source)) return;
     this.#watched.add(source);
-    void this.#wait(source, inOrder, sourceCount * MS_PER_SOURCE).then(() => {
+    void this.#watch(source, inOrder, sourceCount * MS_PER_SOURCE).then(() => {
       this.#watched.delete(source);
       this.#onEnd();
     });
@@ -49,16 +54,24 @@ export class SourceWatches {
     this.#notBefore.delete(source);
   }
 
-  async #wait(source: PopSource, inOrder: boolean, minMs: number): Promise<void> {
+  async #watch(source: PopSource, inOrder: boolean, minMs: number): Promise<void> {
+    const endsAt = this.#clock.monotonic() + MAX_WATCH_MS;
+    while (await this.#staysEmpty(source, inOrder, minMs)) {
+      if (!this.#options.hasOpenCall() || this.#clock.monotonic() >= endsAt) return;
+    }
+  }
+
+  async #staysEmpty(source: PopSource, inOrder: boolean, minMs: number): Promise<boolean> {
     const { kernel, waiter } = this.#options;
     const { queue } = source;
     const earlyMs = (this.#notBefore.get(source) ?? 0) - this.#clock.monotonic();
     if (earlyMs > 0) await waiter.sleep(earlyMs);
     const subscription = this.#options.subscription(queue.topic);
-    if (source.dropped || subscription === undefined) return;
+    if (source.dropped || subscription === undefined) return false;
     this.#notBefore.set(source, this.#clock.monotonic() + MIN_INTERVAL_MS);
     const pollMs = Math.max(NOTIFICATION_MS, minMs);
-    const hasWaited = await kernel.notification({ queue, subscription, inOrder, pollMs }).catch(() => false);
-    if (!hasWaited && !source.dropped) await waiter.sleep(Math.max(POLL_INTERVAL_MS, minMs));
+    const outcome = await kernel.notification({ queue, subscription, inOrder, pollMs }).catch(() => 'refused');
+    if (outcome === 'refused' && !source.dropped) await waiter.sleep(Math.max(POLL_INTERVAL_MS, minMs));
+    return outcome === 'empty';
   }
 }

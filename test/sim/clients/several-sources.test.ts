@@ -105,7 +105,21 @@ test('the idle topics of a stalled broker are not waited for one after the other
 
 test('announcements of messages that no pop finds cause no busy loop', async (t) => {
   const consumer = await (await setUp(t)).member();
-  const { mock } = t.mock.method(PopKernel.prototype, 'notification', async () => true);
+  const { mock } = t.mock.method(PopKernel.prototype, 'notification', async () => 'found' as const);
   assert.deepEqual(await consumer.receive({ awaitDurationMs: 1000 }), []);
   assert.ok(mock.callCount() > 3 && mock.callCount() < 70, `${mock.callCount()} notifications`);
+});
+
+test('on a slow link, a message does not wait behind the pops of idle topics', async (t) => {
+  const topics = Array.from({ length: 30 }, (_, at) => `T${at}`);
+  const { broker, options, started } = await withClients(t, { topics });
+  const consumer = await started(new SimpleConsumer(options));
+  for (const topic of topics) await consumer.subscribe(topic);
+  broker.faults.slow = 100;
+  for (let round = 0; round < 12; round++) {
+    const received = consumer.receive();
+    await pause(systemClock, 4000);
+    await broker.publish(topics[(13 * round) % topics.length]!, 'x');
+    assert.deepEqual(await within(systemClock, 500, received.then(texts), [`late in round ${round}`]), ['x']);
+  }
 });
