@@ -8,7 +8,7 @@ import { endsWithin, RETRY_MS, type Timer, type Waiter, within } from '../../com
 import { MAX_POP_MESSAGES, PropertyName } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
-import { type Lease, Leases, START_WITHIN_MS } from '../fetch/leases.ts';
+import { type Lease, Leases, type LossCause, START_WITHIN_MS } from '../fetch/leases.ts';
 import type { GroupPolicy, PopKernel, PopOrder, PopResult } from '../fetch/pop-kernel.ts';
 import type { PopDemand } from '../fetch/pop-sources.ts';
 import { type PopSource, PopSources } from '../fetch/pop-sources.ts';
@@ -174,10 +174,12 @@ export class PopService {
     return isOpen && this.#lateReports === 0 ? slots * this.#options.batchSize + this.#prefetch : 0;
   }
 
-  /** Without order, a message may well return to this consumer, so its handler is left alone for a while. */
-  #lost(lease: Lease, reason: string, mayReturn: boolean): void {
+  /** Without order, a message whose lease has run out may well return to this consumer, so its handler is left alone for a while. */
+  #lost(lease: Lease, reason: string, cause: LossCause): void {
     const task = [...this.#running].find(({ leases }) => leases.includes(lease));
     if (task === undefined) return;
+    // The lease of a retry may have run out unseen, while its answer waited for the blocked event loop.
+    const mayReturn = cause === 'late' || (cause === 'revoked' && task.call.hasOutlastedLease);
     if (!mayReturn || !this.#countsLateSuccess || task.leases.length > 1) return this.#abandon(task, lease, reason);
     // Ticks are counted, because the message can't return while the event loop is blocked once more.
     let leftMs = RETURN_WAIT_MS;

@@ -29,8 +29,10 @@ export interface Lease {
   isLost: boolean;
 }
 
-/** `mayReturn` is false if the broker seems out of reach, so that the message's retry will go to another member. */
-type LossListener = (lease: Lease, reason: string, mayReturn: boolean) => void;
+/** The renewal came too late, as after a blocked event loop; or it was in time and was refused; or it has failed. */
+export type LossCause = 'late' | 'revoked' | 'failed';
+
+type LossListener = (lease: Lease, reason: string, cause: LossCause) => void;
 
 export class Leases {
   readonly #client: ClientInstance;
@@ -193,7 +195,13 @@ export class Leases {
         return this.#kernel.renew(lease.message, this.#durationMs, timeoutMs);
       });
       if (isLost ?? sentAt > lease.expiresAt) {
-        this.#lose(lease, 'it has expired, or an operator has moved the message or its group', true);
+        // A renewal is due with two thirds of the lease left. The broker began to count somewhat earlier than we did.
+        const isLate = clock.monotonic() > lease.expiresAt - this.#durationMs / 3;
+        this.#lose(
+          lease,
+          'it has expired, or an operator has moved the message or its group',
+          isLate ? 'late' : 'revoked',
+        );
       }
       lease.renewAt = sentAt + this.#durationMs / 3;
       lease.expiresAt = sentAt + this.#durationMs;
@@ -202,17 +210,19 @@ export class Leases {
       lease.renewAt = clock.monotonic() + MIN_TIMEOUT_MS;
       // Attempts end before the lease does. So one that ends later has timed out because the event loop was blocked.
       const wasBlocked = clock.monotonic() > lease.expiresAt;
-      if (lease.renewAt + REPEAT_MS >= lease.expiresAt) this.#lose(lease, errorText(error), wasBlocked);
+      if (lease.renewAt + REPEAT_MS >= lease.expiresAt) {
+        this.#lose(lease, errorText(error), wasBlocked ? 'late' : 'failed');
+      }
     }
     lease.renewal = undefined;
   }
 
-  #lose(lease: Lease, why: string, mayReturn: boolean): void {
+  #lose(lease: Lease, why: string, cause: LossCause): void {
     lease.isLost = true;
     if (!this.#held.delete(lease)) return;
     const reason = `the lease of message ${lease.message.msgId} was lost: ${why}`;
     this.#client.logger.warn(`${this.#group}: ${reason}; another member may get it`);
-    this.#lost(lease, reason, mayReturn);
+    this.#lost(lease, reason, cause);
   }
 
   #settle(lease: Lease, failure: string, request: (timeoutMs: number) => Promise<void>): void {
