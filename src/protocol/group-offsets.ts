@@ -1,6 +1,8 @@
 // What brokers and operations both say about the offsets of a group.
 
 export const BROADCAST_SUFFIX = '@broadcast';
+/** This field of QUERY_CONSUMER_OFFSET asks how many ms ago the group began. The answer uses the same field. */
+export const BEGAN_MS_AGO = 'gantryBeganMsAgo';
 
 /** What a reset would do in one queue. GANTRY_PREVIEW_RESET answers with a list of these. */
 export interface QueueReset {

@@ -6,7 +6,13 @@
 // sees it. There, a group skips what was sent to a new queue or broker before its client noticed that queue or broker.
 
 import { type BaseDependencies, errorText, getOrCreate, RateLimitedWarning } from '../../../common/index.ts';
-import { BUILT_IN_GROUP, isLightQueue, isRetryTopic, isSystemPullGroup } from '../../../protocol/index.ts';
+import {
+  BEGAN_MS_AGO,
+  BUILT_IN_GROUP,
+  isLightQueue,
+  isRetryTopic,
+  isSystemPullGroup,
+} from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
@@ -17,11 +23,6 @@ import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 import { isBroadcast } from './broadcast-names.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
 
-/**
- * A broker adds this field to QUERY_CONSUMER_OFFSET to ask how many ms ago the group began. The answer uses the same
- * field.
- */
-export const BEGAN_MS_AGO = 'gantryBeganMsAgo';
 /**
  * A client waits while the name server and then the other brokers are asked. The Java client gives up after five
  * seconds.

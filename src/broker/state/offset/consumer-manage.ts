@@ -2,13 +2,12 @@
 // has them in ConsumerManageProcessor and AdminBrokerProcessor.
 
 import { attempt, RateLimitedWarning } from '../../../common/index.ts';
-import { isRetryTopic, lightQueueOf } from '../../../protocol/index.ts';
+import { BEGAN_MS_AGO, isRetryTopic, lightQueueOf } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
 import { answerLater, type HeaderHandlerRegistry, type HeaderRequest } from '../../base/requests/handler-registry.ts';
 import { isYoungQueue } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { ConsumerGroupInfo } from '../client/consumer-group-info.ts';
-import { BEGAN_MS_AGO } from './beginnings.ts';
 import type { Position } from './limit-checks.ts';
 import { QueueHolds } from './queue-holds.ts';
 
