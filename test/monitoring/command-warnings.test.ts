@@ -10,6 +10,7 @@ import { Producer, PullConsumer, PushConsumer, TransactionProducer } from '../..
 import { until } from '../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
 import { RequestCode, toJsonBytes } from '../../src/remoting/index.ts';
+import { MessageStore } from '../../src/store/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { PROGRAM } from './gantry.ts';
 
@@ -72,7 +73,7 @@ test('find says when there are more messages than it prints', async () => {
   assert.match((await find('all --count 200')).stderr, /at most 64 messages for a key and may have more/);
 });
 
-test('find applies --since and --until to the millisecond, before it counts', async () => {
+test('find applies --since and --until to the millisecond, before it counts', async (t) => {
   for (let i = 0; i < 12; i++) {
     await producer.send({ topic: 'timed', body: `${i}`, keys: 'k' });
     await sleep(3);
@@ -81,6 +82,19 @@ test('find applies --since and --until to the millisecond, before it counts', as
   const { stdout, stderr } = await gantry(`find timed k --since ${times[3]} --until ${times[4]} --count 2 --json`);
   const bodies = JSON.parse(stdout).map(({ body }: { body: string }) => body);
   assert.deepEqual({ bodies, stderr }, { bodies: ['3', '4'], stderr: '' });
+
+  // RocketMQ and release 0.7.0 also return what is up to a second newer.
+  const { queryMessage } = MessageStore.prototype;
+  t.mock.method(
+    MessageStore.prototype,
+    'queryMessage',
+    function (this: MessageStore, ...query: Parameters<typeof queryMessage>) {
+      query[4] = times.at(-1)!;
+      return queryMessage.apply(this, query);
+    },
+  );
+  const inexact = await gantry(`find timed k --until ${times[4]} --count 1 --json`);
+  assert.equal(JSON.parse(inexact.stdout)[0]?.body, '4');
 });
 
 test('changing a group that does not exist says that it is created, and names the similar one', async () => {
