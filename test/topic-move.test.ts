@@ -291,6 +291,14 @@ test('a move whose record is lost does not report success while a group stays su
   assert.deepEqual(perms(a, b), [0, 6]);
 });
 
+test('a move that has ended still succeeds after an operator has suspended a group', async (t) => {
+  const { gantry, move } = await shop(t);
+  await move('--to b');
+  await gantry.run('groups set shop --consume false -b b');
+  assert.match(await move('--to b'), /already/);
+  assert.match(gantry.stderr, /shop is suspended on b/);
+});
+
 test('the way back notes a removal only if there was one, and ends with the drain', async (t) => {
   const { gantry, move } = await shop(t);
   await gantry.run('topics set orders --keep 1d -b a');

@@ -32,6 +32,8 @@ export interface MovePlan extends Parties {
   /** What the operator must do before a former broker of the topic is stopped. */
   readonly beforeStop: readonly string[];
   readonly copies: readonly Copies[];
+  /** Whether the name servers have the record of a finished move to the same brokers. */
+  readonly isRecordedAsDone: boolean;
   /** If there is one, nobody may read the targets until the sources are consumed. */
   readonly orderReasons: readonly string[];
   readonly caveats: readonly string[];
@@ -79,6 +81,8 @@ export async function planMove(cluster: MoveAccess, topic: string, options: Move
   return {
     ...parties,
     record: { ...record, isOrdered },
+    isRecordedAsDone:
+      found.saved?.stage === 'done' && targets.every(({ brokerName }) => brokerName in found.saved!.goal),
     orderReasons,
     obstacles,
     beforeStop: adviceBeforeStop(record, found.brokers),

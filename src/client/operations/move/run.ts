@@ -37,7 +37,9 @@ export async function confirmMove(cluster: MoveAccess, plan: MovePlan, { ignore 
     plan.topic,
     plan.targets.map(({ brokerName, shape }) => [brokerName, shape.perm]),
   );
-  await expectGroupsRead(cluster, plan, [...ignore, ...plan.record.ignore]);
+  // A finished move has resumed its groups, so a suspension is an operator's.
+  const accepted = plan.isRecordedAsDone ? plan.targets.flatMap(({ groups }) => [...groups.keys()]) : ignore;
+  await expectGroupsRead(cluster, plan, [...accepted, ...plan.record.ignore]);
 }
 
 export async function applyMove(
