@@ -215,7 +215,8 @@ const RULES: Readonly<Record<RequestName, Rule>> = {
   // The handler checks the permissions for each topic, group and message that its answer names.
   GANTRY_DASHBOARD_PART: anyUser,
   GANTRY_TRACE_MESSAGE: anyUser,
-  GET_BROKER_CONFIG: cluster(GET),
+  // With this field the handler checks the same permission, but logs no refusal: tools send it without being asked to.
+  GET_BROKER_CONFIG: (request) => (request.field('gantryNameServers') === '' ? cluster(GET)(request) : []),
   GET_BROKER_RUNTIME_INFO: cluster(GET),
   GET_BROKER_CONSUME_STATS: cluster(GET),
   VIEW_BROKER_STATS_DATA: cluster(GET),

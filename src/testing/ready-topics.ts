@@ -24,7 +24,9 @@ export function makeTopicsReady(
   let isShared = false;
   nameServer.setGate((request, handle) => {
     if (request.code === RequestCode.REGISTER_BROKER && !own.has(request.header.get('brokerName'))) isShared = true;
-    const topic = request.code === RequestCode.GET_ROUTEINFO_BY_TOPIC ? request.header.get('topic') : undefined;
+    const isDemand =
+      request.code === RequestCode.GET_ROUTEINFO_BY_TOPIC && !request.header.bool('gantryExisting', false);
+    const topic = isDemand ? request.header.get('topic') : undefined;
     const isNew =
       topic !== undefined && !isShared && !all().some(({ internals: context }) => context.topics.has(topic));
     const creators = isNew ? masters().filter((master) => create(master, topic)) : [];

@@ -297,3 +297,13 @@ test('random frames before a login change nothing', async (t) => {
   assert.equal((await ok(shop(SEND, ORDER, 'x'))).ext['queueOffset'], '0');
   t.diagnostic(`${Math.round(process.memoryUsage.rss() / 1e6)} MB, ${world.logger.lines.length} log lines`);
 });
+
+test('the search for further name servers is not refused, and tells a user without the right nothing', async (t) => {
+  const { admin, nobody, shop } = await setUp(t, { namesrvAddr: '127.0.0.1:1' });
+  const fields = { gantryNameServers: true };
+  const hidden = await shop('GET_BROKER_CONFIG', fields);
+  assert.deepEqual({ code: hidden.code, bytes: hidden.body.length }, { code: 0, bytes: 0 });
+  assert.match(Buffer.from((await admin('GET_BROKER_CONFIG', fields)).body).toString(), /^namesrvAddr=.*$/);
+  await refused(shop('GET_BROKER_CONFIG', { gantryNameServers: '' }), /no permission/);
+  await refused(nobody('GET_BROKER_CONFIG', fields), /username/);
+});

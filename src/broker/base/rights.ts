@@ -75,6 +75,13 @@ export class Rights {
     );
   }
 
+  /** Returns whether the caller has Get on the cluster. Nothing is logged. */
+  mayInspect(caller: Caller | undefined, cluster: string): boolean {
+    return (
+      caller === undefined || this.#access!.permits(caller, [{ type: 'Cluster', name: cluster, actions: ['Get'] }])
+    );
+  }
+
   /** @throws GantryError NO_PERMISSION unless one of the actions is allowed on the topic. */
   expect(caller: Caller | undefined, code: number, topic: string, actions: readonly Action[], group?: string): void {
     const refusal = caller && this.#access!.refusalOf(caller, [topicNeed(topic, actions, group)], String(code));

@@ -182,8 +182,12 @@ export class AdminRequests extends ServerRequests {
   }
 
   /** Returns the settings of a broker. With another `request`, it returns those of a name server or controller. */
-  async settings(address: string, request: Request = 'GET_BROKER_CONFIG'): Promise<Map<string, string>> {
-    const { body } = await this.ask(address, request, null);
+  async settings(
+    address: string,
+    request: Request = 'GET_BROKER_CONFIG',
+    fields: ExtFields | null = null,
+  ): Promise<Map<string, string>> {
+    const { body } = await this.ask(address, request, fields);
     const lines = Buffer.from(body)
       .toString()
       .matchAll(/^([^=\n]+)=(.*)$/gm);

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FakeClock, GantryError, pause } from '../../common/index.ts';
+import { FakeClock, GantryError, nextTurn, pause, systemClock } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { type Invoke, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { AdminRequests } from './admin-requests.ts';
 import { ClusterView } from './cluster-view.ts';
+import { scopeOf } from './masters.ts';
+import { applyTopicDeletion, planTopicDeletion } from './topic-deletion.ts';
 
 /** A name server has the addresses of each broker group, the master first. A broker has its settings. */
 interface Server {
@@ -39,7 +41,8 @@ function viewOf(given: string[], servers: Record<string, Server>, anew = '') {
     return answerOf(server, code);
   };
   const invokeAnew: Invoke = (_address, ...request) => invoke(anew, ...request);
-  const view = new ClusterView({ requests: new AdminRequests(invoke), clock, nameServers: () => given, invokeAnew });
+  const requests = new AdminRequests(invoke);
+  const view = new ClusterView({ requests, clock, nameServers: () => given, invokeAnew });
   const timed = async <T>(work: Promise<T>): Promise<T> => {
     let isOver = false;
     void Promise.allSettled([work]).then(() => {
@@ -49,7 +52,7 @@ function viewOf(given: string[], servers: Record<string, Server>, anew = '') {
     return work;
   };
   const brokers = async () => (await timed(view.allRoutes())).brokers.map((one) => `${one.brokerId} ${one.address}`);
-  return { brokers, timed, view };
+  return { brokers, requests, timed, view };
 }
 
 test('neither an empty name server nor one that knows a part wins by being the fastest', async () => {
@@ -107,4 +110,29 @@ test("a load balancer's address leads to all name servers of its brokers, and to
   const { brokers, view } = viewOf(['balancer:1'], servers, 'n:1');
   assert.deepEqual(await brokers(), ['0 a:1', '0 b:1']);
   assert.deepEqual(await view.allNameServers(), ['balancer:1', 'n:1', 'n:2']);
+});
+
+test('a name server that hangs does not hold up every query for a missing topic', async () => {
+  const { timed, view } = viewOf(['hung:1', 'n:1'], { 'hung:1': { delayMs: 1e9 }, 'n:1': {} });
+  assert.equal(await timed(view.topicRoute('t')), undefined);
+  // The clock stands still here.
+  assert.equal(await Promise.race([view.topicRoute('u'), nextTurn(systemClock).then(() => 'waits')]), undefined);
+});
+
+test('a deletion fails for a name server that was given, and only warns of one that was discovered', async () => {
+  const warningsOf = async (given: string[]): Promise<string[]> => {
+    const servers: Record<string, Server> = {
+      'n:1': { groups: { a: ['a:1'] } },
+      'n:2': { groups: { a: ['a:1'] } },
+      'a:1': { settings: 'namesrvAddr=n:1;n:2' },
+    };
+    const { requests, timed, view } = viewOf(given, servers);
+    const plan = await planTopicDeletion(scopeOf(requests, await timed(view.allRoutes()), {}), view, 't');
+    delete servers['n:2'];
+    const warnings: string[] = [];
+    await applyTopicDeletion(requests, plan, { warn: (text) => warnings.push(text) });
+    return warnings;
+  };
+  assert.match((await warningsOf(['n:1'])).join(), /n:2 may still have the route of t/);
+  await assert.rejects(warningsOf(['n:1', 'n:2']), { code: 'REMOTING_CONNECT' });
 });

@@ -29,6 +29,8 @@ export class ClusterView {
   readonly #deps: ViewDependencies;
   /** These have been waited for in vain. They are still asked, but hold up no useful answer until they reply. */
   readonly #silent = new Set<string>();
+  /** The queries under way, each with the monotonic time since which its name server has owed an answer. */
+  readonly #pending = new Set<{ readonly address: string; readonly atMs: number }>();
   /** The name servers that only the brokers have named. */
   #discovered: readonly string[] = [];
   #clusters: readonly string[] = [];
@@ -122,7 +124,12 @@ export class ClusterView {
     const answers = new Map<string, T>();
     const open = new Set(addresses);
     const asked = addresses.map(async (address) => {
-      const answer = await ask(address).finally(() => open.delete(address));
+      const query = { address, atMs: this.#unansweredSince(address) };
+      this.#pending.add(query);
+      const answer = await ask(address).finally(() => {
+        open.delete(address);
+        this.#pending.delete(query);
+      });
       this.#silent.delete(address);
       answers.set(address, answer);
       return answer;
@@ -130,7 +137,10 @@ export class ClusterView {
     await Promise.any(asked).catch((failure: AggregateError) => Promise.reject(failure.errors[0] ?? failure));
     if (open.size > 0) {
       const useful = Promise.any(asked.map(async (answer) => isUseful(await answer) || Promise.reject()));
-      await within(clock, ANSWER_MS, useful.catch(Boolean), false);
+      const settled = useful.catch(Boolean);
+      const leftMs =
+        Math.max(...Array.from(open, (address) => this.#unansweredSince(address))) + ANSWER_MS - clock.monotonic();
+      if (leftMs > 0) await within(clock, leftMs, settled, false);
       const awaited = asked.filter((_, at) => !this.#silent.has(addresses[at]!));
       await within(clock, OTHERS_MS, Promise.allSettled(awaited), []);
     }
@@ -139,12 +149,19 @@ export class ClusterView {
     return addresses.filter((address) => answers.has(address)).map((address) => answers.get(address)!);
   }
 
+  /** A name server that still owes an earlier answer gets no new time for each query. */
+  #unansweredSince(nameServer: string): number {
+    const earlier = this.#silent.has(nameServer) ? [...this.#pending] : [];
+    return earlier.findLast(({ address }) => address === nameServer)?.atMs ?? this.#deps.clock.monotonic();
+  }
+
   async #discover(): Promise<void> {
     const { clock, requests } = this.#deps;
     const given = await this.#deps.nameServers();
     const brokers = await this.#someBrokers(given);
     const listOf = async ({ address }: RoutedBroker): Promise<string[]> => {
-      const list = (await requests.settings(address)).get('namesrvAddr') ?? '';
+      const settings = await requests.settings(address, 'GET_BROKER_CONFIG', { gantryNameServers: true });
+      const list = settings.get('namesrvAddr') ?? '';
       return splitEntries(list).filter((entry) => /^[^/]+:\d+$/.test(entry));
     };
     const listed = await within(clock, OTHERS_MS, Promise.any(brokers.slice(0, MAX_ASKED_BROKERS).map(listOf)), []);
@@ -173,11 +190,12 @@ export class ClusterView {
   }
 }
 
+/** The default of `fields` keeps a test broker from creating the topic on demand, which would undo a deletion. */
 export async function topicRouteAt(
   requests: AdminRequests,
   nameServer: string,
   topic: string,
-  fields?: ExtFields,
+  fields: ExtFields = { gantryExisting: true },
 ): Promise<TopicRoute | undefined> {
   const more = { what: `the route of ${topic}`, allowed: [ResponseCode.TOPIC_NOT_EXIST] };
   const { body, code } = await requests.ask(nameServer, 'GET_ROUTEINFO_BY_TOPIC', { topic, ...fields }, more);

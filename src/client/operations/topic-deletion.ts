@@ -14,6 +14,8 @@ import { saveTopic } from './topic.ts';
 export interface TopicDeletion extends Plan<BrokerPlace> {
   readonly topic: string;
   readonly nameServers: readonly string[];
+  /** The caller has not named these name servers, and may have no right there. Their failures are only warnings. */
+  readonly discovered: readonly string[];
   /**
    * Unless a broker is named, each name server deletes the route for these clusters, and so also for their groups that
    * have no master now. An undefined cluster means all.
@@ -33,10 +35,11 @@ export async function planTopicDeletion(
   cluster?: string,
 ): Promise<TopicDeletion> {
   const nameServers = await view.allNameServers();
+  const discovered = nameServers.filter((address) => view.clustersAt(address) !== undefined);
   if (!isNamed) {
     const clustersAt = (address: string) => (cluster === undefined && view.clustersAt(address)) || [cluster];
     const clusters = new Map(nameServers.map((address) => [address, clustersAt(address)]));
-    return { topic, nameServers, changes: masters, risks: [], clusters };
+    return { topic, nameServers, discovered, changes: masters, risks: [], clusters };
   }
   const route = await view.topicRoute(topic);
   const changes = await Promise.all(masters.map((master) => withRoutedName(requests, master, route)));
@@ -47,7 +50,7 @@ export async function planTopicDeletion(
     return address === undefined ? [] : { address, before, after: goes ? 0 : before };
   });
   const risks = await keyRisks(requests.within(ANSWER_MS), topic, places);
-  return { topic, nameServers, changes, risks };
+  return { topic, nameServers, discovered, changes, risks };
 }
 
 /** A master may have been named by another address than the one that it advertises. */
@@ -66,7 +69,7 @@ export async function applyTopicDeletion(
   plan: TopicDeletion,
   events: DeletionEvents,
 ): Promise<void> {
-  const { changes, clusters, nameServers, topic } = plan;
+  const { changes, clusters, discovered, nameServers, topic } = plan;
   const failures: unknown[] = [];
   const gone: string[] = [];
   for (const { address, brokerName } of changes) {
@@ -87,7 +90,12 @@ export async function applyTopicDeletion(
       }
       for (const cluster of clusters.get(address)!) await deleteRouteAt(requests, address, topic, cluster);
     };
-    await onEvery(nameServers, unroute).catch((error: unknown) => failures.push(error));
+    await onEvery(nameServers, (address) =>
+      unroute(address).catch((error: unknown) => {
+        if (!discovered.includes(address)) failures.push(error);
+        else events.warn(`the name server ${address} may still have the route of ${topic}: ${errorText(error)}`);
+      }),
+    );
     await forgetMove(requests, nameServers, topic).catch((error: unknown) => events.warn(errorText(error)));
   }
   if (failures.length > 0) throw failures[0];

@@ -18,7 +18,7 @@ import { getRuntimeInfo } from './runtime-info.ts';
 type Context = SnapshotSource &
   DoubleWriteContext &
   GroupSource &
-  Pick<BrokerContext, 'filters' | 'logger' | 'settings' | 'unread' | 'recordEvent'>;
+  Pick<BrokerContext, 'filters' | 'logger' | 'rights' | 'settings' | 'unread' | 'recordEvent'>;
 
 /** A response holds at most this many queue units. Unlike Gantry, RocketMQ has no limit. */
 const MAX_UNITS = 1024;
@@ -26,6 +26,7 @@ const MAX_NAMED_SETTINGS = 12;
 
 export function registerBrokerAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.GET_BROKER_CONFIG, (request) => {
+    if (request.header.get('gantryNameServers') !== undefined) return getNameServers(context, request);
     const version = toJson(context.settings.dataVersion.fields());
     const key = request.header.get('gantryOriginOf');
     const gantryOrigin = key && context.settings.origin(key);
@@ -140,4 +141,11 @@ function unitOf(context: Context, message: StoredMessage): object {
       ? message.storeTimestamp + context.schedule.delayOf(message.queueId + 1)
       : javaStringHash(tag);
   return { eval: false, physicOffset: message.physicalOffset, physicSize: message.storeSize, tagsCode };
+}
+
+/** Answers with the setting `namesrvAddr` alone, or with nothing if the caller may not read settings. */
+function getNameServers({ config, rights, settings }: Context, request: Request): void {
+  const isAllowed = rights.mayInspect(rights.callerOf(request), config.brokerClusterName);
+  const line = isAllowed ? /^namesrvAddr=.*/m.exec(settings.text())?.[0] : undefined;
+  request.respond(ResponseCode.SUCCESS, null, null, Buffer.from(line ?? ''));
 }
