@@ -245,10 +245,13 @@ export class TestCluster extends TestHelpers {
     });
   }
 
-  /** Waits for the elections that are due. A group without a running broker is not waited for. */
+  /** Waits until each group with a running broker has a master that has counted its unfinished jobs. */
   async #elected(limitMs: number): Promise<void> {
-    const isDue = (group: readonly Member[]): boolean =>
-      masterOf(group)?.state !== 'running' && group.some(({ state }) => state === 'running');
+    const isDue = (group: readonly Member[]): boolean => {
+      const master = masterOf(group);
+      if (master?.state === 'running') return master.broker.internals.pop.rebuild.isFirstUnderway;
+      return group.some(({ state }) => state === 'running');
+    };
     // The caller reports a group that is still without a master.
     await this.#until(limitMs, () => ([...this.#deps.groups.values()].some(isDue) ? '' : undefined)).catch(() => {});
   }

@@ -130,14 +130,17 @@ export abstract class TestHelpers {
 
   /**
    * Returns the number of messages that a group has yet to consume, including unacknowledged ones and retries.
-   * @throws GantryError NO_ROUTE during an election, and until the new master has counted its unfinished jobs.
+   * @throws GantryError NO_ROUTE during an election, and for a group that pops until the new master has counted its jobs.
    */
   lag(group: string, topic: string): number {
     checkArgument('group', group, is.text);
     if (topic !== undefined) checkArgument('topic', topic, is.text);
     const masters = this.#deps.masters();
-    if (masters.some(isCounting)) throw new GantryError('NO_ROUTE', `the lag is unknown: ${COUNTING}`);
-    return restsOf(masters, group, topic).reduce((sum, rest) => sum + owedOf(rest, group), 0);
+    const rests = restsOf(masters, group, topic);
+    if (rests.some((rest) => mayLackJobs(rest, group))) {
+      throw new GantryError('NO_ROUTE', `the lag is unknown: ${COUNTING}`);
+    }
+    return rests.reduce((sum, rest) => sum + owedOf(rest, group), 0);
   }
 
   /**
@@ -223,6 +226,12 @@ export abstract class TestHelpers {
 
 function isCounting({ internals }: Broker): boolean {
   return internals.pop.rebuild.isUnderway;
+}
+
+function mayLackJobs({ broker, topic }: Rest, group: string): boolean {
+  const { offsets, pop, subscriptions } = broker.internals;
+  const mayHavePopped = offsets.find(group, topic) !== undefined && subscriptions.find(group, topic)?.mode !== 'pull';
+  return mayHavePopped && pop.rebuild.isFirstUnderway;
 }
 
 function missingText(

@@ -2,9 +2,11 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
+import { until } from '../common/until.test.support.ts';
 import { type FileHandle, nodeFileSystem, withFile } from '../io/index.ts';
 import { startBroker } from './index.ts';
 import { TestClock } from './test-clock.ts';
+import { withClients } from './with-clients.test.support.ts';
 
 test('idle days take few steps, and no message is leapt over', async (t) => {
   const clock = new TestClock();
@@ -37,4 +39,24 @@ test('an advance waits for a due message that a slow disk has yet to read', asyn
   });
   await broker.advance('1m');
   assert.equal((await broker.messages('T')).length, 1);
+});
+
+test('the clock does not leap while a pulling consumer has a message, which may yet fail', async (t) => {
+  const clock = new TestClock();
+  const { broker, consumer, started } = await withClients(t, { clock });
+  let finish: (() => void) | undefined;
+  const handler = (): Promise<void> =>
+    new Promise((resolve) => {
+      finish = resolve;
+    });
+  await started(consumer({ handler }));
+  await broker.publish('T', 'slow');
+  await until(() => finish !== undefined);
+  const { mock } = t.mock.method(clock, 'advance');
+  await broker.advance('2h');
+  finish!();
+  assert.deepEqual(
+    mock.calls.map((call) => call.arguments[0]).filter((ms) => ms > 60_000),
+    [],
+  );
 });

@@ -40,6 +40,7 @@ export class AccountRebuild {
   #attempt: Attempt | undefined;
   #retry: Timer | undefined;
   #retryMs = RETRY_MS;
+  #wasDone = false;
 
   constructor(deps: OrderContext) {
     this.#deps = deps;
@@ -57,7 +58,13 @@ export class AccountRebuild {
     return this.#state === 'rebuilding';
   }
 
+  /** Whether this master has yet to count for the first time. During a repetition, the account keeps its pops. */
+  get isFirstUnderway(): boolean {
+    return this.isUnderway && !this.#wasDone;
+  }
+
   start(): void {
+    this.#wasDone = false;
     this.#state = this.#mayHavePops() ? 'rebuilding' : 'done';
     if (this.#state === 'rebuilding') void this.#run();
   }
@@ -72,6 +79,7 @@ export class AccountRebuild {
   /** Makes the account unknown until it has been derived once more. */
   repeat(): void {
     if (this.#state === 'stopped' || this.#retry !== undefined || !this.#mayHavePops()) return;
+    this.#wasDone ||= this.#state === 'done';
     this.#state = 'rebuilding';
     this.#cancel();
     this.#retry = this.#deps.clock.after(this.#retryMs, () => {
