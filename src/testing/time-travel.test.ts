@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
+import { Worker } from '../client/index.ts';
 import { until } from '../common/until.test.support.ts';
 import { type FileHandle, nodeFileSystem, withFile } from '../io/index.ts';
 import { startBroker } from './index.ts';
@@ -59,4 +60,28 @@ test('the clock does not leap while a pulling consumer has a message, which may 
     mock.calls.map((call) => call.arguments[0]).filter((ms) => ms > 60_000),
     [],
   );
+});
+
+test('the clock does not leap before a Worker has found its first retry', async (t) => {
+  const clock = new TestClock();
+  const { broker, options, started } = await withClients(t, { clock });
+  let attempts = 0;
+  const worker = new Worker({
+    ...options,
+    handler() {
+      if (++attempts === 1) throw new Error('once');
+    },
+  });
+  worker.subscribe('T');
+  await started(worker);
+  await broker.publish('T', 'fails');
+  await until(() => attempts === 1);
+  const earlyLeaps: number[] = [];
+  const advance = clock.advance.bind(clock);
+  t.mock.method(clock, 'advance', (ms: number) => {
+    if (ms > 60_000 && attempts === 1) earlyLeaps.push(ms);
+    advance(ms);
+  });
+  await broker.advance('2h');
+  assert.deepEqual(earlyLeaps, []);
 });
