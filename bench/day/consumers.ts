@@ -12,6 +12,11 @@ const At = { QUEUE_ID: 12, QUEUE_OFFSET: 22, PHYSICAL_OFFSET: 30, BODY_LENGTH: 8
 const INVISIBLE_MS = 5000;
 /** A failed message returns after a second, which is also the first delay level. */
 const RETRY_MS = 1000;
+/**
+ * In RocketMQ, a failure in the millisecond of its pop can get the key of that pop's check point. The acknowledgement of
+ * the old check point then ends the new one too, and the message is never retried.
+ */
+const FAILING_HANDLER_MS = 3;
 const POLL_MS = 5000;
 const POP_CK = 'POP_CK\u0001';
 const NO_MESSAGES: ReadonlySet<number> = new Set([
@@ -146,8 +151,13 @@ class PoppingGroup extends Group {
     for (let at = bodyStart; at < end; at += bytes.readInt32BE(at)) {
       const fields = this.#receiptOf(answer, at);
       if (this.consume(bytes, at, now)) this.settle(RequestCode.ACK_MESSAGE, fields);
-      else this.settle(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, `"invisibleTime":"${RETRY_MS}",${fields}`);
+      else setTimeout(() => this.#fail(fields), FAILING_HANDLER_MS);
     }
+  }
+
+  #fail(receipt: string): void {
+    this.settle(RequestCode.CHANGE_MESSAGE_INVISIBLETIME, `"invisibleTime":"${RETRY_MS}",${receipt}`);
+    this.caller.flush();
   }
 
   /** A message from the retry topic brings its handle as a property. That of any other is built from the answer. */
