@@ -10,9 +10,12 @@ const NODE_OPTIONS = [
   '--disable-warning=ExperimentalWarning',
   `--test-reporter=${new URL('reporter.js', import.meta.url)}`,
 ];
-/** A file that changes or measures its process gets one of its own. */
+/**
+ * A file that changes or measures its process gets one of its own. So does one that uses RocksDB's library
+ * directly, whose block cache would know the tables of earlier files.
+ */
 const NEEDS_OWN_PROCESS =
-  /process\.(on|once|umask|chdir|sete[ug]id|memoryUsage|getActiveResourcesInfo)\b|process\.env\S* = |globalThis|prototype\.\w+ = |mock\.timers|syncBuiltinESMExports|node:(v8|inspector)|\/proc\/self/;
+  /process\.(on|once|umask|chdir|sete[ug]id|memoryUsage|getActiveResourcesInfo)\b|process\.env\S* = |globalThis|prototype\.\w+ = |mock\.timers|syncBuiltinESMExports|requireRocksDbLibrary|node:(v8|inspector)|\/proc\/self/;
 /** This only ends a test that hangs. */
 const MAX_TEST_MS = 400_000;
 /** The wait for the last words of a process. A child that a test has left behind may keep the output open. */
