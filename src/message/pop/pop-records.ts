@@ -102,7 +102,8 @@ export function batchAckUniqueId(ack: BatchAckMsg): string {
  * collide.
  */
 export function mergeKey(of: PopCheckPoint | AckMsg): string {
-  return `${of.topic}@${of.group}@${of.queueId}@${of.startOffset}@${longText(of.popTime)}@${of.brokerName}`;
+  // Keys are kept. `join` gives one flat string, whereas a template would keep a tree of its parts.
+  return [of.topic, of.group, of.queueId, of.startOffset, longText(of.popTime), `${of.brokerName}`].join('@');
 }
 
 // --- JSON
@@ -154,27 +155,28 @@ export function decodeCheckPoint(json: string): PopCheckPoint | undefined {
   if (fields === undefined) return undefined;
   const { bm, bn, c, d, ge, gf, gl, it, n, pt, q, ro, so, sp, t, rp } = fields;
   const offsetDiffs = wholeNumbers(d);
-  const numbers = [so, pt, it, bm, n, q, ro].map((value) => wholeNumber(value, 0));
-  if (offsetDiffs === undefined || numbers.includes(undefined) || !isText(t) || !isText(c)) return undefined;
-  const [startOffset, popTime, invisibleTimeMs, bitMap, num, queueId, reviveOffset] = numbers as number[];
-  return {
-    startOffset: startOffset!,
-    popTime: popTime!,
-    invisibleTimeMs: invisibleTimeMs!,
-    bitMap: bitMap!,
-    num: num!,
-    queueId: queueId!,
+  if (offsetDiffs === undefined || !isText(t) || !isText(c)) return undefined;
+  if ([so, pt, it, bm, n, q, ro].some((value) => wholeNumber(value, 0) === undefined)) return undefined;
+  // The numbers are not taken from that array: beside a time they would all be doubles, which V8 boxes in an object.
+  const ck: PopCheckPoint = {
+    startOffset: wholeNumber(so, 0)!,
+    popTime: wholeNumber(pt, 0)!,
+    invisibleTimeMs: wholeNumber(it, 0)!,
+    bitMap: wholeNumber(bm, 0)!,
+    num: wholeNumber(n, 0)!,
+    queueId: wholeNumber(q, 0)!,
     topic: t,
     group: c,
-    reviveOffset: reviveOffset!,
+    reviveOffset: wholeNumber(ro, 0)!,
     offsetDiffs,
     brokerName: optionalText(bn),
     rePutTimes: typeof rp === 'number' ? String(rp) : optionalText(rp),
     suspend: sp === true,
-    ...(gf === true && { isFailed: true }),
-    ...(gl === true && { isLease: true }),
-    ...(isText(ge) && { lastError: ge }),
   };
+  if (gf === true) ck.isFailed = true;
+  if (gl === true) ck.isLease = true;
+  if (isText(ge)) ck.lastError = ge;
+  return ck;
 }
 
 /** Also reads the long field names of early versions. Returns undefined if the JSON is not an acknowledgement. */

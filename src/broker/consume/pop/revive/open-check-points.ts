@@ -6,7 +6,11 @@
 //                      ^ position + 1: the first record that is still needed
 //   Here ack2 came before ck2, so the position stays before ack2 until ck2 is done.
 //
-// The size is limited. When the table is full, new check points are skipped. Reading continues, because
+// A check point arrives a second before its acknowledgements, so nearly every entry reaches V8's old generation. Their
+// size decides how often a broker with popping groups needs a major collection. So arrays are created at their final
+// length: the first `push` would reserve 17 elements.
+//
+// Their number is limited. When the table is full, new check points are skipped. Reading continues, because
 // acknowledgements make room, and later returns to the first skipped record (`resumeAt`).
 
 import { offsetByIndex, type PopCheckPoint, reviveTimeOf } from '../../../../message/index.ts';
@@ -73,13 +77,12 @@ export class OpenCheckPoints {
 
   /** Adds the check point in record `offset` of the queue. */
   add(key: string, ck: PopCheckPoint, offset: number, physicalOffset: number): void {
-    let entry = this.#entries.get(key);
+    const entry = this.#entries.get(key);
     if (entry === undefined) {
       const pending = messagesOf(ck);
       if (pending.length === 0 || !this.#takes(offset)) return;
-      entry = { key, from: offset, points: [], early: undefined, earlyMs: 0 };
-      entry.points.push({ ck, reviveMs: reviveTimeOf(ck), physicalOffset, pending });
-      this.#entries.set(key, entry);
+      const points = [{ ck, reviveMs: reviveTimeOf(ck), physicalOffset, pending: pending.slice() }];
+      this.#entries.set(key, { key, from: offset, points, early: undefined, earlyMs: 0 });
       return;
     }
     // Ignores duplicates, which occur when skipped records are read again, or when the timer repeats deliveries.

@@ -27,8 +27,8 @@ import { makesSense, OpenCheckPoints, type OpenEntry, type OpenPoint } from './o
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
 
-/** These two limit one read. */
-const READ_RECORDS = 256;
+/** These two limit one read. All revive queues read in the same turn, and clients wait for the sum. */
+const READ_RECORDS = 64;
 const READ_BYTES = 1024 * 1024;
 /**
  * A check point normally arrives one second before its time is up. If it has more than this many ms left, it goes back
