@@ -126,13 +126,16 @@ export class Account {
     const popped = pop.queues.find(topic, group, queueId);
     const keys = pop.keys.current(queue);
     const committed = offsets.query(group, topic, queueId);
-    const all = { none: pop.checkPoints, queue: pop.order.byQueue, key: pop.keys }[order].list(queue);
+    const all = order === 'none' ? [] : { queue: pop.order.byQueue, key: pop.keys }[order].list(queue);
     // A pulling member or a tool may have moved the offset past the last pop.
-    const unfinished = order === 'queue' ? all.filter(({ offset }) => offset >= committed) : all;
-    if (order === 'queue' && popped === undefined && unfinished.length === 0) return undefined;
+    const ordered = order === 'queue' ? all.filter(({ offset }) => offset >= committed) : all;
+    if (order === 'queue' && popped === undefined && ordered.length === 0) return undefined;
     return {
       order,
-      unfinished,
+      // Without an order the list can be long, and most callers don't need it.
+      get unfinished() {
+        return order === 'none' ? pop.checkPoints.list(queue) : ordered;
+      },
       readTo: keys?.scanned ?? Math.max(popped?.latest ?? -1, pop.order.byQueue.lastPop(queue)?.end ?? 0),
       isFull: keys?.isFull ?? false,
       usedMs: popped?.usedMs ?? 0,

@@ -34,7 +34,19 @@ export class OpenPop extends OpenMessage {
 
   /** Describes one of its messages. */
   at(offset: number): OpenPop {
-    return offset === this.offset ? this : Object.assign(new OpenPop(offset), this, { offset });
+    if (offset === this.offset) return this;
+    // A list has a copy for each unfinished message, and `Object.assign` is too slow for that.
+    const copy = new OpenPop(offset);
+    copy.count = this.count;
+    copy.state = this.state;
+    copy.attempts = this.attempts;
+    copy.popTime = this.popTime;
+    copy.dueMs = this.dueMs;
+    copy.lastError = this.lastError;
+    copy.holder = this.holder;
+    copy.receivedMs = this.receivedMs;
+    copy.logEnd = this.logEnd;
+    return copy;
   }
 }
 

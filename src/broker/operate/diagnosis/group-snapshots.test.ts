@@ -54,3 +54,24 @@ test('in 1,000 random states of pulls, lag and its age are those of the messages
     assert.ok(inFlight >= 0 && ready >= 0);
   }
 });
+
+test('many unfinished messages are listed for one queue in each turn of the event loop', async (t) => {
+  const world = await PopWorld.open({ queues: 2 });
+  const { clock, context } = world;
+  let popped = 0;
+  for (const queueId of [0, 1]) {
+    await world.send(numbered(2500), { queueId });
+    for (let i = 0; i < 70; i++) popped += (await world.pop({ queueId, maxMsgNums: 32 })).popped.length;
+  }
+  const { checkPoints } = context.pop;
+  const list = checkPoints.list.bind(checkPoints);
+  const listed = new Set<number>();
+  let mostInOneTurn = 0;
+  t.mock.method(checkPoints, 'list', (queue: Parameters<typeof list>[0]) => {
+    mostInOneTurn = Math.max(mostInOneTurn, listed.add(queue.queueId).size);
+    clock.soon(() => listed.clear());
+    return list(queue);
+  });
+  const [group] = await groupSnapshots(context, 'G');
+  assert.deepEqual([group!.lag, group!.inFlight, mostInOneTurn], [5000, popped, 1]);
+});

@@ -91,7 +91,7 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
     }
   };
   await Promise.all(configs.slice(0, GROUPS_AT_ONCE).map(lane));
-  if (only !== undefined) for (const snapshot of snapshots) await addJobs(context, snapshot);
+  if (only !== undefined) for (const snapshot of snapshots) await addJobs(context, snapshot, slice);
   return snapshots;
 }
 
@@ -148,7 +148,7 @@ async function groupSnapshot(
   // Jobs move from a topic to its retry topics, which may be created meanwhile. In this order, none is missed.
   for (const areRetries of [false, true]) {
     for (const topic of [...names].filter((name) => isRetryTopic(name) === areRetries)) {
-      lags.set(topic, await topicLag(context, group, topic, retries));
+      lags.set(topic, await topicLag(context, group, topic, retries, slice));
       if (!areRetries) for (const retry of popRetriesOf(context, group, topic)) names.add(retry);
       if (slice.step()) await slice.next();
     }
@@ -156,7 +156,7 @@ async function groupSnapshot(
   const topics = Array.from(names, (topic) => lags.get(topic)!);
   const retry = retryTopic(group);
   if (!names.has(retry) && retries.byQueue.size > 0) {
-    const lag = await topicLag(context, group, retry, retries);
+    const lag = await topicLag(context, group, retry, retries, slice);
     if (lag.retrying !== undefined) topics.push(lag);
   }
   const parent = bindTopicOf(config);
@@ -225,7 +225,13 @@ function isAbandoned({ consumers, store, subscriptions }: GroupSource, group: st
   return !consumers.find(group)?.channels.size && subscriptions.unusedMs(group) > hours * 3_600_000;
 }
 
-async function topicLag(context: GroupSource, group: string, topic: string, retries: RetryCounts): Promise<TopicLag> {
+async function topicLag(
+  context: GroupSource,
+  group: string,
+  topic: string,
+  retries: RetryCounts,
+  slice: TimeSlice,
+): Promise<TopicLag> {
   const queues: QueueLag[] = [];
   const retry = retryTopic(group);
   const { readQueueNums = 0 } = context.topics.select(topic) ?? {};
@@ -240,6 +246,7 @@ async function topicLag(context: GroupSource, group: string, topic: string, retr
       Object.assign(queue, { retrying: retrying + (queue.retrying ?? 0) }, retryingMs > 0 && { retryingMs });
     }
     queues.push(queue);
+    if (slice.step(queue.inFlight)) await slice.next();
   }
   let unreadable = 0;
   for (const queueId of unreadableQueues(context, group, topic)) {

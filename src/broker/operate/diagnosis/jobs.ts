@@ -1,5 +1,6 @@
 // Lists the popped messages of one group that run or wait for a retry, for the dashboard. A row is one message.
 
+import type { TimeSlice } from '../../../common/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { Unfinished } from '../../consume/account/keeper.ts';
@@ -15,10 +16,11 @@ type Context = Pick<BrokerContext, 'clock' | 'pop' | 'store' | 'watch'>;
 /** A queue lists this many that run, and as many that wait. */
 const MAX_JOBS = 10;
 
-export async function addJobs(context: Context, { group, topics }: GroupSnapshot): Promise<void> {
+export async function addJobs(context: Context, { group, topics }: GroupSnapshot, slice: TimeSlice): Promise<void> {
   for (const { queues, topic } of topics) {
     for (const queue of queues.filter(({ inFlight }) => inFlight > 0)) {
       Object.assign(queue, await jobsOf(context, { group, topic, queueId: queue.queueId }));
+      if (slice.step(queue.inFlight)) await slice.next();
     }
   }
 }
