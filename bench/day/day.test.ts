@@ -37,12 +37,10 @@ test('a message is unfinished until each of its groups has consumed it, and no o
 });
 
 test('the highest rate is found from either side, and counts only if senders and the late group keep up', async () => {
-  const broker = (beyond: object) => async (rate: number) => ({
-    'sends/s': rate,
-    'p99 ms': 49,
-    'catch-up factor': 4,
-    ...(rate > 2100 && beyond),
-  });
+  const broker = (beyond: object) => async (rate: number) => {
+    assert.ok(rate < 20_000, 'the search goes on past the limit');
+    return { 'sends/s': rate, 'p99 ms': 49, 'catch-up factor': 4, ...(rate > 2100 && beyond) };
+  };
   for (const beyond of [{ 'p99 ms': 50 }, { 'sends/s': 2100 }, { 'catch-up factor': 1 }]) {
     for (const guess of [0, 2000, 9000]) assert.equal(await highestRate(guess, broker(beyond)), 2010);
   }
