@@ -86,6 +86,14 @@ simulate(
   },
 );
 
+for (const name of ['GET_NAMESRV_CONFIG', 'QUERY_DATA_VERSION', 'REGISTER_TOPIC_IN_NAMESRV'] as const) {
+  simulate(`${name}, for which a registration waits, is repeated if its connection is forgotten`, async (world) => {
+    world.server.register(RequestCode[name], (request) => request.respond(0));
+    world.network.forget(() => true);
+    assert.equal(await world.ask(RequestCode[name], name, 0, 3000), 'ok');
+  });
+}
+
 simulate('a registration is repeated on each connection that is forgotten, but once on a slow link', async (world) => {
   world.network.forget(() => true);
   // This send keeps the first connection open beside its successors.
