@@ -35,7 +35,7 @@ export {
   writeEntryHead,
   writeFiller,
 } from './log-frame.ts';
-export { decodeMessages, type StoredMessage, toMessage } from './message.ts';
+export { batchDecoder, decodeMessages, type StoredMessage, toMessage } from './message.ts';
 export {
   createOffsetMessageId,
   decodeOffsetMessageId,

@@ -63,6 +63,12 @@ export function toMessage(bytes: Uint8Array, view: RecordView): StoredMessage {
   return decode(bytes, view, new RepeatedFields(), false);
 }
 
+/** Returns a faster `toMessage` for one batch of records, whose bytes must not change while it or its messages are used. */
+export function batchDecoder(): typeof toMessage {
+  const fields = new RepeatedFields();
+  return (bytes, view) => decode(bytes, view, fields, true);
+}
+
 function decode(bytes: Uint8Array, view: RecordView, fields: RepeatedFields, shareBody: boolean): StoredMessage {
   const storeHost = fields.storeHost.text(bytes, view.storeHostStart, view.storeHostEnd);
   const properties = parsePropertyBytes(bytes, view.propertiesStart, view.propertiesEnd);

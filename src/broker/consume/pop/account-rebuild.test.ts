@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { HOUR_MS } from '../../../common/index.ts';
+import { HOUR_MS, sumBy, systemClock, Waiter } from '../../../common/index.ts';
 import { numbered } from '../../clock-world.test.support.ts';
 import { groupSnapshots } from '../../operate/diagnosis/group-snapshots.ts';
 import { remainsOf } from '../../operate/drain/remains.ts';
@@ -108,4 +108,35 @@ test('a job that ends during the rebuild is not counted', async (t) => {
   leadAgain(t, w, () => w.ack(popped[1]!));
   await w.pass(1000);
   assert.deepEqual(await countsOf(w), { lag: 3, retrying: 3 });
+});
+
+test('a finished job is not counted if its check point moves on to the revive topic during the rebuild', async (t) => {
+  const w = await PopWorld.open();
+  await w.send(numbered(2));
+  const { popped } = await w.settle(w.pop({ invisibleTime: 10_000 }));
+  await w.settle(w.ack(popped[0]!));
+  await w.pass(1000);
+  const { pop, store } = w.context;
+  const inReviveTopic = (): number =>
+    sumBy(store.queueIdsOf(pop.revive.topic), (id) => store.maxOffsetInQueue(pop.revive.topic, id));
+  const moved = new Waiter(systemClock);
+  leadAgain(t, w, async () => inReviveTopic() === 0 && (await moved.sleep(60_000)));
+  while (inReviveTopic() === 0) await w.pass(100);
+  moved.wakeAll();
+  assert.deepEqual(await countsOf(w), { lag: 1, retrying: 0 });
+  assert.equal(inReviveTopic(), 1, 'the acknowledgement is still in the timer');
+});
+
+test('a job that is revived during the rebuild counts once', async (t) => {
+  const w = await PopWorld.open();
+  await w.send(numbered(1));
+  await w.settle(w.pop({ invisibleTime: 10_000 }));
+  await w.pass(1000);
+  w.context.revive.start();
+  const retries = (): number => w.context.store.maxOffsetInQueue('%RETRY%G_T', 0);
+  const revived = new Waiter(systemClock);
+  leadAgain(t, w, async () => retries() === 0 && (await revived.sleep(60_000)));
+  while (retries() === 0) await w.pass(500);
+  revived.wakeAll();
+  assert.deepEqual(await countsOf(w), { lag: 1, retrying: 0 });
 });

@@ -4,10 +4,25 @@
 //   kvStore ─► timer ─► revive topic       check points, less their acknowledgements, go to OpenPops
 //   timer, delay levels                    copies go to WaitingCopies
 //
-// Only what these services have yet to handle is read, so the cost does not grow with the log. Whatever ends meanwhile
-// is noted like a stored acknowledgement.
+// Only what these services have yet to handle is read, so the cost does not grow with the log.
+//
+// The records are matched as a stream, so memory follows the unfinished messages. A check point adds its messages, and
+// an acknowledgement removes them. Whatever the invisible time, the timer has the check point one second before its
+// acknowledgements, so a finished pop is held only while that second is read.
+//
+// An acknowledgement can also be read before its check point: that may have moved on to the revive topic meanwhile, or
+// be there twice after a crash. Remembering every acknowledgement for this case would take memory for each finished
+// pop. Instead, a second pass applies the acknowledgements once more to whatever the first has left.
 
-import { errorText, innerList, RateLimitedWarning, RETRY_MS, type Timer, TimeSlice } from '../../../common/index.ts';
+import {
+  bufferOf,
+  errorText,
+  getOrCreate,
+  RateLimitedWarning,
+  RETRY_MS,
+  type Timer,
+  TimeSlice,
+} from '../../../common/index.ts';
 import {
   BATCH_ACK_TAG,
   CK_TAG,
@@ -21,15 +36,14 @@ import {
 import { isRetryTopic, REVIVE_GROUP, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import { deliveryKey } from '../account/keeper.ts';
 import type { OrderContext } from './adoption.ts';
 import { checkPointOf, decodeRow } from './kv/pop-row.ts';
-import { MAX_ACCOUNTED, OpenPop } from './open-pops.ts';
+import { MAX_ACCOUNTED, OpenPop, OpenPops } from './open-pops.ts';
 import { isForeign, whyDropped } from './revive/message-reviver.ts';
 import { makesSense, messagesOf } from './revive/open-check-points.ts';
 
 const MAX_RETRY_MS = 60_000;
-/** One attempt holds at most this many pops and acknowledgements. */
-const MAX_NOTES = 4_000_000;
 const NO_ROOM = `a queue has more than ${MAX_ACCOUNTED} of them`;
 
 export class AccountRebuild {
@@ -94,9 +108,9 @@ export class AccountRebuild {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Must be called for each delivery that is acknowledged, replaced or revived. */
-  ended(queue: GroupQueue, popTime: number, offsets: readonly number[]): void {
-    this.#attempt?.ended(queue, popTime, offsets);
+  /** Must be called for each delivery that ends. One that is replaced is acknowledged; one that is revived is not. */
+  ended(queue: GroupQueue, popTime: number, offsets: readonly number[], isAcknowledged: boolean): void {
+    this.#attempt?.ended(queue, popTime, offsets, isAcknowledged);
   }
 
   #mayHavePops(): boolean {
@@ -135,28 +149,31 @@ class Attempt {
   isCancelled = false;
   readonly #deps: OrderContext;
   readonly #slice: TimeSlice;
-  readonly #points: Array<{ readonly ck: PopCheckPoint; readonly physicalOffset: number }> = [];
-  /** The offsets that have ended, by `popKey`. */
-  readonly #ended = new Map<string, number[]>();
-  #notes = 0;
+  /** The messages that have a check point, and no acknowledgement so far, by `queueKey`. */
+  readonly #open = new Map<string, GroupQueue & { readonly pops: OpenPops }>();
+  /** The deliveries that have ended during the first pass without a record that the second finds, by `deliveryKey`. */
+  readonly #unrecorded = new Set<string>();
+  #isFirstPass = true;
 
   constructor(deps: OrderContext) {
     this.#deps = deps;
     this.#slice = new TimeSlice(deps.clock);
   }
 
-  ended(queue: GroupQueue, popTime: number, offsets: readonly number[]): void {
-    if (++this.#notes > MAX_NOTES) return;
-    const ended = innerList(this.#ended, popKey(queue, popTime));
-    for (const offset of offsets) ended.push(offset);
+  ended(queue: GroupQueue, popTime: number, offsets: readonly number[], isAcknowledged: boolean): void {
+    const { pop, store } = this.#deps;
+    this.#remove(queue, popTime, offsets);
+    // In kvStore an acknowledgement only deletes a row, and a slave that acts as master stores it on another broker.
+    const isInLog = isAcknowledged && pop.rows === undefined && pop.revive.log.sink === store;
+    if (isInLog || !this.#isFirstPass) return;
+    for (const offset of offsets) this.#unrecorded.add(deliveryKey(queue, offset, popTime));
   }
 
   /** @throws if something can't be read now, or after a cancellation */
   async run(): Promise<void> {
-    const { config, offsets, pop, schedule, store, timer, topics } = this.#deps;
-    const { topic } = pop.revive;
+    const { config, offsets, pop, schedule, store, topics } = this.#deps;
     // The revive service may pass an acknowledgement after its check point has been read here.
-    const positions = new Map(offsets.find(REVIVE_GROUP, topic)?.committed);
+    const positions = new Map(offsets.find(REVIVE_GROUP, pop.revive.topic)?.committed);
     const { wrote } = store.watermarks;
     // The name of a retry topic of pops has a separator between group and topic.
     const retryTopics = Array.from(topics.all(), ({ topicName }) => topicName).filter(
@@ -167,14 +184,23 @@ class Attempt {
       const row = decodeRow(Buffer.from(value));
       this.#addPoint(row && checkPointOf(row, config.brokerName), wrote);
     });
+    await this.#pass(positions, retryTopics);
+    this.#isFirstPass = false;
+    for (const queueId of retryTopics.length === 0 ? [] : store.queueIdsOf(SCHEDULE_TOPIC)) {
+      await this.#read(batchesFrom(store, SCHEDULE_TOPIC, queueId, schedule.nextOffset(queueId + 1)));
+    }
+    if ([...this.#open.values()].some(({ pops }) => pops.size > 0)) await this.#pass(positions, []);
+    await this.#enter();
+  }
+
+  /** Reads the records for the revive topic from `positions` on, and the timer's copies for `retryTopics`. */
+  async #pass(positions: ReadonlyMap<number, number>, retryTopics: readonly string[]): Promise<void> {
+    const { pop, store, timer } = this.#deps;
+    const { topic } = pop.revive;
     await this.#read(timer.pending(new Set([topic, ...retryTopics])));
     for (const queueId of store.queueIdsOf(topic)) {
       await this.#read(batchesFrom(store, topic, queueId, (positions.get(queueId) ?? -1) + 1));
     }
-    for (const queueId of retryTopics.length === 0 ? [] : store.queueIdsOf(SCHEDULE_TOPIC)) {
-      await this.#read(batchesFrom(store, SCHEDULE_TOPIC, queueId, schedule.nextOffset(queueId + 1)));
-    }
-    await this.#enter();
   }
 
   async #read(batches: AsyncIterable<StoredMessage[]>): Promise<void> {
@@ -187,52 +213,68 @@ class Attempt {
 
   #check(): void {
     if (this.isCancelled) throw new Error('the rebuild is cancelled');
-    if (this.#notes > MAX_NOTES) throw new Error(`more than ${MAX_NOTES} pops and acknowledgements wait`);
   }
 
   #take(record: StoredMessage): void {
     const { pop, store } = this.#deps;
     const { physicalOffset, properties, topic } = record;
     const realTopic = properties.get(PropertyName.REAL_TOPIC) ?? topic;
-    if (realTopic === pop.revive.topic) return this.#takeNote(record);
+    if (realTopic === pop.revive.topic) return this.#match(record);
     if (!isRetryTopic(realTopic) || physicalOffset < store.deletedBelow(realTopic)) return;
     if (!pop.copies.add(record)) throw new Error(NO_ROOM);
   }
 
   /** The revive service names the records that are invalid. */
-  #takeNote({ body, physicalOffset, properties }: StoredMessage): void {
+  #match({ body, physicalOffset, properties }: StoredMessage): void {
     const tag = properties.get(PropertyName.TAGS);
-    const json = Buffer.from(body).toString();
+    if (tag === CK_TAG && !this.#isFirstPass) return;
+    const json = bufferOf(body).toString();
     if (tag === CK_TAG) return this.#addPoint(decodeCheckPoint(json), physicalOffset);
     const batch = tag === BATCH_ACK_TAG ? decodeBatchAckMsg(json) : undefined;
     const ack = batch ?? decodeAckMsg(json);
     if (ack !== undefined && !isForeign(this.#deps, ack)) {
-      this.ended(ack, ack.popTime, batch?.ackOffsets ?? [ack.ackOffset]);
+      this.#remove(ack, ack.popTime, batch?.ackOffsets ?? [ack.ackOffset]);
     }
   }
 
   #addPoint(ck: PopCheckPoint | undefined, physicalOffset: number): void {
     if (ck === undefined || !makesSense(ck) || isForeign(this.#deps, ck)) return;
-    if (++this.#notes <= MAX_NOTES) this.#points.push({ ck, physicalOffset });
+    const { group, popTime, queueId, topic } = ck;
+    const { pops } = getOrCreate(this.#open, queueKey(ck), () => ({ group, topic, queueId, pops: new OpenPops() }));
+    const entry = OpenPop.of(ck);
+    entry.logEnd = physicalOffset;
+    for (const offset of messagesOf(ck)) {
+      if (this.#unrecorded.size > 0 && this.#unrecorded.has(deliveryKey(ck, offset, popTime))) continue;
+      if (!pops.add(offset, entry)) throw new Error(NO_ROOM);
+    }
+  }
+
+  #remove(queue: GroupQueue, popTime: number, offsets: readonly number[]): void {
+    const pops = this.#open.get(queueKey(queue))?.pops;
+    for (const offset of offsets) pops?.remove(offset, popTime);
   }
 
   async #enter(): Promise<void> {
-    const { clock, pop, store } = this.#deps;
-    for (const { ck, physicalOffset } of this.#points) {
-      if (this.#slice.step()) await this.#slice.next();
-      this.#check();
-      const ended = this.#ended.get(popKey(ck, ck.popTime));
-      const unfinished = messagesOf(ck).filter((offset) => !ended?.includes(offset));
-      if (unfinished.length === 0 || !store.hasQueue(ck.topic, ck.queueId)) continue;
-      if (whyDropped(this.#deps, ck, physicalOffset, clock.now()) !== undefined) continue;
-      const { open } = pop.queues.of(ck.topic, ck.group, ck.queueId);
-      const entry = OpenPop.of(ck);
-      if (!unfinished.every((offset) => open.add(offset, entry))) throw new Error(NO_ROOM);
+    for (const queue of this.#open.values()) {
+      for (const offset of queue.pops.offsets()) {
+        this.#check();
+        for (const entry of queue.pops.all(offset)) this.#enterOne(queue, offset, entry);
+        if (this.#slice.step()) await this.#slice.next();
+      }
     }
     this.#check();
   }
+
+  #enterOne({ group, queueId, topic }: GroupQueue, offset: number, entry: OpenPop): void {
+    const { clock, pop, store } = this.#deps;
+    const popped = { group, topic, queueId, popTime: entry.popTime, brokerName: undefined };
+    if (!store.hasQueue(topic, queueId) || whyDropped(this.#deps, popped, entry.logEnd, clock.now()) !== undefined) {
+      return;
+    }
+    if (!pop.queues.of(topic, group, queueId).open.add(offset, entry)) throw new Error(NO_ROOM);
+  }
 }
 
-function popKey({ group, queueId, topic }: GroupQueue, popTime: number): string {
-  return `${topic}@${group}@${queueId}@${popTime}`;
+function queueKey({ group, queueId, topic }: GroupQueue): string {
+  return `${topic}@${group}@${queueId}`;
 }

@@ -82,6 +82,16 @@ export class OpenPops {
     return this.#older.get(offset)?.find((pop) => pop.popTime === popTime);
   }
 
+  offsets(): Iterable<number> {
+    return this.#newest.keys();
+  }
+
+  /** Returns every open check point of a message. */
+  all(offset: number): OpenPop[] {
+    const newest = this.#newest.get(offset);
+    return newest === undefined ? [] : [newest, ...(this.#older.get(offset) ?? [])];
+  }
+
   /** Ends one delivery of a message, and returns its check point if that was open. */
   remove(offset: number, popTime: number): OpenPop | undefined {
     const pop = this.find(offset, popTime);

@@ -168,8 +168,8 @@ export class PopQueues {
   }
 
   /** Takes messages of a pop out of the account. Returns that pop unless they had failed. */
-  #end(place: GroupQueue, popTime: number, offsets: readonly number[]): OpenPop | undefined {
-    this.#options.rebuild.ended(place, popTime, offsets);
+  #end(place: GroupQueue, popTime: number, offsets: readonly number[], isAcknowledged = true): OpenPop | undefined {
+    this.#options.rebuild.ended(place, popTime, offsets, isAcknowledged);
     const open = this.find(place.topic, place.group, place.queueId)?.open;
     if (!open?.size) return undefined;
     let pop: OpenPop | undefined;
@@ -188,7 +188,7 @@ export class PopQueues {
     const { group, popTime, queueId, suspend, topic } = ck;
     const queue = this.find(topic, group, queueId);
     const { failing } = this.#options;
-    const consumer = this.#end(ck, popTime, [offset])?.holder;
+    const consumer = this.#end(ck, popTime, [offset], false)?.holder;
     if (consumer !== undefined && !suspend) {
       failing.popFailed(topic, group, popTime, consumer.isOpen ? 'expired' : 'left', consumer.remoteAddress);
     }

@@ -2,7 +2,7 @@
 // messages in the wheel, only the units are read.
 
 import { GantryError, javaStringHash, TimeSlice } from '../../../common/index.ts';
-import { PropertyName, type StoredMessage, toMessage } from '../../../message/index.ts';
+import { batchDecoder, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { TimerUnit } from '../../../store/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
@@ -14,8 +14,9 @@ import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
 /**
- * A message may come twice, and one that is delivered meanwhile may be missing. Delete orders are included. A batch is
- * valid until the next is asked for. @throws GantryError IO if a message can't be read now, or the timer stops
+ * Messages come slot by slot, so those that are due together come together; the timer's unread ones come last. A message
+ * may come twice, and one that is delivered meanwhile may be missing. Delete orders are included. A batch is valid until
+ * the next is asked for. @throws GantryError IO if a message can't be read now, or the timer stops
  */
 export async function* pendingMessages(
   { queue, state }: SlotDependencies,
@@ -29,6 +30,7 @@ export async function* pendingMessages(
     for (let from = 0; from < units.count; ) {
       const batch = await fetch.read(units, from);
       const found: StoredMessage[] = [];
+      const toMessage = batchDecoder();
       for (let k = 0; k < batch.length; k++, from++) {
         const missing = batch.open(k, message);
         if (missing?.isLater) {

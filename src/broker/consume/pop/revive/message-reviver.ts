@@ -75,14 +75,10 @@ export class MessageReviver {
 }
 
 type Tables = Pick<ReviveDependencies, 'config' | 'groups' | 'offsets' | 'store' | 'topics'>;
+type Popped = Pick<PopCheckPoint, 'brokerName' | 'group' | 'popTime' | 'queueId' | 'topic'>;
 
 /** See `MessageReviver.whyDropped`. `startMs` is when this broker began to lead. */
-export function whyDropped(
-  deps: Tables,
-  ck: PopCheckPoint,
-  physicalOffset: number,
-  startMs: number,
-): string | undefined {
+export function whyDropped(deps: Tables, ck: Popped, physicalOffset: number, startMs: number): string | undefined {
   const { config, offsets, store, topics } = deps;
   if (isForeign(deps, ck)) return undefined;
   const normal = normalTopicOf(ck.topic, ck.group);
@@ -97,7 +93,7 @@ export function whyDropped(
  * Returns whether the group exists. With configManagerVersion=v2, a Java broker doesn't save a group that a client
  * has created. So for a pop from before this start, an offset of the group is taken as proof too.
  */
-function hasGroup({ config, groups, offsets }: Tables, ck: PopCheckPoint, startMs: number): boolean {
+function hasGroup({ config, groups, offsets }: Tables, ck: Popped, startMs: number): boolean {
   const { group, popTime, queueId, topic } = ck;
   if (groups.has(group)) return true;
   return config.configManagerVersion === 'v2' && popTime < startMs && offsets.query(group, topic, queueId) >= 0;
