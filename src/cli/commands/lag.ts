@@ -30,7 +30,7 @@ const LATE_MS = 60_000;
 export function addLag(program: Command): void {
   clusterCommand(program, 'lag', 'Print how far consumer groups are behind, the worst first.', {
     notes:
-      'Lag includes messages in flight, and leaves out those that a filter rejects. RETRYING counts failed messages that wait for their next attempt. A popped message counts under its own topic, also in a retry queue. Java brokers count rejected messages too, and tell neither age nor retries.',
+      'Lag includes messages in flight, and leaves out those that a filter rejects. RETRYING counts failed messages that wait for their next attempt. A popped message counts under its own topic, also in a retry queue; those queues come last. Java brokers count rejected messages too, and tell neither age nor retries.',
     examples: ['gantry lag', 'gantry lag billing --topic orders'],
   })
     .argument('[group]', 'print each queue of this group')
@@ -82,16 +82,16 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
     warn(text);
   }
   const rows = byQueue ? chosen : totalsByTopic(chosen);
-  printRows(
-    cluster,
-    rows.sort((a, b) => b.lag - a.lag),
-    'Nothing has been consumed yet.',
-    lagColumns(byQueue, rows),
-  );
+  printRows(cluster, rows.sort(inPrintedOrder), 'Nothing has been consumed yet.', lagColumns(byQueue, rows));
   const unknown = chosenBrokers.filter((_, i) => asked[i]!.status === 'rejected').map(({ brokerName }) => brokerName);
   if (failure !== undefined) {
     throw new CommandFailure(`the lag on ${unknown.join(', ')} is unknown: ${failureLine(failure.reason)}`);
   }
+}
+
+/** Retry queues come last, so that a script which looks for a topic and a queue id finds the topic's own queue first. */
+function inPrintedOrder(a: LagRow, b: LagRow): number {
+  return Number(a.retryTopic !== undefined) - Number(b.retryTopic !== undefined) || b.lag - a.lag;
 }
 
 /** Chooses one broker of each name, and says on stderr for which names the figures are out of date or missing. */
@@ -171,7 +171,7 @@ export function lagColumns(byQueue: boolean, rows: readonly LagRow[] = []): Colu
   const queue = figure<LagRow>('QUEUE', (row) => row.queueId);
   const place: Column<LagRow>[] = [
     { title: 'BROKER', text: (row) => row.broker ?? '' },
-    { ...queue, text: (row) => (row.retryTopic === undefined ? '' : 'retry ') + queue.text(row) },
+    { ...queue, text: (row) => (row.retryTopic === undefined ? '' : 'retry-') + queue.text(row) },
   ];
   const lag = figure<LagRow>('LAG', (row) => row.lag);
   return [
