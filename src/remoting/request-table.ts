@@ -72,8 +72,9 @@ export interface RequestRow {
   /** It must not overtake requests of this sequence on a connection that was replaced (peer-link.ts). */
   readonly sequence?: Sequence;
   /**
-   * It is idempotent, and is sent again if its connection is replaced. One that may be long is repeated only once, since
-   * on a slow link each repetition would be replaced in its turn.
+   * It is sent again if its connection is replaced. The original may still arrive, even after later requests, and its
+   * answer is dropped; docs/design/wire.md says why that is harmless for each such request. One that may be long is
+   * repeated only once, since on a slow link each repetition would be replaced in its turn.
    */
   readonly repeats?: 'always' | 'once';
   readonly isForController?: true;
@@ -306,7 +307,7 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   WIPE_WRITE_PERM_OF_BROKER: REGISTRY,
   ADD_WRITE_PERM_OF_BROKER: REGISTRY,
   DELETE_TOPIC_IN_NAMESRV: REGISTRY,
-  REGISTER_TOPIC_IN_NAMESRV: { ...REGISTRY, repeats: 'always' },
+  REGISTER_TOPIC_IN_NAMESRV: REGISTRY,
   UPDATE_NAMESRV_CONFIG: REGISTRY,
   CONTROLLER_ALTER_SYNC_STATE_SET: { ...REGISTRY, isForController: true },
   CONTROLLER_ELECT_MASTER: { ...REGISTRY, isForController: true },

@@ -171,7 +171,7 @@ export const BASICS = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Register a new or changed topic alone, instead of sending all topics again. It saves traffic with thousands of topics.',
+    text: 'This setting is not needed: a broker registers only the changed topics, except at a name server with deleteTopicWithBrokerRegistration, which gets all. If it is on, so does a name server that refuses to tell its settings.',
   },
   enableSplitRegistration: {
     type: 'bool',

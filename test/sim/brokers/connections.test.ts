@@ -86,13 +86,19 @@ simulate(
   },
 );
 
-for (const name of ['GET_NAMESRV_CONFIG', 'QUERY_DATA_VERSION', 'REGISTER_TOPIC_IN_NAMESRV'] as const) {
+for (const name of ['GET_NAMESRV_CONFIG', 'QUERY_DATA_VERSION'] as const) {
   simulate(`${name}, for which a registration waits, is repeated if its connection is forgotten`, async (world) => {
     world.server.register(RequestCode[name], (request) => request.respond(0));
     world.network.forget(() => true);
     assert.equal(await world.ask(RequestCode[name], name, 0, 3000), 'ok');
   });
 }
+
+simulate('the route of one topic is not repeated, since its original could undo a newer one', async (world) => {
+  world.server.register(RequestCode.REGISTER_TOPIC_IN_NAMESRV, (request) => request.respond(0));
+  world.network.forget(() => true);
+  assert.match(await world.ask(RequestCode.REGISTER_TOPIC_IN_NAMESRV, 'route', 0, 5000), /did not answer/);
+});
 
 simulate('a registration is repeated on each connection that is forgotten, but once on a slow link', async (world) => {
   world.network.forget(() => true);

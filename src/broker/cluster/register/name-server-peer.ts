@@ -59,8 +59,8 @@ export interface PeerOptions extends BaseDependencies {
   /** Opens a connection. Rejects with GantryError REMOTING_CONNECT. */
   readonly connect: (address: string) => Promise<Channel>;
   readonly requestTimeoutMs: number;
-  /** Whether changed topics are sent one by one, with REGISTER_TOPIC_IN_NAMESRV. */
-  readonly singleTopics: boolean;
+  /** Whether a name server that does not tell its settings is assumed to have deleteTopicWithBrokerRegistration. */
+  readonly assumesDeletions: boolean;
   /** How all topics are sent. */
   readonly format: () => WholeFormat;
   readonly failed: () => void;
@@ -336,19 +336,19 @@ export class NameServerPeer {
     this.#whole = 'no';
     this.#owed.clear();
     try {
-      const { bodies, singleTopics } = this.#options;
+      const { bodies } = this.#options;
       // A large table is worth sending whole only if much of it has changed.
-      const maxNames = bodies.isLarge && !singleTopics && !this.#hasRefusedParts ? PART_TOPICS : MAX_NAMES;
+      const maxNames = bodies.isLarge ? PART_TOPICS : MAX_NAMES;
       if (whole === 'yes' || names.length > maxNames || (whole === 'if changed' && (await this.#isChanged(channel)))) {
         return await this.#registerAll(channel);
       }
       if (whole === 'if changed' && this.#owesPart) await this.#registerPart(channel);
       if (names.length === 0) return;
-      if (singleTopics) return await this.#registerOneByOne(channel, names);
+      if (!(await this.#takesParts(channel))) return await this.#registerAll(channel);
       const body =
         names.length > MAX_NAMES ? await bodies.many(names, this.#version) : bodies.some(names, this.#version);
       // A body that arrived after the unregistration would bring the broker back.
-      if (this.#closed && names.length > MAX_NAMES) return;
+      if (this.#closed) return;
       const response = await this.#register(channel, body);
       if (response.code === ResponseCode.SUCCESS) return this.#options.registered(this, response);
       // The name server no longer knows this broker, so the next round sends all topics.
@@ -391,15 +391,15 @@ export class NameServerPeer {
   }
 
   /**
-   * Tells whether the topics may be sent in parts. A name server with deleteTopicWithBrokerRegistration takes each part
-   * for the complete list, and deletes all other topics. Unlike RocketMQ, we ask for that setting first. If the name
-   * server refuses that request, we go by this broker's enableSingleTopicRegister, since the two settings are used
-   * together.
+   * Tells whether a body may hold only some of the topics. A name server with deleteTopicWithBrokerRegistration takes
+   * each body for the complete list, and deletes all other topics. Unlike RocketMQ, we ask for that setting first, and
+   * each time, since it can change while the name server runs.
    */
   async #takesParts(channel: Channel): Promise<boolean> {
-    const { logger, requestTimeoutMs, singleTopics } = this.#options;
+    const { assumesDeletions, logger, requestTimeoutMs } = this.#options;
     const { body, code } = await channel.invoke(RequestCode.GET_NAMESRV_CONFIG, null, null, requestTimeoutMs);
-    const deletes = code === ResponseCode.SUCCESS ? DELETES_TOPICS.test(Buffer.from(body).toString()) : singleTopics;
+    const deletes =
+      code === ResponseCode.SUCCESS ? DELETES_TOPICS.test(Buffer.from(body).toString()) : assumesDeletions;
     if (deletes && !this.#hasRefusedParts && this.#options.format().partTopics !== undefined) {
       logger.warn(
         `the name server ${this.address} gets all topics at once despite enableSplitRegistration: with deleteTopicWithBrokerRegistration it would keep only the last part`,
@@ -429,17 +429,6 @@ export class NameServerPeer {
     this.#version = response.code === ResponseCode.SUCCESS ? body.dataVersion : undefined;
     if (response.code === ResponseCode.SUCCESS && channel === this.#channel) this.#releaseReplaced();
     return response;
-  }
-
-  async #registerOneByOne(channel: Channel, names: readonly string[]): Promise<void> {
-    const { bodies, identity, requestTimeoutMs } = this.#options;
-    for (const topic of names) {
-      const body = bodies.route(topic, identity.brokerName);
-      if (body === undefined) continue;
-      const { REGISTER_TOPIC_IN_NAMESRV } = RequestCode;
-      const response = await channel.invoke(REGISTER_TOPIC_IN_NAMESRV, { topic }, body, requestTimeoutMs);
-      if (response.code !== ResponseCode.SUCCESS) throw refused(response);
-    }
   }
 
   async #isChanged(channel: Channel): Promise<boolean> {

@@ -50,7 +50,9 @@ class Topics implements TopicTable {
 
 /** A name server behind fake connections. It answers at once unless `hold` is set. */
 class FakeNameServer {
+  /** All requests but those for its settings, which `settings` answers. */
   readonly asked: Asked[] = [];
+  settings: Partial<RemotingResponse> = {};
   /** Responses to the next requests, in order; afterwards success. */
   readonly answers: Array<Partial<RemotingResponse>> = [];
   refuseConnections = false;
@@ -103,13 +105,14 @@ class FakeNameServer {
       request() {},
       invoke: (code, ext, body) =>
         new Promise((resolve, reject) => {
+          const empty = { code: 0, remark: undefined, ext: {}, body: new Uint8Array(), version: 513 };
+          if (code === RequestCode.GET_NAMESRV_CONFIG) return resolve({ ...empty, ...this.settings });
           this.asked.push({ code, ext: ext ?? {}, body: Buffer.from(body ?? []) });
           this.mostUnderWay = Math.max(this.mostUnderWay, ++this.underWay);
           failures.add(reject);
           const answer = (): void => {
             this.underWay--;
             failures.delete(reject);
-            const empty = { code: 0, remark: undefined, ext: {}, body: new Uint8Array(), version: 513 };
             resolve({ ...empty, ...this.answers.shift() });
           };
           if (this.hold) this.#held.push(answer);
@@ -326,23 +329,28 @@ test('a topic that is gone by then is left out', async () => {
   assert.deepEqual(servers['n:1']!.topics(), [['W']]);
 });
 
-test('with singleTopicRegister changed topics go one by one', async () => {
-  const { registration, servers, topics } = harness({ singleTopicRegister: true, permission: () => 4 });
-  await registration.start();
-  servers['n:1']!.asked.length = 0;
-  topics.put('V', { readQueueNums: 2, writeQueueNums: 3, perm: 6, topicSysFlag: 1 });
-  topics.put('W');
-  await registration.registerTopics(['V', 'gone', 'W']);
-  const [first, second, ...others] = servers['n:1']!.asked;
-  assert.deepEqual(others, []);
-  assert.equal(first!.code, RequestCode.REGISTER_TOPIC_IN_NAMESRV);
-  assert.deepEqual(first!.ext, { topic: 'V' });
-  assert.equal(
-    first!.body.toString('utf8'),
-    '{"queueDatas":[{"brokerName":"a","perm":4,"readQueueNums":2,"topicSysFlag":1,"writeQueueNums":3}]}',
-  );
-  assert.deepEqual(second!.ext, { topic: 'W' });
-});
+const DELETES = { body: Buffer.from('deleteTopicWithBrokerRegistration=true\n') };
+const REFUSES = { code: ResponseCode.NO_PERMISSION };
+
+for (const [nameServer, settings, singleTopicRegister, expected] of [
+  ['keeps other topics', {}, false, ['V']],
+  ['keeps other topics', {}, true, ['V']],
+  ['deletes other topics', DELETES, false, ['T', 'U', 'V']],
+  ['deletes other topics', DELETES, true, ['T', 'U', 'V']],
+  ['does not tell its settings', REFUSES, false, ['V']],
+  ['does not tell its settings', REFUSES, true, ['T', 'U', 'V']],
+] as const) {
+  test(`with singleTopicRegister=${singleTopicRegister}, a name server that ${nameServer} gets ${expected}`, async () => {
+    const { registration, servers, topics } = harness({ singleTopicRegister });
+    const server = servers['n:1']!;
+    await registration.start();
+    server.asked.length = 0;
+    server.settings = settings;
+    topics.put('V');
+    await registration.registerTopics(['V']);
+    assert.deepEqual(server.topics(), [expected]);
+  });
+}
 
 test('what a broker may not do, its topics may not', async () => {
   const { registration, servers, topics } = harness({ permission: () => 4 });

@@ -61,8 +61,8 @@ export interface RegistrationOptions {
    */
   readonly forceRegister?: boolean;
   /**
-   * If true, changed topics are registered one by one (enableSingleTopicRegister). Name servers with
-   * deleteTopicWithBrokerRegistration need this, since they take any list of topics as the complete one. Default false.
+   * If true, a name server that does not tell its settings always gets all topics (enableSingleTopicRegister). RocketMQ
+   * uses that setting together with deleteTopicWithBrokerRegistration. The default is false.
    */
   readonly singleTopicRegister?: boolean;
   /** If true, a registration with all topics is compressed (compressedRegister). The default is false. */
@@ -146,7 +146,7 @@ export class NameServerRegistration {
       get requestTimeoutMs() {
         return options.requestTimeoutMs ?? 24_000;
       },
-      get singleTopics() {
+      get assumesDeletions() {
         return options.singleTopicRegister ?? false;
       },
       format: () => ({ compressed: options.compressed ?? false, partTopics: options.partTopics }),

@@ -4,7 +4,7 @@
 
 import { deflateSync } from 'node:zlib';
 import { type Clock, crc32, crc32On, GantryError, getOrCreate, TimeSlice } from '../../../common/index.ts';
-import { toJson, toJsonBytes } from '../../../remoting/index.ts';
+import { toJson } from '../../../remoting/index.ts';
 import { infoFields, type TopicQueueMappingDetail } from '../../state/statictopic/topic-queue-mapping.ts';
 import { isReadable, isWriteable, type TopicConfig } from '../../state/topic/topic-config.ts';
 import { topicFields } from '../../state/topic/topic-json.ts';
@@ -154,16 +154,6 @@ export class RegistrationBodies {
     const dataVersion = this.#versionAfter(confirmed);
     const bytes = Buffer.from(before(dataVersion) + parts.join(',') + behind(mappings), 'utf8');
     return { bytes, crc: crc32(bytes), compressed: false, dataVersion };
-  }
-
-  /**
-   * Returns the TopicRouteData of one topic for REGISTER_TOPIC_IN_NAMESRV, or undefined if the topic no longer exists.
-   */
-  route(name: string, brokerName: string): Buffer | undefined {
-    const topic = this.#topics.select(name);
-    if (topic === undefined) return undefined;
-    const { perm, readQueueNums, topicSysFlag, writeQueueNums } = this.#limited(topic);
-    return toJsonBytes({ queueDatas: [{ brokerName, perm, readQueueNums, topicSysFlag, writeQueueNums }] });
   }
 
   async #buildParts({ compressed, partTopics }: WholeFormat, isNews: boolean): Promise<RegistrationBody[]> {
