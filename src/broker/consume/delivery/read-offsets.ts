@@ -56,12 +56,14 @@ export class ReadOffsets {
   ofPull(channel: Channel, pulled: Pulled, floor: number | undefined): number {
     const { config, limits, moves, offsets } = this.#deps;
     // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
-    const reset = offsets.takeReset(pulled.group, pulled.askedTopic, pulled.queueId);
+    const pending = offsets.takeReset(pulled.group, pulled.askedTopic, pulled.queueId);
+    const reset = pending >= 0 ? pending : moves.missedReset(channel, pulled);
     const limit = limits.atPull(channel, pulled, floor);
     const isReset = config.useServerSideResetOffset && reset >= 0;
     const target = isReset ? reset : limit;
     this.isAfterLoss = !isReset && limit >= 0;
-    if (target >= 0) moves.moved(pulled.group, pulled.askedTopic, pulled.queueId, target);
+    if (target >= 0)
+      moves.moved(pulled.group, pulled.askedTopic, pulled.queueId, target, isReset ? channel : undefined);
     else moves.pulled(pulled.group, pulled.askedTopic, pulled.queueId, pulled.offset, pulled.offset);
     return target;
   }

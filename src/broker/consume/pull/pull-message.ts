@@ -110,10 +110,15 @@ export class PullMessageProcessor {
     const { queueId } = logic.leader;
     const asked = { group, askedTopic: detail.topic, queueId, channel: request.channel };
     if (!this.#context.delivery.permits(request, way, asked)) return;
-    if ((header.int('sysFlag') & COMMIT_OFFSET) !== 0) {
+    if (this.#commits(request, group, header.int('sysFlag'))) {
       this.#commitLogic(request, mapped, group, header.longOr('commitOffset', 0));
     }
     forwardPull(this.#context, request, mapped);
+  }
+
+  /** A pull that arrives late on a replaced connection has been repeated, and its offset would undo newer commits. */
+  #commits({ channel }: Request, group: string, sysFlag: number): boolean {
+    return (sysFlag & COMMIT_OFFSET) !== 0 && this.#context.consumers.find(group)?.isReplaced(channel) !== true;
   }
 
   /**
@@ -168,7 +173,7 @@ export class PullMessageProcessor {
     const readTopic = lite === undefined || lite.trim() === '' ? topic : lightQueueOf(topic, lite);
     delivery.offsets.notePull(request.channel, { group, askedTopic: topic, topic: readTopic, queueId, offset });
     this.#context.unordered.pulled(group, topicConfig);
-    const commits = (sysFlag & COMMIT_OFFSET) !== 0;
+    const commits = this.#commits(request, group, sysFlag);
     if (commits && mapped !== undefined) this.#commitLogic(request, mapped, group, commitOffset);
     const maxBytes = Math.max(100, header.intOr('maxMsgBytes', MAX_ANSWER_BYTES));
     const canSuspend = (sysFlag & SUSPEND) !== 0;

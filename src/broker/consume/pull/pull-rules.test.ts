@@ -189,6 +189,58 @@ test('a pull that is told of a reset does not undo it by the offset that it comm
   assert.equal((await pull(setup, { queueOffset: 3 })).ext['nextBeginOffset'], '10');
 });
 
+/** Returns the same client on a newer connection. */
+async function replaced(setup: Setup, clientId = 'c1'): Promise<Setup> {
+  const channel = new FakeChannel();
+  setup.broker.clock.advance(1500);
+  await heartbeat(setup.broker, channel, clientId, 'CLUSTERING');
+  return { ...setup, channel };
+}
+
+test('a pull that arrives late on a replaced connection does not undo a newer commit', async () => {
+  const old = await open(10);
+  const { offsets } = old.broker.context;
+  await pull(await replaced(old), { sysFlag: 1, commitOffset: 8, queueOffset: 8 });
+  await pull(old, { sysFlag: 1, commitOffset: 2, queueOffset: 2 });
+  assert.equal(offsets.query('G', 'T', 0), 8);
+
+  await heartbeat(old.broker, old.channel, 'c1', 'CLUSTERING');
+  await pull(old, { sysFlag: 1, commitOffset: 9, queueOffset: 9 });
+  assert.equal(offsets.query('G', 'T', 0), 9, 'a second client with the same id still commits');
+});
+
+test('a reset is reported again to a client that has replaced the connection on which it was told', async () => {
+  const old = await open(10);
+  const { offsets } = old.broker.context;
+  const committing = { sysFlag: 1, commitOffset: 8, queueOffset: 8 };
+  offsets.assignReset('G', 'T', 0, 3);
+  assert.equal((await pull(old, committing)).remark, 'OFFSET_RESET');
+  const newer = await replaced(old);
+  const { remark, ext } = await pull(newer, committing);
+  assert.deepEqual({ remark, next: ext['nextBeginOffset'] }, { remark: 'OFFSET_RESET', next: '3' });
+  assert.equal(offsets.query('G', 'T', 0), 3);
+
+  assert.equal((await pull(newer, { queueOffset: 3 })).remark, 'FOUND');
+  assert.equal((await pull(await replaced(old), { queueOffset: 8 })).remark, 'FOUND', 'the client has heard it');
+});
+
+test('a reset is not reported again on the same connection, to another client, or after a commit of a tool', async () => {
+  const goingOn: Record<string, (setup: Setup) => Setup | Promise<Setup>> = {
+    'the same connection': (setup) => setup,
+    'another client': (setup) => replaced(setup, 'c2'),
+    'a commit of a tool': (setup) => {
+      setup.broker.context.offsets.commit('tool', 'G', 'T', 0, 8);
+      return replaced(setup);
+    },
+  };
+  for (const [name, goOn] of Object.entries(goingOn)) {
+    const setup = await open(10);
+    setup.broker.context.offsets.assignReset('G', 'T', 0, 3);
+    assert.equal((await pull(setup, { queueOffset: 8 })).remark, 'OFFSET_RESET');
+    assert.equal((await pull(await goOn(setup), { queueOffset: 8 })).remark, 'FOUND', name);
+  }
+});
+
 test('a group that may not broadcast is refused as soon as its clients do', async () => {
   const setup = await open(1, {}, 'BROADCASTING');
   assert.equal((await pull(setup)).code, 0);

@@ -20,7 +20,19 @@ interface Dependencies {
   readonly members: ReturningMembers;
 }
 
-type Stretch = { from: number; to: number };
+interface Stretch {
+  from: number;
+  to: number;
+  /** The member that was told of a reset. It is kept until a pull shows that the answer has arrived. */
+  told?: { readonly clientId: string; readonly channelId: number } | undefined;
+}
+
+interface PulledQueue {
+  readonly group: string;
+  readonly askedTopic: string;
+  readonly queueId: number;
+  readonly offset: number;
+}
 
 export class MovedQueues {
   readonly #deps: Dependencies;
@@ -36,13 +48,34 @@ export class MovedQueues {
     this.#pulled = new WeakMap();
   }
 
-  /** Notes that a pull is told to go on at `offset`. */
-  moved(group: string, topic: string, queueId: number, offset: number): void {
+  /** Notes that a pull is told to go on at `offset`. If a reset is the reason, `channel` is the pull's connection. */
+  moved(group: string, topic: string, queueId: number, offset: number, channel?: Channel): void {
     const { consumers, subscriptions } = this.#deps;
-    if (consumers.find(group)?.isBroadcasting) return;
-    this.#stretchesOf(group, topic).set(queueId, { from: offset, to: offset });
+    const info = consumers.find(group);
+    if (info?.isBroadcasting) return;
+    const member = channel && info?.channels.get(channel);
+    const told = member && { clientId: member.clientId, channelId: member.channel.id };
+    this.#stretchesOf(group, topic).set(queueId, { from: offset, to: offset, told });
     const moved = subscriptions.find(group, topic)?.moved ?? [];
     if (!moved.includes(queueId)) subscriptions.note(group, topic, { moved: [...moved, queueId] });
+  }
+
+  /**
+   * A reset is reported in one answer, which its client drops if it replaces the connection meanwhile. Returns the
+   * reset's offset if that client goes on elsewhere over a newer connection, and otherwise -1.
+   */
+  missedReset(channel: Channel, { askedTopic: topic, group, offset, queueId }: PulledQueue): number {
+    if (!this.#isMoved(group, topic, queueId)) return -1;
+    const { consumers, offsets } = this.#deps;
+    const stretch = this.#stretchesOf(group, topic).get(queueId);
+    if (stretch?.told === undefined || channel.id < stretch.told.channelId) return -1;
+    const { from, told } = stretch;
+    const isSameClient = consumers.find(group)?.channels.get(channel)?.clientId === told.clientId;
+    // A tool may have committed another offset since.
+    const isInForce = offsets.query(group, topic, queueId) === from;
+    if (isSameClient && channel.id > told.channelId && offset !== from && isInForce) return from;
+    stretch.told = undefined;
+    return -1;
   }
 
   /** Notes a pull that was not moved. It has read from the offset `from` up to `to`. */

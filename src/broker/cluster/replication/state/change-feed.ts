@@ -103,8 +103,7 @@ export class ChangeFeed {
     const readers = this.#readers;
     this.#moveReader(request);
     let reader = readers.get(channel);
-    const goesOn = reader !== undefined && (reader.page === header.intOr('page', 0) || isRepeated(reader, request));
-    if (reader === undefined || !goesOn || reader.changes.hasOverflowed) {
+    if (reader === undefined || !goesOn(reader, request) || reader.changes.hasOverflowed) {
       this.#drop(channel);
       const names = header.get('kinds')?.split(',') ?? FIRST_KINDS;
       const kinds = registry.copied.filter(({ isSecret, name }) => {
@@ -121,13 +120,16 @@ export class ChangeFeed {
     return reader;
   }
 
-  /** Gives a connection the reader that its request names, if that was on another connection. */
+  /**
+   * Gives a connection the reader that its request names, if that was on another connection. A request that arrives late
+   * on a replaced connection asks for an old page, and must not take the reader from its successor.
+   */
   #moveReader(request: Request): void {
     const { channel, header } = request;
     const id = header.get('reader');
     if (id === undefined || this.#readers.get(channel)?.id === id) return;
     const [former, reader = this.#away.get(id)?.reader] = [...this.#readers].find(([, one]) => one.id === id) ?? [];
-    if (reader === undefined) return;
+    if (reader === undefined || !goesOn(reader, request)) return;
     if (reader.changes.kinds.some(({ isSecret }) => isSecret) && !this.#deps.maySeeSecrets(request)) return;
     if (former !== undefined) this.#readers.delete(former);
     this.#away.get(id)?.timer.cancel();
@@ -194,6 +196,10 @@ export class ChangeFeed {
     const isMaster = !isSlaveRole(store.config.brokerRole);
     yield `,${toJson({ hasMore, isMaster, logEnd, logStart, logWritten, page, reader: id }).slice(1)}`;
   }
+}
+
+function goesOn(reader: Reader, request: Request): boolean {
+  return reader.page === request.header.intOr('page', 0) || isRepeated(reader, request);
 }
 
 function isRepeated({ id, page }: Reader, { header }: Request): boolean {
