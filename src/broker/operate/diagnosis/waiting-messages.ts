@@ -68,6 +68,7 @@ export async function timerState(context: WaitingSource): Promise<TimerState | u
 
 export async function transactionState(context: WaitingSource): Promise<TransactionState> {
   const { store, transactions, watch } = context;
+  await watch.learn(() => transactions.readEnds());
   let open = 0;
   let oldest: TransactionState['oldest'];
   for (const { queueId, half, open: count } of transactions.progress()) {

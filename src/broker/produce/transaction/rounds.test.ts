@@ -5,6 +5,7 @@ import { createOffsetMessageId, MAX_PROPERTIES_BYTES, propertiesTextInJavaOrder 
 import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
+import { transactionState } from '../../operate/diagnosis/waiting-messages.ts';
 import { COMMIT, type Half, ROLLBACK, ROUNDS, World } from './transaction.test.support.ts';
 
 test('ends are gathered: one record for all of 3 s, or when a record is full', async () => {
@@ -342,4 +343,19 @@ test('a half message that is confirmed only after the last round is still checke
   await w.settled(sent);
   await w.pass(40_000, 2000);
   assert.ok(w.asked.includes('late'), `${w.asked}`);
+});
+
+test('transactions that have ended do not count as open after restarts without a round', async () => {
+  const w = await new World().start();
+  await w.half('open');
+  for (let run = 0; run < 3; run++) {
+    await w.end(await w.half(`committed ${run}`), COMMIT);
+    await w.end(await w.half(`rolled back ${run}`), ROLLBACK);
+    await w.stop();
+    await w.start();
+    const { context } = w.broker;
+    if (run === 0) await w.pass(100);
+    else assert.equal((await transactionState(context)).open, 1, 'a report waits for the records');
+    assert.equal([...context.transactions.progress()][0]!.open, 1);
+  }
 });

@@ -141,7 +141,7 @@ export class TransactionCheck {
     }
   }
 
-  /** Reads all new records of ended transactions. Rejects if they can't be read. */
+  /** Reads all new records of ended transactions. Calls may overlap. Rejects if the records can't be read. */
   async readRecords(queue: HalfQueue): Promise<void> {
     const { clock, store, logger } = this.#deps;
     const { queueId } = queue;
@@ -150,7 +150,9 @@ export class TransactionCheck {
       if (slice.step()) await slice.next();
       const from = queue.opRead;
       const result = await selectLater(store, TRANS_OP_HALF_TOPIC, queueId, from, RUN_MESSAGES, RUN_BYTES);
-      for (const record of await messagesOf(store, result)) {
+      const records = await messagesOf(store, result);
+      if (queue.opRead !== from) continue;
+      for (const record of records) {
         const tagged = record.properties.get(PropertyName.TAGS) === REMOVE_TAG;
         const offsets = tagged ? offsetsIn(record.body) : undefined;
         if (offsets === undefined) {

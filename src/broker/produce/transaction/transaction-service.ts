@@ -146,7 +146,21 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     }
     const queues = this.#deps.topics.select(TRANS_HALF_TOPIC)?.readQueueNums ?? 1;
     for (let queueId = 0; queueId < Math.max(1, queues); queueId++) this.queue(queueId);
+    this.#resume();
+  }
+
+  #resume(): void {
+    // The next round reports records that can't be read.
+    this.readEnds().catch(() => {});
     this.wake();
+  }
+
+  /**
+   * Reads the new records of ended transactions. Until then, a transaction that has ended before this broker began to
+   * lead counts as open. Rejects if the records can't be read.
+   */
+  async readEnds(): Promise<void> {
+    for (const queue of [...this.#queues.values()]) await this.#check.readRecords(queue);
   }
 
   /** Ends the checks and writes the collected ends. It is called before the store closes. */
@@ -185,7 +199,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.masterSince = logEnd;
     this.rows?.start();
     for (const queueId of queueIds) this.queue(queueId);
-    this.wake();
+    this.#resume();
   }
 
   /**
