@@ -108,3 +108,20 @@ test('the servers log in as the user of GANTRY_CLUSTER_USER, and no unit holds u
     assert.match(read(`gantry-${kind}.service`), /^DefaultDependencies=no$.*^Conflicts=shutdown.target$/ms);
   }
 });
+
+test('the units require the mounts of all folders in which their servers keep data', async () => {
+  const mountsOf = async (out: string, ...options: string[]): Promise<Record<string, string | undefined>> => {
+    await succeed(['cluster', 'init', '--hosts', 'a1,a2,a3', '--out', out, ...options]);
+    const required = (kind: string): string | undefined =>
+      /^RequiresMountsFor=(.*)$.*^\[Service]/ms
+        .exec(readFileSync(join(base, out, `a1/gantry-${kind}.service`), 'utf8'))?.[1]
+        ?.split('\n')[0];
+    return { namesrv: required('namesrv'), broker: required('broker'), proxy: required('proxy') };
+  };
+  assert.deepEqual(await mountsOf('mounts', '--store', '/data', '--set', 'storePathCommitLog=/log1,/log 2/100%'), {
+    namesrv: '/data/namesrv/kvConfig.json /data/controller',
+    broker: '/data/broker /log1 "/log 2/100%%"',
+    proxy: undefined,
+  });
+  assert.equal((await mountsOf('relative', '--store', 'data'))['broker'], undefined);
+});

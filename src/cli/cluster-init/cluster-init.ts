@@ -42,6 +42,9 @@ interface HostFile {
 const CONF_FOLDER = '/etc/gantry';
 /** This leaves a minute for the wait for other replicas. */
 const STOP_HANDOVER_SECONDS = 105;
+/** These match the settings that name a folder or file of a server's data, and those among them that name several. */
+const DATA_PATH = /^(storePath\w+|readOnlyCommitLogStorePaths|controllerStorePath|kvConfigPath)$/;
+const PATH_LIST = /^(storePathCommitLog|readOnlyCommitLogStorePaths)$/;
 const CLIENT_FILE = 'client.env';
 const SERVERS = {
   namesrv: { file: 'namesrv.conf', title: 'name server and controller', read: readNamesrvSettings },
@@ -129,7 +132,8 @@ function configurationOf({ host, kind, settings }: PlannedServer, warnings: Set<
   return { host, name, text };
 }
 
-function unitOf({ host, kind, listen }: PlannedServer, { settings }: ClusterSpec): HostFile {
+function unitOf(server: PlannedServer, { settings }: ClusterSpec): HostFile {
+  const { host, kind, listen } = server;
   const { file, title } = SERVERS[kind];
   // All units of a machine share the state directory, so they must agree on its mode.
   const isOpen = /^true$/i.test(settings['gantryStoreReadableByOthers'] ?? '');
@@ -145,7 +149,7 @@ Environment=GANTRY_STOP_HANDOVER_SECONDS=${stopSeconds}
 Description=Gantry ${title}
 Wants=network-online.target
 After=network-online.target${after}
-# With the default dependencies, multi-user.target would wait until this server is ready. These lines keep the rest.
+${requiredMounts(server)}# With the default dependencies, multi-user.target would wait until this server is ready. These lines keep the rest.
 DefaultDependencies=no
 Requires=sysinit.target
 After=sysinit.target basic.target
@@ -175,6 +179,18 @@ LimitNOFILE=65536
 WantedBy=multi-user.target
 `;
   return { host, name: `gantry-${kind}.service`, text };
+}
+
+/** Returns the lines of a unit that require the file systems of the server's data. */
+function requiredMounts({ settings }: PlannedServer): string {
+  const paths = Object.entries(settings)
+    .filter(([key]) => DATA_PATH.test(key))
+    .flatMap(([key, value]) => (PATH_LIST.test(key) ? value.split(',').map((path) => path.trim()) : value))
+    // A relative path lies in the working directory, which systemd requires by itself.
+    .filter((path) => path.startsWith('/'));
+  if (paths.length === 0) return '';
+  const quoted = paths.map((path) => (/^[\w./-]+$/.test(path) ? path : JSON.stringify(path).replaceAll('%', '%%')));
+  return `# Without its disk, the server would start on an empty folder.\nRequiresMountsFor=${quoted.join(' ')}\n`;
 }
 
 /**
