@@ -8,8 +8,8 @@
 export const SUB_ALL = '*';
 
 /** Returns the tags of an expression other than `*`, each once and without the spaces around it. */
-export function tagsOf(expression: string): string[] {
-  const tags = expression.split('||').map((tag) => tag.trim());
+export function tagsOf(expression: string, trim = (tag: string): string => tag.trim()): string[] {
+  const tags = expression.split('||').map(trim);
   return [...new Set(tags)].filter((tag) => tag !== '');
 }
 

@@ -24,6 +24,22 @@ export function isTagType(expressionType: string | undefined): boolean {
 }
 
 /**
+ * Java trims a tag of control characters and the ASCII space, and JavaScript of all Unicode spaces. Where these differ,
+ * both forms count, since an expression doesn't say which client wrote it.
+ */
+function wantedTags(expression: string): string[] {
+  return [...new Set([...tagsOf(expression, javaTrim), ...tagsOf(expression)])];
+}
+
+function javaTrim(text: string): string {
+  let start = 0;
+  let end = text.length;
+  while (start < end && text.charCodeAt(start) <= 0x20) start++;
+  while (end > start && text.charCodeAt(end - 1) <= 0x20) end--;
+  return text.slice(start, end);
+}
+
+/**
  * Parses a tag expression: `*`, or tags with `||` between them. Any other type is kept as it is, unparsed.
  * @throws GantryError SUBSCRIPTION (responseCode 23) if a tag expression consists of `||` alone
  */
@@ -38,7 +54,7 @@ export function buildSubscription(
   if (isTags && isOnlyBars(subString)) {
     throw new GantryError('SUBSCRIPTION', 'subString split error', { responseCode: 23 });
   }
-  const tagsSet = isTags && subString !== SUB_ALL ? tagsOf(subString) : [];
+  const tagsSet = isTags && subString !== SUB_ALL ? wantedTags(subString) : [];
   const codeSet = tagsSet.map(javaStringHash);
   return {
     topic,

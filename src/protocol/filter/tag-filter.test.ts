@@ -36,3 +36,10 @@ test('other types are kept unparsed', () => {
 test('class filters leave the decision to the client', () => {
   assert.equal(tagFilterOf({ ...buildSubscription('T', 'A'), classFilterMode: true }), MATCH_ALL);
 });
+
+test('a tag beside a Unicode space counts as Java trims it and as JavaScript does', () => {
+  const tags = (expression: string): string[] => [...buildSubscription('T', expression).tagsSet].sort();
+  assert.deepEqual(tags('a\u3000|| b'), ['a', 'a\u3000', 'b']);
+  assert.deepEqual(tags('\u00a0 ||\ta\n'), ['a', '\u00a0']);
+  assert.deepEqual(tags('\u001fa'), ['\u001fa', 'a']);
+});

@@ -2,7 +2,7 @@
 // numbers as text, and leave out empty sets. RocketMQ has this in HeartbeatData, ConsumerData and ProducerData.
 
 import { GantryError, isJsonObject } from '../../../common/index.ts';
-import { buildSubscription, isTagType, type SubscriptionData } from '../../../protocol/filter/index.ts';
+import { buildSubscription, type SubscriptionData } from '../../../protocol/filter/index.ts';
 import { type JsonObject, parseJson } from '../../../remoting/index.ts';
 import { readBoolean, readInteger, readList, readObject, readStringMap, readText } from '../../base/json-fields.ts';
 import { CONSUME_FROM, CONSUME_TYPES, type ConsumeBehaviour, MESSAGE_MODELS } from './consumer-group-info.ts';
@@ -84,28 +84,17 @@ function readConsumer(json: JsonObject): ConsumerData {
 }
 
 /**
- * Reads a subscription. The client's hashes of tags are used; if it sent none, they are computed from the expression.
+ * Unlike RocketMQ, this ignores the client's `tagsSet` and `codeSet`. The C++ client sends each tag's value as a number
+ * in place of its hash, and the Go client hashes the bytes of UTF-8.
  */
 export function readSubscription(json: JsonObject): SubscriptionData {
-  const topic = readText(json, 'topic') ?? '';
-  const subString = readText(json, 'subString') ?? '*';
-  const type = readText(json, 'expressionType');
-  const subVersion = readInteger(json, 'subVersion') ?? 0;
-  const codes = (readList(json, 'codeSet') ?? []).map(Number);
-  const tags = (readList(json, 'tagsSet') ?? []).map(String);
-  const classFilterMode = readBoolean(json, 'classFilterMode') ?? false;
-  if (codes.length === 0 && isTagType(type)) {
-    return { ...buildSubscription(topic, subString, type, subVersion), classFilterMode };
-  }
-  return {
-    topic,
-    subString,
-    tagsSet: tags,
-    codeSet: codes,
-    subVersion,
-    expressionType: isTagType(type) ? 'TAG' : type!,
-    classFilterMode,
-  };
+  const data = buildSubscription(
+    readText(json, 'topic') ?? '',
+    readText(json, 'subString'),
+    readText(json, 'expressionType'),
+    readInteger(json, 'subVersion'),
+  );
+  return { ...data, classFilterMode: readBoolean(json, 'classFilterMode') ?? false };
 }
 
 /** Same as `objects`, but the field is required. @throws GantryError JSON. */

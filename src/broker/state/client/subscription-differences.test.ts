@@ -68,11 +68,11 @@ class Member {
   static async join(
     w: PopWorld,
     expression: string,
-    { topics = ['T'], version = 1, messageModel = 'CLUSTERING' } = {},
+    { topics = ['T'], version = 1, messageModel = 'CLUSTERING', sent = {} } = {},
   ): Promise<Member> {
     const member = new Member(w, expression);
     const subscriptionDataSet = [
-      ...topics.map((topic) => buildSubscription(topic, expression, typeOf(expression), version)),
+      ...topics.map((topic) => ({ ...buildSubscription(topic, expression, typeOf(expression), version), ...sent })),
       buildSubscription('%RETRY%G', '*'),
     ];
     const consumerDataSet = [{ groupName: 'G', consumeType: 'CONSUME_PASSIVELY', messageModel, subscriptionDataSet }];
@@ -161,6 +161,39 @@ test('members that list the same tags in another order agree', async () => {
   const w = await open();
   for (const expression of ['a || b', 'b||a']) await Member.join(w, expression);
   assert.equal(w.context.consumers.differences.ofGroup('G'), undefined);
+});
+
+/** The C++ client reads each tag as a number, which makes most of them 0. That is the hash of a missing tag too. */
+const CPP = { sent: { codeSet: [0] } };
+
+test('members differ by their expressions, although their heartbeats have the same hashes', async () => {
+  const w = await open();
+  const old = await Member.join(w, 'a', CPP);
+  const fresh = await Member.join(w, 'a || b', CPP);
+  await send(w, 'a0 b1 a2');
+  assert.deepEqual(await old.read(0, { sysFlag: 4, subscription: 'a' }), ['a0', 1]);
+  assert.deepEqual(await fresh.read(1, { sysFlag: 4, subscription: 'a || b' }), ['b1 a2', 3]);
+});
+
+test('members with one expression agree, although their heartbeats have different hashes', async () => {
+  const w = await open();
+  await Member.join(w, 'a', CPP);
+  const other = await Member.join(w, 'a');
+  await w.broker.put(messageWith({ topic: 'T' }));
+  await send(w, 'a1');
+  assert.deepEqual(await other.read(0), ['a1', 2]);
+  assert.equal(w.context.consumers.differences.ofGroup('G'), undefined);
+});
+
+test('a Go member gets a tag outside ASCII, whose bytes it has hashed, and tools see the right hash', async () => {
+  const w = await open();
+  registerClientAdmin(w.broker, w.context);
+  const member = await Member.join(w, '退', { sent: { codeSet: ['228009'] } });
+  await send(w, 'a0 退1');
+  assert.deepEqual(await member.read(0), ['退1', 2]);
+  const { body } = await w.broker.ask(RequestCode.GET_CONSUMER_CONNECTION_LIST, { consumerGroup: 'G' });
+  const { codeSet, subString, tagsSet } = JSON.parse(Buffer.from(body).toString()).subscriptionTable.T;
+  assert.deepEqual({ codeSet, subString, tagsSet }, { codeSet: [0x9000], subString: '退', tagsSet: ['退'] });
 });
 
 test('a waiting pull goes on when the other member leaves, and a little after its connection breaks', async () => {
