@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import type { TLSSocket } from 'node:tls';
+import { checkServerIdentity, type TLSSocket } from 'node:tls';
 import { RequestCode, selfSignedCertificate } from '../remoting/index.ts';
 import { outcomeOf, RawClient } from './grpc-client.test.support.ts';
 import { codecOf } from './protocol/codec.ts';
@@ -321,4 +321,16 @@ test('clients see the certificate that the settings name', async (t) => {
   await ask(client, 'Heartbeat', {});
   const shown = (client.session.socket as TLSSocket).getPeerCertificate();
   assert.equal(shown.fingerprint256, new X509Certificate(cert).fingerprint256);
+});
+
+test('the certificate that the proxy makes is for the loopback, because the C++ client compares the name', async (t) => {
+  const world = await openProxyWorld(t);
+  const client = new RawClient(world.endpoints, 'secure', { tls: true });
+  world.clients.push(client);
+  await ask(client, 'Heartbeat', {});
+  const shown = (client.session.socket as TLSSocket).getPeerCertificate();
+  const names = ['localhost', '127.0.0.1', 'gantry', 'mq.example.com', '192.0.2.1'];
+  const accepted = names.filter((name) => checkServerIdentity(name, shown) === undefined);
+  assert.deepEqual(accepted, ['localhost', '127.0.0.1', 'gantry']);
+  assert.equal(new X509Certificate(shown.raw).checkIP('::1'), '::1');
 });
