@@ -14,6 +14,7 @@ import {
   HeaderView,
   type HeldRequest,
   KeptBody,
+  LanguageCode,
   type RemotingResponse,
   type Request,
   type RequestHandler,
@@ -305,6 +306,7 @@ class FakeRequest implements Request, HeldRequest {
     this.header = new HeaderView();
     decodeFrame(bytes, 4, bytes.length, this.header, broker.layouts);
     this.header.version = channel.version;
+    this.header.languageCode = LanguageCode[channel.language as keyof typeof LanguageCode];
     this.answer = new Promise((resolve) => {
       this.#resolve = resolve;
     });

@@ -4,7 +4,7 @@
 import type { Caller } from '../../../auth/index.ts';
 import type { Findings, Logger } from '../../../common/index.ts';
 import { type SubscriptionData, type TagFilter, tagFilterOf } from '../../../protocol/filter/index.ts';
-import { retryTopic } from '../../../protocol/index.ts';
+import { retryTopic, SUB_ALL } from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
 import { filterKey } from '../filter/member-filters.ts';
 import { NOT_SUBSCRIBED, type Variant } from './subscription-difference.ts';
@@ -195,6 +195,17 @@ export class ConsumerGroupInfo {
   /** Whether a member has sent its subscriptions. */
   hasNamedTopics(channel: Channel): boolean {
     return this.#members.has(channel);
+  }
+
+  /**
+   * Whether the subscription to a topic says nothing of the filter. The pull consumers of Java and C++ register `*`, and
+   * name their filter in each pull. Java's has the version 0 then, unlike a lite pull consumer that wants everything.
+   */
+  hasPlaceholder(topic: string): boolean {
+    const data = this.subscriptions.get(topic)?.data;
+    if (data?.subString !== SUB_ALL || this.behaviour.consumeType !== 'CONSUME_ACTIVELY') return false;
+    const [client] = this.channels.values();
+    return client !== undefined && !client.isGrpc && (data.subVersion === 0 || client.language === 'CPP');
   }
 
   subscriptionsOf(channel: Channel): MemberSubscriptions | undefined {

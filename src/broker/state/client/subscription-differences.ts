@@ -101,7 +101,7 @@ export class SubscriptionDifferences {
       // Clients subscribe to their retry topic by themselves, or not at all.
       if (isRetryTopic(topic)) continue;
       const living = info.variantsOf(topic);
-      const awaited = this.#awaited?.(group, topic) ?? [];
+      const awaited = info.hasPlaceholder(topic) ? [] : (this.#awaited?.(group, topic) ?? []);
       const differs = living.size > 1 || awaited.some(({ data }) => !living.has(filterKey(data)));
       const difference = this.of(group, topic) ?? (differs ? this.#add(group, topic) : undefined);
       if (difference !== undefined) {

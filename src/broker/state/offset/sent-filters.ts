@@ -1,5 +1,5 @@
-// Notes the filters of consumers that name theirs only in each pull, as those do that assign their queues themselves.
-// The filters of all others reach the group's history with their heartbeats (group-positions.ts).
+// Notes the filters of consumers that name theirs only in each pull, as pull consumers do, and those that assign their
+// queues themselves. The filters of all others reach the group's history with their heartbeats (group-positions.ts).
 
 import { BUILT_IN_GROUP, SUB_ALL } from '../../../protocol/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
@@ -24,7 +24,8 @@ export function noteSentFilter(
   if (flow.sentExpression === text && flow.sentType === type) return;
   [flow.sentExpression, flow.sentType] = [text, type];
   const members = consumers.find(group);
-  if (BUILT_IN_GROUP.test(group) || members?.isBroadcasting || members?.subscriptions.has(topic)) return;
+  if (BUILT_IN_GROUP.test(group) || members?.isBroadcasting || consumers.differences.of(group, topic)) return;
+  if (members?.subscriptions.has(topic) && !members.hasPlaceholder(topic)) return;
   const filters = new Map<string, Subscription>();
   const positions: QueueOffsets = Object.fromEntries(entry.committed);
   for (const [id, { pulledTo, sentExpression: subString, sentType }] of entry.flows!) {

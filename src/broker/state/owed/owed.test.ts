@@ -325,3 +325,65 @@ test('a broadcasting member begins at 0 only in a young queue, and only before i
   await w.pass(120_000, 10_000);
   assert.equal(await slow.end(), 1);
 });
+
+/** The heartbeat of a pull consumer says `*`, whatever its pulls ask for. */
+const PULL_CONSUMERS = { JAVA: 0, CPP: 1.8e12 } as const;
+
+async function joinToPull(w: PopWorld, clientID: string, language: keyof typeof PULL_CONSUMERS) {
+  const channel = Object.assign(new FakeChannel(), { language });
+  const subscriptionDataSet = [buildSubscription('T', '*', 'TAG', PULL_CONSUMERS[language])];
+  const consumerDataSet = [{ groupName: 'G', consumeType: 'CONSUME_ACTIVELY', subscriptionDataSet }];
+  await w.broker.ask(RequestCode.HEART_BEAT, {}, JSON.stringify({ clientID, consumerDataSet }), channel);
+  return (subscription: string) => pullWith(w, subscription, channel);
+}
+
+async function pullWith(w: PopWorld, subscription: string, channel = new FakeChannel()): Promise<number> {
+  const fields = { ...QUEUE, queueOffset: 0, maxMsgNums: 32, sysFlag: 5, commitOffset: 0, subscription };
+  return decodeMessages((await w.broker.ask(RequestCode.PULL_MESSAGE, fields, '', channel)).body).length;
+}
+
+async function sendTagged(w: PopWorld, tags: string): Promise<void> {
+  for (const tag of tags) await w.broker.put(messageWith({ topic: 'T', properties: new Map([['TAGS', tag]]) }));
+  await w.broker.dispatched();
+}
+
+function filterSteps(w: PopWorld): string[][] {
+  return w.context.offsets.history.of('T@G').steps.map(({ filters }) => filters.map(({ subString }) => subString));
+}
+
+for (const language of ['JAVA', 'CPP'] as const) {
+  test(`a pull consumer is owed what its pulls ask for, although its heartbeat says * (${language})`, async () => {
+    const w = await open();
+    const pull = await joinToPull(w, 'one', language);
+    await pull('a');
+    await joinToPull(w, 'two', language);
+    await sendTagged(w, 'bab');
+    assert.equal(await lossOf(w), 1);
+    await restart(w);
+    assert.equal(await (await joinToPull(w, 'one', language))('a'), 1);
+    assert.deepEqual(filterSteps(w), [['a']]);
+  });
+}
+
+test('a pull consumer has its filter again when a member with another one has left', async () => {
+  const w = await open();
+  const pull = await joinToPull(w, 'one', 'JAVA');
+  await pull('a');
+  const other = await join(w, 'two', { tags: 'b' });
+  await pull('a');
+  await other.leave();
+  await w.pass(1000);
+  await joinToPull(w, 'three', 'JAVA');
+  await pull('a');
+  assert.deepEqual(filterSteps(w).at(-1), ['a']);
+});
+
+test("after a restart, a pull that precedes the heartbeats does not end another member's filter", async () => {
+  const w = await open();
+  for (const tags of ['a', 'b']) await join(w, tags, { tags });
+  await restart(w);
+  await pullWith(w, 'a');
+  await sendTagged(w, 'bc');
+  assert.equal(await lossOf(w), 1);
+  assert.deepEqual(filterSteps(w).at(-1), ['a', 'b']);
+});
