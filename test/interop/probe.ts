@@ -173,3 +173,10 @@ export async function untilConsumed(brokerAddr: string, group: string, topic: st
     });
   }
 }
+
+/** The client ids of a group's members. */
+export async function membersOf(address: string, consumerGroup: string): Promise<string[]> {
+  const GET_CONSUMER_LIST_BY_GROUP = 38;
+  const { body, code } = await call(address, GET_CONSUMER_LIST_BY_GROUP, { consumerGroup });
+  return code === 0 ? JSON.parse(body.toString()).consumerIdList : [];
+}

@@ -72,6 +72,17 @@ export const go: Suite = {
       },
     },
     {
+      name: 'a consumer gets a tag outside ASCII, although it sends a wrong hash',
+      async run(env) {
+        // RocketMQ believes that hash, and delivers nothing.
+        if (env.sutKind === 'java') return;
+        const options = { namesrv: env.broker.namesrvAddr, topic: 'GoUnicodeTag' };
+        await env.go.run('produce', { ...options, count: 8, tags: '退款,paid' });
+        const consumer = env.go.start('consume', { ...options, group: 'G-GoUnicodeTag', expression: '退款' });
+        assert.deepEqual(indexes(await consumed(consumer, 4)), [0, 2, 4, 6]);
+      },
+    },
+    {
       name: 'kill -9 between the Go producer and the Go consumer: all that was acknowledged arrives',
       async run(env) {
         const options = { storeDir: join(env.dir, 'go-store'), smallFiles: true, brokerName: 'go-kill' };

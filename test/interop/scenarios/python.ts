@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { Child, Row } from '../child.ts';
 import { drain, ofTopic } from '../drained.ts';
-import { storedMessages, untilConsumed } from '../probe.ts';
+import { membersOf, storedMessages, untilConsumed } from '../probe.ts';
 import { indexOf, propertiesOf, range, received, sent } from '../rows.ts';
 import type { Env, Suite } from '../runner.ts';
 import { until } from '../wait.ts';
@@ -25,6 +25,28 @@ async function byKey(env: Env, topic: string): Promise<Map<string, Row>> {
   const found = new Map(rows.map((row) => [propertiesOf(row)['KEYS']!.trim(), row]));
   assert.equal(found.size, rows.length, 'a key is there twice');
   return found;
+}
+
+/** The indexes that the members have got together. */
+function got(...members: Child[]): number[] {
+  const rows = members.flatMap((member) => received(member.rows));
+  return indexes(rows.map((row) => ({ index: row['index'] ?? propertiesOf(row)['index'] })));
+}
+
+/** Starts a Python member with the tag `paid`, which gets message 0, and then a second member. */
+async function twoMembers(
+  env: Env,
+  topic: string,
+  second: 'java' | 'python',
+  expression: string,
+): Promise<[Child, Child]> {
+  const options = { namesrv: env.broker.namesrvAddr, topic, group: `G-${topic}` };
+  await env.python.run('produce', { ...options, tags: 'paid' });
+  const first = env.python.start('consume', { ...options, expression: 'paid' });
+  await first.until('message 0', (rows) => received(rows).length > 0);
+  const other = env[second].start('consume', { ...options, expression, instance: 'second' });
+  await until('both are members', async () => (await membersOf(env.broker.brokerAddr, options.group)).length === 2);
+  return [first, other];
 }
 
 export const python: Suite = {
@@ -97,6 +119,36 @@ export const python: Suite = {
         // From here on it waits for what comes.
         await env.java.run('produce', { ...options, start: 30, count: 30, tags: 'TagA,TagB,TagC', keys: true });
         assert.deepEqual(indexes(await consumed(push, 40)), [...wanted, ...wanted.map((i) => i + 30)]);
+      },
+    },
+    {
+      name: 'members that differ: a new tag waits for the Python member that wants it',
+      async run(env) {
+        // RocketMQ skips such messages.
+        if (env.sutKind === 'java') return;
+        const topic = 'PythonDiffers';
+        const options = { namesrv: env.broker.namesrvAddr, topic };
+        const [old, fresh] = await twoMembers(env, topic, 'python', 'paid || refund');
+        await env.python.run('produce', { ...options, start: 1, count: 20, tags: 'refund' });
+        await env.python.run('produce', { ...options, start: 21, count: 20, tags: 'paid' });
+        await until('the new member has read its two queues', () => got(fresh).filter((i) => i > 0).length >= 20);
+        await old.close();
+        await until('all have come', () => got(old, fresh).length === 41);
+        await fresh.close();
+        assert.deepEqual(got(old, fresh), range(0, 41));
+      },
+    },
+    {
+      name: 'members that agree: a Python and a Java member pass over messages without a tag',
+      async run(env) {
+        const topic = 'PythonAgrees';
+        const options = { namesrv: env.broker.namesrvAddr, topic };
+        const members = await twoMembers(env, topic, 'java', 'paid');
+        await env.python.run('produce', { ...options, start: 100, count: 4 });
+        await env.python.run('produce', { ...options, start: 1, count: 20, tags: 'paid' });
+        await until('all with the tag have come', () => got(...members).length >= 21);
+        await Promise.all(members.map((member) => member.close()));
+        assert.deepEqual(got(...members), range(0, 21));
       },
     },
     {

@@ -1,18 +1,17 @@
-// A rolling deployment that adds a tag, under load and on two brokers. The Java, Go and gRPC clients and ours each have
-// a group, whose members are replaced one by one. GANTRY_ROLLING_MESSAGES replaces the number of messages.
+// A rolling deployment that adds a tag, under load and on two brokers. The Java, Go, Python and gRPC clients and ours
+// each have a group, whose members are replaced one by one. GANTRY_ROLLING_MESSAGES replaces the number of messages.
 
 import assert from 'node:assert/strict';
 import { AdminClient, Producer, PushConsumer } from '../../../src/client/index.ts';
 import { silentLogger } from '../../../src/common/index.ts';
-import { RequestCode } from '../../../src/remoting/index.ts';
 import type { Child } from '../child.ts';
-import { call } from '../probe.ts';
+import { membersOf } from '../probe.ts';
 import { propertiesOf, range, received } from '../rows.ts';
 import type { Env, Suite } from '../runner.ts';
 import { until } from '../wait.ts';
 
 const topic = 'Orders';
-const GROUPS = ['go', 'grpc', 'java', 'ours'] as const;
+const GROUPS = ['go', 'grpc', 'java', 'ours', 'python'] as const;
 const OLD = 'paid';
 const NEW = 'paid || refund';
 const MESSAGES = Number(process.env['GANTRY_ROLLING_MESSAGES'] ?? 100_000);
@@ -51,10 +50,11 @@ class Deployment {
     this.#own.push(own);
     const go = env.go.start('consume', { namesrv, topic, group: 'go', instance, expression });
     const java = env.java.start('consume', { namesrv, topic, group: 'java', instance, expression });
+    const python = env.python.start('consume', { namesrv, topic, group: 'python', instance, expression });
     const grpc = env.grpc('node').start('push', { endpoints, topic, group: 'grpc', filter: expression });
-    this.#children.push(['go', go], ['java', java], ['grpc', grpc]);
+    this.#children.push(['go', go], ['java', java], ['python', python], ['grpc', grpc]);
     await own.start();
-    return () => Promise.all([own.close(), go.close(), java.close(), grpc.close()]);
+    return () => Promise.all([own.close(), go.close(), java.close(), python.close(), grpc.close()]);
   }
 
   /** Returns the number of different messages of each group. The clients' rows are dropped, to save memory. */
@@ -89,10 +89,7 @@ async function rollTags(env: Env): Promise<void> {
     for (const [address, consumerGroup] of masters.flatMap((one) => GROUPS.map((group) => [one, group] as const))) {
       await until(
         `${address} knows ${count} members of ${consumerGroup}`,
-        async () => {
-          const { body, code } = await call(address, RequestCode.GET_CONSUMER_LIST_BY_GROUP, { consumerGroup });
-          return code === 0 && JSON.parse(body.toString()).consumerIdList.length === count;
-        },
+        async () => (await membersOf(address, consumerGroup)).length === count,
         LIMIT_MS,
       );
     }
@@ -146,7 +143,7 @@ async function rollTags(env: Env): Promise<void> {
 
 export const rollingTags: Suite = {
   name: 'rolling-tags',
-  needs: ['go', 'java'],
+  needs: ['go', 'java', 'python'],
   shared: 'none',
   long: true,
   scenarios: [{ name: 'a rolling change of tags under load loses no message', run: rollTags }],

@@ -8,7 +8,7 @@ import { ClientType, Code, FilterType } from '../../../src/proxy/protocol/codes.
 import type { ReceiveMessageResponse } from '../../../src/proxy/protocol/responses.test.support.ts';
 import { RequestCode } from '../../../src/remoting/index.ts';
 import { portOf } from '../ports.ts';
-import { call, RawConnection } from '../probe.ts';
+import { membersOf, RawConnection } from '../probe.ts';
 import type { Suite } from '../runner.ts';
 import { until } from '../wait.ts';
 
@@ -27,8 +27,7 @@ async function heartbeat(connection: RawConnection, clientId: string): Promise<v
 }
 
 async function members(address: string): Promise<string> {
-  const { body, code } = await call(address, RequestCode.GET_CONSUMER_LIST_BY_GROUP, { consumerGroup: group });
-  return code === 0 ? JSON.parse(body.toString()).consumerIdList.sort().join() : '';
+  return (await membersOf(address, group)).sort().join();
 }
 
 /** A gRPC consumer sends its settings to one proxy, and then receives through the other. */
