@@ -195,7 +195,7 @@ export class TimerWheel {
     return -1;
   }
 
-  /** Yields every slot of a time from `fromMs` on, in the order of the ring: ascending, except where that wraps around. */
+  /** Yields every slot of a time from `fromMs` on, in no order. */
   *from(fromMs: number): Generator<number> {
     const from = Math.max(1, Math.floor(fromMs / this.precisionMs));
     for (const page of this.#pages) {

@@ -4,6 +4,7 @@ import { HOUR_MS, sumBy, systemClock, Waiter } from '../../../common/index.ts';
 import { numbered } from '../../clock-world.test.support.ts';
 import { groupSnapshots } from '../../operate/diagnosis/group-snapshots.ts';
 import { remainsOf } from '../../operate/drain/remains.ts';
+import { OpenPops } from './open-pops.ts';
 import { PopWorld } from './pop-world.test.support.ts';
 
 const FAILURE = { gantryFailed: true };
@@ -139,4 +140,15 @@ test('a job that is revived during the rebuild counts once', async (t) => {
   while (retries() === 0) await w.pass(500);
   revived.wakeAll();
   assert.deepEqual(await countsOf(w), { lag: 1, retrying: 0 });
+});
+
+test('the check points of a deleted group take no room in a rebuild', async (t) => {
+  const { w } = await withJobs();
+  await w.pass(1000);
+  w.context.offsets.starts.groupDeleted('G');
+  const added = t.mock.method(OpenPops.prototype, 'add');
+  leadAgain(t, w, async () => {});
+  await w.pass(1000);
+  assert.ok(w.context.pop.account.isKnown);
+  assert.equal(added.mock.callCount(), 0);
 });

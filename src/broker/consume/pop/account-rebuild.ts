@@ -40,7 +40,7 @@ import { deliveryKey } from '../account/keeper.ts';
 import type { OrderContext } from './adoption.ts';
 import { checkPointOf, decodeRow } from './kv/pop-row.ts';
 import { MAX_ACCOUNTED, OpenPop, OpenPops } from './open-pops.ts';
-import { isForeign, whyDropped } from './revive/message-reviver.ts';
+import { isForeign, precedesDeletion, whyDropped } from './revive/message-reviver.ts';
 import { makesSense, messagesOf } from './revive/open-check-points.ts';
 
 const MAX_RETRY_MS = 60_000;
@@ -151,22 +151,24 @@ class Attempt {
   readonly #slice: TimeSlice;
   /** The messages that have a check point, and no acknowledgement so far, by `queueKey`. */
   readonly #open = new Map<string, GroupQueue & { readonly pops: OpenPops }>();
-  /** The deliveries that have ended during the first pass without a record that the second finds, by `deliveryKey`. */
-  readonly #unrecorded = new Set<string>();
-  #isFirstPass = true;
+  /** The deliveries that have ended here, and whose check points may yet be read, by `deliveryKey`. */
+  readonly #ended = new Set<string>();
+  readonly #startMs: number;
+  #phase: 'rows' | 'first pass' | 'second pass' = 'rows';
 
   constructor(deps: OrderContext) {
     this.#deps = deps;
     this.#slice = new TimeSlice(deps.clock);
+    this.#startMs = deps.clock.now();
   }
 
   ended(queue: GroupQueue, popTime: number, offsets: readonly number[], isAcknowledged: boolean): void {
-    const { pop, store } = this.#deps;
     this.#remove(queue, popTime, offsets);
-    // In kvStore an acknowledgement only deletes a row, and a slave that acts as master stores it on another broker.
-    const isInLog = isAcknowledged && pop.rows === undefined && pop.revive.log.sink === store;
-    if (isInLog || !this.#isFirstPass) return;
-    for (const offset of offsets) this.#unrecorded.add(deliveryKey(queue, offset, popTime));
+    if (this.#phase === 'second pass') return;
+    // The pops that are made meanwhile have no bound, and need no note: if their check point is in this log, so are their
+    // acknowledgements. Those of an older pop may go to another broker, and in kvStore they only delete a row.
+    if (isAcknowledged && popTime > this.#startMs && this.#phase !== 'rows') return;
+    for (const offset of offsets) this.#ended.add(deliveryKey(queue, offset, popTime));
   }
 
   /** @throws if something can't be read now, or after a cancellation */
@@ -184,8 +186,9 @@ class Attempt {
       const row = decodeRow(Buffer.from(value));
       this.#addPoint(row && checkPointOf(row, config.brokerName), wrote);
     });
+    this.#phase = 'first pass';
     await this.#pass(positions, retryTopics);
-    this.#isFirstPass = false;
+    this.#phase = 'second pass';
     for (const queueId of retryTopics.length === 0 ? [] : store.queueIdsOf(SCHEDULE_TOPIC)) {
       await this.#read(batchesFrom(store, SCHEDULE_TOPIC, queueId, schedule.nextOffset(queueId + 1)));
     }
@@ -227,7 +230,7 @@ class Attempt {
   /** The revive service names the records that are invalid. */
   #match({ body, physicalOffset, properties }: StoredMessage): void {
     const tag = properties.get(PropertyName.TAGS);
-    if (tag === CK_TAG && !this.#isFirstPass) return;
+    if (tag === CK_TAG && this.#phase === 'second pass') return;
     const json = bufferOf(body).toString();
     if (tag === CK_TAG) return this.#addPoint(decodeCheckPoint(json), physicalOffset);
     const batch = tag === BATCH_ACK_TAG ? decodeBatchAckMsg(json) : undefined;
@@ -239,12 +242,13 @@ class Attempt {
 
   #addPoint(ck: PopCheckPoint | undefined, physicalOffset: number): void {
     if (ck === undefined || !makesSense(ck) || isForeign(this.#deps, ck)) return;
+    if (precedesDeletion(this.#deps, ck, physicalOffset)) return;
     const { group, popTime, queueId, topic } = ck;
     const { pops } = getOrCreate(this.#open, queueKey(ck), () => ({ group, topic, queueId, pops: new OpenPops() }));
     const entry = OpenPop.of(ck);
     entry.logEnd = physicalOffset;
     for (const offset of messagesOf(ck)) {
-      if (this.#unrecorded.size > 0 && this.#unrecorded.has(deliveryKey(ck, offset, popTime))) continue;
+      if (this.#ended.size > 0 && this.#ended.has(deliveryKey(ck, offset, popTime))) continue;
       if (!pops.add(offset, entry)) throw new Error(NO_ROOM);
     }
   }

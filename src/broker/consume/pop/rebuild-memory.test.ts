@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { DAY_MS, HOUR_MS } from '../../../common/index.ts';
+import { HOUR_MS } from '../../../common/index.ts';
 import { reviveTimeOf } from '../../../message/index.ts';
 import { PopWorld } from './pop-world.test.support.ts';
 
@@ -11,8 +11,10 @@ const UNFINISHED = 3000;
 /** Of this many pops, one is unfinished. */
 const POPS_FOR_EACH = 11;
 const POPS_A_SECOND = 330;
-/** This includes what the test and the compiler allocate meanwhile. Holding the finished pops takes 3,000. */
-const MAX_BYTES_FOR_EACH = 1000;
+/** The heap is measured after this many of the timer's batches, and when the pops enter the account. */
+const SAMPLE_BATCHES = 150;
+/** This includes what the test and the compiler allocate meanwhile. Holding the finished pops takes over 2,500. */
+const MAX_BYTES_FOR_EACH = 1400;
 
 setFlagsFromString('--expose-gc');
 const collectGarbage: () => void = runInNewContext('gc');
@@ -38,7 +40,9 @@ async function storePops(w: PopWorld, invisibleTimeMs: number): Promise<void> {
 
 for (const [where, invisibleTimeMs, options] of [
   ['the wheel', HOUR_MS, {}],
-  ["the wheel, beyond one round's range", 2.9 * DAY_MS, {}],
+  ['the wheel, where only acknowledgements are rolled', 48 * HOUR_MS, {}],
+  ['the wheel, where check points are rolled sooner', 64 * HOUR_MS, {}],
+  ['the wheel, where both are rolled alike', 70 * HOUR_MS, {}],
   ["the timer's queue", HOUR_MS, { broker: { timerStopEnqueue: true } }],
   ['the revive topic', 5000, {}],
 ] as const) {
@@ -56,7 +60,11 @@ for (const [where, invisibleTimeMs, options] of [
     const pending = timer.pending.bind(timer);
     // A mock of the test runner would keep what each call returns.
     timer.pending = async function* (topics) {
-      yield* pending(topics);
+      let batches = 0;
+      for await (const batch of pending(topics)) {
+        yield batch;
+        if (++batches % SAMPLE_BATCHES === 0) most = Math.max(most, usedBytes());
+      }
       most = Math.max(most, usedBytes());
     };
     const of = pop.queues.of.bind(pop.queues);

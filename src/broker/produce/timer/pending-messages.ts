@@ -4,7 +4,7 @@
 import { GantryError, javaStringHash, TimeSlice } from '../../../common/index.ts';
 import { batchDecoder, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
-import type { TimerUnit } from '../../../store/index.ts';
+import { TimerMagic, type TimerUnit } from '../../../store/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import { type DueUnits, dueUnits } from './due-units.ts';
 import { RecordFetch } from './record-fetch.ts';
@@ -13,20 +13,84 @@ import type { SlotDependencies } from './slot-delivery.ts';
 import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
+type Batches = AsyncGenerator<StoredMessage[]>;
+
 /**
- * Messages come slot by slot, so those that are due together come together; the timer's unread ones come last. A message
- * may come twice, and one that is delivered meanwhile may be missing. Delete orders are included. A batch is valid until
- * the next is asked for. @throws GantryError IO if a message can't be read now, or the timer stops
+ * The messages in the wheel come roughly in the order of their due times, then those in rows, and the unread ones last. A
+ * message may come twice, and one that is delivered meanwhile may be missing. Delete orders are included. A batch is valid
+ * until the next is asked for. @throws GantryError IO if a message can't be read now, or the timer stops
  */
-export async function* pendingMessages(
-  { queue, state }: SlotDependencies,
-  topics: ReadonlySet<string>,
-): AsyncGenerator<StoredMessage[]> {
-  const { clock, store } = state;
-  const { queueOffset } = state;
-  const fetch = new RecordFetch(store, clock);
+export async function* pendingMessages({ queue, state }: SlotDependencies, topics: ReadonlySet<string>): Batches {
+  const { queueOffset, store, timeline } = state;
+  yield* inWheel(state, topics);
+  if (timeline !== undefined && state.running) {
+    yield* messagesAt(state, pagesOfRows(state, timeline, timeline.doneMs), topics);
+  }
+  if (!state.running) throw new GantryError('IO', 'the timer has stopped');
+  const isPending = (message: StoredMessage): boolean =>
+    topics.has(message.properties.get(PropertyName.REAL_TOPIC) ?? '') &&
+    !queue.wasHandled(message.queueOffset, state.tick(dueOf(message)));
+  // This comes last, so that it has the messages that were stored again for another round meanwhile.
+  for await (const batch of batchesFrom(store, TIMER_TOPIC, 0, queueOffset)) yield batch.filter(isPending);
+}
+
+/**
+ * A message waits in its own slot, or is rolled after half a window or a whole one (`rollSlot`). So two messages that are
+ * due together can lie a day apart. Among messages with one delay, each of the three kinds is in the order of the due
+ * times, so the kinds are read side by side.
+ */
+function inWheel(state: TimerState, topics: ReadonlySet<string>): Batches {
+  const slots = Float64Array.from(state.wheel.from(state.readMs)).sort();
+  const hashes = new Set(Array.from(topics, (topic) => javaStringHash(topic)));
+  const { windowMs } = state.slots;
+  const kindOf = ({ delay, magic }: TimerUnit): string => {
+    if ((magic & TimerMagic.ROLL) === 0) return 'own slot';
+    return delay < 0.75 * windowMs ? 'half a window' : 'a window';
+  };
+  const streams = ['own slot', 'half a window', 'a window'].map((kind) => {
+    // A postponed unit does not name its topic.
+    const isWanted = (unit: TimerUnit): boolean =>
+      (unit.topicHash === 0 || hashes.has(unit.topicHash)) && kindOf(unit) === kind;
+    return messagesAt(state, unitsIn(state, slots, isWanted), topics);
+  });
+  return earliestFirst(streams);
+}
+
+/** Merges streams by the due time of each batch's first message. No batch may be empty. */
+async function* earliestFirst(streams: readonly Batches[]): Batches {
+  const heads = new Map<Batches, StoredMessage[]>();
+  const advance = async (stream: Batches): Promise<void> => {
+    const { done, value } = await stream.next();
+    if (done) heads.delete(stream);
+    else heads.set(stream, value);
+  };
+  for (const stream of streams) await advance(stream);
+  while (heads.size > 0) {
+    const [stream, batch] = [...heads].reduce((a, b) => (dueOf(b[1][0]!) < dueOf(a[1][0]!) ? b : a));
+    yield batch;
+    await advance(stream);
+  }
+}
+
+async function* unitsIn(
+  state: TimerState,
+  slots: Float64Array,
+  isWanted: (unit: TimerUnit) => boolean,
+): AsyncGenerator<DueUnits> {
+  const slice = new TimeSlice(state.clock);
+  for (const slotMs of slots) {
+    if (slice.step()) await slice.next();
+    if (!state.running) return;
+    // The delivery of the slot reports a broken chain.
+    yield await dueUnits(state, slice, slotMs, () => {}, isWanted);
+  }
+}
+
+async function* messagesAt(state: TimerState, places: AsyncIterable<DueUnits>, topics: ReadonlySet<string>): Batches {
+  const fetch = new RecordFetch(state.store, state.clock);
+  const slice = new TimeSlice(state.clock);
   const message = new TimerRecord();
-  for await (const units of pendingUnits(state, topics)) {
+  for await (const units of places) {
     for (let from = 0; from < units.count; ) {
       const batch = await fetch.read(units, from);
       const found: StoredMessage[] = [];
@@ -38,28 +102,12 @@ export async function* pendingMessages(
         }
         if (!missing && topics.has(message.realTopic.name)) found.push(toMessage(message.bytes, message.record));
       }
-      yield found;
+      if (found.length > 0) yield found;
+      else if (slice.step()) await slice.next();
     }
   }
-  const isPending = ({ properties, queueOffset: offset }: StoredMessage): boolean =>
-    topics.has(properties.get(PropertyName.REAL_TOPIC) ?? '') &&
-    !queue.wasHandled(offset, state.tick(Number(properties.get(PropertyName.TIMER_OUT_MS))));
-  // This comes last, so that it has the messages that were stored again for another round meanwhile.
-  for await (const batch of batchesFrom(store, TIMER_TOPIC, 0, queueOffset)) yield batch.filter(isPending);
 }
 
-async function* pendingUnits(state: TimerState, topics: ReadonlySet<string>): AsyncGenerator<DueUnits> {
-  const { clock, readMs, timeline, wheel } = state;
-  const hashes = new Set(Array.from(topics, (topic) => javaStringHash(topic)));
-  // A postponed unit does not name its topic.
-  const isWanted = ({ topicHash }: TimerUnit): boolean => topicHash === 0 || hashes.has(topicHash);
-  const slice = new TimeSlice(clock);
-  for (const slotMs of wheel.from(readMs)) {
-    if (slice.step()) await slice.next();
-    if (!state.running) break;
-    // The delivery of the slot reports a broken chain.
-    yield await dueUnits(state, slice, slotMs, () => {}, isWanted);
-  }
-  if (timeline !== undefined && state.running) yield* pagesOfRows(state, timeline, timeline.doneMs);
-  if (!state.running) throw new GantryError('IO', 'the timer has stopped');
+function dueOf({ properties }: StoredMessage): number {
+  return Number(properties.get(PropertyName.TIMER_OUT_MS));
 }

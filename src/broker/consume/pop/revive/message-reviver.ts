@@ -89,6 +89,12 @@ export function whyDropped(deps: Tables, ck: Popped, physicalOffset: number, sta
   return undefined;
 }
 
+/** Whether `whyDropped` has a reason that is final. A topic or group that is merely missing may still be created. */
+export function precedesDeletion({ config, offsets, store }: Tables, ck: Popped, physicalOffset: number): boolean {
+  const isGroupDeleted = config.popReviveSkipIfGroupAbsent && ck.popTime < offsets.starts.deletedMs(ck.group);
+  return isGroupDeleted || physicalOffset < store.deletedBelow(ck.topic);
+}
+
 /**
  * Returns whether the group exists. With configManagerVersion=v2, a Java broker doesn't save a group that a client
  * has created. So for a pop from before this start, an offset of the group is taken as proof too.
