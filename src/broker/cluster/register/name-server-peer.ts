@@ -87,6 +87,11 @@ export class NameServerPeer {
   #channel: Channel | undefined;
   /** These release the replaced connections, to one of which the name server may still tie the registration. */
   readonly #releases = new Map<Channel, () => void>();
+  /**
+   * The topics that have changed since each replaced connection last took a request. On RocketMQ's name server, a late
+   * registration undoes those changes, so they are sent again when that connection has ended.
+   */
+  readonly #changedSince = new Map<Channel, Set<string>>();
   #connectedAt = 0;
   #whole: Whole = 'yes';
   /** The changed topics that are not confirmed yet. */
@@ -146,7 +151,10 @@ export class NameServerPeer {
 
   /** Sends changed topics. Resolves after success or failure, or immediately if this name server is already failing. */
   registerTopics(names: Iterable<string>): Promise<void> {
-    for (const name of names) this.#owed.add(name);
+    for (const name of names) {
+      this.#owed.add(name);
+      for (const changed of this.#changedSince.values()) changed.add(name);
+    }
     if (this.#error !== undefined) return Promise.resolve();
     const done = this.#workAndWait();
     return this.#channel?.isUnreachable ? Promise.resolve() : done;
@@ -304,9 +312,12 @@ export class NameServerPeer {
   #replaced(old: Channel, successor: Channel, release: () => void): void {
     if (this.#channel !== old) return release();
     this.#releases.set(old, release);
+    this.#changedSince.set(old, new Set(this.#owed));
     this.#use(successor);
     old.onClose(() => {
       this.#releases.delete(old);
+      for (const name of this.#changedSince.get(old)!) this.#owed.add(name);
+      this.#changedSince.delete(old);
       void this.registerWhole(true);
     });
     if (this.#running === undefined) void this.registerWhole(false);

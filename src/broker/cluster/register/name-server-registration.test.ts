@@ -65,6 +65,7 @@ class FakeNameServer {
   hasForgotten = false;
   #held: Array<() => void> = [];
   #end: ((reason: string) => void) | undefined;
+  #replaced: ((successor: Channel, release: () => void) => void) | undefined;
 
   connect(): Promise<Channel> {
     if (this.refuseConnections) return Promise.reject(new GantryError('REMOTING_CONNECT', 'connection refused'));
@@ -120,6 +121,9 @@ class FakeNameServer {
         }),
       close: end,
       onClose: (fn) => listeners.push(fn),
+      onReplaced: (fn) => {
+        this.#replaced = fn;
+      },
     };
     return Promise.resolve(channel);
   }
@@ -127,6 +131,13 @@ class FakeNameServer {
   release(): void {
     this.hold = false;
     for (const answer of this.#held.splice(0)) answer();
+  }
+
+  /** Replaces the connection. The returned function ends the old one. */
+  async replaceConnection(): Promise<() => void> {
+    const [end, replaced] = [this.#end!, this.#replaced!];
+    replaced(await this.connect(), () => {});
+    return () => end('another has replaced it');
   }
 
   endConnection(): void {
@@ -351,6 +362,23 @@ for (const [nameServer, settings, singleTopicRegister, expected] of [
     assert.deepEqual(server.topics(), [expected]);
   });
 }
+
+test('the changes that a late registration may have undone are sent again when its connection has ended', async () => {
+  const { registration, servers, topics } = harness();
+  const server = servers['n:1']!;
+  await registration.start();
+  const endOld = await server.replaceConnection();
+  for (const name of ['V', 'W']) {
+    topics.put(name);
+    await registration.registerTopics([name]);
+  }
+  server.asked.length = 0;
+  server.answers.push({ ext: { changed: 'false' } });
+  endOld();
+  await settle();
+  assert.equal(server.asked.shift()?.code, RequestCode.QUERY_DATA_VERSION);
+  assert.deepEqual(server.topics(), [['V', 'W']]);
+});
 
 test('what a broker may not do, its topics may not', async () => {
   const { registration, servers, topics } = harness({ permission: () => 4 });

@@ -116,9 +116,12 @@ export class PullMessageProcessor {
     forwardPull(this.#context, request, mapped);
   }
 
-  /** A pull that arrives late on a replaced connection has been repeated, and its offset would undo newer commits. */
+  /**
+   * A pull that arrives late on a replaced connection has been repeated, and its offset would undo newer commits. If the
+   * newer connection is a second client with the same id, the first one's periodic commits still count.
+   */
   #commits({ channel }: Request, group: string, sysFlag: number): boolean {
-    return (sysFlag & COMMIT_OFFSET) !== 0 && this.#context.consumers.find(group)?.isReplaced(channel) !== true;
+    return (sysFlag & COMMIT_OFFSET) !== 0 && this.#context.consumers.find(group)?.successorOf(channel) === undefined;
   }
 
   /**

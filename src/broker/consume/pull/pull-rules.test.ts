@@ -201,11 +201,12 @@ test('a pull that arrives late on a replaced connection does not undo a newer co
   const old = await open(10);
   const { offsets } = old.broker.context;
   await pull(await replaced(old), { sysFlag: 1, commitOffset: 8, queueOffset: 8 });
+  await heartbeat(old.broker, old.channel, 'c1', 'CLUSTERING');
   await pull(old, { sysFlag: 1, commitOffset: 2, queueOffset: 2 });
   assert.equal(offsets.query('G', 'T', 0), 8);
 
-  await heartbeat(old.broker, old.channel, 'c1', 'CLUSTERING');
-  await pull(old, { sysFlag: 1, commitOffset: 9, queueOffset: 9 });
+  const commit = { consumerGroup: 'G', topic: 'T', queueId: 0, commitOffset: 9 };
+  await old.broker.ask(RequestCode.UPDATE_CONSUMER_OFFSET, commit, '', old.channel);
   assert.equal(offsets.query('G', 'T', 0), 9, 'a second client with the same id still commits');
 });
 

@@ -124,13 +124,6 @@ export class ConsumerGroupInfo {
     return newest === channel ? undefined : newest;
   }
 
-  /** Whether its client has joined over a newer connection, and has sent no heartbeat over this one since. */
-  isReplaced(channel: Channel): boolean {
-    if (this.#ids.size === this.channels.size) return false;
-    const successor = this.successorOf(channel);
-    return successor !== undefined && this.predecessorsOf(successor).includes(channel);
-  }
-
   /**
    * Returns the dead connections that the client of `channel` has replaced: those with its id, and without a heartbeat
    * since it has joined. Members that broadcast or use several proxies share ids, and replace nothing.

@@ -122,7 +122,7 @@ export class ChangeFeed {
 
   /**
    * Gives a connection the reader that its request names, if that was on another connection. A request that arrives late
-   * on a replaced connection asks for an old page, and must not take the reader from its successor.
+   * on a replaced connection may ask for a page before the last, and must not make the reader begin again.
    */
   #moveReader(request: Request): void {
     const { channel, header } = request;
