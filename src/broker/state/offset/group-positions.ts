@@ -62,8 +62,8 @@ export function noteFilters(
 ): void {
   const { consumers, offsets } = deps;
   const difference = consumers.differences.of(group, topic);
-  // The group's next pulls may decide its filters, so they must not take theirs for noted (sent-filters.ts).
-  for (const flow of offsets.find(group, topic)?.flows?.values() ?? []) flow.sentExpression = undefined;
+  // The group's next pulls may decide its filters (sent-filters.ts).
+  for (const flow of offsets.find(group, topic)?.flows?.values() ?? []) flow.isSentNoted = false;
   if (difference === undefined && consumers.find(group)?.hasPlaceholder(topic)) return;
   const variants = difference?.variants ?? consumers.find(group)?.variantsOf(topic);
   const filters = (variants?.size ? [...variants.values()] : [left]).flatMap((one) =>

@@ -21,8 +21,9 @@ export function noteSentFilter(
   const entry = offsets.of(group, topic);
   const flow = entry.flowOf(queueId);
   const text = expression ?? SUB_ALL;
-  if (flow.sentExpression === text && flow.sentType === type) return;
+  if (flow.isSentNoted && flow.sentExpression === text && flow.sentType === type) return;
   [flow.sentExpression, flow.sentType] = [text, type];
+  flow.isSentNoted = true;
   const members = consumers.find(group);
   if (BUILT_IN_GROUP.test(group) || members?.isBroadcasting || consumers.differences.of(group, topic)) return;
   if (members?.subscriptions.has(topic) && !members.hasPlaceholder(topic)) return;

@@ -378,6 +378,19 @@ test('a pull consumer has its filter again when a member with another one has le
   assert.deepEqual(filterSteps(w).at(-1), ['a']);
 });
 
+test('the filters of a pull consumer that differ by queue stay the same when a member joins', async () => {
+  const w = serve(await PopWorld.open({ queues: 2 }));
+  const pull = await joinToPull(w, 'one', 'JAVA');
+  await pull('a');
+  const fields = { ...QUEUE, queueId: 1, queueOffset: 0, maxMsgNums: 32, sysFlag: 4, subscription: 'b' };
+  await w.broker.ask(RequestCode.PULL_MESSAGE, fields);
+  const before = filterSteps(w);
+  assert.deepEqual(before.at(-1), ['a', 'b']);
+  await joinToPull(w, 'two', 'JAVA');
+  await pull('a');
+  assert.deepEqual(filterSteps(w), before);
+});
+
 test("after a restart, a pull that precedes the heartbeats does not end another member's filter", async () => {
   const w = await open();
   for (const tags of ['a', 'b']) await join(w, tags, { tags });

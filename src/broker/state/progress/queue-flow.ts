@@ -33,6 +33,8 @@ export class QueueFlow {
   /** The filter that came with the last pull, if it brought its own. */
   sentExpression: string | undefined;
   sentType: string | undefined;
+  /** It is false if heartbeats have changed the group's filters since that pull. */
+  isSentNoted = false;
   /** Where the last delivery began. */
   #lastFirst = 0;
 
