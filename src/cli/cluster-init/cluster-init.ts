@@ -3,7 +3,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, posix } from 'node:path';
 import { escapeValue, readBrokerSettings, readNamesrvSettings, readProxySettings } from '../../common/config/index.ts';
 import { removeFileSync } from '../../io/index.ts';
 import { formatAddress } from '../../server/advertised-address.ts';
@@ -187,7 +187,9 @@ function requiredMounts({ settings }: PlannedServer): string {
     .filter(([key]) => DATA_PATH.test(key))
     .flatMap(([key, value]) => (PATH_LIST.test(key) ? value.split(',').map((path) => path.trim()) : value))
     // A relative path lies in the working directory, which systemd requires by itself.
-    .filter((path) => path.startsWith('/'));
+    .filter((path) => path.startsWith('/'))
+    // systemd ignores a path with `..`.
+    .map((path) => posix.normalize(path));
   if (paths.length === 0) return '';
   const quoted = paths.map((path) => (/^[\w./-]+$/.test(path) ? path : JSON.stringify(path).replaceAll('%', '%%')));
   return `# Without its disk, the server would start on an empty folder.\nRequiresMountsFor=${quoted.join(' ')}\n`;
