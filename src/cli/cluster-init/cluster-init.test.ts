@@ -118,10 +118,13 @@ test('the units require the mounts of all folders in which their servers keep da
         ?.split('\n')[0];
     return { namesrv: required('namesrv'), broker: required('broker'), proxy: required('proxy') };
   };
-  assert.deepEqual(await mountsOf('mounts', '--store', '/mnt/../data/', '--set', 'storePathCommitLog=/log1,/log 2/100%'), {
-    namesrv: '/data/namesrv/kvConfig.json /data/controller',
-    broker: '/data/broker /log1 "/log 2/100%%"',
-    proxy: undefined,
-  });
+  assert.deepEqual(
+    await mountsOf('mounts', '--store', '/mnt/../data/', '--set', 'storePathCommitLog=/log1,/log 2/100%'),
+    {
+      namesrv: '/data/namesrv/kvConfig.json /data/controller',
+      broker: '/data/broker /log1 "/log 2/100%%"',
+      proxy: undefined,
+    },
+  );
   assert.equal((await mountsOf('relative', '--store', 'data'))['broker'], undefined);
 });
