@@ -263,13 +263,12 @@ test('a name server that deletes what a registration lacks gets it in one part',
   assert.equal(topicList.length, [...broker.internals.topics.all()].length);
 });
 
-test('a new topic deletes no other route at such a name server, even if it has only just begun to delete', async (t) => {
+test('a new topic deletes no other route at such a name server, with enableSingleTopicRegister', async (t) => {
   const w = world(t);
-  const namesrvAddr = await w.nameServer();
+  const namesrvAddr = await w.nameServer('deleteTopicWithBrokerRegistration=true');
   await w.broker([`namesrvAddr=${namesrvAddr}`, 'enableSingleTopicRegister=true']);
   const gantry = new Gantry(namesrvAddr);
   await gantry.run('topics create first');
-  await gantry.run('config set deleteTopicWithBrokerRegistration true --namesrv');
   await gantry.run('topics create second');
   const { topicList } = JSON.parse(await w.ask(namesrvAddr, RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, null));
   for (const topic of ['first', 'second']) assert.ok(topicList.includes(topic), topic);

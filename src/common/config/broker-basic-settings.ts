@@ -171,7 +171,7 @@ export const BASICS = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'This setting is not needed: a broker registers only the changed topics, except at a name server with deleteTopicWithBrokerRegistration, which gets all. If it is on, so does a name server that refuses to tell its settings.',
+    text: 'Turn this on if a name server has deleteTopicWithBrokerRegistration. That one then gets all topics after each change. Other name servers get only the changed topics, with or without this setting.',
   },
   enableSplitRegistration: {
     type: 'bool',

@@ -82,7 +82,7 @@ const NAME_SERVER = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Remove a topic from the routes of a broker that no longer names it when it registers. Java brokers then need enableSingleTopicRegister.',
+    text: 'Remove a topic from the routes of a broker that no longer names it when it registers. Brokers then need enableSingleTopicRegister.',
   },
   enableControllerInNamesrv: {
     type: 'bool',

@@ -59,7 +59,7 @@ export interface PeerOptions extends BaseDependencies {
   /** Opens a connection. Rejects with GantryError REMOTING_CONNECT. */
   readonly connect: (address: string) => Promise<Channel>;
   readonly requestTimeoutMs: number;
-  /** Whether a name server that does not tell its settings is assumed to have deleteTopicWithBrokerRegistration. */
+  /** Whether a name server is assumed to have deleteTopicWithBrokerRegistration until it says otherwise. */
   readonly assumesDeletions: boolean;
   /** How all topics are sent. */
   readonly format: () => WholeFormat;
@@ -98,7 +98,8 @@ export class NameServerPeer {
   readonly #owed = new Set<string>();
   /** The version of the topics that the name server has last confirmed on this connection. */
   #version: string | undefined;
-  #hasRefusedParts = false;
+  /** It is undefined until `#takesParts` has asked. */
+  #hasRefusedParts: boolean | undefined;
   /** Counts the periods in which one part of a large table was sent. */
   #round = 0;
   #owesPart = false;
@@ -259,6 +260,7 @@ export class NameServerPeer {
         this.#isListed = true;
         await this.#step(channel);
         this.#succeeded();
+        if (this.#options.assumesDeletions) this.#watchDeletions(channel);
       } catch (error) {
         if (error instanceof WithdrawnError && !this.#channel?.isUnreachable) continue;
         this.#failed(error);
@@ -347,7 +349,7 @@ export class NameServerPeer {
     this.#whole = 'no';
     this.#owed.clear();
     try {
-      const { bodies } = this.#options;
+      const { assumesDeletions, bodies } = this.#options;
       // A large table is worth sending whole only if much of it has changed.
       const maxNames = bodies.isLarge ? PART_TOPICS : MAX_NAMES;
       if (whole === 'yes' || names.length > maxNames || (whole === 'if changed' && (await this.#isChanged(channel)))) {
@@ -355,11 +357,11 @@ export class NameServerPeer {
       }
       if (whole === 'if changed' && this.#owesPart) await this.#registerPart(channel);
       if (names.length === 0) return;
-      if (!(await this.#takesParts(channel))) return await this.#registerAll(channel);
+      if (this.#hasRefusedParts ?? assumesDeletions) return await this.#registerAll(channel);
       const body =
         names.length > MAX_NAMES ? await bodies.many(names, this.#version) : bodies.some(names, this.#version);
       // A body that arrived after the unregistration would bring the broker back.
-      if (this.#closed) return;
+      if (this.#closed && names.length > MAX_NAMES) return;
       const response = await this.#register(channel, body);
       if (response.code === ResponseCode.SUCCESS) return this.#options.registered(this, response);
       // The name server no longer knows this broker, so the next round sends all topics.
@@ -403,8 +405,7 @@ export class NameServerPeer {
 
   /**
    * Tells whether a body may hold only some of the topics. A name server with deleteTopicWithBrokerRegistration takes
-   * each body for the complete list, and deletes all other topics. Unlike RocketMQ, we ask for that setting first, and
-   * each time, since it can change while the name server runs.
+   * each body for the complete list, and deletes all other topics. Unlike RocketMQ, we ask for that setting.
    */
   async #takesParts(channel: Channel): Promise<boolean> {
     const { assumesDeletions, logger, requestTimeoutMs } = this.#options;
@@ -418,6 +419,21 @@ export class NameServerPeer {
     }
     this.#hasRefusedParts = deletes;
     return !deletes;
+  }
+
+  /**
+   * Asks after a registration, and is not awaited, because clients look for a topic's route right after creating it. If
+   * the name server has just begun to delete, that registration may have cost it the other topics.
+   */
+  #watchDeletions(channel: Channel): void {
+    const tookParts = this.#hasRefusedParts === false;
+    this.#takesParts(channel).then(
+      (takesParts) => {
+        if (tookParts && !takesParts) void this.registerWhole(false);
+      },
+      // The next registration asks again.
+      () => {},
+    );
   }
 
   async #register(channel: Channel, body: RegistrationBody): Promise<RemotingResponse> {

@@ -346,7 +346,6 @@ const REFUSES = { code: ResponseCode.NO_PERMISSION };
 for (const [nameServer, settings, singleTopicRegister, expected] of [
   ['keeps other topics', {}, false, ['V']],
   ['keeps other topics', {}, true, ['V']],
-  ['deletes other topics', DELETES, false, ['T', 'U', 'V']],
   ['deletes other topics', DELETES, true, ['T', 'U', 'V']],
   ['does not tell its settings', REFUSES, false, ['V']],
   ['does not tell its settings', REFUSES, true, ['T', 'U', 'V']],
@@ -354,14 +353,41 @@ for (const [nameServer, settings, singleTopicRegister, expected] of [
   test(`with singleTopicRegister=${singleTopicRegister}, a name server that ${nameServer} gets ${expected}`, async () => {
     const { registration, servers, topics } = harness({ singleTopicRegister });
     const server = servers['n:1']!;
-    await registration.start();
-    server.asked.length = 0;
     server.settings = settings;
+    await registration.start();
+    await settle();
+    server.asked.length = 0;
     topics.put('V');
     await registration.registerTopics(['V']);
     assert.deepEqual(server.topics(), [expected]);
   });
 }
+
+for (const singleTopicRegister of [false, true]) {
+  test(`with singleTopicRegister=${singleTopicRegister}, no request delays the route of a new topic`, async () => {
+    const { registration, servers, topics } = harness({ singleTopicRegister });
+    const server = servers['n:1']!;
+    await registration.start();
+    await settle();
+    server.asked.length = 0;
+    topics.put('V');
+    void registration.registerTopics(['V']);
+    assert.deepEqual(server.topics(), [['V']]);
+  });
+}
+
+test('a name server that has begun to delete other topics gets them back at once', async () => {
+  const { registration, servers, topics } = harness({ singleTopicRegister: true });
+  const server = servers['n:1']!;
+  await registration.start();
+  await settle();
+  server.asked.length = 0;
+  server.settings = DELETES;
+  topics.put('V');
+  await registration.registerTopics(['V']);
+  await settle();
+  assert.deepEqual(server.topics(), [['V'], ['T', 'U', 'V']]);
+});
 
 test('the changes that a late registration may have undone are sent again when its connection has ended', async () => {
   const { registration, servers, topics } = harness();

@@ -61,8 +61,8 @@ export interface RegistrationOptions {
    */
   readonly forceRegister?: boolean;
   /**
-   * If true, a name server that does not tell its settings always gets all topics (enableSingleTopicRegister). RocketMQ
-   * uses that setting together with deleteTopicWithBrokerRegistration. The default is false.
+   * If true, a name server gets all topics after each change, unless it says that it has no
+   * deleteTopicWithBrokerRegistration. RocketMQ needs enableSingleTopicRegister for such name servers. Default false.
    */
   readonly singleTopicRegister?: boolean;
   /** If true, a registration with all topics is compressed (compressedRegister). The default is false. */
