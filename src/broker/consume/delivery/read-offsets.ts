@@ -55,16 +55,16 @@ export class ReadOffsets {
    */
   ofPull(channel: Channel, pulled: Pulled, floor: number | undefined): number {
     const { config, limits, moves, offsets } = this.#deps;
+    const { askedTopic, group, offset, queueId } = pulled;
     // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
-    const pending = offsets.takeReset(pulled.group, pulled.askedTopic, pulled.queueId);
+    const pending = offsets.takeReset(group, askedTopic, queueId);
     const reset = pending >= 0 ? pending : moves.missedReset(channel, pulled);
     const limit = limits.atPull(channel, pulled, floor);
     const isReset = config.useServerSideResetOffset && reset >= 0;
     const target = isReset ? reset : limit;
     this.isAfterLoss = !isReset && limit >= 0;
-    if (target >= 0)
-      moves.moved(pulled.group, pulled.askedTopic, pulled.queueId, target, isReset ? channel : undefined);
-    else moves.pulled(pulled.group, pulled.askedTopic, pulled.queueId, pulled.offset, pulled.offset);
+    if (target >= 0) moves.moved(group, askedTopic, queueId, target, isReset ? channel : undefined);
+    else moves.pulled(group, askedTopic, queueId, offset, offset);
     return target;
   }
 
