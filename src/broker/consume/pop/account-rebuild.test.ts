@@ -152,3 +152,24 @@ test('the check points of a deleted group take no room in a rebuild', async (t) 
   assert.ok(w.context.pop.account.isKnown);
   assert.equal(added.mock.callCount(), 0);
 });
+
+test('a job is not counted if it ends while its row in kvStore is being read', async (t) => {
+  const { w } = await withJobs({
+    broker: { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true },
+  });
+  const rows = w.context.pop.rows!;
+  const scanAll = rows.scanAll.bind(rows);
+  t.mock.method(rows, 'scanAll', async (visit: Parameters<typeof scanAll>[0]) => {
+    // The acknowledgement of an inherited pop would go to the log too.
+    w.clock.advance(10);
+    await w.send(['new']);
+    const { popped } = await w.pop();
+    const read: Array<[Uint8Array, Uint8Array]> = [];
+    await scanAll((key, value) => read.push([Buffer.from(key), Buffer.from(value)]));
+    await w.ack(popped[0]!);
+    for (const row of read) visit(...row);
+  });
+  leadAgain(t, w, async () => {});
+  await w.pass(2000);
+  assert.deepEqual(await countsOf(w), { lag: 4, retrying: 3 });
+});

@@ -359,3 +359,12 @@ test('transactions that have ended do not count as open after restarts without a
     assert.equal([...context.transactions.progress()][0]!.open, 1);
   }
 });
+
+test('overlapping reads of the ends take each record once', async () => {
+  const w = await new World().start();
+  const { transactions } = w.broker.context;
+  await w.broker.put(messageWith({ topic: TRANS_OP_HALF_TOPIC }));
+  await w.broker.dispatched();
+  await w.settled(Promise.all([transactions.readEnds(), transactions.readEnds()]));
+  assert.equal(transactions.counts.setAside, 1, 'the record names no transaction');
+});
