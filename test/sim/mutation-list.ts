@@ -35,7 +35,7 @@ const TURNS = 'store/flush/turns.js';
 const TRUNCATION = 'store/truncation/truncation.js';
 const SEGMENTS = 'store/segment/segment-directory.js';
 const SAVE = 'io/whole-file.js';
-const REVIVE_QUEUE = 'broker/consume/pop/revive/revive-queue.js';
+const REVIVE_QUEUE = 'broker/consume/unordered/revive/revive-queue.js';
 
 export const MUTATIONS: readonly Mutation[] = [
   {
@@ -237,7 +237,9 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'save the offset of a pop before its check point is synced',
     histories: '--pop',
-    changes: [{ file: 'broker/consume/pop/pop-queue.js', find: 'ranges[done].logEnd <= flushed', replace: 'true' }],
+    changes: [
+      { file: 'broker/consume/unordered/pop-queue.js', find: 'ranges[done].logEnd <= flushed', replace: 'true' },
+    ],
   },
   ...CLUSTER_MUTATIONS,
   ...BUCKET_MUTATIONS,

@@ -1,7 +1,7 @@
 // The servers of a history, each on a machine of its own: name servers, controllers, and one group of brokers. A
 // broker is started from a configuration file, as `gantry broker -c FILE` does it.
 
-import { KEY_LIMITS } from '../../../src/broker/consume/pop/keys/key-queue.ts';
+import { KEY_LIMITS } from '../../../src/broker/consume/by-key/key-queue.ts';
 import { Broker, defaultBrokerConfig } from '../../../src/broker/index.ts';
 import { AdaptedBucket, type Bucket } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';

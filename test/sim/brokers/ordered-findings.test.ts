@@ -1,7 +1,7 @@
 // What the operator's tools say about blocked keys, long jobs and back-offs.
 
 import assert from 'node:assert/strict';
-import { MAX_OPEN_KEYS } from '../../../src/broker/consume/pop/keys/key-queue.ts';
+import { MAX_OPEN_KEYS } from '../../../src/broker/consume/by-key/key-queue.ts';
 import { Producer } from '../../../src/client/index.ts';
 import { clusterLag } from '../../../src/monitoring/survey/index.ts';
 import { addressOf } from './cluster.ts';

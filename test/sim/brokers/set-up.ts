@@ -1,6 +1,6 @@
 // Draws the set-up of a history from its seed: the kind of group, its settings, and the features that clients use.
 
-import type { KeyLimits } from '../../../src/broker/consume/pop/keys/key-queue.ts';
+import type { KeyLimits } from '../../../src/broker/consume/by-key/key-queue.ts';
 import { FAILOVER_TIMES, type SettingTexts } from '../../../src/common/config/index.ts';
 import type { Random } from '../../../src/common/index.ts';
 

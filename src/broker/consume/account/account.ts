@@ -14,8 +14,8 @@ import {
   keylessName,
   type Receipt,
   type Unfinished,
-} from './keeper.ts';
-import { MessageState } from './open-message.ts';
+} from '../popped/keeper.ts';
+import { MessageState } from '../popped/open-message.ts';
 import type { AccountDependencies, KeyedQueue, KeyHead, Lock, SampledKey, WaitingCopy } from './sources.ts';
 
 /** How a group stands in a queue that it pops. It is valid until the next `await`. */

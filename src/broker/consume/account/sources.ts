@@ -6,8 +6,8 @@ import type { StoredMessage } from '../../../message/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import type { Keeper, Receipt, Unfinished } from './keeper.ts';
-import type { QueueKeeper } from './queue-keeper.ts';
+import type { QueueKeeper } from '../by-queue/queue-keeper.ts';
+import type { Keeper, Receipt, Unfinished } from '../popped/keeper.ts';
 
 export interface AccountDependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
   readonly clock: Clock;

@@ -10,7 +10,7 @@ import type { BrokerConfig } from '../../base/broker-config.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import { isLiteQueueOf, liteParts } from '../../state/topic/lite-names.ts';
-import type { QueueKeeper } from '../account/queue-keeper.ts';
+import type { QueueKeeper } from '../by-queue/queue-keeper.ts';
 import type { LiteLags } from './lite-lag.ts';
 import { boundGroups, topicTtls } from './lite-metadata.ts';
 import type { LiteSettings } from './lite-settings.ts';

@@ -13,7 +13,7 @@ import type { PollingLimits } from '../../base/longpolling/waiting-request.ts';
 import type { NameServers } from '../../base/name-servers.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import { isLiteQueue } from '../../state/topic/lite-names.ts';
-import { QueueKeeper } from '../account/queue-keeper.ts';
+import { QueueKeeper } from '../by-queue/queue-keeper.ts';
 import { LiteEvents } from './lite-events.ts';
 import { LiteHold } from './lite-hold.ts';
 import { LiteLags } from './lite-lag.ts';

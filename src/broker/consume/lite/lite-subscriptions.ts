@@ -11,7 +11,7 @@ import { type Channel, RequestCode } from '../../../remoting/index.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../../state/subscription/subscription-group-manager.ts';
 import { liteParts } from '../../state/topic/lite-names.ts';
-import type { QueueKeeper } from '../account/queue-keeper.ts';
+import type { QueueKeeper } from '../by-queue/queue-keeper.ts';
 import { clientQuota, isExclusive, isReset, isWildcardGroup } from './lite-metadata.ts';
 import type { LiteSettings } from './lite-settings.ts';
 

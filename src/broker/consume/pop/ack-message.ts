@@ -22,9 +22,9 @@ import type { HandlerRegistry } from '../../base/requests/handler-registry.ts';
 import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { Receipt } from '../account/keeper.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
 import { ackLite, isAboutLite } from '../lite/ack-lite.ts';
+import type { Receipt } from '../popped/keeper.ts';
 import { AckBatches, type AckedPop, handleStartOf, isOfSamePop } from './ack-batches.ts';
 
 type Context = Pick<

@@ -13,7 +13,7 @@ import {
   Verify,
 } from '../../../message/index.ts';
 import type { GetResult } from '../../../store/index.ts';
-import type { OpenMessage } from '../account/open-message.ts';
+import type { OpenMessage } from '../popped/open-message.ts';
 import type { Pop } from './pop.ts';
 import type { VisitDependencies } from './visit-dependencies.ts';
 

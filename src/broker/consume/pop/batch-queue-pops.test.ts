@@ -8,8 +8,8 @@ import { RequestCode } from '../../../remoting/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { registerConsumerManage } from '../../state/offset/consumer-manage.ts';
 import { TopicConfig } from '../../state/topic/topic-config.ts';
+import { ReviveWorld, ROUNDS_MS } from '../unordered/revive/revive-world.test.support.ts';
 import { PopWorld } from './pop-world.test.support.ts';
-import { ReviveWorld, ROUNDS_MS } from './revive/revive-world.test.support.ts';
 
 function batchOf(count: number): Uint8Array {
   const member = Buffer.alloc(23);

@@ -10,12 +10,12 @@ import { ConnectionAnswersPool, lacksOnlyReplicas } from '../../base/requests/co
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
 import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { Change, Changed } from '../account/keeper.ts';
-import { deliveryKey } from '../account/keeper.ts';
-import { messageInQueue } from '../account/message-in-queue.ts';
-import type { ChangeReason } from '../account/open-message.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
 import { changeLiteInvisible, isAboutLite } from '../lite/ack-lite.ts';
+import type { Change, Changed } from '../popped/keeper.ts';
+import { deliveryKey } from '../popped/keeper.ts';
+import { messageInQueue } from '../popped/message-in-queue.ts';
+import type { ChangeReason } from '../popped/open-message.ts';
 import { expectOwnHandle, noReviveQueue } from './ack-message.ts';
 
 type Context = Pick<

@@ -16,10 +16,10 @@ import type { BrokerContext } from '../../broker-context.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import type { ReadWay } from '../delivery/read-permissions.ts';
 import { ReadRequest } from '../delivery/read-request.ts';
+import { retryTopicsToRead } from '../popped/retry-topics.ts';
 import type { PopWants } from './pop.ts';
 import { PopFilters } from './pop-filters.ts';
 import type { WaitingPop } from './pop-long-polling.ts';
-import { retryTopicsToRead } from './retry-topics.ts';
 
 type Context = Pick<
   BrokerContext,

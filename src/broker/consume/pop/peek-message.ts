@@ -12,8 +12,8 @@ import type { BrokerContext } from '../../broker-context.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import type { ReadWay } from '../delivery/read-permissions.ts';
 import { ReadRequest } from '../delivery/read-request.ts';
+import { retryTopicsToRead } from '../popped/retry-topics.ts';
 import { POP } from './pop.ts';
-import { retryTopicsToRead } from './retry-topics.ts';
 
 type Context = Pick<
   BrokerContext,

@@ -30,7 +30,7 @@ import { tooManyWait } from '../../state/refusal-remarks.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import type { TopicConfig } from '../../state/topic/topic-config.ts';
 import { OVERTIME_MS } from '../delivery/read-permissions.ts';
-import { KeyVisit } from './keys/key-visit.ts';
+import { KeyVisit } from './key-visit.ts';
 import { MAX_OWN_BODY_BYTES, POP, Pop, type PopRunner, type PopStage } from './pop.ts';
 import { PopFilters } from './pop-filters.ts';
 import { stagesOf } from './pop-stages.ts';

@@ -4,8 +4,8 @@
 
 import type { BrokerContext } from '../../broker-context.ts';
 import type { TopicConfig } from '../../state/topic/topic-config.ts';
+import { hasSeparateRetryQueues, retryTopicsToRead } from '../popped/retry-topics.ts';
 import type { Pop, PopStage } from './pop.ts';
-import { hasSeparateRetryQueues, retryTopicsToRead } from './retry-topics.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'delivery' | 'pop' | 'isGiven' | 'store' | 'topics'>;
 

@@ -6,9 +6,9 @@ import type { GroupOrderKind } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { TagFilter } from '../../../store/index.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
-import type { Handout } from '../account/open-message.ts';
 import type { ReadWay } from '../delivery/read-permissions.ts';
 import { ReadRequest } from '../delivery/read-request.ts';
+import type { Handout } from '../popped/open-message.ts';
 import type { WaitingPop } from './pop-long-polling.ts';
 
 /** The fields of the request. */

@@ -19,13 +19,13 @@ import { MAX_ANSWER_BYTES } from '../../../remoting/index.ts';
 import { type Cursor, GetMessageStatus, type GetRequest, type GetResult } from '../../../store/index.ts';
 import type { GuardedRead } from '../../state/filter/guarded-read.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
-import { countToTake, MessageState } from '../account/open-message.ts';
 import { keepFirst } from '../delivery/keep-first.ts';
 import type { PoppedMessages } from '../delivery/read-offsets.ts';
+import { countToTake, MessageState } from '../popped/open-message.ts';
+import type { PopQueue } from '../unordered/pop-queue.ts';
 import { appendRecords, attemptsAt, raiseAttempts, recodeRetries } from './answer-records.ts';
-import { isHeldByRetry } from './keys/key-visit.ts';
+import { isHeldByRetry } from './key-visit.ts';
 import { INIT_MIN, type Pop, type PopStage } from './pop.ts';
-import type { PopQueue } from './pop-queue.ts';
 import type { VisitDependencies } from './visit-dependencies.ts';
 import { reportVisitFailure } from './visit-dependencies.ts';
 

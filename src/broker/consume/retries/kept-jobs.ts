@@ -23,13 +23,13 @@ import type { QueueMove, Removal, RetentionFloor } from '../../../store/index.ts
 import type { InternalMessage } from '../../base/internal-put.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { retentionMs } from '../../state/topic/topic-keeping.ts';
-import type { Change, Changed, Unfinished } from '../account/keeper.ts';
-import { deliveryKey } from '../account/keeper.ts';
-import { messageInQueue } from '../account/message-in-queue.ts';
-import { DUE_PROPERTY, HELD_QUEUE_PROPERTY } from '../pop/keys/key-queue.ts';
+import { DUE_PROPERTY, HELD_QUEUE_PROPERTY } from '../by-key/key-queue.ts';
 import type { PopState } from '../pop/pop-state.ts';
-import type { CopyDependencies } from './retry-copies.ts';
-import { retryCopyOf, storeCopy } from './retry-copies.ts';
+import type { Change, Changed, Unfinished } from '../popped/keeper.ts';
+import { deliveryKey } from '../popped/keeper.ts';
+import { messageInQueue } from '../popped/message-in-queue.ts';
+import type { CopyDependencies } from '../popped/retry-copies.ts';
+import { retryCopyOf, storeCopy } from '../popped/retry-copies.ts';
 
 interface Dependencies extends CopyDependencies, BaseDependencies {
   readonly pop: PopState;

@@ -23,8 +23,8 @@ import type { ReturningMembers } from '../../state/owed/returning-members.ts';
 import type { Subscriptions } from '../../state/owed/subscriptions.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import { bindTopicOf } from '../lite/lite-metadata.ts';
-import { retryTopicsToRead } from '../pop/retry-topics.ts';
-import { retryCopyOf, storeCopy } from './retry-copies.ts';
+import { retryCopyOf, storeCopy } from '../popped/retry-copies.ts';
+import { retryTopicsToRead } from '../popped/retry-topics.ts';
 
 interface Dependencies extends BaseDependencies, ConsumptionTables {
   readonly config: BrokerConfig;

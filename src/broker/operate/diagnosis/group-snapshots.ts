@@ -21,9 +21,9 @@ import {
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { Outstanding } from '../../consume/account/account.ts';
-import type { Unfinished } from '../../consume/account/keeper.ts';
-import { MessageState } from '../../consume/account/open-message.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
+import type { Unfinished } from '../../consume/popped/keeper.ts';
+import { MessageState } from '../../consume/popped/open-message.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { ALL_TOPICS } from '../../state/owed/subscriptions.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';

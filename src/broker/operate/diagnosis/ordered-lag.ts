@@ -4,9 +4,9 @@
 import type { BrokerContext } from '../../broker-context.ts';
 import type { QueueAccount } from '../../consume/account/account.ts';
 import { hasRenewedLease } from '../../consume/account/account.ts';
-import type { Unfinished } from '../../consume/account/keeper.ts';
-import { messageInQueue } from '../../consume/account/message-in-queue.ts';
-import { MessageState } from '../../consume/account/open-message.ts';
+import type { Unfinished } from '../../consume/popped/keeper.ts';
+import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
+import { MessageState } from '../../consume/popped/open-message.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { BEHIND_MS } from './group-state.ts';
 import { handlerMsOf } from './handler-time.ts';

@@ -3,7 +3,7 @@
 import { TimeSlice } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { messageInQueue } from '../../consume/account/message-in-queue.ts';
+import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
 
 type Context = Pick<BrokerContext, 'offsets' | 'peerClock' | 'pop' | 'store'>;
 

@@ -17,7 +17,7 @@ import { namesOtherMessage } from '../../base/message-identity.ts';
 import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { messageAt } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { makeRetryTopic } from '../../consume/pop/retry-topics.ts';
+import { makeRetryTopic } from '../../consume/popped/retry-topics.ts';
 import { isListedLater } from '../../produce/transaction/half-listing.ts';
 import { isWriteable } from '../../state/topic/topic-config.ts';
 import { originOf, replayTarget, type TargetContext } from './replay-target.ts';

@@ -9,8 +9,8 @@ import { normalTopicOf, PropertyName, propertiesText, reviveTimeOf } from '../..
 import { buildSubscription } from '../../../protocol/filter/index.ts';
 import { type GroupFinding, isDeadLetterTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { MessageState } from '../../consume/account/open-message.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
+import { MessageState } from '../../consume/popped/open-message.ts';
 import { memberFilter, passes } from '../../state/filter/member-filters.ts';
 import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
 import {

@@ -18,8 +18,8 @@ import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { TagFilter } from '../../../store/index.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { Unfinished } from '../../consume/account/keeper.ts';
-import { checkPointOf, decodeRow } from '../../consume/pop/kv/pop-row.ts';
+import type { Unfinished } from '../../consume/popped/keeper.ts';
+import { checkPointOf, decodeRow } from '../../consume/unordered/kv/pop-row.ts';
 import { byProperties } from '../../state/filter/member-filters.ts';
 import { type SearchContext, usedQueues } from './copies.ts';
 

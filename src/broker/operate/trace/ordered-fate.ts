@@ -3,7 +3,7 @@
 import type { StoredMessage } from '../../../message/index.ts';
 import type { GroupFinding } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { Unfinished } from '../../consume/account/keeper.ts';
+import type { Unfinished } from '../../consume/popped/keeper.ts';
 
 type Verdict = Partial<GroupFinding> & Pick<GroupFinding, 'state'>;
 

@@ -3,7 +3,7 @@
 // messages go to random queues, queues are added, and the group is rewound.
 
 import assert from 'node:assert/strict';
-import { KEY_LIMITS } from '../../../../src/broker/consume/pop/keys/key-queue.ts';
+import { KEY_LIMITS } from '../../../../src/broker/consume/by-key/key-queue.ts';
 import type { Finding } from '../../../../src/broker/index.ts';
 import { attempt } from '../operator.ts';
 import { type Popped, RawPops } from '../raw-pops.ts';

@@ -7,7 +7,7 @@ import { reviveTopic } from '../../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../../protocol/index.ts';
 import type { OwnLog } from '../../../base/own-log.ts';
 import type { PopState } from '../../../consume/pop/pop-state.ts';
-import type { PopReviveService } from '../../../consume/pop/revive/pop-revive-service.ts';
+import type { PopReviveService } from '../../../consume/unordered/revive/pop-revive-service.ts';
 import type { ScheduleMessageService } from '../../../produce/schedule/schedule-message-service.ts';
 import type { TimerMessageService } from '../../../produce/timer/timer-message-service.ts';
 import type { TransactionService } from '../../../produce/transaction/transaction-service.ts';

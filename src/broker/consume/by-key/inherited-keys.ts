@@ -1,0 +1,205 @@
+// After a crash or a failover, the offsets and keys of a topic's queues are from different moments. A message may then
+// count as finished, while an earlier one of its key in another queue does not. Repeating only that one would leave the
+// key on its older message. So before the first pop, the later ones are reopened, and no handle of theirs is adopted.
+//
+//   queue 0   paid               is repeated, because its acknowledgement was not saved
+//   queue 1         shipped ✓    is reopened, and follows it
+
+import { endsWithin, errorText, getOrCreate, type Timer, TimeSlice } from '../../../common/index.ts';
+import { PropertyName, type StoredMessage } from '../../../message/index.ts';
+import { batchesFrom } from '../../base/queue-batches.ts';
+import { placeOf } from '../../state/offset/group-history.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { OrderContext } from '../account/adoption.ts';
+import { ADOPTION_MS } from '../popped/leases.ts';
+import { messageInQueue } from '../popped/message-in-queue.ts';
+import { type KeyQueue, type KeyTail, shardingKeyOf } from './key-queue.ts';
+import type { KeyTable } from './key-table.ts';
+
+/** A topic's queues share this many messages to read, both before and after their saved state. */
+const MAX_READ = 200_000;
+/** Pops wait at most this long for the search. */
+const MAX_SEARCH_MS = 5000;
+
+type GroupTopic = Omit<GroupQueue, 'queueId'>;
+
+/** What was unfinished in one queue before this master delivered from it. */
+interface Inheritance extends GroupQueue {
+  /** The offset of each key's first unfinished message, as far as the queue has been read. */
+  readonly firsts: Map<string, number>;
+  readTo: number;
+  readonly readLimit: number;
+}
+
+export class InheritedKeys {
+  readonly #deps: OrderContext;
+  #searched = new WeakSet<KeyTable>();
+  /** These are dropped when no handle can be adopted any more. */
+  readonly #tables = new Map<KeyTable, Inheritance[]>();
+  #timer: Timer | undefined;
+
+  constructor(deps: OrderContext) {
+    this.#deps = deps;
+  }
+
+  forget(): void {
+    this.#searched = new WeakSet();
+    this.#dropTables();
+  }
+
+  /** Whether another queue may repeat an earlier message of this one's key. The caller must have locked the table. */
+  async hasPredecessor(queue: KeyQueue, message: StoredMessage): Promise<boolean> {
+    if (queue.isRetry || !this.#isMerged(queue) || shardingKeyOf(message.properties) === '') return false;
+    const others = this.#of(queue.table, queue).filter(({ queueId }) => queueId !== queue.queueId);
+    for (const other of others) if (!(await this.#readUpTo(other, message.physicalOffset))) return true;
+    return this.#precedes(others, message);
+  }
+
+  /** Must be called before each pop takes from a table. The first call may lock the table for a while. */
+  reopenOnce(table: KeyTable, { group, topic }: GroupTopic): void {
+    const { logger, peerClock, pop } = this.#deps;
+    if (!pop.leases.mayLackPops || this.#searched.has(table) || table.isLocked) return;
+    const searched = this.#searched.add(table);
+    if (!this.#isMerged({ group, topic }) || !table.tryLock()) return;
+    const { generation } = table;
+    let isOver = false;
+    const isWanted = (): boolean => !isOver && searched === this.#searched && table.generation === generation;
+    const warn = (reason: string): void =>
+      logger.warn(`a key of ${group} in several queues of ${topic} may repeat an older message last: ${reason}`);
+    const search = this.#reopen(table, { group, topic }, isWanted).catch((error: unknown) => warn(errorText(error)));
+    void endsWithin(peerClock, MAX_SEARCH_MS, search).then((hasEnded) => {
+      if (!hasEnded) warn(`the queues could not be read within ${MAX_SEARCH_MS} ms`);
+      isOver = true;
+      table.unlock();
+    });
+  }
+
+  async #reopen(table: KeyTable, place: GroupTopic, isWanted: () => boolean): Promise<void> {
+    const { pop, store } = this.#deps;
+    const all = this.#of(table, place);
+    const queues = [...table.queues].filter(({ isRetry }) => !isRetry);
+    let oldest = pop.leases.inheritedTo;
+    for (const queue of queues) {
+      const first = Math.max(queue.lowest, store.minOffsetInQueue(queue.topic, queue.queueId));
+      oldest = Math.min(oldest, (await messageInQueue(store, queue, first))?.physicalOffset ?? oldest);
+    }
+    let isWhole = true;
+    for (const queue of queues) {
+      const others = all.filter(({ queueId }) => queueId !== queue.queueId);
+      const { tails, isLimited } = await this.#tailsIn(queue, others, oldest, isWanted);
+      if (isLimited) isWhole = false;
+      if (!isWanted()) return;
+      if (tails.size === 0 || pop.keys.current(queue) !== queue) continue;
+      const hasRoom = [...tails].every(([name, tail]) => queue.reopen(name, tail));
+      pop.keys.commit(queue);
+      if (!hasRoom) throw new Error(`queue ${queue.queueId} has too many open keys`);
+    }
+    if (!isWhole) throw new Error(`only ${MAX_READ} messages were searched`);
+  }
+
+  /** Finds the finished or delivered messages from the physical offset `oldest` on that have a predecessor. */
+  async #tailsIn(
+    queue: KeyQueue,
+    others: readonly Inheritance[],
+    oldest: number,
+    isWanted: () => boolean,
+  ): Promise<{ tails: Map<string, KeyTail>; isLimited: boolean }> {
+    const { clock, pop, store } = this.#deps;
+    const { queueId, topic } = queue;
+    const to = Math.min(queue.scanned, this.#offsetAt(queue, pop.leases.inheritedTo));
+    const first = Math.max(this.#offsetAt(queue, oldest), this.#skippedTo(queue));
+    const from = Math.max(first, to - shareOf(others.length + 1));
+    let isLimited = from > first;
+    const tails = new Map<string, KeyTail>();
+    const slice = new TimeSlice(clock);
+    for await (const batch of batchesFrom(store, topic, queueId, from, to)) {
+      if (slice.step(batch.length)) await slice.next();
+      if (!isWanted()) break;
+      for (const other of others) {
+        if (!(await this.#readUpTo(other, batch.at(-1)?.physicalOffset ?? 0))) isLimited = true;
+      }
+      for (const message of batch.filter((one) => this.#precedes(others, one))) {
+        const { properties, queueOffset: offset } = message;
+        const name = shardingKeyOf(properties);
+        const isFinished = offset < (queue.find(name)?.offset ?? to);
+        if (!isFinished && queue.deliveredAt(offset) === undefined) continue;
+        const tail = getOrCreate(tails, name, () => ({ first: offset, last: offset, count: 0, hasNewName: false }));
+        tail.last = offset;
+        tail.count += Number(isFinished);
+        tail.hasNewName ||= !properties.has(PropertyName.SHARDING_KEY);
+        // A state with open keys is saved, and needs a mark for that.
+        if (queue.markOffset < 0) queue.setMark(message);
+      }
+    }
+    return { tails, isLimited };
+  }
+
+  #precedes(others: readonly Inheritance[], { physicalOffset, properties }: StoredMessage): boolean {
+    const name = shardingKeyOf(properties);
+    if (name === '') return false;
+    return others.some(
+      (other) => other.firsts.has(name) && other.firsts.get(name)! < this.#offsetAt(other, physicalOffset),
+    );
+  }
+
+  /** Notes the keys of the messages before a physical offset. Returns false if those are too many. */
+  async #readUpTo(queue: Inheritance, physicalOffset: number): Promise<boolean> {
+    const { clock, store } = this.#deps;
+    const { firsts, queueId, readLimit, topic } = queue;
+    const end = this.#offsetAt(queue, physicalOffset);
+    const to = Math.min(end, readLimit);
+    const slice = new TimeSlice(clock);
+    for await (const batch of batchesFrom(store, topic, queueId, queue.readTo, to)) {
+      for (const { properties, queueOffset } of batch) {
+        const name = shardingKeyOf(properties);
+        if (!firsts.has(name)) firsts.set(name, queueOffset);
+      }
+      if (slice.step(batch.length)) await slice.next();
+    }
+    queue.readTo = Math.max(queue.readTo, to);
+    return end <= readLimit;
+  }
+
+  #of(table: KeyTable, { group, topic }: GroupTopic): Inheritance[] {
+    const { clock, offsets, pop, store, topics } = this.#deps;
+    const length = topics.select(topic)?.readQueueNums ?? 0;
+    const inheritanceOf = (queueId: number): Inheritance => {
+      const keys = pop.keys.current({ group, queueId, topic });
+      const firsts = new Map(keys?.open.items.map(({ name, offset }) => [name, offset]));
+      const readTo = Math.max(
+        keys?.scanned ?? offsets.query(group, topic, queueId),
+        store.minOffsetInQueue(topic, queueId),
+      );
+      return { group, queueId, topic, firsts, readTo, readLimit: readTo + shareOf(length) };
+    };
+    this.#timer ??= clock.after(ADOPTION_MS, () => this.#dropTables());
+    return getOrCreate(this.#tables, table, () => Array.from({ length }, (_, queueId) => inheritanceOf(queueId)));
+  }
+
+  #dropTables(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#tables.clear();
+  }
+
+  #offsetAt({ queueId, topic }: GroupQueue, physicalOffset: number): number {
+    const { store } = this.#deps;
+    return Math.min(store.offsetAtPosition(topic, queueId, physicalOffset), store.maxOffsetInQueue(topic, queueId));
+  }
+
+  /** What lies before the group's beginning or its last reset is not to be delivered. */
+  #skippedTo({ group, queueId, topic }: GroupQueue): number {
+    const [entry, queue] = placeOf(group, topic, queueId);
+    const { began, steps } = this.#deps.offsets.history.of(entry);
+    return steps.findLast(({ from }) => from?.[queue] !== undefined)?.offsets[queue] ?? began?.[queue] ?? 0;
+  }
+
+  #isMerged({ topic }: GroupTopic): boolean {
+    const config = this.#deps.topics.select(topic);
+    return config !== undefined && config.readQueueNums > 1 && config.attributes.get('message.type') !== 'PRIORITY';
+  }
+}
+
+function shareOf(queues: number): number {
+  return Math.ceil(MAX_READ / queues);
+}

@@ -1,0 +1,105 @@
+// The saved form of a KeyQueue (docs/formats/config-files.md). All its keys are packed into one text.
+
+import { GantryError, type JsonObject, type PrettyBean } from '../../../common/index.ts';
+import { readInteger, readList } from '../../base/json-fields.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import { MessageState } from '../popped/open-message.ts';
+import { type KeyQueue, MAX_OPEN_KEYS } from './key-queue.ts';
+import { MAX_NAME_BYTES, OpenKey } from './open-key.ts';
+import { PackedRows } from './packed-rows.ts';
+
+/** The different last errors of a queue are saved up to this many characters. Further ones stay in memory only. */
+const MAX_ERROR_CHARS = 256 * 1024;
+const MAX_COUNT = 0xffff_ffff;
+const ID = /^(.+)@([^@]+)@(\d+)$/s;
+
+/** The numbers that are saved of a key. Its name follows them. */
+const Field = { OFFSET: 0, SPAN: 1, POP_TIME: 2, DUE_MS: 3, NAME_BYTES: 4, COUNT: 5, STATE: 6, ATTEMPTS: 7, ERROR: 8 };
+const FIELDS = Object.keys(Field).length;
+/** Its buffer is kept from one entry to the next. */
+const writer = new PackedRows(FIELDS, Buffer.alloc(0));
+
+export function entryOf({ newNamesFrom, markOffset, markStoreMs, open, scanned }: KeyQueue): PrettyBean {
+  const errors = new Map<string | undefined, number>();
+  let errorChars = 0;
+  const { row } = writer;
+  writer.rewind();
+  for (const key of open.items) {
+    if (key.lastError !== undefined && !errors.has(key.lastError) && errorChars < MAX_ERROR_CHARS) {
+      errors.set(key.lastError, errors.size + 1);
+      errorChars += key.lastError.length;
+    }
+    row[Field.OFFSET] = key.offset;
+    row[Field.SPAN] = key.last - key.offset;
+    row[Field.POP_TIME] = key.popTime;
+    row[Field.DUE_MS] = Math.max(0, Math.min(Math.ceil(key.dueMs), Number.MAX_SAFE_INTEGER));
+    row[Field.NAME_BYTES] = Buffer.byteLength(key.name);
+    row[Field.COUNT] = Math.min(key.count, MAX_COUNT);
+    row[Field.STATE] = key.state;
+    row[Field.ATTEMPTS] = key.attempts;
+    row[Field.ERROR] = errors.get(key.lastError) ?? 0;
+    writer.write(MAX_NAME_BYTES);
+    writer.at += writer.bytes.write(key.name, writer.at);
+  }
+  return {
+    errors: Array.from(errors.keys(), String),
+    newNamesFrom,
+    keys: writer.bytes.toString('base64', 0, writer.at),
+    markOffset,
+    // Release 0.6 would not find such keys again, and skip their messages. The sign makes it discard the entry.
+    markStoreMs: newNamesFrom === undefined ? markStoreMs : -markStoreMs,
+    open: open.size,
+    scanned,
+  };
+}
+
+/** @throws GantryError CONFIG_FILE */
+export function queueOfEntry(id: string): GroupQueue {
+  const names = ID.exec(id);
+  if (names === null) throw invalid(id, 'a name that is not TOPIC@GROUP@QUEUE');
+  return { topic: names[1]!, group: names[2]!, queueId: Number(names[3]) };
+}
+
+/** Fills an empty queue. @throws GantryError CONFIG_FILE, after which the queue must be removed */
+export function readEntry(queue: KeyQueue, json: JsonObject): void {
+  const packed = json['keys'];
+  if (typeof packed !== 'string') throw invalid(queue.id, 'no packed keys');
+  const markStoreMs = readInteger(json, 'markStoreMs') ?? 0;
+  queue.scanned = readInteger(json, 'scanned') ?? 0;
+  queue.markOffset = readInteger(json, 'markOffset') ?? 0;
+  queue.newNamesFrom = markStoreMs < 0 ? readInteger(json, 'newNamesFrom') : undefined;
+  queue.markStoreMs = queue.newNamesFrom === undefined ? markStoreMs : -markStoreMs;
+  queue.isVerified = false;
+  const errors = [undefined, ...(readList(json, 'errors')?.map(String) ?? [])];
+  const reader = new PackedRows(FIELDS, Buffer.from(packed, 'base64'));
+  while (reader.at < reader.bytes.length) {
+    const key = readKey(queue, reader, errors);
+    if (key === undefined) throw invalid(queue.id, `an invalid key at index ${queue.open.size}`);
+    queue.restore(key);
+  }
+  // The messages of a missing key would count as finished.
+  if (queue.open.size !== readInteger(json, 'open')) throw invalid(queue.id, 'another number of keys than it states');
+}
+
+function readKey(queue: KeyQueue, reader: PackedRows, errors: ReadonlyArray<string | undefined>): OpenKey | undefined {
+  const { bytes, row } = reader;
+  if (!reader.read() || queue.open.size >= MAX_OPEN_KEYS) return undefined;
+  const start = reader.at;
+  reader.at += row[Field.NAME_BYTES]!;
+  const key = new OpenKey(queue, bytes.toString('utf8', start, reader.at), row[Field.OFFSET]!);
+  key.last += row[Field.SPAN]!;
+  key.count = row[Field.COUNT]!;
+  key.state = row[Field.STATE] as MessageState;
+  key.attempts = row[Field.ATTEMPTS]!;
+  key.dueMs = row[Field.DUE_MS]!;
+  key.popTime = row[Field.POP_TIME]!;
+  key.lastError = errors[row[Field.ERROR]!];
+  if (reader.at > bytes.length || Buffer.byteLength(key.name) > MAX_NAME_BYTES || queue.find(key.name)) {
+    return undefined;
+  }
+  return key.count >= 1 && key.state <= MessageState.FAILED && key.last < queue.scanned ? key : undefined;
+}
+
+function invalid(id: string, what: string): GantryError {
+  return new GantryError('CONFIG_FILE', `the entry ${id} has ${what}`);
+}

@@ -1,0 +1,169 @@
+// The open keys of all groups that are ordered by key (config/gantryKeyOrders.json). An entry is the whole state of one
+// queue at one moment. An older entry, or none, only repeats messages, because the group's offset is the lowest
+// unfinished one.
+
+import {
+  getOrCreate,
+  innerList,
+  innerMap,
+  type JsonObject,
+  type PrettyBean,
+  type PrettyDocument,
+  PrettyTable,
+} from '../../../common/index.ts';
+import { normalTopicOf } from '../../../message/index.ts';
+import type { ConfigDependencies } from '../../base/config-manager.ts';
+import { KeyedManager } from '../../base/entry-table.ts';
+import { readTable } from '../../base/json-fields.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import { entryOf, queueOfEntry, readEntry } from './key-entries.ts';
+import type { KeyLimits } from './key-queue.ts';
+import { KEY_LIMITS, KeyQueue } from './key-queue.ts';
+import { KeyTable } from './key-table.ts';
+
+/** A later time is reached in several steps, which also makes up for a clock that was set. */
+const MAX_TIMER_MS = 60_000;
+
+export class KeyOrders extends KeyedManager {
+  /** Tests and simulations set tiny ones. */
+  limits: KeyLimits = KEY_LIMITS;
+  readonly #byId = new Map<string, KeyQueue>();
+  /** The same by topic, group and queue id, because building an id is costly. */
+  readonly #byName = new Map<string, Map<string, Array<KeyQueue | undefined>>>();
+  readonly #tables = new Map<string, KeyTable>();
+  readonly #wake: (queue: KeyQueue) => void;
+  #isStopped = false;
+
+  /** `wake` is called when a pop may find something in a queue, although nothing has arrived. */
+  constructor(deps: ConfigDependencies, wake: (queue: KeyQueue) => void) {
+    super(deps, 'gantryKeyOrders.json');
+    this.#wake = wake;
+  }
+
+  get size(): number {
+    return this.#byId.size;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const { timer } of this.#tables.values()) timer?.cancel();
+  }
+
+  /** Returns a queue's state as it is. It may not fit the group's offset. */
+  peek({ group, queueId, topic }: GroupQueue): KeyQueue | undefined {
+    return this.queuesOf(topic, group)?.[queueId];
+  }
+
+  queuesOf(topic: string, group: string): ReadonlyArray<KeyQueue | undefined> | undefined {
+    return this.#byName.get(topic)?.get(group);
+  }
+
+  /**
+   * Returns a queue's state, brought in line with the group's offset, which a pulling member, a tool or another
+   * version may have moved.
+   */
+  find(place: GroupQueue, committed: number): KeyQueue | undefined {
+    const queue = this.peek(place);
+    if (queue === undefined || committed === queue.lowest) return queue;
+    if (committed < queue.lowest) return void this.remove(queue);
+    queue.table.outdate();
+    queue.finishBefore(committed);
+    this.changedQueue(queue);
+    return queue;
+  }
+
+  /** Works like `find`, but creates a missing state. */
+  of(place: GroupQueue, committed: number): KeyQueue {
+    return this.find(place, committed) ?? this.#add(place, committed);
+  }
+
+  changedQueue(queue: KeyQueue): void {
+    this.entryChanged(queue.id);
+  }
+
+  /** Wakes the pops of `queuesToWake`, and again when the next hidden key is due. An early timer is left to fire. */
+  watch(table: KeyTable): void {
+    const { clock } = this.deps;
+    for (const queue of table.queuesToWake) {
+      table.queuesToWake.delete(queue);
+      this.#wake(queue);
+    }
+    if (this.#isStopped || table.nextDueMs >= table.timerMs) return;
+    table.timer?.cancel();
+    table.timerMs = table.nextDueMs;
+    table.timer = clock.after(Math.min(MAX_TIMER_MS, Math.max(0, table.timerMs - clock.now())), () => {
+      table.timerMs = Number.POSITIVE_INFINITY;
+      table.release(clock.now());
+      this.watch(table);
+    });
+  }
+
+  remove(place: GroupQueue): void {
+    const queue = this.peek(place);
+    if (queue === undefined) return;
+    const { group, id, queueId, table, topic } = queue;
+    const groups = this.#byName.get(topic)!;
+    groups.get(group)![queueId] = undefined;
+    if (!groups.get(group)!.some(Boolean)) groups.delete(group);
+    if (groups.size === 0) this.#byName.delete(topic);
+    this.#byId.delete(id);
+    queue.remove();
+    this.entryChanged(id);
+    if (table.queues.size > 0) return;
+    table.timer?.cancel();
+    this.#tables.delete(tableId(queue));
+  }
+
+  removeIf(isRemoved: (queue: KeyQueue) => boolean): void {
+    for (const queue of this.#byId.values()) if (isRemoved(queue)) this.remove(queue);
+  }
+
+  keys(): Iterable<string> {
+    return this.#byId.keys();
+  }
+
+  /** Without open keys, the group's offset says everything. */
+  entry(id: string): PrettyBean | undefined {
+    const queue = this.#byId.get(id);
+    return queue === undefined || queue.open.size === 0 ? undefined : entryOf(queue);
+  }
+
+  /** Takes an entry from the master; undefined removes it. @throws on invalid content. */
+  adoptEntry(id: string, json: JsonObject | undefined): void {
+    if (json === undefined) return this.remove(queueOfEntry(id));
+    this.#read(id, json);
+    this.entryChanged(id);
+  }
+
+  protected override document(): PrettyDocument {
+    const used = [...this.#byId].filter(([, queue]) => queue.open.size > 0);
+    return { table: PrettyTable.of(used, entryOf) };
+  }
+
+  protected override decode(json: JsonObject): void {
+    readTable(json, 'table', (entry, id) => this.#read(id, entry));
+  }
+
+  #read(id: string, json: JsonObject): void {
+    const place = queueOfEntry(id);
+    this.remove(place);
+    try {
+      readEntry(this.#add(place, 0), json);
+    } catch (error) {
+      this.remove(place);
+      throw error;
+    }
+  }
+
+  #add(place: GroupQueue, scanned: number): KeyQueue {
+    const table = getOrCreate(this.#tables, tableId(place), () => new KeyTable(this.deps.failStop));
+    const queue = new KeyQueue(table, place, scanned, this.limits);
+    this.#byId.set(queue.id, queue);
+    innerList(innerMap(this.#byName, place.topic), place.group)[place.queueId] = queue;
+    return queue;
+  }
+}
+
+function tableId({ group, topic }: GroupQueue): string {
+  return `${normalTopicOf(topic, group)}@${group}`;
+}

@@ -1,0 +1,367 @@
+// One queue's part of a KeyTable. This class reads nothing itself.
+//
+//   offset   10  11  12  13  14  15 │ 16 ...
+//   key       a   b   a   c   b   a │ not scanned
+//             ▲   ✓       ✓   ▲     └ `scanned`
+//             │               └ the first unfinished message of b
+//             └ the first of a, and the group's offset. 12 and 15 are cached, or are found again by a search
+//
+// So a message before `scanned` is finished unless its key is open at or before it.
+
+import { assert, mark, sumBy } from '../../../common/index.ts';
+import { PropertyName } from '../../../message/index.ts';
+import { isRetryTopic } from '../../../protocol/index.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { OrderInfo } from '../by-queue/order-info.ts';
+import { keylessName } from '../popped/keeper.ts';
+import type { ChangeOutcome, ChangeReason, Handout } from '../popped/open-message.ts';
+import { MessageState } from '../popped/open-message.ts';
+import { Heap } from './heap.ts';
+import type { KeyTable } from './key-table.ts';
+import { keyName, type Line, OpenKey, UNKNOWN_RANK } from './open-key.ts';
+
+export interface KeyLimits {
+  /** With this many open keys in a queue, the scan waits. A queue's state is saved and copied in one piece. */
+  readonly openKeys: number;
+  /** These limit the cached offsets of one key, and of all keys of a queue. */
+  readonly cachedOfKey: number;
+  readonly cached: number;
+}
+
+export const MAX_OPEN_KEYS = 10_000;
+export const KEY_LIMITS: KeyLimits = { openKeys: MAX_OPEN_KEYS, cachedOfKey: 1024, cached: 65_536 };
+/** Go's remoting client sets this in place of __SHARDINGKEY. */
+export const GO_KEY_PROPERTY = 'SHARDING_KEY';
+/** The copy of a waiting message says when it is due, and which queue it holds back if it holds back no key. */
+export const DUE_PROPERTY = 'GANTRY_DUE_MS';
+export const HELD_QUEUE_PROPERTY = 'GANTRY_HELD_QUEUE';
+/** No log is this long. */
+const RETRY_HEAD_START = 2 ** 52;
+
+/** A message that a scan or a search has read. */
+export interface KeyedMessage {
+  readonly queueOffset: number;
+  readonly physicalOffset: number;
+  readonly storeTimestamp: number;
+}
+
+/** The messages of a key in one queue that must be repeated. `count` of them had counted as finished. */
+export interface KeyTail {
+  readonly first: number;
+  last: number;
+  count: number;
+  /** Whether one of them has its key in a property that release 0.6 does not know. */
+  hasNewName: boolean;
+}
+
+export class KeyQueue {
+  readonly table: KeyTable;
+  readonly topic: string;
+  readonly group: string;
+  readonly queueId: number;
+  /** Its key in the file. */
+  readonly id: string;
+  readonly isRetry: boolean;
+  /** The name that its messages without a key have in the table. */
+  readonly keyless: string;
+  scanned: number;
+  /** The end of the queue when the horizon was last worked out. */
+  end = 0;
+  /** No unscanned message has a lower rank. */
+  clearTo: number;
+  /** The offset and store time of the last scanned message. They show whether a saved state belongs to this queue. */
+  markOffset = -1;
+  markStoreMs = 0;
+  isVerified = true;
+  /** From this offset on, the scan has named keys by properties that release 0.6 does not know. */
+  newNamesFrom: number | undefined = undefined;
+  /** The last pop from when the group was ordered by queue. Its attempts still count. */
+  before: OrderInfo | undefined = undefined;
+  readonly open: Heap<'openAt', OpenKey> = new Heap('openAt', offsetOf);
+  /** The keys whose rank a search has to find. */
+  readonly searching: Heap<'searchAt', OpenKey> = new Heap('searchAt', offsetOf);
+  /** The ready keys: before their first attempt, and after one. */
+  readonly fresh: Line = new Heap('lineAt', ({ rank }: OpenKey) => rank);
+  readonly due: Line = new Heap('lineAt', ({ dueMs }: OpenKey) => dueMs);
+  readonly #limits: KeyLimits;
+  /** The keys whose first message has been delivered, by its offset. */
+  readonly #delivered = new Map<number, OpenKey>();
+  readonly #withGaps = new Set<OpenKey>();
+  #cached = 0;
+  /** The saved chain of messages without a key. Release 0.6 has put Go's keys there, and later ones must not pass them. */
+  #savedKeyless: OpenKey | undefined;
+
+  constructor(table: KeyTable, { group, queueId, topic }: GroupQueue, scanned: number, limits: KeyLimits) {
+    this.table = table;
+    this.topic = topic;
+    this.group = group;
+    this.queueId = queueId;
+    this.id = `${topic}@${group}@${queueId}`;
+    this.isRetry = isRetryTopic(topic);
+    this.keyless = keylessName(this.isRetry ? this.id : queueId);
+    this.scanned = scanned;
+    this.clearTo = this.rankOf(0);
+    this.#limits = limits;
+    table.queues.add(this);
+  }
+
+  /** All messages before this offset are finished. */
+  get lowest(): number {
+    return this.open.first?.offset ?? this.scanned;
+  }
+
+  get isFull(): boolean {
+    return this.open.size >= this.#limits.openKeys;
+  }
+
+  /** A retry's original was delivered before anything that is unfinished in the topic itself. */
+  rankOf(physicalOffset: number): number {
+    return this.isRetry ? physicalOffset - RETRY_HEAD_START : physicalOffset;
+  }
+
+  /** Returns the name of a message's key. */
+  nameOf(offset: number, properties: { get(name: string): string | undefined }): string {
+    const held = this.isRetry ? properties.get(HELD_QUEUE_PROPERTY) : undefined;
+    const key = held === undefined ? properties.get(PropertyName.SHARDING_KEY) : undefined;
+    if (key !== undefined) return keyName(key);
+    const newer = held === undefined ? properties.get(GO_KEY_PROPERTY) : keylessName(held);
+    if (newer === undefined) return '';
+    if (offset >= this.scanned && (this.isRetry || !this.#savedKeyless?.isOpen)) this.newNamesFrom ??= this.scanned;
+    if (offset >= (this.newNamesFrom ?? Number.POSITIVE_INFINITY)) return keyName(newer);
+    return keyName(properties.get(PropertyName.SHARDING_KEY) ?? '');
+  }
+
+  find(name: string): OpenKey | undefined {
+    let key = this.table.siblingsOf(name || this.keyless);
+    while (key !== undefined && key.queue !== this) key = key.sibling;
+    return key;
+  }
+
+  /** Returns the key whose first message is at an offset and has been delivered. */
+  deliveredAt(offset: number): OpenKey | undefined {
+    return this.#delivered.get(offset);
+  }
+
+  /** Returns how many messages a pop might find now, in a queue that ends at `end`. */
+  available(end: number): number {
+    return this.fresh.size + this.due.size + this.searching.size + (this.isFull ? 0 : Math.max(0, end - this.scanned));
+  }
+
+  /** Counts the scanned, unfinished messages in a range. For a key that lies partly inside it, that is an estimate. */
+  unfinishedBetween(from: number, to: number): number {
+    return sumBy(this.open.items, ({ count, last, offset }) => {
+      const inside = Math.min(to, last + 1) - Math.max(from, offset);
+      return inside > 0 ? Math.ceil((count * inside) / (last + 1 - offset)) : 0;
+    });
+  }
+
+  // --- Reading the queue
+
+  /** Notes the next message of the scan. Returns undefined if there is no room for its key. */
+  scan(name: string, message: KeyedMessage): OpenKey | undefined {
+    const offset = message.queueOffset;
+    const rank = this.rankOf(message.physicalOffset);
+    let key = this.find(name);
+    if (key === undefined) {
+      if (this.isFull) {
+        mark('the scan of a queue waits for room among its keys');
+        return undefined;
+      }
+      key = new OpenKey(this, name, offset);
+      this.table.link(key);
+      this.#begin(key, offset, rank);
+    } else if (offset > key.last) {
+      key.last = offset;
+      key.count++;
+      if (key.gapFrom < 0 && !this.#cache(key, offset, rank)) this.#setGap(key, offset);
+    }
+    if (!this.isRetry && name !== '') this.table.sample.add(name, message.storeTimestamp);
+    this.scanned = offset + 1;
+    this.setMark(message);
+    return key;
+  }
+
+  setMark({ physicalOffset, queueOffset, storeTimestamp }: KeyedMessage): void {
+    const rank = this.rankOf(physicalOffset);
+    this.markOffset = queueOffset;
+    this.markStoreMs = storeTimestamp;
+    this.clearTo = Math.max(this.clearTo, rank + 1);
+    this.table.newest = Math.max(this.table.newest, rank);
+  }
+
+  /** Takes the result of a search, which has read all wanted messages from `from` up to, but not including, `to`. */
+  searched(from: number, to: number, found: ReadonlyArray<KeyedMessage & { readonly name: string }>): void {
+    const overflowing = new Set<OpenKey>();
+    for (const { name, physicalOffset, queueOffset: offset } of found) {
+      const key = this.find(name);
+      if (key === undefined || overflowing.has(key)) continue;
+      const rank = this.rankOf(physicalOffset);
+      if (key.state !== MessageState.SEARCHING && key.offset === offset) {
+        this.table.dequeue(key);
+        key.rank = rank;
+        this.table.line(key);
+      }
+      if (key.gapFrom < from || offset < key.gapFrom || offset > key.last) continue;
+      if (key.state === MessageState.SEARCHING) this.#begin(key, offset, rank);
+      else if (!this.#cache(key, offset, rank)) {
+        mark('a search finds more offsets than the cache takes');
+        key.gapFrom = offset;
+        overflowing.add(key);
+      }
+    }
+    for (const key of this.#withGaps) {
+      if (key.gapFrom >= from && key.gapFrom < to && !overflowing.has(key)) this.#setGap(key, to);
+    }
+    // These keys have no message where they were expected. The filter rejects it, or it is corrupt.
+    for (let key = this.searching.first; key && key.offset >= from && key.offset < to; key = this.searching.first) {
+      this.finish(key);
+    }
+  }
+
+  /** Adds a key with its saved fields. */
+  restore(key: OpenKey): void {
+    this.#setGap(key, key.offset + (key.state === MessageState.SEARCHING ? 0 : 1));
+    if (key.popTime > 0) this.#delivered.set(key.offset, key);
+    key.isHidden = key.dueMs > 0;
+    if (key.name === '') this.#savedKeyless = key;
+    this.open.add(key);
+    this.table.link(key);
+    this.table.line(key);
+  }
+
+  /** Makes a key begin again at an earlier message, and forgets its delivery. Returns false if there is no room for it. */
+  reopen(name: string, { count, first, hasNewName, last }: KeyTail): boolean {
+    const old = this.find(name);
+    if (old === undefined && this.isFull) return false;
+    const key = new OpenKey(this, name, first);
+    key.last = Math.max(last, old?.last ?? 0);
+    key.count = count + (old?.count ?? 0);
+    if (old !== undefined) {
+      if (this.#delivered.get(old.offset) === old) this.#delivered.delete(old.offset);
+      this.#cached -= (old.later?.length ?? 0) / 2;
+      this.#withGaps.delete(old);
+      this.open.remove(old);
+      this.table.unlink(old);
+    }
+    if (hasNewName && !this.#savedKeyless?.isOpen) this.newNamesFrom = Math.min(first, this.newNamesFrom ?? first);
+    this.restore(key);
+    return true;
+  }
+
+  /** Takes the queue out of its table. */
+  remove(): void {
+    for (const key of this.open.items) this.table.unlink(key);
+    this.table.queues.delete(this);
+    this.table.queuesToWake.delete(this);
+    this.table.outdate();
+  }
+
+  // --- Delivering
+
+  deliver(key: OpenKey, handout: Handout): void {
+    assert(key.isOpen && key.state !== MessageState.SEARCHING, 'a key delivers its first message', this.table.failStop);
+    this.table.dequeue(key);
+    key.deliver(handout);
+    key.isChosen = false;
+    key.isHidden = true;
+    this.#delivered.set(key.offset, key);
+    this.table.line(key);
+  }
+
+  change(key: OpenKey, reason: ChangeReason, dueMs: number): ChangeOutcome {
+    this.table.dequeue(key);
+    const outcome = key.change(reason, dueMs);
+    key.isHidden = true;
+    this.table.line(key);
+    return outcome;
+  }
+
+  /** Ends the first message of a key. */
+  finish(key: OpenKey): void {
+    const { table } = this;
+    const { later } = key;
+    assert(key.isOpen, 'only an open key finishes a message', table.failStop);
+    // While a key is searched for, its offset is that of another key's message.
+    if (key.state !== MessageState.SEARCHING) {
+      key.count = Math.max(1, key.count - 1);
+      this.#delivered.delete(key.offset);
+    }
+    if (later !== undefined) {
+      this.#cached--;
+      if (later.length === 2) key.later = undefined;
+      this.#begin(key, later.shift()!, later.shift()!);
+    } else if (key.gapFrom >= 0) this.#begin(key, key.gapFrom, UNKNOWN_RANK);
+    else {
+      // A full queue has held back the horizon of all.
+      if (this.isFull) for (const queue of table.queues) table.queuesToWake.add(queue);
+      this.open.remove(key);
+      table.unlink(key);
+    }
+  }
+
+  /** Ends all messages before an offset. */
+  finishBefore(offset: number): void {
+    this.scanned = Math.max(this.scanned, offset);
+    while (this.lowest < offset) this.#skip(this.open.first!, offset);
+  }
+
+  /** Makes a scanned message the first of its key, since the earlier ones are finished. Returns whether it is unfinished. */
+  skipTo(key: OpenKey, { physicalOffset, queueOffset: offset }: KeyedMessage): boolean {
+    while (key.isOpen && key.offset < offset) this.#skip(key, offset);
+    if (!key.isOpen || key.offset !== offset) return false;
+    if (key.state === MessageState.SEARCHING) {
+      this.#setGap(key, offset + 1);
+      this.#begin(key, offset, this.rankOf(physicalOffset));
+    }
+    return true;
+  }
+
+  #skip(key: OpenKey, offset: number): void {
+    if (key.gapFrom >= 0 && key.gapFrom < offset) this.#setGap(key, offset);
+    this.finish(key);
+  }
+
+  /** Gives a key another first message. Without a rank, that is still to be found. */
+  #begin(key: OpenKey, offset: number, rank: number): void {
+    assert(offset >= key.offset && offset <= key.last, 'a key moves forward among its messages', this.table.failStop);
+    this.table.dequeue(key);
+    this.open.remove(key);
+    key.offset = offset;
+    key.rank = rank;
+    key.count = Math.min(key.count, key.last - offset + 1);
+    key.state = rank === UNKNOWN_RANK ? MessageState.SEARCHING : MessageState.WAITING;
+    key.attempts = this.before?.attemptsOf(offset) ?? 0;
+    key.lastError = undefined;
+    key.popTime = 0;
+    key.dueMs = 0;
+    key.offeredAt = -1;
+    key.isHidden = false;
+    key.isChosen = false;
+    this.open.add(key);
+    this.table.line(key);
+  }
+
+  /** A key may always cache one offset, so that stuck keys can't force all others to search. */
+  #cache(key: OpenKey, offset: number, rank: number): boolean {
+    if (key.later === undefined) key.later = [offset, rank];
+    else if (key.later.length >= 2 * this.#limits.cachedOfKey || this.#cached >= this.#limits.cached) return false;
+    else key.later.push(offset, rank);
+    this.#cached++;
+    return true;
+  }
+
+  #setGap(key: OpenKey, from: number): void {
+    key.gapFrom = from > key.last ? -1 : from;
+    if (key.gapFrom < 0) this.#withGaps.delete(key);
+    else this.#withGaps.add(key);
+  }
+}
+
+/** Returns the name of a message's sharding key, which is empty if it has none. */
+export function shardingKeyOf(properties: ReadonlyMap<string, string>): string {
+  return keyName(properties.get(PropertyName.SHARDING_KEY) ?? properties.get(GO_KEY_PROPERTY) ?? '');
+}
+
+function offsetOf({ offset }: OpenKey): number {
+  return offset;
+}

@@ -1,0 +1,36 @@
+// A sample of the keys that a broker has lately stored in a topic. Every broker keeps those with the lowest hashes, so if
+// producers spread keys over two brokers, their samples share some. That is how `doctor` notices it.
+
+import { getOrCreate, javaStringHash } from '../../../common/index.ts';
+import type { SampledKey } from '../account/sources.ts';
+
+const MAX_KEYS = 8;
+const SAMPLE_MS = 300_000;
+
+export class KeySample {
+  readonly #byHash = new Map<number, SampledKey>();
+  #highest = Number.POSITIVE_INFINITY;
+  #sweptMs = 0;
+
+  add(key: string, storeMs: number): void {
+    if (storeMs - this.#sweptMs > SAMPLE_MS) this.#sweep(storeMs);
+    // The multiplication makes the choice independent of the queue, which clients take from the same hash.
+    const hash = Math.imul(javaStringHash(key), 0x9e3779b1) >>> 2;
+    if (hash > this.#highest) return;
+    const sampled = getOrCreate(this.#byHash, hash, () => ({ key, firstMs: storeMs, lastMs: storeMs }));
+    sampled.lastMs = Math.max(sampled.lastMs, storeMs);
+    if (this.#byHash.size <= MAX_KEYS) return;
+    this.#byHash.delete(Math.max(...this.#byHash.keys()));
+    this.#highest = Math.max(...this.#byHash.keys());
+  }
+
+  list(nowMs: number): SampledKey[] {
+    return [...this.#byHash.values()].filter(({ lastMs }) => nowMs - lastMs < SAMPLE_MS);
+  }
+
+  #sweep(nowMs: number): void {
+    for (const [hash, { lastMs }] of this.#byHash) if (nowMs - lastMs > SAMPLE_MS) this.#byHash.delete(hash);
+    this.#highest = Number.POSITIVE_INFINITY;
+    this.#sweptMs = nowMs;
+  }
+}

@@ -1,0 +1,167 @@
+// Reads the keys of a table's queues for a pop. It makes three kinds of reads:
+//
+//   verify   once after a start or a failover: does the saved state describe this queue?
+//   search   for the next message of a key whose later offsets are not cached
+//   scan     new messages
+//
+// Its generators yield each call of a cursor. The records are copied behind the end of the pop's answer, where the
+// next read overwrites them.
+
+import { viewOf } from '../../../common/index.ts';
+import {
+  nameBytes,
+  PropertyName,
+  PropertyTable,
+  RecordOutcome,
+  RecordView,
+  readRecord,
+  Verify,
+} from '../../../message/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
+import type { TagFilter } from '../../../store/index.ts';
+import { GetMessageStatus, type GetResult } from '../../../store/index.ts';
+import type { KeyQueue } from '../by-key/key-queue.ts';
+import { GO_KEY_PROPERTY, HELD_QUEUE_PROPERTY } from '../by-key/key-queue.ts';
+import type { Pop } from './pop.ts';
+import type { VisitContext } from './visit-dependencies.ts';
+
+export type Steps<T = void> = Generator<Promise<void> | undefined, T>;
+
+export const SCAN_MESSAGES = 32;
+const SCAN_BYTES = 256 * 1024;
+/** After this many reads or bytes, other work gets a turn. A waiting pop then goes on by itself. */
+const MAX_READS = 1024;
+const MAX_BYTES = 2 * 1024 * 1024;
+/** A read whose filter rejects everything may have looked at thousands of messages. */
+const EMPTY_READ_WEIGHT = 10;
+const NAMES = new Map(
+  [PropertyName.SHARDING_KEY, GO_KEY_PROPERTY, HELD_QUEUE_PROPERTY].map((name) => [name, nameBytes(name)]),
+);
+const record = new RecordView();
+const properties = new PropertyTable();
+const byName = { get: (name: string) => properties.get(NAMES.get(name)!) };
+const message = { name: '', queueOffset: 0, physicalOffset: 0, storeTimestamp: 0 };
+
+export class KeyReader {
+  /** A read has made no progress, and repeating it now would not help. */
+  isStalled = false;
+  readonly #context: VisitContext;
+  readonly #pop: Pop;
+  readonly #result: GetResult;
+  #reads = 0;
+  #bytes = 0;
+  /** The memory that the pop has taken for these reads. */
+  #room = 0;
+  #view: DataView | undefined = undefined;
+
+  constructor(context: VisitContext, pop: Pop, result: GetResult) {
+    this.#context = context;
+    this.#pop = pop;
+    this.#result = result;
+  }
+
+  get isSpent(): boolean {
+    return this.#reads >= MAX_READS || this.#bytes >= MAX_BYTES;
+  }
+
+  *verify(queue: KeyQueue): Steps {
+    const { logger, pop, store } = this.#context;
+    const { markOffset, queueId, topic } = queue;
+    // A new master may have the message, and not have confirmed it yet.
+    if (
+      markOffset >= store.maxOffsetInQueue(topic, queueId) &&
+      markOffset < store.maxOffsetInQueue(topic, queueId, false)
+    ) {
+      return;
+    }
+    if (!(yield* this.#read(queue, markOffset, 1, MATCH_ALL))) return;
+    const found = this.#result.count > 0 ? this.#messageAt(queue, 0, this.#pop.bodyBytes) : undefined;
+    queue.isVerified = found?.storeTimestamp === queue.markStoreMs;
+    if (queue.isVerified) return queue.setMark(found!);
+    logger.warn(`the saved keys of ${queue.id} describe other messages, so it resumes at offset ${queue.lowest}`);
+    pop.order.byKey.remove(queue);
+  }
+
+  *search(queue: KeyQueue, filter: TagFilter): Steps {
+    const from = queue.searching.first!.offset;
+    if (!(yield* this.#read(queue, from, SCAN_MESSAGES, filter)) || !this.hasAdvanced(queue, from)) return;
+    const { count, nextBeginOffset, sizes } = this.#result;
+    const found: Array<typeof message> = [];
+    for (let i = 0, at = this.#pop.bodyBytes; i < count; at += sizes[i++]!) {
+      found.push({ ...this.#messageAt(queue, i, at) });
+    }
+    queue.searched(from, nextBeginOffset, found);
+    this.#context.pop.keys.commit(queue);
+  }
+
+  *scan(queue: KeyQueue, filter: TagFilter): Steps {
+    const from = queue.scanned;
+    if (!(yield* this.#read(queue, from, SCAN_MESSAGES, filter)) || !this.hasAdvanced(queue, from)) return;
+    const { count, nextBeginOffset, queueOffsets, sizes } = this.#result;
+    let hasKeyless = false;
+    let i = 0;
+    for (let at = this.#pop.bodyBytes; i < count; at += sizes[i++]!) {
+      const { name } = this.#messageAt(queue, i, at);
+      if (queue.scan(name, message) === undefined) break;
+      hasKeyless ||= name === '';
+    }
+    queue.scanned = i < count ? queueOffsets[i]! : nextBeginOffset;
+    if (hasKeyless) this.#context.unordered.notInForce(queue.group, queue.topic, 'keyless');
+    this.#context.pop.keys.commit(queue);
+  }
+
+  /** Returns whether the last read has covered offsets from `from` on. Otherwise it fits the state to the queue. */
+  hasAdvanced(queue: KeyQueue, from: number): boolean {
+    const { keys, order, queues } = this.#context.pop;
+    const { nextBeginOffset, status } = this.#result;
+    this.#reads += this.#result.count === 0 ? EMPTY_READ_WEIGHT : 1;
+    if (nextBeginOffset <= from) {
+      this.isStalled = true;
+      if (nextBeginOffset === from) return false;
+      // The queue is shorter than the state says.
+      order.byKey.remove(queue);
+      queues.of(queue.topic, queue.group, queue.queueId).commit(Math.min(queue.lowest, nextBeginOffset));
+      return false;
+    }
+    if (status !== GetMessageStatus.OFFSET_TOO_SMALL) return true;
+    queue.finishBefore(nextBeginOffset);
+    keys.commit(queue);
+    return false;
+  }
+
+  /** Returns false if there is no memory for the records. */
+  *#read({ queueId, topic }: KeyQueue, offset: number, maxMessages: number, filter: TagFilter): Steps<boolean> {
+    const { store } = this.#context;
+    const pop = this.#pop;
+    const result = this.#result;
+    const request = { topic, queueId, offset, maxMessages, maxBytes: SCAN_BYTES, filter };
+    const cursor = store.cursor(result);
+    yield cursor.select(request);
+    const { totalBytes } = result;
+    if (totalBytes > this.#room && !pop.takeMemory(totalBytes - this.#room)) {
+      pop.lackedBytes = totalBytes;
+      this.isStalled = true;
+      return false;
+    }
+    this.#room = Math.max(this.#room, totalBytes);
+    this.#bytes += totalBytes;
+    pop.reserve(totalBytes);
+    this.#view = viewOf(pop.body);
+    yield cursor.copy(pop.body, pop.bodyBytes);
+    return true;
+  }
+
+  /** The result is valid until the next call. */
+  #messageAt(queue: KeyQueue, index: number, at: number): typeof message {
+    const { body } = this.#pop;
+    const { positions, queueOffsets, sizes } = this.#result;
+    const isWhole =
+      readRecord(body, this.#view!, at, at + sizes[index]!, Verify.STRUCTURE, record) === RecordOutcome.RECORD;
+    properties.read(body, isWhole ? record.propertiesStart : 0, isWhole ? record.propertiesEnd : 0);
+    message.queueOffset = queueOffsets[index]!;
+    message.physicalOffset = isWhole ? record.physicalOffset : positions[index]!;
+    message.storeTimestamp = record.storeTimestamp;
+    message.name = queue.nameOf(message.queueOffset, byName);
+    return message;
+  }
+}

@@ -1,0 +1,43 @@
+// Copies a message into a retry topic of its group, outside the revive service.
+
+import { DELIVERY_PROPERTIES, PropertyName, popRetryTopic, type StoredMessage } from '../../../message/index.ts';
+import { retryTopic } from '../../../protocol/index.ts';
+import { isStored, type MessageStore } from '../../../store/index.ts';
+import type { InternalMessage } from '../../base/internal-put.ts';
+import { copyOf, putInternal } from '../../base/internal-put.ts';
+import type { RetryTopicDependencies } from './retry-topics.ts';
+import { makeRetryTopic, retryQueueOf } from './retry-topics.ts';
+
+export interface CopyDependencies extends RetryTopicDependencies {
+  readonly store: MessageStore;
+  readonly storeHost: Uint8Array;
+}
+
+/** The copy keeps the number of its deliveries. `origin` is the topic that it was sent to. @throws if it has no queue */
+export async function retryCopyOf(
+  deps: CopyDependencies,
+  message: StoredMessage,
+  group: string,
+  origin: string,
+  mode: 'pop' | 'pull',
+): Promise<InternalMessage> {
+  const { config, topics } = deps;
+  const topic = mode === 'pop' ? popRetryTopic(origin, group, config.enableRetryTopicV2) : retryTopic(group);
+  if (mode === 'pop') await makeRetryTopic(deps, topic, group);
+  else await topics.durable(topic);
+  if (!topics.select(topic)?.readQueueNums) throw new Error(`${topic} has no queue`);
+  const queueId = mode === 'pop' ? retryQueueOf(deps, topic, group, message.queueId) : 0;
+  const copy = { ...copyOf(message), topic, queueId, preparedTransactionOffset: 0 };
+  for (const name of DELIVERY_PROPERTIES) if (name !== PropertyName.LAST_ERROR) copy.properties.delete(name);
+  copy.properties.set(PropertyName.ORIGIN_GROUP, group).set(PropertyName.RETRY_TOPIC, origin);
+  return copy;
+}
+
+/** Resolves to its queue offset. A copy that only lacks a replica's answer is in the log, and must not be made again. */
+export function storeCopy({ store, storeHost }: CopyDependencies, copy: InternalMessage): Promise<number> {
+  return new Promise((resolve, reject) => {
+    putInternal(store, copy, storeHost, (status, { queueOffset }, reason) =>
+      isStored(status) ? resolve(queueOffset) : reject(new Error(`${copy.topic}: ${reason}`)),
+    );
+  });
+}

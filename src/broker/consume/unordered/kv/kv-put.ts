@@ -1,0 +1,226 @@
+// With popConsumerKVServiceEnable, a pop stores a row for each message in kvStore, and an acknowledgement deletes it.
+//
+// A receipt handle doesn't say where its pop was stored. So after the setting has changed, an acknowledgement goes to
+// every place that may hold its pop. This is unlike RocketMQ, which follows only the current setting, and so delivers
+// the messages of earlier pops again.
+
+import { errorText } from '../../../../common/index.ts';
+import { isDatabase } from '../../../../io/rocksdb/index.ts';
+import { type AckMsg, type BatchAckMsg, type PopCheckPoint, retryFlagOf } from '../../../../message/index.ts';
+import { type AckTarget, type MessageStore, PutMessageStatus } from '../../../../store/index.ts';
+import { OwnLog } from '../../../base/own-log.ts';
+import type { PopStateDependencies } from '../../pop/pop-state.ts';
+import type { Receipt } from '../../popped/keeper.ts';
+import { messagesOf } from '../matcher.ts';
+import type { PoppedRange, PopQueue } from '../pop-queue.ts';
+import { type PopOrigin, RevivePut } from '../revive-put.ts';
+import { keysOf, rowOf } from './pop-row.ts';
+import { PopRows } from './pop-rows.ts';
+
+/**
+ * `logEnd` has this value if an answer waits only for kvStore and not for the log. It can't be mistaken for a real
+ * offset, since no record ends at byte 1.
+ */
+const ONLY_ROWS = 1;
+/** This limits the length of a group and of an attempt id. Clients choose them, and each row repeats them. */
+const MAX_TEXT_LENGTH = 1024;
+
+/** Returns undefined unless a setting asks for kvStore. */
+export function openKvStore(deps: PopStateDependencies): KvPut | undefined {
+  const { config, fs, logger, store } = deps;
+  const path = `${store.config.storePathRootDir}/kvStore`;
+  if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable) {
+    return new KvPut(deps, new PopRows(deps, path));
+  }
+  if (isDatabase(fs, path)) {
+    logger.warn(
+      `${path} is not read, so unacknowledged messages in it don't come back; ` +
+        'set popConsumerKVServiceInit=true, or remove the folder if "gantry maintain export-pops" has emptied it',
+    );
+  }
+  return undefined;
+}
+
+/** Makes an answer wait until both the log and the changes to kvStore are durable. */
+class LogAndRows extends OwnLog {
+  readonly #rows: PopRows;
+
+  constructor(store: MessageStore, rows: PopRows) {
+    super(store);
+    this.#rows = rows;
+  }
+
+  override park(offset: number, wait: boolean, target: AckTarget): void {
+    const settle: AckTarget['settle'] = (status, reason) =>
+      this.#rows.whenTried((failure) => {
+        if (failure === undefined) target.settle(status, reason);
+        else target.settle(PutMessageStatus.SERVICE_NOT_AVAILABLE, failure);
+      });
+    if (offset === ONLY_ROWS) settle(PutMessageStatus.PUT_OK, '');
+    else super.park(offset, wait, { settle, count: target.count ?? 1 });
+  }
+}
+
+export class KvPut extends RevivePut {
+  readonly rows: PopRows;
+  /** Rows of pops up to this time may have been moved to the log. */
+  exportedMs = -1;
+  readonly #deps: PopStateDependencies;
+  /** Pops up to this time may have their check point in the log. */
+  #loggedMs = 0;
+  #recordEnd = 0;
+
+  constructor(deps: PopStateDependencies, rows: PopRows) {
+    super(deps, new LogAndRows(deps.store, rows));
+    this.rows = rows;
+    this.#deps = deps;
+  }
+
+  /**
+   * False on a slave that acts as master. Such a slave sends its records to other brokers, and leaves its rows
+   * alone.
+   */
+  get isMaster(): boolean {
+    return this.log.sink === this.#deps.store;
+  }
+
+  get #usesRows(): boolean {
+    return this.#deps.config.popConsumerKVServiceEnable && this.isMaster;
+  }
+
+  start(): void {
+    const { clock, logger, store } = this.#deps;
+    this.#loggedMs = clock.now();
+    try {
+      // A power failure may have removed a message from the log. That message's row must not redeliver the new message
+      // that gets the same offset.
+      this.rows.survey((row) => this.isMaster && row.offset >= store.maxOffsetInQueue(row.topicId, row.queueId, false));
+    } catch (error) {
+      this.rows.latestMs = Number.POSITIVE_INFINITY;
+      logger.error(`some popped messages may not come back: ${errorText(error)}`);
+    }
+  }
+
+  override get logEnd(): number {
+    if (!this.#usesRows) return this.recordEnd;
+    const { flushed, wrote } = this.#deps.store.watermarks;
+    return this.#recordEnd > flushed ? Math.min(this.#recordEnd, wrote) : ONLY_ROWS;
+  }
+
+  override checkPoint(ck: PopCheckPoint, reviveQueueId: number, origin?: PopOrigin): boolean {
+    if (!this.#accepts(ck.group)) return false;
+    if (!this.#usesRows) {
+      this.#loggedMs = Math.max(this.#loggedMs, ck.popTime);
+      return this.checkPointInLog(ck, reviveQueueId);
+    }
+    const retryFlag = origin === undefined || origin.topic === ck.topic ? 0 : Number(retryFlagOf(ck.topic));
+    const offsets = messagesOf(ck);
+    this.rows.put(rowOf(ck, retryFlag, origin?.attemptId?.slice(0, MAX_TEXT_LENGTH)), offsets);
+    this.#logStep('popped', ck, offsets);
+    return true;
+  }
+
+  /**
+   * A change of the invisible time replaces an old pop by a new one. One of the two may be in the log and the other in
+   * kvStore, which are synced separately. So both are synced before the old pop is ended. If that fails, the old pop
+   * stays, and its message comes back at the old time.
+   */
+  override replace(old: Receipt['handle'], end: () => void): Promise<void> | undefined {
+    const mayLieElsewhere = this.#usesRows
+      ? old.popTime <= Math.max(this.#loggedMs, this.exportedMs)
+      : this.isMaster && old.popTime + old.invisibleTimeMs <= this.rows.latestMs;
+    if (!mayLieElsewhere) return super.replace(old, end);
+    const syncBoth = async (): Promise<void> => {
+      await Promise.all([this.syncLog(), this.rows.written()]);
+    };
+    return syncBoth().then(end).then(syncBoth);
+  }
+
+  /** Syncs all records so far, including those of this loop turn. */
+  async syncLog(): Promise<void> {
+    const { store } = this.#deps;
+    await new Promise<void>((resolve, reject) =>
+      store.whenDurable(store.watermarks.wrote, false, (status, reason) =>
+        status === PutMessageStatus.PUT_OK ? resolve() : reject(new Error(reason)),
+      ),
+    );
+    await store.flushLog();
+  }
+
+  override commit(queue: PopQueue, range: PoppedRange, logEnd?: number): void {
+    if (!this.#usesRows) return super.commit(queue, range, logEnd);
+    const { generation } = queue;
+    const { committed } = this.#deps.store.watermarks;
+    this.rows.whenSynced(() => {
+      // The offset is saved only when the popped messages are durable, too.
+      range.logEnd = committed;
+      if (queue.generation === generation) queue.advance();
+    });
+  }
+
+  override ack(ack: AckMsg, reviveQueueId: number, dueMs: number): boolean {
+    return this.#ack(ack, [ack.ackOffset], dueMs, () => super.ack(ack, reviveQueueId, dueMs));
+  }
+
+  override batchAck(ack: BatchAckMsg, reviveQueueId: number, dueMs: number): boolean {
+    return this.#ack(ack, ack.ackOffsets, dueMs, () => super.batchAck(ack, reviveQueueId, dueMs));
+  }
+
+  override bufferedAck(ack: BatchAckMsg, reviveQueueId: number, dueMs: number): boolean {
+    return this.#ack(ack, ack.ackOffsets, dueMs, () => super.bufferedAck(ack, reviveQueueId, dueMs));
+  }
+
+  /**
+   * Returns the revive queue for the check point that replaces a row in an export. The queue is computed from the
+   * message's offset, so that a later acknowledgement can find the same queue.
+   */
+  exportQueueOf(offset: number): number {
+    return offset % this.#deps.config.reviveQueueNum;
+  }
+
+  #ack(ack: AckMsg, offsets: readonly number[], dueMs: number, ackInLog: () => boolean): boolean {
+    if (!this.#accepts(ack.group)) return false;
+    if (dueMs <= this.rows.latestMs) {
+      const keyOf = keysOf(dueMs, ack.group, ack.topic, ack.queueId);
+      for (const offset of offsets) this.rows.delete(keyOf(offset));
+      this.#logStep('acknowledged', ack, offsets);
+      if (ack.popTime <= this.exportedMs && !offsets.every((offset) => this.#ackExported(ack, offset, dueMs))) {
+        return false;
+      }
+    }
+    if (!this.#usesRows) return ackInLog();
+    return ack.popTime > this.#loggedMs || this.#noted(ackInLog());
+  }
+
+  #ackExported(ack: AckMsg, offset: number, dueMs: number): boolean {
+    return this.#noted(
+      super.ack({ ...ack, startOffset: offset, ackOffset: offset }, this.exportQueueOf(offset), dueMs),
+    );
+  }
+
+  /**
+   * Notes the result of storing an acknowledgement in the log, and returns whether the request has succeeded. The
+   * request succeeds even if the timer refuses the deadline as too far away: the log can't hold such a pop, so deleting
+   * its row was enough.
+   */
+  #noted(isStored: boolean): boolean {
+    if (isStored) this.#recordEnd = this.recordEnd;
+    return isStored || this.result.status === PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL;
+  }
+
+  #accepts(group: string): boolean {
+    const isTooLong = group.length > MAX_TEXT_LENGTH;
+    const refusal = isTooLong ? `the group's name has more than ${MAX_TEXT_LENGTH} characters` : this.rows.refusal;
+    if (refusal === undefined) return true;
+    this.result.status = isTooLong ? PutMessageStatus.MESSAGE_ILLEGAL : PutMessageStatus.SERVICE_NOT_AVAILABLE;
+    this.result.reason = refusal;
+    return false;
+  }
+
+  #logStep(what: string, { group, queueId, topic }: AckMsg | PopCheckPoint, offsets: readonly number[]): void {
+    const { config, logger } = this.#deps;
+    if (config.popConsumerKVServiceLog) {
+      logger.info(`kvStore: ${group} ${what} ${topic} queue ${queueId} at ${offsets}`);
+    }
+  }
+}

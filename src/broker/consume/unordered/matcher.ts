@@ -1,0 +1,171 @@
+// The unfinished pops of one revive queue: their check points, and which messages are acknowledged. Most pops are
+// acknowledged and removed quickly. What remains when a pop's time is up is revived. An acknowledgement can come before
+// its check point, and then waits here for it.
+//
+//   revive queue   . . ck1 . ack2 . . ack1 . ck2 . . scanned
+//                      ^ position + 1: the first record that is still needed
+//   Here ack2 came before ck2, so the position stays before ack2 until ck2 is done.
+//
+// A check point arrives a second before its acknowledgements, so nearly every entry reaches V8's old generation. Their
+// size decides how often a broker with popping groups needs a major collection. So arrays are created at their final
+// length: the first `push` would reserve 17 elements.
+//
+// Their number is limited. When the table is full, new check points are skipped. Reading continues, because
+// acknowledgements make room, and later returns to the first skipped record (`resumeAt`).
+
+import { offsetByIndex, type PopCheckPoint, reviveTimeOf } from '../../../message/index.ts';
+
+/** One check point with unfinished messages. */
+export interface OpenPoint {
+  readonly ck: PopCheckPoint;
+  /** The wall-clock time in ms at which the pop's time is up. */
+  readonly reviveMs: number;
+  /** The position of its record in the CommitLog. */
+  readonly physicalOffset: number;
+  /** The queue offsets of messages that are neither acknowledged nor revived. */
+  readonly pending: number[];
+}
+
+/** All records with the same key. */
+export interface OpenEntry {
+  readonly key: string;
+  /** The first record of the revive queue that belongs to this entry. */
+  readonly from: number;
+  /** There is more than one only if different check points have the same key. */
+  readonly points: OpenPoint[];
+  /** Acknowledged offsets that wait for their check point. */
+  early: number[] | undefined;
+  /** The wall-clock time in ms at which the latest of the `early` acknowledgements was due. */
+  earlyMs: number;
+}
+
+/** A check point has at most this many messages, because RocketMQ counts them in a Java byte. */
+const MAX_MESSAGES = 127;
+/** One queue has at most this many entries, which is about ten seconds of heavy traffic. */
+const MAX_OPEN = 100_000;
+/** At most this many acknowledged offsets wait for one check point. No check point has that many messages. */
+const MAX_EARLY = 256;
+
+export class OpenCheckPoints {
+  readonly #maxOpen: number;
+  /** The entries are ordered by `from`. */
+  readonly #entries = new Map<string, OpenEntry>();
+  /** The first record that was skipped. */
+  resumeAt: number | undefined;
+
+  constructor(maxOpen: number = MAX_OPEN) {
+    this.#maxOpen = maxOpen;
+  }
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  has(key: string): boolean {
+    return this.#entries.has(key);
+  }
+
+  entries(): Iterable<OpenEntry> {
+    return this.#entries.values();
+  }
+
+  /** Returns the first record that is still needed, or `scanned` if there is none. */
+  neededFrom(scanned: number): number {
+    for (const entry of this.#entries.values()) return entry.from;
+    return this.resumeAt ?? scanned;
+  }
+
+  /** Adds the check point in record `offset` of the queue. */
+  add(key: string, ck: PopCheckPoint, offset: number, physicalOffset: number): void {
+    const entry = this.#entries.get(key);
+    if (entry === undefined) {
+      const pending = messagesOf(ck);
+      if (pending.length === 0 || !this.#takes(offset)) return;
+      const points = [{ ck, reviveMs: reviveTimeOf(ck), physicalOffset, pending: pending.slice() }];
+      this.#entries.set(key, { key, from: offset, points, early: undefined, earlyMs: 0 });
+      return;
+    }
+    // Ignores duplicates, which occur when skipped records are read again, or when the timer repeats deliveries.
+    if (entry.points.some((other) => isSame(other.ck, ck))) return;
+    const pending = messagesOf(ck).filter((message) => entry.early?.includes(message) !== true);
+    entry.early = undefined;
+    entry.points.push({ ck, reviveMs: reviveTimeOf(ck), physicalOffset, pending });
+    this.settle(entry);
+  }
+
+  /**
+   * Marks messages as acknowledged. If their check point has not been read yet, the acknowledgements wait for it.
+   * `dueMs` is the time when the record was due.
+   */
+  ack(key: string, messages: readonly number[], offset: number, dueMs: number): void {
+    const entry = this.#entries.get(key);
+    if (entry === undefined) {
+      if (!this.#takes(offset)) return;
+      const early = messages.slice(0, MAX_EARLY);
+      this.#entries.set(key, { key, from: offset, points: [], early, earlyMs: dueMs });
+      return;
+    }
+    if (entry.early !== undefined) {
+      for (const message of messages) {
+        if (entry.early.length >= MAX_EARLY) break;
+        if (!entry.early.includes(message)) entry.early.push(message);
+      }
+      entry.earlyMs = Math.max(entry.earlyMs, dueMs);
+      return;
+    }
+    for (const { pending } of entry.points) {
+      for (const message of messages) {
+        const at = pending.indexOf(message);
+        if (at >= 0) pending.splice(at, 1);
+      }
+    }
+    this.settle(entry);
+  }
+
+  /** Removes an entry if nothing is left to do. */
+  settle(entry: OpenEntry): void {
+    if (entry.early !== undefined) return;
+    for (const { pending } of entry.points) if (pending.length > 0) return;
+    this.#entries.delete(entry.key);
+  }
+
+  delete(entry: OpenEntry): void {
+    this.#entries.delete(entry.key);
+  }
+
+  /** Returns whether the table has become half empty. */
+  get hasRoom(): boolean {
+    return this.#entries.size < this.#maxOpen / 2;
+  }
+
+  #takes(offset: number): boolean {
+    if (this.resumeAt === undefined && this.#entries.size < this.#maxOpen) return true;
+    this.resumeAt ??= offset;
+    return false;
+  }
+}
+
+/**
+ * Returns the queue offsets of the messages whose bit is not set. RocketMQ calls this PopCheckPoint#ackOffsetByIndex.
+ */
+export function messagesOf(ck: PopCheckPoint): number[] {
+  const { bitMap, num, offsetDiffs } = ck;
+  const messages: number[] = [];
+  const count = offsetDiffs.length > 0 ? Math.min(num, offsetDiffs.length) : num;
+  for (let i = 0; i < count; i++) {
+    if (i < 32 && (bitMap & (1 << i)) !== 0) continue;
+    messages.push(offsetByIndex(ck, i));
+  }
+  return messages;
+}
+
+function isSame(a: PopCheckPoint, b: PopCheckPoint): boolean {
+  if (a.invisibleTimeMs !== b.invisibleTimeMs || a.num !== b.num || a.rePutTimes !== b.rePutTimes) return false;
+  if (a.bitMap !== b.bitMap || a.offsetDiffs.length !== b.offsetDiffs.length) return false;
+  return a.offsetDiffs.every((diff, i) => diff === b.offsetDiffs[i]);
+}
+
+export function makesSense(ck: PopCheckPoint): boolean {
+  if (ck.num > MAX_MESSAGES || ck.queueId < 0 || ck.startOffset < 0) return false;
+  return ck.offsetDiffs.every((diff) => diff >= 0 && Number.isSafeInteger(ck.startOffset + diff));
+}

@@ -1,0 +1,238 @@
+// Copies an unacknowledged message to the retry topic of its topic and group, with the number of deliveries
+// increased by one. RocketMQ calls this reviveRetry and rePutCK. Unlike in RocketMQ, a message with a delay level is
+// not delayed again.
+
+import { errorText } from '../../../../common/index.ts';
+import {
+  CRC_PROPERTY_BYTES,
+  innerMessages,
+  isInnerBatch,
+  MAX_PROPERTIES_BYTES,
+  type PopCheckPoint,
+  PropertyName,
+  parseProperties,
+  popRetryTopic,
+  propertiesTextInJavaOrder,
+  rePutTimesOf,
+  reviveTimeOf,
+  type StoredMessage,
+  SysFlag,
+  setLastError,
+} from '../../../../message/index.ts';
+import { isRetryTopic } from '../../../../protocol/index.ts';
+import { PutMessageStatus, PutResult, putStatusName } from '../../../../store/index.ts';
+import { copyOf, type InternalMessage, toPutRequest } from '../../../base/internal-put.ts';
+import { makeRetryTopic, missingRetryQueues, retryQueueOf } from '../../popped/retry-topics.ts';
+import type { ReviveState } from './revive-state.ts';
+
+/** A put returns this instead of an offset if the store accepts nothing at the moment. */
+export const LATER = -1;
+/** A put returns this if the store will never accept this record. */
+export const NEVER = -2;
+/** The waits after failed tries. RocketMQ calls them ckRewriteIntervalsInSeconds. */
+const INTERVALS_S = [10, 20, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
+/** The capacity of the Java map in which RocketMQ puts the properties. It determines their order. */
+const MAP_CAPACITY = 16;
+/** The properties of a record of up to this size have room for more, even if each byte becomes three in UTF-8. */
+const MAX_SHORT_BYTES = 8192;
+const FIRST_POP_TIME = '1ST_POP_TIME';
+
+export class RetryPut {
+  readonly #state: ReviveState;
+  readonly #result = new PutResult();
+
+  constructor(state: ReviveState) {
+    this.#state = state;
+  }
+
+  /** Stores a copy in the retry topic. Returns where it ends in the log, or LATER or NEVER. */
+  revive(ck: PopCheckPoint, message: StoredMessage): number {
+    const topic = this.retryTopicOf(ck, message);
+    if (!this.isReady(topic, ck.group)) return LATER;
+    const queueId = retryQueueOf(this.#state.deps, topic, ck.group, message.queueId);
+    let end = NEVER;
+    for (const one of this.#membersOf(message)) {
+      end = this.#copy(ck, one, topic, queueId);
+      if (end < 0) return end;
+      const { checkPoints, late, store } = this.#state.deps;
+      const isOwnRecord = checkPoints.log.sink === store && message.topic === ck.topic && one === message;
+      if (ck.isLease && isOwnRecord) late.revived(ck, message.queueOffset, this.#result.wroteOffset);
+    }
+    return end;
+  }
+
+  /**
+   * Splits a batch record into its messages, which are then stored one by one. RocketMQ tries to store the whole batch
+   * record, and the retry topic refuses it.
+   */
+  #membersOf(message: StoredMessage): StoredMessage[] {
+    if (!isInnerBatch(message) || (message.sysFlag & SysFlag.COMPRESSED) !== 0) return [message];
+    try {
+      return innerMessages(message, message.body);
+    } catch (error) {
+      const fault = errorText(error);
+      this.#state.warnings.warn(`batch ${message.topic}`, `revive: a batch of ${message.topic} is none: ${fault}`);
+      return [];
+    }
+  }
+
+  #copy(ck: PopCheckPoint, message: StoredMessage, topic: string, queueId: number): number {
+    const { late, storeHost } = this.#state.deps;
+    const copy = copyOf(message);
+    copy.topic = topic;
+    copy.queueId = queueId;
+    copy.bornHost = storeHost;
+    copy.preparedTransactionOffset = 0;
+    if (!ck.suspend) copy.reconsumeTimes++;
+    if (copy.reconsumeTimes > 0 && late.ofCopy(message.physicalOffset) === 'unseen') copy.reconsumeTimes--;
+    // If 1ST_POP_TIME and ORIGIN_GROUP would make the properties too long, the copy is stored without them. RocketMQ
+    // fails to store such a message.
+    const text =
+      this.#markedProperties(ck, message) ?? propertiesTextInJavaOrder(inJavaOrder(copy.properties), MAP_CAPACITY);
+    return this.#put(copy, text);
+  }
+
+  /**
+   * Returns the properties of the copy, with the time of the first pop and the group. Returns undefined if they don't
+   * fit into a record.
+   */
+  #markedProperties(ck: PopCheckPoint, message: StoredMessage): string | undefined {
+    const properties = new Map(message.properties);
+    properties.delete(PropertyName.CRC32);
+    if (message.reconsumeTimes === 0 || !properties.has(FIRST_POP_TIME)) {
+      properties.set(FIRST_POP_TIME, String(ck.popTime));
+    }
+    if (ck.lastError !== undefined) setLastError(properties, ck.lastError);
+    properties.set(PropertyName.ORIGIN_GROUP, ck.group);
+    const text = propertiesTextInJavaOrder(inJavaOrder(properties), MAP_CAPACITY);
+    return this.#fits(text) ? text : undefined;
+  }
+
+  /** Returns whether the properties fit into a record. */
+  #fits(text: string): boolean {
+    const { enabledAppendPropCRC } = this.#state.deps.store.config;
+    const maxBytes = MAX_PROPERTIES_BYTES - (enabledAppendPropCRC ? CRC_PROPERTY_BYTES : 0);
+    return 3 * text.length <= maxBytes || Buffer.byteLength(text) <= maxBytes;
+  }
+
+  /** Returns whether this copy was already stored before the last restart. @throws GantryError IO. */
+  async isDone(ck: PopCheckPoint, message: StoredMessage): Promise<boolean> {
+    const { earlier, deps } = this.#state;
+    const topic = this.retryTopicOf(ck, message);
+    const queues = deps.topics.select(topic)?.writeQueueNums ?? 0;
+    if (queues === 0) return false;
+    const tries = message.reconsumeTimes + (ck.suspend ? 0 : 1);
+    return await earlier.has(
+      topic,
+      retryQueueOf(deps, topic, ck.group, message.queueId),
+      message,
+      tries,
+      reviveTimeOf(ck),
+    );
+  }
+
+  /**
+   * As in RocketMQ, a message from a retry topic stays in that topic. Several groups may share a V1 retry topic, where
+   * only the property ORIGIN_GROUP tells their messages apart. So a copy that has no room for this property goes to the
+   * V2 topic.
+   */
+  retryTopicOf(ck: PopCheckPoint, message?: StoredMessage): string {
+    if (isRetryTopic(ck.topic)) return ck.topic;
+    const isShort = message === undefined || message.storeSize <= MAX_SHORT_BYTES;
+    const hasRoom = isShort || this.#markedProperties(ck, message) !== undefined;
+    const isV2 = this.#state.deps.config.enableRetryTopicV2 || !hasRoom;
+    return popRetryTopic(ck.topic, ck.group, isV2);
+  }
+
+  /**
+   * Stores the check point again for some of its messages, so that the queue can continue without it. Returns where it
+   * ends in the log, or LATER or NEVER. `failed` is true if reviving failed; the next try is then delayed by the next
+   * entry of INTERVALS_S.
+   */
+  putAgain(ck: PopCheckPoint, messages: readonly number[], reviveQueueId: number, failed: boolean): number {
+    const now = this.#state.deps.clock.now();
+    const times = rePutTimesOf(ck);
+    const startOffset = messages.reduce((a, b) => Math.min(a, b), Number.MAX_SAFE_INTEGER);
+    const maxMs = (this.#state.deps.config.timerMaxDelaySec - 1) * 1000;
+    const waitMs = Math.min(INTERVALS_S[Math.min(times, INTERVALS_S.length - 1)]! * 1000, maxMs);
+    // The interval starts now. This is unlike RocketMQ, which adds it to the old time, and tries several times in
+    // a row if that time is long past.
+    const invisibleTimeMs = failed ? Math.max(ck.invisibleTimeMs, now - ck.popTime) + waitMs : ck.invisibleTimeMs;
+    const again: PopCheckPoint = {
+      ...ck,
+      bitMap: 0,
+      // Acknowledgements refer to a check point by its start offset. So the start offset stays the same while
+      // acknowledgements may still come.
+      startOffset: failed ? startOffset : ck.startOffset,
+      num: messages.length,
+      offsetDiffs: messages.map((offset) => offset - (failed ? startOffset : ck.startOffset)),
+      invisibleTimeMs,
+      rePutTimes: failed ? String(times + 1) : ck.rePutTimes,
+      reviveOffset: 0,
+    };
+    const { checkPoints, queues } = this.#state.deps;
+    queues.postponed(again, messages);
+    if (checkPoints.checkPointInLog(again, reviveQueueId)) return checkPoints.recordEnd;
+    const { status } = checkPoints.result;
+    const isLater = status !== PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL && status !== PutMessageStatus.MESSAGE_ILLEGAL;
+    if (isLater) this.#state.warnings.warn('later', `revive waits: ${putStatusName(status)} ${checkPoints.reason}`);
+    return isLater ? LATER : NEVER;
+  }
+
+  /** Returns whether all of RocketMQ's tries are used up, so that the remaining messages must be dropped. */
+  isExhausted(ck: PopCheckPoint): boolean {
+    return this.#state.deps.config.skipWhenCKRePutReachMaxTimes && rePutTimesOf(ck) >= INTERVALS_S.length;
+  }
+
+  #put(message: InternalMessage, properties: string): number {
+    const { warnings, deps } = this.#state;
+    const request = toPutRequest(message, deps.storeHost);
+    request.properties = Buffer.from(properties, 'utf8');
+    request.propertiesEnd = request.properties.length;
+    const result = this.#result;
+    deps.checkPoints.log.put(request, result);
+    switch (result.status) {
+      case PutMessageStatus.PUT_OK:
+        return result.wroteOffset + result.wroteBytes;
+      case PutMessageStatus.MESSAGE_ILLEGAL:
+      case PutMessageStatus.PROPERTIES_SIZE_EXCEEDED:
+        warnings.warn(`never ${message.topic}`, `revive: ${message.topic} cannot take a message: ${result.reason}`);
+        return NEVER;
+      default:
+        warnings.warn('later', `revive waits: ${putStatusName(result.status)} ${result.reason}`);
+        return LATER;
+    }
+  }
+
+  /** Returns whether the retry topic exists, is on disk and has the required number of queues. */
+  isReady(topic: string, group: string): boolean {
+    return !this.#state.deps.topics.isUnsaved(topic) && missingRetryQueues(this.#state.deps, topic, group) === 0;
+  }
+
+  /** Returns false if the retry topic can't be made ready at the moment. */
+  async makeReady(topic: string, group: string): Promise<boolean> {
+    try {
+      await makeRetryTopic(this.#state.deps, topic, group);
+    } catch (error) {
+      this.#state.warnings.warn('topic', `revive waits, ${topic} cannot be made: ${errorText(error)}`);
+      return false;
+    }
+    return true;
+  }
+}
+
+/**
+ * Returns the properties in the order in which RocketMQ inserts them into its map: the tag, then the others as a
+ * decoded message has them, then the two that reviving adds. The order of insertion affects the stored bytes.
+ */
+function inJavaOrder(properties: ReadonlyMap<string, string>): Map<string, string> {
+  const ordered = new Map<string, string>();
+  const tag = properties.get(PropertyName.TAGS);
+  if (tag !== undefined) ordered.set(PropertyName.TAGS, tag);
+  const own = new Map(properties);
+  const last = [FIRST_POP_TIME, PropertyName.ORIGIN_GROUP].map((name) => [name, own.get(name)] as const);
+  for (const [name] of last) own.delete(name);
+  for (const [name, value] of parseProperties(propertiesTextInJavaOrder(own))) ordered.set(name, value);
+  for (const [name, value] of last) if (value !== undefined) ordered.set(name, value);
+  return ordered;
+}

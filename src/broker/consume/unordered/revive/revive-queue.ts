@@ -1,0 +1,398 @@
+// Processes one queue of the revive topic. Each round reads the new records, revives expired messages that were not
+// acknowledged, and determines how far the position may move. One bad record doesn't stop the others: invalid ones are
+// set aside and logged, and what can't be done now is stored again for later.
+
+import { assert, nextTurn, TimeSlice, viewOf } from '../../../../common/index.ts';
+import {
+  ACK_TAG,
+  type AckMsg,
+  BATCH_ACK_TAG,
+  CK_TAG,
+  decodeAckMsg,
+  decodeBatchAckMsg,
+  decodeCheckPoint,
+  mergeKey,
+  type PopCheckPoint,
+  PropertyBytes,
+  PropertyTable,
+  RecordOutcome,
+  RecordView,
+  readRecord,
+  Verify,
+} from '../../../../message/index.ts';
+import { MATCH_ALL } from '../../../../protocol/filter/index.ts';
+import { GetMessageStatus, GetResult, getStatusName, PutMessageStatus } from '../../../../store/index.ts';
+import { makesSense, OpenCheckPoints, type OpenEntry, type OpenPoint } from '../matcher.ts';
+import { GONE, MessageReviver } from './message-reviver.ts';
+import { LATER, NEVER, type RetryPut } from './retry-put.ts';
+import type { ReviveState } from './revive-state.ts';
+
+/** These two limit one read. All revive queues read in the same turn, and clients wait for the sum. */
+const READ_RECORDS = 64;
+const READ_BYTES = 1024 * 1024;
+/**
+ * A check point normally arrives one second before its time is up. If it has more than this many ms left, it goes back
+ * into the timer.
+ */
+const FAR_MS = 5000;
+/** The body of a check point or acknowledgement has at most this many bytes. RocketMQ's have at most a few hundred. */
+const MAX_BODY_BYTES = 64 * 1024;
+/** A time slice revives at most this many messages, since writing and dispatching them follows in the same turn. */
+const SLICE_MESSAGES = 256;
+/** Larger read buffers are not kept for the next read. */
+const MAX_KEPT_BYTES = 256 * 1024;
+const NO_BYTES = Buffer.alloc(0);
+const { TAGS, TIMER_DELIVER_MS: DELIVER_MS } = PropertyBytes;
+
+export class ReviveQueue {
+  readonly queueId: number;
+  /** The next record to read. */
+  scanned: number;
+  readonly open: OpenCheckPoints;
+  readonly #state: ReviveState;
+  readonly #put: RetryPut;
+  readonly #reviver: MessageReviver;
+  /** All acknowledgements that were due by this time, in ms since 1970, have been read. */
+  #knownMs = 0;
+  /** When the queue has been read up to `end`, `#knownMs` becomes `timeMs`. */
+  #target: { readonly timeMs: number; readonly end: number } | undefined;
+  readonly #result = new GetResult();
+  /** This buffer is reused for every read. */
+  #bytes: Buffer = NO_BYTES;
+  readonly #record = new RecordView();
+  readonly #properties = new PropertyTable();
+  readonly #slice: TimeSlice;
+
+  /** `position` is the last finished record, or -1 if there is none. `maxOpen` limits the unfinished pops. */
+  constructor(state: ReviveState, put: RetryPut, queueId: number, position: number, maxOpen?: number) {
+    this.#state = state;
+    this.#put = put;
+    this.#slice = new TimeSlice(state.deps.clock, SLICE_MESSAGES);
+    this.#reviver = new MessageReviver(state, put);
+    this.queueId = queueId;
+    this.scanned = position + 1;
+    this.open = new OpenCheckPoints(maxOpen);
+  }
+
+  /** Returns the last record that is no longer needed, as RocketMQ saves it, or -1 if there is none. */
+  get position(): number {
+    return this.open.neededFrom(this.scanned) - 1;
+  }
+
+  /** Returns the next offset of the queue, including records that are not dispatched yet. */
+  get end(): number {
+    return this.#state.deps.store.maxOffsetInQueue(this.#state.topic, this.queueId, false);
+  }
+
+  /** Returns the wall-clock time in ms at which the oldest expired pop was due, or `now` if there is none. */
+  oldestMs(now: number): number {
+    let oldest = now;
+    for (const { points } of this.open.entries()) {
+      for (const { reviveMs } of points) if (reviveMs < oldest) oldest = reviveMs;
+    }
+    return oldest;
+  }
+
+  /** Every pop that was due before this wall-clock time has been handled. */
+  get doneMs(): number {
+    return this.open.resumeAt === undefined ? this.oldestMs(this.#knownMs) : 0;
+  }
+
+  /** Returns whether there is nothing to do until a new record arrives. */
+  get isIdle(): boolean {
+    return this.open.size === 0 && this.open.resumeAt === undefined && this.scanned >= this.end;
+  }
+
+  /** Runs one round. Everything due by `storedMs` is in the revive topic. Returns whether there was anything to do. */
+  async round(storedMs: number): Promise<boolean> {
+    const end = this.end;
+    if (this.#target === undefined && storedMs > this.#knownMs) this.#target = { timeMs: storedMs, end };
+    if (this.isIdle) {
+      this.#reachTarget();
+      return false;
+    }
+    await this.#read(end);
+    this.#reachTarget();
+    await this.#revive();
+    this.#rewind();
+    return true;
+  }
+
+  #reachTarget(): void {
+    if (this.#target === undefined || this.scanned < Math.min(this.#target.end, this.end)) return;
+    this.#knownMs = this.#target.timeMs;
+    this.#target = undefined;
+  }
+
+  // --- Read
+
+  async #read(end: number): Promise<void> {
+    const { clock, config } = this.#state.deps;
+    const until = clock.monotonic() + config.reviveScanTime;
+    while (this.#state.running && this.scanned < end && clock.monotonic() < until) {
+      if (!(await this.#readSome())) return;
+      if (this.scanned < end) await nextTurn(clock);
+    }
+  }
+
+  /** Returns false if there is nothing to read now. */
+  async #readSome(): Promise<boolean> {
+    const { topic, counts } = this.#state;
+    const { failStop, store } = this.#state.deps;
+    const result = this.#result;
+    const request = {
+      topic,
+      queueId: this.queueId,
+      offset: this.scanned,
+      maxMessages: READ_RECORDS,
+      maxBytes: READ_BYTES,
+      filter: MATCH_ALL,
+    };
+    const cursor = store.cursor(result);
+    await cursor.select(request);
+    const next = result.nextBeginOffset;
+    if (result.status !== GetMessageStatus.FOUND) return this.#skip(next);
+    assert(next > this.scanned, 'a revive queue is read in the order of its offsets', failStop);
+    if (result.totalBytes > this.#bytes.length) this.#bytes = Buffer.allocUnsafe(result.totalBytes);
+    const bytes = this.#bytes;
+    await cursor.copy(bytes, 0);
+    const view = viewOf(bytes);
+    const record = this.#record;
+    let read = 0;
+    for (let at = 0; at < result.totalBytes; at += record.totalSize) {
+      if (readRecord(bytes, view, at, result.totalBytes, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) break;
+      read++;
+      this.#take(bytes, record);
+    }
+    const missing = next - this.scanned - read;
+    if (missing > 0) {
+      counts.setAside += missing;
+      this.#state.logLoss(`${missing} records of queue ${this.queueId} from ${this.scanned} on cannot be read`);
+    }
+    if (bytes.length > MAX_KEPT_BYTES) this.#bytes = NO_BYTES;
+    this.scanned = next;
+    return true;
+  }
+
+  /** Skips records that are deleted or damaged. */
+  #skip(next: number): boolean {
+    if (next <= this.scanned) return false;
+    const { status } = this.#result;
+    if (status !== GetMessageStatus.OFFSET_TOO_SMALL) this.#state.counts.setAside += next - this.scanned;
+    this.#state.logLoss(
+      `queue ${this.queueId} cannot be read at ${this.scanned} (${getStatusName(status)}); it continues at ${next}`,
+    );
+    this.scanned = next;
+    return true;
+  }
+
+  #take(bytes: Buffer, record: RecordView): void {
+    const { counts } = this.#state;
+    const properties = this.#properties;
+    const offset = record.queueOffset;
+    properties.read(bytes, record.propertiesStart, record.propertiesEnd);
+    const tag = properties.get(TAGS);
+    const size = record.bodyEnd - record.bodyStart;
+    const body = size > MAX_BODY_BYTES ? '' : bytes.toString('utf8', record.bodyStart, record.bodyEnd);
+    const { config, logger } = this.#state.deps;
+    if (config.enablePopLog) logger.info(`revive: queue ${this.queueId} offset ${offset} is ${tag}: ${body}`);
+    if (tag === CK_TAG) {
+      const ck = decodeCheckPoint(body);
+      if (ck === undefined || !makesSense(ck)) return this.#setAside(offset, `it is no check point: ${body}`);
+      counts.checkPoints++;
+      this.#state.deps.stats.events?.reviveRead(ck, 'CK', this.queueId);
+      this.open.add(this.#keyOf(ck), ck, offset, record.physicalOffset);
+    } else if (tag === ACK_TAG || tag === BATCH_ACK_TAG) {
+      const batch = tag === BATCH_ACK_TAG ? decodeBatchAckMsg(body) : undefined;
+      const ack = tag === BATCH_ACK_TAG ? batch : decodeAckMsg(body);
+      if (ack === undefined) return this.#setAside(offset, `it is no acknowledgement: ${body}`);
+      counts.acks++;
+      this.#state.deps.stats.events?.reviveRead(ack, 'ACK', this.queueId);
+      const key = this.#keyOf(ack);
+      const messages = batch === undefined ? [ack.ackOffset] : batch.ackOffsets;
+      const dueMs = this.open.has(key) ? 0 : Number(properties.get(DELIVER_MS) ?? record.storeTimestamp);
+      this.open.ack(key, messages, offset, Number.isSafeInteger(dueMs) ? dueMs : record.storeTimestamp);
+    } else this.#setAside(offset, `its tag is ${tag}`);
+  }
+
+  /** As in RocketMQ, an acknowledgement that names no broker means this one. */
+  #keyOf(of: PopCheckPoint | AckMsg): string {
+    if (of.brokerName === undefined || of.brokerName === '') of.brokerName = this.#state.deps.config.brokerName;
+    return mergeKey(of);
+  }
+
+  #setAside(offset: number, reason: string): void {
+    this.#state.counts.setAside++;
+    this.#state.logLoss(`record ${offset} of queue ${this.queueId} is set aside, ${reason.slice(0, 300)}`);
+  }
+
+  // --- Revive
+
+  /**
+   * Revives the expired pops in the order of the queue, and stops at the first pop that can't be finished yet. So the
+   * saved position can pass every finished pop, and a restart doesn't handle it again.
+   */
+  async #revive(): Promise<void> {
+    const puts: Put[] = [];
+    const done: OpenEntry[] = [];
+    this.#slice.begin();
+    try {
+      for (const entry of [...this.open.entries()]) {
+        if (!this.#state.running) break;
+        if (entry.early !== undefined) {
+          if (!this.#forgetUnmatched(entry)) break;
+          continue;
+        }
+        done.push(entry);
+        if (!(await this.#reviveEntry(entry, puts))) break;
+      }
+    } finally {
+      await this.#settle(puts);
+      for (const entry of done) this.open.settle(entry);
+    }
+  }
+
+  /**
+   * Drops an acknowledgement whose check point didn't come in time: the pop was already finished, or never existed.
+   * Returns false if the check point may still come.
+   */
+  #forgetUnmatched(entry: OpenEntry): boolean {
+    if (entry.earlyMs > this.#knownMs) return false;
+    this.#state.counts.strays++;
+    this.open.delete(entry);
+    return true;
+  }
+
+  /** Returns false if something is left to do. */
+  async #reviveEntry(entry: OpenEntry, puts: Put[]): Promise<boolean> {
+    const { clock } = this.#state.deps;
+    const farMs = Math.max(clock.now(), this.#knownMs) + FAR_MS;
+    for (const point of entry.points) {
+      if (point.pending.length === 0) continue;
+      if (point.reviveMs > this.#knownMs) {
+        // This check point is due far in the future, for whatever reason. It goes back into the timer, so that it holds
+        // up no others.
+        if (point.reviveMs <= farMs || !this.#putLater(point, [...point.pending], false, puts)) return false;
+        continue;
+      }
+      if (point.ck.isLease && this.#state.deps.leases.protectedAt(point.ck.popTime, this.#knownMs)) return false;
+      const dropped = this.#reviver.whyDropped(point.ck, point.physicalOffset);
+      if (dropped !== undefined) this.#drop(point, dropped);
+      else if (!(await this.#revivePoint(point, puts))) return false;
+      if (this.#slice.step()) await this.#slice.next();
+    }
+    return true;
+  }
+
+  #drop(point: OpenPoint, reason: string): void {
+    this.#state.counts.dropped++;
+    this.#state.logDropped(point.ck, point.pending, reason);
+    // If the topic was deleted and created again, its count of messages in flight doesn't include these.
+    if (point.physicalOffset >= this.#state.deps.store.deletedBelow(point.ck.topic)) {
+      this.#endInFlight(point.ck, point.pending);
+    }
+    point.pending.length = 0;
+  }
+
+  /**
+   * Stops counting messages as in flight when they are given up on. RocketMQ goes on counting them, until
+   * popInflightMessageThreshold blocks their queue.
+   */
+  #endInFlight(ck: PopCheckPoint, offsets: readonly number[]): void {
+    for (const offset of offsets) this.#state.endInFlight(ck, offset);
+  }
+
+  /** Returns false if the store accepts nothing at the moment. */
+  async #revivePoint(point: OpenPoint, puts: Put[]): Promise<boolean> {
+    const { ck } = point;
+    const gone: number[] = [];
+    const failed: number[] = [];
+    let taken = true;
+    for (const offset of [...point.pending]) {
+      if (this.#slice.step()) await this.#slice.next();
+      const end = await this.#reviver.revive(ck, offset);
+      if (end === LATER) {
+        taken = false;
+        break;
+      }
+      if (end === NEVER) failed.push(offset);
+      else remove(point.pending, offset);
+      if (end === GONE) gone.push(offset);
+      else if (end > 0) puts.push({ point, messages: [offset], end, revived: true });
+    }
+    if (gone.length > 0) {
+      this.#state.counts.gone += gone.length;
+      this.#endInFlight(ck, gone);
+      this.#state.logLostMessages(ck, gone, 'they are gone');
+    }
+    if (failed.length > 0 && taken) taken = this.#putLater(point, failed, true, puts);
+    return taken;
+  }
+
+  /**
+   * Stores a check point again for its unfinished messages. Returns false if the store accepts nothing at the moment.
+   */
+  #putLater(point: OpenPoint, messages: number[], failed: boolean, puts: Put[]): boolean {
+    const { counts } = this.#state;
+    const isExhausted = failed && this.#put.isExhausted(point.ck);
+    const end = isExhausted ? NEVER : this.#put.putAgain(point.ck, messages, this.queueId, failed);
+    if (end === LATER) return false;
+    for (const offset of messages) remove(point.pending, offset);
+    if (end === NEVER) {
+      counts.dropped++;
+      this.#endInFlight(point.ck, messages);
+      const reason = isExhausted ? 'no try has succeeded' : 'their time is further ahead than the timer can see';
+      this.#state.logLostMessages(point.ck, messages, reason);
+      return true;
+    }
+    counts.rePut++;
+    puts.push({ point, messages, end, revived: false });
+    return true;
+  }
+
+  /** Waits until all copies are written. Those that were lost are stored again in a later round. */
+  async #settle(puts: readonly Put[]): Promise<void> {
+    const { log } = this.#state.deps.checkPoints;
+    const { counts, warnings } = this.#state;
+    const end = puts.reduce((latest, put) => Math.max(latest, put.end), 0);
+    let written = end;
+    if (end > 0) {
+      const [status, reason] = await new Promise<[PutMessageStatus, string]>((resolve) =>
+        log.whenDurable(end, false, (...outcome) => resolve(outcome)),
+      );
+      if (status !== PutMessageStatus.PUT_OK) {
+        warnings.warn('lost', `revived messages are not written and are put again: ${reason}`);
+        written = log.watermarks.committed;
+      }
+    }
+    for (const { point, messages, end: at, revived } of puts) {
+      if (at > written) point.pending.push(...messages);
+      else if (revived) {
+        counts.revived += messages.length;
+        this.#state.deps.stats.events?.revived(point.ck, messages.length);
+      }
+    }
+  }
+
+  /** Returns to records that were skipped because the table was full. */
+  #rewind(): void {
+    const { resumeAt } = this.open;
+    if (resumeAt === undefined || !this.open.hasRoom) return;
+    this.open.resumeAt = undefined;
+    this.scanned = resumeAt;
+    this.#knownMs = 0;
+    this.#target = undefined;
+  }
+}
+
+interface Put {
+  readonly point: OpenPoint;
+  readonly messages: number[];
+  readonly end: number;
+  readonly revived: boolean;
+}
+
+function remove(list: number[], value: number): void {
+  const at = list.indexOf(value);
+  if (at >= 0) list.splice(at, 1);
+}
