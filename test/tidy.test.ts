@@ -133,6 +133,17 @@ function linesWith(pattern: RegExp, allowed: RegExp): string[] {
     );
 }
 
+/** Takes away what imports none of the rest, again and again. What stays are the circles, and their importers. */
+function inCircles(arrows: Map<string, Set<string>>): string[] {
+  for (let before = -1; before !== arrows.size; ) {
+    before = arrows.size;
+    for (const [source, targets] of arrows) {
+      if (![...targets].some((target) => arrows.has(target))) arrows.delete(source);
+    }
+  }
+  return [...arrows.keys()];
+}
+
 /** The layer that a file of src belongs to. */
 function layerOf(path: string): string {
   const rest = path.replace(/^src\//, '');
@@ -212,14 +223,13 @@ test('no sub-folders import each other in a circle', () => {
     arrows.set(from, new Set([...(arrows.get(from) ?? []), ...targets]));
   }
   assert.ok(arrows.size > 30);
-  // Take away the folders that import none of the rest, again and again. What stays are the circles.
-  for (let before = -1; before !== arrows.size; ) {
-    before = arrows.size;
-    for (const [folder, targets] of arrows) {
-      if (![...targets].some((target) => arrows.has(target))) arrows.delete(folder);
-    }
-  }
-  assert.deepEqual([...arrows.keys()], []);
+  assert.deepEqual(inCircles(arrows), []);
+});
+
+test('the files that deliver messages import each other in no circle', () => {
+  const own = files.filter(({ path }) => path.startsWith('src/broker/consume/'));
+  assert.ok(own.length > 80);
+  assert.deepEqual(inCircles(new Map(own.map(({ path, imports }) => [path, new Set(imports)]))), []);
 });
 
 test('reserved names, the rule for names and the syntax of tags are spelt out only in src/protocol', () => {
@@ -285,10 +295,16 @@ test('every folder has an index.ts and a place among the layers', () => {
 });
 
 test('what reports on pops or intervenes in them asks their account, and no keeper', () => {
-  const insides = /\bpop\.(order|keys|checkPoints|queues|buffer|unstored)\b|\borders\.by|consume\/pop\/keys\//;
+  const insides = /\bpop\.(order|keys|jobs|queues|buffer|late)\b|\borders\.by|consume\/by-(key|queue)\//;
   // Besides consume/, these start, stop, save and copy the state.
   const owners = /^src\/broker\/(consume\/|cluster\/replication\/|state\/offset\/offset-limits|[\w-]+\.ts)/;
   assert.deepEqual(linesWith(insides, owners), []);
+});
+
+test('pops and receipts reach the keepers through the account', () => {
+  const keepers =
+    /\bpops?\.(jobs|buffer|late)\b|\borders?\.byQueue\b|\{[^}]*\b(jobs|buffer|late|byQueue)\b[^}]*\} = .*\.pop\b/;
+  assert.deepEqual(linesWith(keepers, /^src\/(?!broker\/consume\/(pop\/(?!pop-state)|retries\/))/), []);
 });
 
 test('nothing that must go is removed with rmSync, which fails on Windows (src/io/node-remove.ts)', () => {

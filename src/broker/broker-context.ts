@@ -44,7 +44,6 @@ import { PopReviveService } from './consume/unordered/revive/pop-revive-service.
 import { type ServerState, Watch } from './operate/diagnosis/watch.ts';
 import { DoubleWriteCheck } from './operate/doublewrite/double-write-check.ts';
 import { ScheduleMessageService } from './produce/schedule/schedule-message-service.ts';
-import { delayRetry } from './produce/send/retry-delay.ts';
 import { TimerMessageService } from './produce/timer/timer-message-service.ts';
 import { TransactionService } from './produce/transaction/transaction-service.ts';
 import { MessageRequestModeManager } from './state/assignment/message-request-mode-manager.ts';
@@ -302,15 +301,12 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     ...shared,
     timer,
     checkPoints: pop.revive,
+    jobs: pop.jobs,
     queues: pop.queues,
     leases: pop.leases,
     late: pop.late,
   });
-  const keptJobs = new KeptJobs({
-    ...shared,
-    pop,
-    delay: (copy, ms) => delayRetry({ ...shared, schedule, timer }, copy, ms),
-  });
+  const keptJobs = new KeptJobs({ ...shared, account: pop.account });
   for (const floor of [schedule, transactions, timer, revive, keptJobs, unread]) store.retention.addFloor(floor, true);
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const broadcasts = new BroadcastOffsetManager(config, clock, consumers, offsets);
@@ -323,7 +319,13 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     ...shared,
     fs,
     definitions,
-    keeping: new TopicKeeping({ ...shared, firstNeeded: (move) => keptJobs.firstNeeded(move) }),
+    keeping: new TopicKeeping({
+      ...shared,
+      firstNeeded(move) {
+        keptJobs.moveOutOf({ moves: [move] });
+        return keptJobs.firstNeeded(move);
+      },
+    }),
     keptJobs,
     mappings,
     peers,

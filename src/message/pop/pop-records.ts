@@ -101,7 +101,7 @@ export function batchAckUniqueId(ack: BatchAckMsg): string {
  * The key that matches acknowledgements to their check point. Unlike RocketMQ's, it has separators, so keys can't
  * collide.
  */
-export function mergeKey(of: PopCheckPoint | AckMsg): string {
+export function mergeKey(of: PopCheckPoint | AckMsg | Omit<AckMsg, 'ackOffset'>): string {
   // Keys are kept. `join` gives one flat string, whereas a template would keep a tree of its parts.
   return [of.topic, of.group, of.queueId, of.startOffset, longText(of.popTime), `${of.brokerName}`].join('@');
 }

@@ -41,6 +41,8 @@ export interface RetentionFloor {
    * not throw.
    */
   needed(removal: Removal): number;
+  /** Called after `needed` has kept a file, for an owner that can move what it needs elsewhere. @internal */
+  moveOutOf?(removal: Removal): void;
 }
 
 /** Called just before each removal, forced or not, and now and then for one that is due soon. It must not throw. */

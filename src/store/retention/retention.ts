@@ -157,7 +157,9 @@ export class Retention {
   async whoNeedsOlder(removal: Removal): Promise<string | undefined> {
     for (const floor of this.#olderReaders) {
       await floor.prepare?.(removal);
-      if (floor.needed(removal) > 0) return floor.name;
+      if (floor.needed(removal) <= 0) continue;
+      floor.moveOutOf?.(removal);
+      return floor.name;
     }
     return undefined;
   }
@@ -389,6 +391,7 @@ export class Retention {
     for (const floor of this.#floorsOf(removal.start, removal.end)) {
       const needed = floor.needed(removal);
       if (needed <= 0) continue;
+      floor.moveOutOf?.(removal);
       const amount = `${needed} of its ${floor.countsBytes ? 'bytes' : 'records'}`;
       if (!removal.forced) {
         this.obstacle = `${amount} are still needed by ${floor.name}`;

@@ -1,11 +1,19 @@
-// The account of unfinished messages. It passes each receipt to the keeper of its pop, and tells the rest of the broker
-// what is unfinished. Nothing outside consume/ knows the keepers.
+// The account of unfinished messages. It passes each pop and each receipt to the keeper of its order, and tells the rest
+// of the broker what is unfinished. No question changes anything.
 
 import { type Clock, isSlaveRole, sumBy, Waiter } from '../../../common/index.ts';
-import type { StoredMessage } from '../../../message/index.ts';
-import { normalTopicOf, POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
+import {
+  normalTopicOf,
+  POP_ORDER_REVIVE_QUEUE,
+  type PopCheckPoint,
+  type StoredMessage,
+} from '../../../message/index.ts';
 import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { FailingGroups } from '../../state/progress/failing-groups.ts';
+import type { KeyHead } from '../by-key/key-keeper.ts';
+import type { KeyQueue } from '../by-key/key-queue.ts';
+import type { SampledKey } from '../by-key/key-sample.ts';
 import {
   type Change,
   type Changed,
@@ -16,7 +24,20 @@ import {
   type Unfinished,
 } from '../popped/keeper.ts';
 import { MessageState } from '../popped/open-message.ts';
-import type { AccountDependencies, KeyedQueue, KeyHead, Lock, SampledKey, WaitingCopy } from './sources.ts';
+import type { ReadLock } from '../popped/read-lock.ts';
+import type { AccountRebuild } from '../unordered/account-rebuild.ts';
+import type { WaitingCopy } from '../unordered/job.ts';
+import type { JobKeeper } from '../unordered/job-keeper.ts';
+import type { LateResults } from '../unordered/late-results.ts';
+import { type AdoptionDependencies, adoptIfUnknown } from './adoption.ts';
+import { Handouts } from './handouts.ts';
+
+export interface AccountDependencies extends AdoptionDependencies {
+  readonly failing: FailingGroups;
+  readonly jobs: JobKeeper;
+  readonly late: LateResults;
+  readonly rebuild: AccountRebuild;
+}
 
 /** How a group stands in a queue that it pops. It is valid until the next `await`. */
 export interface QueueAccount {
@@ -43,34 +64,48 @@ export interface Outstanding {
 }
 
 export class Account {
+  /** What a pop asks and reports while it visits a queue. */
+  readonly handouts: Handouts;
   readonly #deps: AccountDependencies;
 
   constructor(deps: AccountDependencies) {
     this.#deps = deps;
+    this.handouts = new Handouts(deps);
   }
 
   /** Whether a receipt can be settled now. Otherwise the caller must go through `whenReady`. */
   isReady(receipt: Receipt): boolean {
-    const { pop } = this.#deps;
-    return !isOrdered(receipt) || (!pop.leases.mayAdopt(receipt.handle.popTime) && !this.#lockOf(receipt)?.isLocked);
+    const { leases } = this.#deps;
+    return !isOrdered(receipt) || (!leases.mayAdopt(receipt.handle.popTime) && !this.#lockOf(receipt)?.isLocked);
   }
 
   /** Calls `run` when no pop is reading the queue, and the delivery has been adopted if that is needed and safe. */
   whenReady(receipt: Receipt, offset: number, isLease: boolean, run: () => void): void {
     const lock = this.#lockOf(receipt);
     if (lock?.isLocked) lock.whenFree(() => this.whenReady(receipt, offset, isLease, run));
-    else this.#deps.adoptIfUnknown(receipt, offset, isLease, run);
+    else adoptIfUnknown(this.#deps, receipt, offset, isLease, run);
   }
 
-  acknowledge(receipt: Receipt, offsets: readonly number[]): string | undefined {
-    const { byQueue } = this.#deps.pop.order;
+  /** Without order, the answer must wait for the log. With `isBatch`, even one offset is stored as a batch. */
+  acknowledge(receipt: Receipt, offsets: readonly number[], isBatch?: boolean): string | undefined {
+    const { clock, failing, jobs, orders, queues } = this.#deps;
+    if (!isOrdered(receipt)) return jobs.acknowledge(receipt, offsets, isBatch);
     const keeper = this.#keeperOf(receipt);
-    const isUnknown = keeper === byQueue && byQueue.lastPop(receipt) === undefined;
+    const isUnknown = keeper === orders.byQueue && orders.byQueue.lastPop(receipt) === undefined;
     const provenEnd = isUnknown ? this.inheritedEnd(receipt) : undefined;
     const proven = provenEnd === undefined ? offsets : offsets.filter((offset) => offset < provenEnd);
     const fault = keeper.acknowledge(receipt, proven);
-    if (isOrdered(receipt) && fault === undefined) this.#deps.pop.queues.noteAcknowledged(receipt, proven);
-    return fault;
+    if (fault !== undefined) return fault;
+    const { group, queueId, topic } = receipt;
+    failing.acknowledged(topic, group, proven.length);
+    const queue = queues.find(topic, group, queueId);
+    if (queue !== undefined) queue.lastDoneMs = clock.now();
+    return undefined;
+  }
+
+  /** Acknowledges a job without order if that needs no record. Otherwise it returns false. */
+  acknowledgeInMemory(receipt: Receipt, offset: number): boolean {
+    return this.#deps.jobs.acknowledgeInMemory(receipt, [offset]);
   }
 
   /**
@@ -78,25 +113,37 @@ export class Account {
    * deletion has replaced since that pop. Returns the queue offset at which those messages end.
    */
   inheritedEnd({ group, handle: { popTime }, queueId, topic }: Receipt): number {
-    const { offsets, pop, store } = this.#deps;
+    const { leases, offsets, store } = this.#deps;
     if (popTime <= (offsets.starts.topicDeletedMs(group, topic) ?? 0)) return 0;
-    return store.offsetAtPosition(
-      topic,
-      queueId,
-      Math.min(pop.leases.inheritedTo, offsets.losses.reusedSince(popTime)),
-    );
+    return store.offsetAtPosition(topic, queueId, Math.min(leases.inheritedTo, offsets.losses.reusedSince(popTime)));
   }
 
-  change(change: Change): Changed | string {
+  /** Changes a job without order. Returns a promise if it has failed and may be copied, for which its message is read. */
+  change(change: Change): Changed | string | Promise<Changed | string> {
+    return this.#deps.jobs.changeOrCopy(change);
+  }
+
+  changeInOrder(change: Change): Changed | string {
     const { clock, offsets } = this.#deps;
     const { group, invisibleTimeMs, offset, queueId, topic } = change;
-    if (
-      isOrdered(change) &&
-      (offset < offsets.query(group, topic, queueId) || offsets.hasReset(group, topic, queueId))
-    ) {
+    if (offset < offsets.query(group, topic, queueId) || offsets.hasReset(group, topic, queueId)) {
       return changedInOrder(change, 'stale', clock.now() + invisibleTimeMs);
     }
     return this.#keeperOf(change).change(change);
+  }
+
+  /** Returns the check point of a lease without order if its time is over. A repeated change means the latest lease. */
+  overdueLease(change: Change): PopCheckPoint | undefined {
+    const { clock, jobs } = this.#deps;
+    const { invisibleTimeMs, popTime } = jobs.latestHandle(change);
+    if (clock.now() < popTime + invisibleTimeMs) return undefined;
+    return jobs.checkPointOf(change, change.offset, { popTime, invisibleTimeMs, isLease: true });
+  }
+
+  /** Notes that the message of an expired lease has never reached its handler, so that its retry counts no attempt. */
+  reportUnseen(change: Change): void {
+    const { jobs, late } = this.#deps;
+    late.report({ ...change, handle: jobs.latestHandle(change) }, change.offset, 'unseen');
   }
 
   /** Ends an ordered message on the broker's own behalf. Resolves to false if it is no longer delivered and unfinished. */
@@ -111,22 +158,22 @@ export class Account {
 
   /** Returns undefined if nothing is known about pops of the queue. */
   orderOf(queue: GroupQueue): QueueAccount['order'] | undefined {
-    const { keys, order, queues } = this.#deps.pop;
+    const { keys, orders, queues } = this.#deps;
     if (keys.current(queue) !== undefined) return 'key';
-    if (order.byQueue.lastPop(queue) !== undefined) return 'queue';
+    if (orders.byQueue.lastPop(queue) !== undefined) return 'queue';
     return queues.find(queue.topic, queue.group, queue.queueId) && 'none';
   }
 
   /** Works like `orderOf`, but also returns undefined while a reset is pending. */
   of(queue: GroupQueue): QueueAccount | undefined {
-    const { offsets, pop } = this.#deps;
+    const { jobs, keys: byKey, offsets, orders, queues } = this.#deps;
     const { group, queueId, topic } = queue;
     const order = this.orderOf(queue);
     if (order === undefined || offsets.hasReset(group, topic, queueId)) return undefined;
-    const popped = pop.queues.find(topic, group, queueId);
-    const keys = pop.keys.current(queue);
+    const popped = queues.find(topic, group, queueId);
+    const keys = byKey.current(queue);
     const committed = offsets.query(group, topic, queueId);
-    const all = order === 'none' ? [] : { queue: pop.order.byQueue, key: pop.keys }[order].list(queue);
+    const all = order === 'none' ? [] : { queue: orders.byQueue, key: byKey }[order].list(queue);
     // A pulling member or a tool may have moved the offset past the last pop.
     const ordered = order === 'queue' ? all.filter(({ offset }) => offset >= committed) : all;
     if (order === 'queue' && popped === undefined && ordered.length === 0) return undefined;
@@ -134,18 +181,18 @@ export class Account {
       order,
       // Without an order the list can be long, and most callers don't need it.
       get unfinished() {
-        return order === 'none' ? pop.checkPoints.list(queue) : ordered;
+        return order === 'none' ? jobs.list(queue) : ordered;
       },
-      readTo: keys?.scanned ?? Math.max(popped?.latest ?? -1, pop.order.byQueue.lastPop(queue)?.end ?? 0),
+      readTo: keys?.scanned ?? Math.max(popped?.latest ?? -1, orders.byQueue.lastPop(queue)?.end ?? 0),
       isFull: keys?.isFull ?? false,
       usedMs: popped?.usedMs ?? 0,
-      newestDoneSinceMs: popped?.open.newestDoneSinceMs ?? 0,
+      newestDoneSinceMs: popped?.newestDoneSinceMs ?? 0,
     };
   }
 
   /** Until this is true, `outstanding` may lack messages. A slave keeps no account. */
   get isKnown(): boolean {
-    return this.#deps.pop.rebuild.isKnown;
+    return this.#deps.rebuild.isKnown;
   }
 
   /** Whether this is a master that has yet to rebuild its account. */
@@ -155,9 +202,9 @@ export class Account {
 
   /** Waits for the end of a rebuild, but at most for `limitMs`. */
   async rebuilt(clock: Clock, limitMs: number): Promise<void> {
-    if (!this.#deps.pop.rebuild.isUnderway) return;
+    if (!this.#deps.rebuild.isUnderway) return;
     const waiter = new Waiter(clock);
-    const stopListening = this.#deps.pop.rebuild.whenDone(() => waiter.wakeAll());
+    const stopListening = this.#deps.rebuild.whenDone(() => waiter.wakeAll());
     await waiter.sleep(limitMs);
     stopListening();
   }
@@ -167,10 +214,10 @@ export class Account {
    * are left out: after a crash or a reset, the group's offset may stand before a message that has a check point.
    */
   outstanding(queue: GroupQueue, unreadFrom: number): Outstanding {
-    const { pop, store } = this.#deps;
+    const { jobs, store } = this.#deps;
     const { group, queueId, topic } = queue;
-    const popped = pop.checkPoints.list(queue).filter(({ offset }) => offset < unreadFrom);
-    const copies = pop.copies.list(queue);
+    const popped = jobs.list(queue).filter(({ offset }) => offset < unreadFrom);
+    const copies = jobs.copies(queue);
     // A retry that has just been stored is not in its queue yet.
     const isRetry = isRetryTopic(topic) && normalTopicOf(topic, group) !== topic;
     const arriving = isRetry
@@ -182,48 +229,53 @@ export class Account {
   }
 
   /** Whether any popped message of the queue is unfinished. */
-  hasPopped({ group, queueId, topic }: GroupQueue): boolean {
-    const queue = this.#deps.pop.queues.find(topic, group, queueId);
-    return queue !== undefined && queue.inFlight + queue.open.size > 0;
+  hasPopped(queue: GroupQueue): boolean {
+    const { orders, queues } = this.#deps;
+    const popped = queues.find(queue.topic, queue.group, queue.queueId);
+    return popped !== undefined && popped.jobs.size + orders.byQueue.list(queue).length > 0;
+  }
+
+  /** Returns the newest entry of a message that was popped without order. */
+  jobAt({ group, queueId, topic }: GroupQueue, offset: number): Unfinished | undefined {
+    return this.#deps.queues.find(topic, group, queueId)?.jobs.all(offset)[0]?.at(offset);
   }
 
   /** Whether a group has acknowledged a message in any queue of a topic since a time. */
   hasAcknowledged(topic: string, group: string, sinceMs: number): boolean {
-    return this.#deps.pop.queues.hasAcknowledged(topic, group, sinceMs);
+    return this.#deps.queues.hasAcknowledged(topic, group, sinceMs);
   }
 
   /** Returns when a consumer last said that it has no free slot. */
   busyMs(topic: string, group: string): number {
-    return this.#deps.pop.queues.find(topic, group, 0)?.busyMs ?? 0;
+    return this.#deps.queues.find(topic, group, 0)?.busyMs ?? 0;
   }
 
   sampledKeys(topic: string, group: string): SampledKey[] | undefined {
-    return this.#deps.pop.keys.current({ topic, group, queueId: 0 })?.table.sample.list(this.#deps.clock.now());
+    return this.#deps.keys.current({ topic, group, queueId: 0 })?.table.sample.list(this.#deps.clock.now());
   }
 
   /** For OwedMessages: a group that is ordered by key has also finished messages beyond its offset. */
-  scannedKeys(queue: GroupQueue): Pick<KeyedQueue, 'scanned' | 'unfinishedBetween'> | undefined {
-    return this.#deps.pop.keys.current(queue);
+  scannedKeys(queue: GroupQueue): Pick<KeyQueue, 'scanned' | 'unfinishedBetween'> | undefined {
+    return this.#deps.keys.current(queue);
   }
 
   /** Returns undefined unless the group is ordered by key, and has scanned the message or an unfinished one of its key. */
   keyHeadOf(group: string, message: StoredMessage): KeyHead | 'finished' | undefined {
-    return this.#deps.pop.keys.headBefore(group, message);
+    return this.#deps.keys.headBefore(group, message);
   }
 
-  #lockOf(queue: GroupQueue): Lock | undefined {
-    const { order, queues } = this.#deps.pop;
-    const table = order.byKey.peek(queue)?.table;
+  #lockOf(queue: GroupQueue): ReadLock | undefined {
+    const { orders, queues } = this.#deps;
+    const table = orders.byKey.peek(queue)?.table;
     return table?.isLocked ? table : queues.find(queue.topic, queue.group, queue.queueId);
   }
 
-  /** After a change of the group's order, a receipt may be from under the former one. */
+  /** After a change of the group's order, an ordered receipt may be from under the former one. */
   #keeperOf(receipt: Receipt): Keeper<never> {
-    const { groups, pop } = this.#deps;
-    const { byKey, byQueue } = pop.order;
-    if (!isOrdered(receipt)) return pop.checkPoints;
+    const { groups, keys, orders } = this.#deps;
+    const { byKey, byQueue } = orders;
     if (byQueue.lastPop(receipt) !== undefined) return byQueue;
-    return byKey.peek(receipt) || isOrderedByKey(groups.find(receipt.group)) ? pop.keys : byQueue;
+    return byKey.peek(receipt) || isOrderedByKey(groups.find(receipt.group)) ? keys : byQueue;
   }
 }
 

@@ -4,17 +4,30 @@
 // reset, or this broker has itself delivered from the key or the queue. A handle proves nothing about other queues,
 // because a master of release 0.6 did not wait for them. So a key with a predecessor there repeats its tail instead.
 
-import { errorText, TimeSlice } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, TimeSlice } from '../../../common/index.ts';
 import { isOrderedByKey, isRetryTopic } from '../../../protocol/index.ts';
+import type { MessageStore } from '../../../store/index.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
 import { placeOf } from '../../state/offset/group-history.ts';
+import type { InheritedKeys } from '../by-key/inherited-keys.ts';
+import type { KeyKeeper } from '../by-key/key-keeper.ts';
 import type { KeyQueue } from '../by-key/key-queue.ts';
-import type { PopState, PopStateDependencies } from '../pop/pop-state.ts';
 import type { Receipt } from '../popped/keeper.ts';
+import type { Leases } from '../popped/leases.ts';
 import { messageInQueue } from '../popped/message-in-queue.ts';
 import type { PopQueue } from '../unordered/pop-queue.ts';
+import type { PopQueues } from '../unordered/pop-queues.ts';
+import type { QueueLevelConsumerManager } from './queue-level-consumer-manager.ts';
 
-export type OrderContext = PopStateDependencies & { readonly pop: PopState };
+export interface AdoptionDependencies extends BaseDependencies, ConsumptionTables {
+  readonly store: MessageStore;
+  readonly inherited: InheritedKeys;
+  readonly keys: KeyKeeper;
+  readonly leases: Leases;
+  readonly orders: QueueLevelConsumerManager;
+  readonly queues: PopQueues;
+}
 
 /** A message that is further ahead of the known state is not adopted. */
 const MAX_AHEAD = 50_000;
@@ -23,83 +36,83 @@ const READ_BYTES = 256 * 1024;
 
 /** Calls `run` when the delivery has been adopted, if that is needed and safe. No pop may be reading the queue. */
 export function adoptIfUnknown(
-  context: OrderContext,
+  deps: AdoptionDependencies,
   receipt: Receipt,
   offset: number,
   isLease: boolean,
   run: () => void,
 ): void {
-  const { groups, logger, pop } = context;
+  const { groups, leases, logger, orders, queues } = deps;
   const { group, handle, queueId, topic } = receipt;
-  if (!pop.leases.mayAdopt(handle.popTime) || !groups.has(group) || !isUnknown(context, receipt, offset, isLease)) {
+  if (!leases.mayAdopt(handle.popTime) || !groups.has(group) || !isUnknown(deps, receipt, offset, isLease)) {
     return run();
   }
-  const queue = pop.queues.of(topic, group, queueId);
+  const queue = queues.of(topic, group, queueId);
   if (queue.committed < 0) queue.commit(offset);
-  const keys = isByKey(context, receipt) ? pop.order.byKey.of(queue, queue.committed) : undefined;
+  const keys = isByKey(deps, receipt) ? orders.byKey.of(queue, queue.committed) : undefined;
   const lock = keys?.table ?? queue;
-  if (!lock.tryLock()) return lock.whenFree(() => adoptIfUnknown(context, receipt, offset, isLease, run));
-  void adopt(context, queue, keys, offset, handle.popTime)
+  if (!lock.tryLock()) return lock.whenFree(() => adoptIfUnknown(deps, receipt, offset, isLease, run));
+  void adopt(deps, queue, keys, offset, handle.popTime)
     .finally(run)
     .catch((error: unknown) => logger.warn(`a pop of ${group} from ${topic} is not adopted: ${errorText(error)}`))
     .finally(() => lock.unlock());
 }
 
-function isByKey({ groups }: OrderContext, { group, topic }: Receipt): boolean {
+function isByKey({ groups }: AdoptionDependencies, { group, topic }: Receipt): boolean {
   return isRetryTopic(topic) || isOrderedByKey(groups.find(group));
 }
 
-function isUnknown(context: OrderContext, receipt: Receipt, offset: number, isLease: boolean): boolean {
-  const { offsets, pop, store } = context;
+function isUnknown(deps: AdoptionDependencies, receipt: Receipt, offset: number, isLease: boolean): boolean {
+  const { offsets, orders, store } = deps;
   const { group, queueId, topic } = receipt;
   const { popTime } = receipt.handle;
   const committed = offsets.query(group, topic, queueId);
   const isNext = offset === Math.max(committed, store.minOffsetInQueue(topic, queueId));
-  const last = pop.order.byQueue.lastPop(receipt)?.handout;
+  const last = orders.byQueue.lastPop(receipt)?.handout;
   if (offset < committed || (committed < 0 && !isNext) || (last?.popTime ?? 0) >= popTime) return false;
   const { steps } = offsets.history.of(placeOf(group, topic, queueId)[0]);
   const isReset = steps.some(({ atMs, from }) => from !== undefined && atMs >= popTime);
   if (isReset || offsets.hasReset(group, topic, queueId) || popTime < offsets.starts.deletedMs(group)) return false;
-  const keys = pop.order.byKey.peek(receipt);
-  if (isByKey(context, receipt)) return (keys?.deliveredAt(offset)?.popTime ?? 0) < popTime;
+  const keys = orders.byKey.peek(receipt);
+  if (isByKey(deps, receipt)) return (keys?.deliveredAt(offset)?.popTime ?? 0) < popTime;
   // The handle of a batch says nothing about the messages before it, but a lease is one message.
   return keys === undefined && (last?.isLease === true || (isLease && isNext));
 }
 
 async function adopt(
-  context: OrderContext,
+  deps: AdoptionDependencies,
   queue: PopQueue,
   keys: KeyQueue | undefined,
   offset: number,
   popTime: number,
 ): Promise<void> {
-  const { pop, store } = context;
+  const { inherited, keys: keeper, leases, orders, store } = deps;
   const { generation, group, queueId, topic } = queue;
   const message = await messageInQueue(store, queue, offset);
   if (message === undefined || queue.generation !== generation || queue.hasReset) return;
-  if (message.physicalOffset >= pop.leases.inheritedTo || message.storeTimestamp > popTime) return;
+  if (message.physicalOffset >= leases.inheritedTo || message.storeTimestamp > popTime) return;
   const handout = { popTime, invisibleTimeMs: 1, isLease: true };
   if (keys === undefined) {
-    pop.order.byQueue.take({ group, queueId, topic, offsets: [offset] }, handout);
+    orders.byQueue.take({ group, queueId, topic, offsets: [offset] }, handout);
     return queue.commit(offset);
   }
-  if (await pop.inherited.hasPredecessor(keys, message)) return;
-  if (!(await scanTo(context, queue, keys, offset))) return;
+  if (await inherited.hasPredecessor(keys, message)) return;
+  if (!(await scanTo(deps, queue, keys, offset))) return;
   const name = keys.nameOf(message.queueOffset, message.properties);
   const key = keys.find(name);
   if (key === undefined || key.popTime > popTime || key.last < offset) return;
   for (let one = keys.table.siblingsOf(name || keys.keyless); one !== undefined; one = one.sibling) {
     if (one.holder !== undefined || (one.queue.isRetry && !keys.isRetry)) return;
   }
-  if (keys.skipTo(key, message)) pop.keys.take(key, handout);
-  pop.order.byQueue.remove(queue);
-  pop.keys.changed(keys);
+  if (keys.skipTo(key, message)) keeper.take(key, handout);
+  orders.byQueue.remove(queue);
+  keeper.changed(keys);
 }
 
 /** Returns false if the state does not describe the queue, or was replaced meanwhile. */
-async function scanTo(context: OrderContext, queue: PopQueue, keys: KeyQueue, offset: number): Promise<boolean> {
-  const { clock, pop, store } = context;
-  const isCurrent = (): boolean => pop.order.byKey.peek(queue) === keys && queue.committed === keys.lowest;
+async function scanTo(deps: AdoptionDependencies, queue: PopQueue, keys: KeyQueue, offset: number): Promise<boolean> {
+  const { clock, keys: keeper, orders, store } = deps;
+  const isCurrent = (): boolean => orders.byKey.peek(queue) === keys && queue.committed === keys.lowest;
   if (offset - keys.scanned > MAX_AHEAD) return false;
   if (!keys.isVerified) {
     const marked = await messageInQueue(store, queue, keys.markOffset);
@@ -115,7 +128,7 @@ async function scanTo(context: OrderContext, queue: PopQueue, keys: KeyQueue, of
     if (!isCurrent() || result.nextBeginOffset <= keys.scanned) return false;
     const refused = messages.find((one) => !keys.scan(keys.nameOf(one.queueOffset, one.properties), one));
     keys.scanned = refused?.queueOffset ?? result.nextBeginOffset;
-    pop.keys.commit(keys);
+    keeper.commit(keys);
   }
   return isCurrent();
 }

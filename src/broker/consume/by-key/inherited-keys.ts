@@ -5,21 +5,38 @@
 //   queue 0   paid               is repeated, because its acknowledgement was not saved
 //   queue 1         shipped ✓    is reopened, and follows it
 
-import { endsWithin, errorText, getOrCreate, type Timer, TimeSlice } from '../../../common/index.ts';
+import {
+  type BaseDependencies,
+  type Clock,
+  endsWithin,
+  errorText,
+  getOrCreate,
+  type Timer,
+  TimeSlice,
+} from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
+import type { MessageStore } from '../../../store/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
 import { placeOf } from '../../state/offset/group-history.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import type { OrderContext } from '../account/adoption.ts';
-import { ADOPTION_MS } from '../popped/leases.ts';
+import { shardingKeyOf } from '../popped/key-names.ts';
+import { ADOPTION_MS, type Leases } from '../popped/leases.ts';
 import { messageInQueue } from '../popped/message-in-queue.ts';
-import { type KeyQueue, type KeyTail, shardingKeyOf } from './key-queue.ts';
-import type { KeyTable } from './key-table.ts';
+import type { KeyKeeper } from './key-keeper.ts';
+import type { KeyQueue, KeyTail, TopicKeys } from './key-queue.ts';
 
 /** A topic's queues share this many messages to read, both before and after their saved state. */
 const MAX_READ = 200_000;
 /** Pops wait at most this long for the search. */
 const MAX_SEARCH_MS = 5000;
+
+interface Dependencies extends BaseDependencies, ConsumptionTables {
+  readonly peerClock: Clock;
+  readonly store: MessageStore;
+  readonly keys: KeyKeeper;
+  readonly leases: Leases;
+}
 
 type GroupTopic = Omit<GroupQueue, 'queueId'>;
 
@@ -32,13 +49,13 @@ interface Inheritance extends GroupQueue {
 }
 
 export class InheritedKeys {
-  readonly #deps: OrderContext;
-  #searched = new WeakSet<KeyTable>();
+  readonly #deps: Dependencies;
+  #searched = new WeakSet<TopicKeys>();
   /** These are dropped when no handle can be adopted any more. */
-  readonly #tables = new Map<KeyTable, Inheritance[]>();
+  readonly #tables = new Map<TopicKeys, Inheritance[]>();
   #timer: Timer | undefined;
 
-  constructor(deps: OrderContext) {
+  constructor(deps: Dependencies) {
     this.#deps = deps;
   }
 
@@ -56,9 +73,9 @@ export class InheritedKeys {
   }
 
   /** Must be called before each pop takes from a table. The first call may lock the table for a while. */
-  reopenOnce(table: KeyTable, { group, topic }: GroupTopic): void {
-    const { logger, peerClock, pop } = this.#deps;
-    if (!pop.leases.mayLackPops || this.#searched.has(table) || table.isLocked) return;
+  reopenOnce(table: TopicKeys, { group, topic }: GroupTopic): void {
+    const { leases, logger, peerClock } = this.#deps;
+    if (!leases.mayLackPops || this.#searched.has(table) || table.isLocked) return;
     const searched = this.#searched.add(table);
     if (!this.#isMerged({ group, topic }) || !table.tryLock()) return;
     const { generation } = table;
@@ -74,11 +91,11 @@ export class InheritedKeys {
     });
   }
 
-  async #reopen(table: KeyTable, place: GroupTopic, isWanted: () => boolean): Promise<void> {
-    const { pop, store } = this.#deps;
+  async #reopen(table: TopicKeys, place: GroupTopic, isWanted: () => boolean): Promise<void> {
+    const { keys, leases, store } = this.#deps;
     const all = this.#of(table, place);
     const queues = [...table.queues].filter(({ isRetry }) => !isRetry);
-    let oldest = pop.leases.inheritedTo;
+    let oldest = leases.inheritedTo;
     for (const queue of queues) {
       const first = Math.max(queue.lowest, store.minOffsetInQueue(queue.topic, queue.queueId));
       oldest = Math.min(oldest, (await messageInQueue(store, queue, first))?.physicalOffset ?? oldest);
@@ -89,9 +106,9 @@ export class InheritedKeys {
       const { tails, isLimited } = await this.#tailsIn(queue, others, oldest, isWanted);
       if (isLimited) isWhole = false;
       if (!isWanted()) return;
-      if (tails.size === 0 || pop.keys.current(queue) !== queue) continue;
+      if (tails.size === 0 || keys.current(queue) !== queue) continue;
       const hasRoom = [...tails].every(([name, tail]) => queue.reopen(name, tail));
-      pop.keys.commit(queue);
+      keys.commit(queue);
       if (!hasRoom) throw new Error(`queue ${queue.queueId} has too many open keys`);
     }
     if (!isWhole) throw new Error(`only ${MAX_READ} messages were searched`);
@@ -104,9 +121,9 @@ export class InheritedKeys {
     oldest: number,
     isWanted: () => boolean,
   ): Promise<{ tails: Map<string, KeyTail>; isLimited: boolean }> {
-    const { clock, pop, store } = this.#deps;
+    const { clock, leases, store } = this.#deps;
     const { queueId, topic } = queue;
-    const to = Math.min(queue.scanned, this.#offsetAt(queue, pop.leases.inheritedTo));
+    const to = Math.min(queue.scanned, this.#offsetAt(queue, leases.inheritedTo));
     const first = Math.max(this.#offsetAt(queue, oldest), this.#skippedTo(queue));
     const from = Math.max(first, to - shareOf(others.length + 1));
     let isLimited = from > first;
@@ -160,11 +177,11 @@ export class InheritedKeys {
     return end <= readLimit;
   }
 
-  #of(table: KeyTable, { group, topic }: GroupTopic): Inheritance[] {
-    const { clock, offsets, pop, store, topics } = this.#deps;
+  #of(table: TopicKeys, { group, topic }: GroupTopic): Inheritance[] {
+    const { clock, offsets, store, topics } = this.#deps;
     const length = topics.select(topic)?.readQueueNums ?? 0;
     const inheritanceOf = (queueId: number): Inheritance => {
-      const keys = pop.keys.current({ group, queueId, topic });
+      const keys = this.#deps.keys.current({ group, queueId, topic });
       const firsts = new Map(keys?.open.items.map(({ name, offset }) => [name, offset]));
       const readTo = Math.max(
         keys?.scanned ?? offsets.query(group, topic, queueId),

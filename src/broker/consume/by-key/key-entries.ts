@@ -3,9 +3,11 @@
 import { GantryError, type JsonObject, type PrettyBean } from '../../../common/index.ts';
 import { readInteger, readList } from '../../base/json-fields.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import { MAX_NAME_BYTES } from '../popped/key-names.ts';
 import { MessageState } from '../popped/open-message.ts';
+import type { QueueKey } from './key-queue.ts';
 import { type KeyQueue, MAX_OPEN_KEYS } from './key-queue.ts';
-import { MAX_NAME_BYTES, OpenKey } from './open-key.ts';
+import { OpenKey } from './open-key.ts';
 import { PackedRows } from './packed-rows.ts';
 
 /** The different last errors of a queue are saved up to this many characters. Further ones stay in memory only. */
@@ -81,7 +83,7 @@ export function readEntry(queue: KeyQueue, json: JsonObject): void {
   if (queue.open.size !== readInteger(json, 'open')) throw invalid(queue.id, 'another number of keys than it states');
 }
 
-function readKey(queue: KeyQueue, reader: PackedRows, errors: ReadonlyArray<string | undefined>): OpenKey | undefined {
+function readKey(queue: KeyQueue, reader: PackedRows, errors: ReadonlyArray<string | undefined>): QueueKey | undefined {
   const { bytes, row } = reader;
   if (!reader.read() || queue.open.size >= MAX_OPEN_KEYS) return undefined;
   const start = reader.at;

@@ -5,18 +5,35 @@ import type { StoredMessage } from '../../../message/index.ts';
 import { isOrderedByKey } from '../../../protocol/index.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import type { KeyHead } from '../account/sources.ts';
-import { type Change, type Changed, changedInOrder, type Keeper, type Receipt } from '../popped/keeper.ts';
+import {
+  type Change,
+  type Changed,
+  changedInOrder,
+  type Keeper,
+  type Receipt,
+  type Unfinished,
+} from '../popped/keeper.ts';
 import { type Handout, MessageState } from '../popped/open-message.ts';
-import type { PopQueues } from '../unordered/pop-queues.ts';
 import type { KeyOrders } from './key-orders.ts';
-import type { KeyQueue } from './key-queue.ts';
+import type { KeyQueue, QueueKey } from './key-queue.ts';
 import { headOf } from './key-table.ts';
-import type { OpenKey } from './open-key.ts';
+
+/** The group's offset in a queue. */
+interface QueueOffset {
+  readonly committed: number;
+  readonly hasReset: boolean;
+  commit(offset: number): void;
+}
+
+/** The message that holds up a key. At least `ahead` messages come before the one that was asked about. */
+export interface KeyHead {
+  readonly head: Unfinished & { readonly queue: GroupQueue };
+  readonly ahead: number;
+}
 
 interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
   readonly clock: Clock;
-  readonly queues: PopQueues;
+  readonly queues: { of(topic: string, group: string, queueId: number): QueueOffset };
   readonly tables: KeyOrders;
 }
 
@@ -24,7 +41,7 @@ interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
  * Apart from `matchesOffsets`, `headBefore`, `take` and `list`, its methods may be called only while no pop is reading the
  * table.
  */
-export class KeyKeeper implements Keeper<OpenKey> {
+export class KeyKeeper implements Keeper<QueueKey> {
   readonly #deps: Dependencies;
   #isCommitting = false;
 
@@ -69,7 +86,7 @@ export class KeyKeeper implements Keeper<OpenKey> {
     return { head, ahead: 1 + (head.later?.filter((value, at) => at % 2 === 1 && value < rank).length ?? 0) };
   }
 
-  take(key: OpenKey, handout: Handout): undefined {
+  take(key: QueueKey, handout: Handout): undefined {
     key.queue.deliver(key, handout);
   }
 
@@ -93,7 +110,7 @@ export class KeyKeeper implements Keeper<OpenKey> {
     return changedInOrder(change, outcome, dueMs);
   }
 
-  list(place: GroupQueue): readonly OpenKey[] {
+  list(place: GroupQueue): readonly QueueKey[] {
     return this.current(place)?.open.items ?? [];
   }
 

@@ -17,7 +17,7 @@ import { KeyedManager } from '../../base/entry-table.ts';
 import { readTable } from '../../base/json-fields.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { entryOf, queueOfEntry, readEntry } from './key-entries.ts';
-import type { KeyLimits } from './key-queue.ts';
+import type { KeyLimits, TopicKeys } from './key-queue.ts';
 import { KEY_LIMITS, KeyQueue } from './key-queue.ts';
 import { KeyTable } from './key-table.ts';
 
@@ -30,7 +30,7 @@ export class KeyOrders extends KeyedManager {
   readonly #byId = new Map<string, KeyQueue>();
   /** The same by topic, group and queue id, because building an id is costly. */
   readonly #byName = new Map<string, Map<string, Array<KeyQueue | undefined>>>();
-  readonly #tables = new Map<string, KeyTable>();
+  readonly #tables = new Map<string, TopicKeys>();
   readonly #wake: (queue: KeyQueue) => void;
   #isStopped = false;
 
@@ -82,7 +82,7 @@ export class KeyOrders extends KeyedManager {
   }
 
   /** Wakes the pops of `queuesToWake`, and again when the next hidden key is due. An early timer is left to fire. */
-  watch(table: KeyTable): void {
+  watch(table: TopicKeys): void {
     const { clock } = this.deps;
     for (const queue of table.queuesToWake) {
       table.queuesToWake.delete(queue);
@@ -156,7 +156,7 @@ export class KeyOrders extends KeyedManager {
   }
 
   #add(place: GroupQueue, scanned: number): KeyQueue {
-    const table = getOrCreate(this.#tables, tableId(place), () => new KeyTable(this.deps.failStop));
+    const table = getOrCreate(this.#tables, tableId(place), () => new KeyTable<KeyQueue>(this.deps.failStop));
     const queue = new KeyQueue(table, place, scanned, this.limits);
     this.#byId.set(queue.id, queue);
     innerList(innerMap(this.#byName, place.topic), place.group)[place.queueId] = queue;

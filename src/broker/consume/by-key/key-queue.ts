@@ -14,11 +14,12 @@ import { isRetryTopic } from '../../../protocol/index.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { OrderInfo } from '../by-queue/order-info.ts';
 import { keylessName } from '../popped/keeper.ts';
+import { GO_KEY_PROPERTY, keyName } from '../popped/key-names.ts';
 import type { ChangeOutcome, ChangeReason, Handout } from '../popped/open-message.ts';
 import { MessageState } from '../popped/open-message.ts';
 import { Heap } from './heap.ts';
 import type { KeyTable } from './key-table.ts';
-import { keyName, type Line, OpenKey, UNKNOWN_RANK } from './open-key.ts';
+import { type Line, OpenKey, UNKNOWN_RANK } from './open-key.ts';
 
 export interface KeyLimits {
   /** With this many open keys in a queue, the scan waits. A queue's state is saved and copied in one piece. */
@@ -30,13 +31,14 @@ export interface KeyLimits {
 
 export const MAX_OPEN_KEYS = 10_000;
 export const KEY_LIMITS: KeyLimits = { openKeys: MAX_OPEN_KEYS, cachedOfKey: 1024, cached: 65_536 };
-/** Go's remoting client sets this in place of __SHARDINGKEY. */
-export const GO_KEY_PROPERTY = 'SHARDING_KEY';
 /** The copy of a waiting message says when it is due, and which queue it holds back if it holds back no key. */
 export const DUE_PROPERTY = 'GANTRY_DUE_MS';
 export const HELD_QUEUE_PROPERTY = 'GANTRY_HELD_QUEUE';
 /** No log is this long. */
 const RETRY_HEAD_START = 2 ** 52;
+
+export type QueueKey = OpenKey<KeyQueue>;
+export type TopicKeys = KeyTable<KeyQueue>;
 
 /** A message that a scan or a search has read. */
 export interface KeyedMessage {
@@ -55,7 +57,7 @@ export interface KeyTail {
 }
 
 export class KeyQueue {
-  readonly table: KeyTable;
+  readonly table: TopicKeys;
   readonly topic: string;
   readonly group: string;
   readonly queueId: number;
@@ -77,21 +79,21 @@ export class KeyQueue {
   newNamesFrom: number | undefined = undefined;
   /** The last pop from when the group was ordered by queue. Its attempts still count. */
   before: OrderInfo | undefined = undefined;
-  readonly open: Heap<'openAt', OpenKey> = new Heap('openAt', offsetOf);
+  readonly open: Heap<'openAt', QueueKey> = new Heap('openAt', offsetOf);
   /** The keys whose rank a search has to find. */
-  readonly searching: Heap<'searchAt', OpenKey> = new Heap('searchAt', offsetOf);
+  readonly searching: Heap<'searchAt', QueueKey> = new Heap('searchAt', offsetOf);
   /** The ready keys: before their first attempt, and after one. */
-  readonly fresh: Line = new Heap('lineAt', ({ rank }: OpenKey) => rank);
-  readonly due: Line = new Heap('lineAt', ({ dueMs }: OpenKey) => dueMs);
+  readonly fresh: Line<KeyQueue> = new Heap('lineAt', ({ rank }: QueueKey) => rank);
+  readonly due: Line<KeyQueue> = new Heap('lineAt', ({ dueMs }: QueueKey) => dueMs);
   readonly #limits: KeyLimits;
   /** The keys whose first message has been delivered, by its offset. */
-  readonly #delivered = new Map<number, OpenKey>();
-  readonly #withGaps = new Set<OpenKey>();
+  readonly #delivered = new Map<number, QueueKey>();
+  readonly #withGaps = new Set<QueueKey>();
   #cached = 0;
   /** The saved chain of messages without a key. Release 0.6 has put Go's keys there, and later ones must not pass them. */
-  #savedKeyless: OpenKey | undefined;
+  #savedKeyless: QueueKey | undefined;
 
-  constructor(table: KeyTable, { group, queueId, topic }: GroupQueue, scanned: number, limits: KeyLimits) {
+  constructor(table: TopicKeys, { group, queueId, topic }: GroupQueue, scanned: number, limits: KeyLimits) {
     this.table = table;
     this.topic = topic;
     this.group = group;
@@ -131,14 +133,14 @@ export class KeyQueue {
     return keyName(properties.get(PropertyName.SHARDING_KEY) ?? '');
   }
 
-  find(name: string): OpenKey | undefined {
+  find(name: string): QueueKey | undefined {
     let key = this.table.siblingsOf(name || this.keyless);
     while (key !== undefined && key.queue !== this) key = key.sibling;
     return key;
   }
 
   /** Returns the key whose first message is at an offset and has been delivered. */
-  deliveredAt(offset: number): OpenKey | undefined {
+  deliveredAt(offset: number): QueueKey | undefined {
     return this.#delivered.get(offset);
   }
 
@@ -158,7 +160,7 @@ export class KeyQueue {
   // --- Reading the queue
 
   /** Notes the next message of the scan. Returns undefined if there is no room for its key. */
-  scan(name: string, message: KeyedMessage): OpenKey | undefined {
+  scan(name: string, message: KeyedMessage): QueueKey | undefined {
     const offset = message.queueOffset;
     const rank = this.rankOf(message.physicalOffset);
     let key = this.find(name);
@@ -167,7 +169,7 @@ export class KeyQueue {
         mark('the scan of a queue waits for room among its keys');
         return undefined;
       }
-      key = new OpenKey(this, name, offset);
+      key = new OpenKey<KeyQueue>(this, name, offset);
       this.table.link(key);
       this.#begin(key, offset, rank);
     } else if (offset > key.last) {
@@ -191,7 +193,7 @@ export class KeyQueue {
 
   /** Takes the result of a search, which has read all wanted messages from `from` up to, but not including, `to`. */
   searched(from: number, to: number, found: ReadonlyArray<KeyedMessage & { readonly name: string }>): void {
-    const overflowing = new Set<OpenKey>();
+    const overflowing = new Set<QueueKey>();
     for (const { name, physicalOffset, queueOffset: offset } of found) {
       const key = this.find(name);
       if (key === undefined || overflowing.has(key)) continue;
@@ -219,7 +221,7 @@ export class KeyQueue {
   }
 
   /** Adds a key with its saved fields. */
-  restore(key: OpenKey): void {
+  restore(key: QueueKey): void {
     this.#setGap(key, key.offset + (key.state === MessageState.SEARCHING ? 0 : 1));
     if (key.popTime > 0) this.#delivered.set(key.offset, key);
     key.isHidden = key.dueMs > 0;
@@ -233,7 +235,7 @@ export class KeyQueue {
   reopen(name: string, { count, first, hasNewName, last }: KeyTail): boolean {
     const old = this.find(name);
     if (old === undefined && this.isFull) return false;
-    const key = new OpenKey(this, name, first);
+    const key = new OpenKey<KeyQueue>(this, name, first);
     key.last = Math.max(last, old?.last ?? 0);
     key.count = count + (old?.count ?? 0);
     if (old !== undefined) {
@@ -258,7 +260,7 @@ export class KeyQueue {
 
   // --- Delivering
 
-  deliver(key: OpenKey, handout: Handout): void {
+  deliver(key: QueueKey, handout: Handout): void {
     assert(key.isOpen && key.state !== MessageState.SEARCHING, 'a key delivers its first message', this.table.failStop);
     this.table.dequeue(key);
     key.deliver(handout);
@@ -268,7 +270,7 @@ export class KeyQueue {
     this.table.line(key);
   }
 
-  change(key: OpenKey, reason: ChangeReason, dueMs: number): ChangeOutcome {
+  change(key: QueueKey, reason: ChangeReason, dueMs: number): ChangeOutcome {
     this.table.dequeue(key);
     const outcome = key.change(reason, dueMs);
     key.isHidden = true;
@@ -277,7 +279,7 @@ export class KeyQueue {
   }
 
   /** Ends the first message of a key. */
-  finish(key: OpenKey): void {
+  finish(key: QueueKey): void {
     const { table } = this;
     const { later } = key;
     assert(key.isOpen, 'only an open key finishes a message', table.failStop);
@@ -306,7 +308,7 @@ export class KeyQueue {
   }
 
   /** Makes a scanned message the first of its key, since the earlier ones are finished. Returns whether it is unfinished. */
-  skipTo(key: OpenKey, { physicalOffset, queueOffset: offset }: KeyedMessage): boolean {
+  skipTo(key: QueueKey, { physicalOffset, queueOffset: offset }: KeyedMessage): boolean {
     while (key.isOpen && key.offset < offset) this.#skip(key, offset);
     if (!key.isOpen || key.offset !== offset) return false;
     if (key.state === MessageState.SEARCHING) {
@@ -316,13 +318,13 @@ export class KeyQueue {
     return true;
   }
 
-  #skip(key: OpenKey, offset: number): void {
+  #skip(key: QueueKey, offset: number): void {
     if (key.gapFrom >= 0 && key.gapFrom < offset) this.#setGap(key, offset);
     this.finish(key);
   }
 
   /** Gives a key another first message. Without a rank, that is still to be found. */
-  #begin(key: OpenKey, offset: number, rank: number): void {
+  #begin(key: QueueKey, offset: number, rank: number): void {
     assert(offset >= key.offset && offset <= key.last, 'a key moves forward among its messages', this.table.failStop);
     this.table.dequeue(key);
     this.open.remove(key);
@@ -342,7 +344,7 @@ export class KeyQueue {
   }
 
   /** A key may always cache one offset, so that stuck keys can't force all others to search. */
-  #cache(key: OpenKey, offset: number, rank: number): boolean {
+  #cache(key: QueueKey, offset: number, rank: number): boolean {
     if (key.later === undefined) key.later = [offset, rank];
     else if (key.later.length >= 2 * this.#limits.cachedOfKey || this.#cached >= this.#limits.cached) return false;
     else key.later.push(offset, rank);
@@ -350,18 +352,13 @@ export class KeyQueue {
     return true;
   }
 
-  #setGap(key: OpenKey, from: number): void {
+  #setGap(key: QueueKey, from: number): void {
     key.gapFrom = from > key.last ? -1 : from;
     if (key.gapFrom < 0) this.#withGaps.delete(key);
     else this.#withGaps.add(key);
   }
 }
 
-/** Returns the name of a message's sharding key, which is empty if it has none. */
-export function shardingKeyOf(properties: ReadonlyMap<string, string>): string {
-  return keyName(properties.get(PropertyName.SHARDING_KEY) ?? properties.get(GO_KEY_PROPERTY) ?? '');
-}
-
-function offsetOf({ offset }: OpenKey): number {
+function offsetOf({ offset }: QueueKey): number {
   return offset;
 }

@@ -2,7 +2,12 @@
 // producers spread keys over two brokers, their samples share some. That is how `doctor` notices it.
 
 import { getOrCreate, javaStringHash } from '../../../common/index.ts';
-import type { SampledKey } from '../account/sources.ts';
+/** The times are store times. */
+export interface SampledKey {
+  readonly key: string;
+  readonly firstMs: number;
+  lastMs: number;
+}
 
 const MAX_KEYS = 8;
 const SAMPLE_MS = 300_000;

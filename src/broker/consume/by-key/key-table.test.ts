@@ -3,22 +3,22 @@ import { test } from 'node:test';
 import type { JsonObject } from '../../../common/index.ts';
 import { onlyLogging, SeededRandom, silentLogger } from '../../../common/index.ts';
 import { reaching } from '../../../common/marks.test.support.ts';
+import { keyName } from '../popped/key-names.ts';
 import { entryOf, readEntry } from './key-entries.ts';
-import type { KeyedMessage } from './key-queue.ts';
+import type { KeyedMessage, QueueKey, TopicKeys } from './key-queue.ts';
 import { KEY_LIMITS, KeyQueue } from './key-queue.ts';
 import { KeyTable } from './key-table.ts';
-import { keyName, type OpenKey } from './open-key.ts';
 
 const { failStop } = onlyLogging(silentLogger);
 const savedOf = (queue: KeyQueue) => JSON.parse(JSON.stringify(entryOf(queue)));
 
-function queueIn(table: KeyTable, queueId = 0, limits = KEY_LIMITS, saved?: JsonObject): KeyQueue {
+function queueIn(table: TopicKeys, queueId = 0, limits = KEY_LIMITS, saved?: JsonObject): KeyQueue {
   const queue = new KeyQueue(table, { topic: 'T', group: 'G', queueId }, 0, limits);
   if (saved !== undefined) readEntry(queue, saved);
   return queue;
 }
 
-function scanNext(queue: KeyQueue, name: string): OpenKey {
+function scanNext(queue: KeyQueue, name: string): QueueKey {
   return queue.scan(name, { queueOffset: queue.scanned, physicalOffset: queue.scanned, storeTimestamp: 7 })!;
 }
 
@@ -29,7 +29,7 @@ function compareWithModel(seed: number): void {
   const log: Array<KeyedMessage & { name: string; key: string; attempts: number; dueMs: number; isDone: boolean }> = [];
   const stored: Array<typeof log> = [[]];
   const out: Array<[queueId: number, offset: number]> = [];
-  const table = new KeyTable(failStop);
+  const table = new KeyTable<KeyQueue>(failStop);
   const queues = [queueIn(table, 0, limits)];
   const actions: Array<(queue: KeyQueue, own: typeof log, now: number) => unknown> = [
     function send({ queueId }, own) {
@@ -104,7 +104,7 @@ test('a key keeps the order of the log in any queues, through tiny limits, new q
 
 test('retries and first attempts each get half of what is out, also with a single slot', () => {
   for (const slots of [1, 6]) {
-    const queue = queueIn(new KeyTable(failStop));
+    const queue = queueIn(new KeyTable<KeyQueue>(failStop));
     const handout = { popTime: 1, invisibleTimeMs: 1, isLease: true };
     for (let i = 0; i < 40; i++) scanNext(queue, `k${i}`);
     for (const key of queue.table.choose([queue], 99, 20)) queue.deliver(key, handout);
@@ -123,7 +123,7 @@ test('retries and first attempts each get half of what is out, also with a singl
 
 function variedQueue(): KeyQueue {
   const names = ['', 'a "b"\n', '订单', 'x'.repeat(100), `x${'😀'.repeat(60)}`, '单'.repeat(5000)];
-  const queue = queueIn(new KeyTable(failStop));
+  const queue = queueIn(new KeyTable<KeyQueue>(failStop));
   queue.scanned = 2 ** 40;
   const [first, , third] = [...names, ...names.slice(3)].map((name) => scanNext(queue, keyName(name)));
   queue.deliver(first!, { popTime: 1_800_000_000_000, invisibleTimeMs: 2 ** 50, isLease: true });
@@ -132,7 +132,7 @@ function variedQueue(): KeyQueue {
   return queue;
 }
 
-const loaded = (saved: JsonObject): KeyQueue => queueIn(new KeyTable(failStop), 0, KEY_LIMITS, saved);
+const loaded = (saved: JsonObject): KeyQueue => queueIn(new KeyTable<KeyQueue>(failStop), 0, KEY_LIMITS, saved);
 
 test('all saved fields of a key come back', () => {
   const fields = ['name', 'offset', 'last', 'count', 'state', 'attempts', 'popTime', 'dueMs', 'lastError'] as const;

@@ -12,14 +12,13 @@
 import type { FailStop, Timer } from '../../../common/index.ts';
 import { ReadLock } from '../popped/read-lock.ts';
 import { Heap } from './heap.ts';
-import type { KeyQueue } from './key-queue.ts';
 import { KeySample } from './key-sample.ts';
-import { type Line, type OpenKey, UNKNOWN_RANK } from './open-key.ts';
+import { type KeyHome, type Line, type OpenKey, UNKNOWN_RANK } from './open-key.ts';
 
-export class KeyTable extends ReadLock {
-  readonly queues: Set<KeyQueue> = new Set();
+export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
+  readonly queues: Set<Queue> = new Set();
   /** The queues in which a pop may now find what it could not find before. Whoever wakes the pops empties this. */
-  readonly queuesToWake: Set<KeyQueue> = new Set();
+  readonly queuesToWake: Set<Queue> = new Set();
   readonly sample: KeySample = new KeySample();
   readonly failStop: FailStop;
   /** It rises with each call of `outdate`. */
@@ -32,8 +31,8 @@ export class KeyTable extends ReadLock {
   timer: Timer | undefined = undefined;
   timerMs: number = Number.POSITIVE_INFINITY;
   /** The first of each key's siblings. */
-  readonly #keys = new Map<string, OpenKey>();
-  readonly #hidden: Line = new Heap('lineAt', ({ dueMs }: OpenKey) => dueMs);
+  readonly #keys = new Map<string, OpenKey<Queue>>();
+  readonly #hidden: Line<Queue> = new Heap('lineAt', ({ dueMs }: OpenKey<Queue>) => dueMs);
   #isMerged = true;
   /** How many more retries than first attempts the consumers have. */
   #retryLead = 0;
@@ -61,17 +60,17 @@ export class KeyTable extends ReadLock {
     this.matching.clear();
   }
 
-  siblingsOf(name: string): OpenKey | undefined {
+  siblingsOf(name: string): OpenKey<Queue> | undefined {
     return this.#keys.get(name);
   }
 
-  link(key: OpenKey): void {
+  link(key: OpenKey<Queue>): void {
     const name = key.name || key.queue.keyless;
     key.sibling = this.#keys.get(name);
     this.#keys.set(name, key);
   }
 
-  unlink(key: OpenKey): void {
+  unlink(key: OpenKey<Queue>): void {
     const name = key.name || key.queue.keyless;
     let before = this.#keys.get(name)!;
     this.dequeue(key);
@@ -84,13 +83,13 @@ export class KeyTable extends ReadLock {
   }
 
   /** Must be called before a key is changed, and `line` afterwards. */
-  dequeue(key: OpenKey): void {
+  dequeue(key: OpenKey<Queue>): void {
     this.#move(key, undefined);
     key.queue.searching.remove(key);
   }
 
   /** Puts a key and its siblings where they belong now. */
-  line({ name, queue }: OpenKey): void {
+  line({ name, queue }: OpenKey<Queue>): void {
     const first = this.#keys.get(name || queue.keyless);
     const head = first && headOf(first);
     for (let key = first; key !== undefined; key = key.sibling) {
@@ -118,7 +117,7 @@ export class KeyTable extends ReadLock {
    * Returns the rank before which these queues have no unscanned message. Messages are dispatched in the order of the
    * log, so a queue that is at its end has none before any that was scanned.
    */
-  horizon(queues: readonly KeyQueue[], endOf: (queue: KeyQueue) => number): number {
+  horizon(queues: readonly Queue[], endOf: (queue: Queue) => number): number {
     let horizon = Number.POSITIVE_INFINITY;
     for (const queue of queues) {
       queue.end = endOf(queue);
@@ -133,8 +132,8 @@ export class KeyTable extends ReadLock {
    * slow failures can't take every slot. The oldest of a kind goes first, and brings those of its queue along, which
    * keeps reads and acknowledgements together.
    */
-  choose(queues: readonly KeyQueue[], horizon: number, max: number): OpenKey[] {
-    const chosen: OpenKey[] = [];
+  choose(queues: readonly Queue[], horizon: number, max: number): OpenKey<Queue>[] {
+    const chosen: OpenKey<Queue>[] = [];
     let due = oldestLine(queues, 'due', horizon);
     let fresh = oldestLine(queues, 'fresh', horizon);
     let lead = this.#retryLead;
@@ -154,13 +153,13 @@ export class KeyTable extends ReadLock {
   }
 
   /** Ends the choice of a key that was not delivered. */
-  putBack(key: OpenKey): void {
+  putBack(key: OpenKey<Queue>): void {
     if (!key.isChosen) return;
     key.isChosen = false;
     this.line(key);
   }
 
-  #move(key: OpenKey, line: Line | undefined): void {
+  #move(key: OpenKey<Queue>, line: Line<Queue> | undefined): void {
     if (key.line === line) return;
     const weight = !key.isOut ? 0 : key.attempts > 1 ? 1 : -1;
     if (key.line === this.#hidden) this.#retryLead -= weight;
@@ -175,17 +174,21 @@ export class KeyTable extends ReadLock {
 }
 
 /** Returns the sibling whose turn it is. After a reset or a failover, a later one may be out, and the others wait for it. */
-export function headOf(first: OpenKey): OpenKey {
+export function headOf<Queue extends KeyHome<Queue>>(first: OpenKey<Queue>): OpenKey<Queue> {
   let head = first;
-  for (let key: OpenKey | undefined = first; key !== undefined; key = key.sibling) {
+  for (let key: OpenKey<Queue> | undefined = first; key !== undefined; key = key.sibling) {
     if (key.isChosen || (key.isHidden && key.isOut)) return key;
     if (key.rank < head.rank) head = key;
   }
   return head;
 }
 
-function oldestLine(queues: readonly KeyQueue[], kind: 'due' | 'fresh', horizon: number): Line | undefined {
-  let oldest: Line | undefined;
+function oldestLine<Queue extends KeyHome<Queue>>(
+  queues: readonly Queue[],
+  kind: 'due' | 'fresh',
+  horizon: number,
+): Line<Queue> | undefined {
+  let oldest: Line<Queue> | undefined;
   for (const queue of queues) {
     const line = kind === 'due' ? queue.due : queue.fresh;
     if (line.size === 0 || (oldest !== undefined && line.firstRank >= oldest.firstRank)) continue;

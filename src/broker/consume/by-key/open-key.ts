@@ -1,20 +1,28 @@
 // The unfinished messages of one key in one queue. Its inherited fields describe the first of them.
 
-import { javaStringHash } from '../../../common/index.ts';
 import { OpenMessage } from '../popped/open-message.ts';
 import type { Heap } from './heap.ts';
-import type { KeyQueue } from './key-queue.ts';
 
 /** Such a rank comes before all others, so it holds back the rest of its key. */
 export const UNKNOWN_RANK: number = Number.NEGATIVE_INFINITY;
-const MAX_KEY_CHARS = 100;
-/** No name is longer, with three bytes for a character and the hash of a long key. */
-export const MAX_NAME_BYTES = 320;
 
-export type Line = Heap<'lineAt', OpenKey>;
+export type Line<Queue extends KeyHome<Queue>> = Heap<'lineAt', OpenKey<Queue>>;
 
-export class OpenKey extends OpenMessage {
-  readonly queue: KeyQueue;
+/** What keys and their table need from a KeyQueue, which builds on both. That class explains each member. */
+export interface KeyHome<Queue extends KeyHome<Queue>> {
+  readonly table: { siblingsOf(name: string): OpenKey<Queue> | undefined };
+  readonly keyless: string;
+  readonly isRetry: boolean;
+  readonly scanned: number;
+  readonly searching: Heap<'searchAt', OpenKey<Queue>>;
+  readonly fresh: Line<Queue>;
+  readonly due: Line<Queue>;
+  end: number;
+  clearTo: number;
+}
+
+export class OpenKey<Queue extends KeyHome<Queue>> extends OpenMessage {
+  readonly queue: Queue;
   /** It is empty for the messages without a key. */
   readonly name: string;
   /** The offset of the last message that the scan has seen. After a change of filter, `count` is an estimate. */
@@ -28,19 +36,19 @@ export class OpenKey extends OpenMessage {
   /** From this offset on, `later` lacks the key's messages. With -1 it is complete. */
   gapFrom = -1;
   /** The same key in another queue. These links form a list. */
-  sibling: OpenKey | undefined = undefined;
+  sibling: OpenKey<Queue> | undefined = undefined;
   isHidden = false;
   /** A pop is about to take the first message. */
   isChosen = false;
   /** The `popTime` at which the members with other filters were woken for the first message. */
   offeredAt = -1;
   /** The heap of hidden, fresh or due keys that it is in. A key that waits for a sibling is in none. */
-  line: Line | undefined = undefined;
+  line: Line<Queue> | undefined = undefined;
   lineAt = -1;
   openAt = -1;
   searchAt = -1;
 
-  constructor(queue: KeyQueue, name: string, offset: number) {
+  constructor(queue: Queue, name: string, offset: number) {
     super(offset);
     this.queue = queue;
     this.name = name;
@@ -62,11 +70,4 @@ export class OpenKey extends OpenMessage {
   get isOpen(): boolean {
     return this.openAt >= 0;
   }
-}
-
-/** A long key is shortened. If two keys then have the same name, they are ordered together, which is safe. */
-export function keyName(key: string): string {
-  if (key.length <= MAX_KEY_CHARS) return key;
-  // The copy lets go of the long text, and spells half of a surrogate pair as the saved state does.
-  return Buffer.from(`${key.slice(0, MAX_KEY_CHARS)}…${javaStringHash(key) >>> 0}`).toString();
 }

@@ -121,7 +121,7 @@ export class AckMessageProcessor {
       return;
     }
     const receipt = { group, topic, queueId, handle };
-    if (pop.checkPoints.acknowledgeInMemory(receipt, [offset])) {
+    if (pop.account.acknowledgeInMemory(receipt, offset)) {
       request.respond(ResponseCode.SUCCESS);
       return;
     }
@@ -177,7 +177,7 @@ export class AckMessageProcessor {
         const fault = this.#settle(receipt, found.offsets);
         if (fault !== undefined) unsettled.push(fault);
       } else if (pop.isReviveQueue(ack.reviveQueueId)) {
-        const fault = pop.checkPoints.acknowledge(receipt, found.offsets, true);
+        const fault = pop.account.acknowledge(receipt, found.offsets, true);
         // The acknowledgements that were already stored stay valid.
         if (fault !== undefined) {
           refuse(ackCode(pop.revive.result.status), `an acknowledgement cannot be stored: ${fault}`);

@@ -2,7 +2,7 @@
 // ChangeInvisibleTimeProcessor.
 
 import type { Caller } from '../../../auth/index.ts';
-import { errorText, setNewest } from '../../../common/index.ts';
+import { errorText } from '../../../common/index.ts';
 import { isOrderHandle, lastErrorText, normalTopicOf, parseReceiptHandle } from '../../../message/index.ts';
 import { type ExtFields, type Request, RequestCode, type Responder, ResponseCode } from '../../../remoting/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
@@ -13,7 +13,6 @@ import type { BrokerContext } from '../../broker-context.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
 import { changeLiteInvisible, isAboutLite } from '../lite/ack-lite.ts';
 import type { Change, Changed } from '../popped/keeper.ts';
-import { deliveryKey } from '../popped/keeper.ts';
 import { messageInQueue } from '../popped/message-in-queue.ts';
 import type { ChangeReason } from '../popped/open-message.ts';
 import { expectOwnHandle, noReviveQueue } from './ack-message.ts';
@@ -24,7 +23,6 @@ type Context = Pick<
   | 'config'
   | 'consumers'
   | 'groups'
-  | 'keptJobs'
   | 'lite'
   | 'logger'
   | 'offsets'
@@ -40,8 +38,6 @@ type Context = Pick<
 /** As in RocketMQ, the fields of ChangeInvisibleTimeResponseHeader are present even in a refusal. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0 };
 const LEASE_LOST: ExtFields = { ...NO_FIELDS, gantryLeaseLost: true };
-/** The broker remembers this many changes of leases, for consumers that repeat one because its answer was lost. */
-const MAX_REPLACED = 10_000;
 
 const notStored = (reason: string): string => `the check point cannot be stored: ${reason}`;
 
@@ -53,8 +49,6 @@ interface AskedChange extends Change {
 export class ChangeInvisibleTimeProcessor {
   readonly #context: Context;
   readonly #answers: TurnAnswers;
-  /** The handles that have replaced others, by `leaseKey`. */
-  readonly #replaced = new Map<string, Change['handle']>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -139,13 +133,10 @@ export class ChangeInvisibleTimeProcessor {
     const reusedFrom = mayBeOfDeletedTopic ? 0 : offsets.losses.reusedSince(popTime);
     if (Number.isFinite(reusedFrom)) {
       answerLater(request, (responder) => this.#changeIfSameMessage(responder, change, reusedFrom));
-    } else if (!isLease) {
-      this.#change(request, change);
+    } else if (isLease && pop.account.overdueLease(change) !== undefined) {
+      answerLater(request, (responder) => this.#changeLease(responder, change));
     } else {
-      const key = leaseKey(change);
-      const latest = this.#latest(change, key);
-      if (this.#isOverdue(latest)) answerLater(request, (responder) => this.#changeLease(responder, change));
-      else this.#change(request, latest, key);
+      this.#change(request, change);
     }
   }
 
@@ -165,43 +156,29 @@ export class ChangeInvisibleTimeProcessor {
     else await this.#changeLater(responder, change);
   }
 
-  /** Returns the change of a lease with the handle that has replaced its own, if one has. */
-  #latest(asked: AskedChange, key: string): AskedChange {
-    return { ...asked, handle: this.#replaced.get(key) ?? asked.handle };
-  }
-
-  #isOverdue({ handle }: Change): boolean {
-    return this.#context.clock.now() >= handle.popTime + handle.invisibleTimeMs;
-  }
-
   /** In the grace period, an overdue lease holds unless the former master has already made its retry. */
-  async #changeLease(responder: Responder, asked: AskedChange): Promise<void> {
+  async #changeLease(responder: Responder, change: AskedChange): Promise<void> {
     const { pop, revive } = this.#context;
-    const key = leaseKey(asked);
-    const change = this.#latest(asked, key);
-    if (this.#isOverdue(change)) {
-      const { invisibleTimeMs, popTime } = change.handle;
-      const ck = pop.checkPoints.checkPointOf(change, change.offset, { popTime, invisibleTimeMs, isLease: true });
-      const holds = pop.leases.protects(popTime) && !(await revive.wasRevived(ck));
-      if (!holds || !pop.leases.protects(popTime)) {
-        if (change.reason.kind === 'unseen') pop.late.report(change, change.offset, 'unseen');
+    const overdue = pop.account.overdueLease(change);
+    if (overdue !== undefined) {
+      const holds = pop.leases.protects(overdue.popTime) && !(await revive.wasRevived(overdue));
+      if (!holds || !pop.leases.protects(overdue.popTime)) {
+        if (change.reason.kind === 'unseen') pop.account.reportUnseen(change);
         return responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
       }
     }
-    await this.#changeLater(responder, this.#latest(change, key), key);
+    await this.#changeLater(responder, change);
   }
 
-  async #changeLater(responder: Responder, change: AskedChange, leaseKey?: string): Promise<void> {
-    const { keptJobs } = this.#context;
-    const copied = keptJobs.mayCopy(change) ? await keptJobs.copyFailed(change) : undefined;
-    this.#answerWhenSafe(responder, change, copied ?? this.#store(change, leaseKey));
+  async #changeLater(responder: Responder, change: AskedChange): Promise<void> {
+    this.#answerWhenSafe(responder, change, await this.#store(change));
   }
 
-  #change(request: Request, change: AskedChange, leaseKey?: string): void {
-    if (this.#context.keptJobs.mayCopy(change)) {
-      return answerLater(request, (responder) => this.#changeLater(responder, change, leaseKey));
+  #change(request: Request, change: AskedChange): void {
+    const stored = this.#store(change);
+    if (stored instanceof Promise) {
+      return answerLater(request, async (responder) => this.#answerWhenSafe(responder, change, await stored));
     }
-    const stored = this.#store(change, leaseKey);
     if (typeof stored === 'string' || stored.logEnd === undefined) {
       this.#answerWhenSafe(request.defer(), change, stored);
       return;
@@ -224,17 +201,15 @@ export class ChangeInvisibleTimeProcessor {
     else revive.log.park(stored.logEnd, true, { settle });
   }
 
-  #store(change: AskedChange, leaseKey?: string): Changed | string {
-    const { groups, pop, quotas } = this.#context;
-    const { caller, group, handle, offset, reason, topic } = change;
-    const changed = pop.account.change(change);
-    if (typeof changed === 'string') return changed;
-    const { invisibleTimeMs, outcome, popTime } = changed;
-    if (leaseKey !== undefined && groups.has(group)) {
-      setNewest(this.#replaced, leaseKey, { ...handle, startOffset: offset, popTime, invisibleTimeMs }, MAX_REPLACED);
-    }
-    if (outcome === 'changed' && reason.kind === 'unseen') {
-      quotas.deliveries.refund({ caller, group }, normalTopicOf(topic, group));
+  #store(change: AskedChange): Changed | string | Promise<Changed | string> {
+    const changed = this.#context.pop.account.change(change);
+    return changed instanceof Promise ? changed : this.#settled(change, changed);
+  }
+
+  /** A message that is given back unseen does not count against a quota. */
+  #settled({ caller, group, reason, topic }: AskedChange, changed: Changed | string): Changed | string {
+    if (typeof changed !== 'string' && changed.outcome === 'changed' && reason.kind === 'unseen') {
+      this.#context.quotas.deliveries.refund({ caller, group }, normalTopicOf(topic, group));
     }
     return changed;
   }
@@ -257,16 +232,12 @@ export class ChangeInvisibleTimeProcessor {
     const { group, isLease, offset, queueId, topic } = change;
     pop.account.whenReady(change, offset, isLease, () => {
       if (isLease || offset >= offsets.query(group, topic, queueId)) {
-        this.#answerWhenSafe(responder, change, this.#store(change));
+        this.#answerWhenSafe(responder, change, this.#settled(change, pop.account.changeInOrder(change)));
       } else {
         responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, NO_FIELDS);
       }
     });
   }
-}
-
-function leaseKey(change: Change): string {
-  return deliveryKey(change, change.offset, change.handle.popTime);
 }
 
 function fieldsOf({ handle, isLease }: Change, { invisibleTimeMs, outcome, popTime }: Changed): ExtFields {

@@ -112,12 +112,12 @@ test('names that would end their property and begin another are refused', async 
   assert.equal(w.context.store.maxOffsetInQueue('Elsewhere', 0), 0);
 });
 
-test('repeated acknowledgements are taken each time, and what is in flight is not less than nothing', async () => {
+test('repeated acknowledgements are taken each time, and end no other job', async () => {
   const { w, popped } = await withPopped();
   for (let i = 0; i < 5; i++) assert.equal((await w.ack(popped)).code, 0);
   const many = await w.ackTogether(Array.from({ length: 200 }, () => popped));
   assert.ok(many.every(({ code }) => code === 0));
-  assert.equal(w.context.pop.queues.inFlight('T', 'G', 0), 0);
+  assert.equal(w.context.pop.queues.inFlight('T', 'G', 0), 2);
   for (const body of await w.waiting()) assert.ok(body.length < 1000, body);
   await assertUnharmed(w, numbered(3));
 });

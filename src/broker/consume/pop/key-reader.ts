@@ -21,7 +21,8 @@ import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import type { TagFilter } from '../../../store/index.ts';
 import { GetMessageStatus, type GetResult } from '../../../store/index.ts';
 import type { KeyQueue } from '../by-key/key-queue.ts';
-import { GO_KEY_PROPERTY, HELD_QUEUE_PROPERTY } from '../by-key/key-queue.ts';
+import { HELD_QUEUE_PROPERTY } from '../by-key/key-queue.ts';
+import { GO_KEY_PROPERTY } from '../popped/key-names.ts';
 import type { Pop } from './pop.ts';
 import type { VisitContext } from './visit-dependencies.ts';
 

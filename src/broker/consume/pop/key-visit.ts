@@ -18,10 +18,8 @@ import {
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import type { GetResult, TagFilter } from '../../../store/index.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
-import type { KeyQueue } from '../by-key/key-queue.ts';
+import type { KeyQueue, QueueKey, TopicKeys } from '../by-key/key-queue.ts';
 import { DUE_PROPERTY } from '../by-key/key-queue.ts';
-import type { KeyTable } from '../by-key/key-table.ts';
-import type { OpenKey } from '../by-key/open-key.ts';
 import { keepFirst } from '../delivery/keep-first.ts';
 import { keylessName } from '../popped/keeper.ts';
 import { countToTake, MessageState } from '../popped/open-message.ts';
@@ -40,7 +38,7 @@ const MAX_LEFT = 1024;
 export class KeyVisit {
   readonly #deps: VisitDependencies;
   readonly #pop: Pop;
-  readonly #table: KeyTable;
+  readonly #table: TopicKeys;
   readonly #generation: number;
   readonly #topicsVersion: number;
   /** All queues that decide the order, and those from which the pop may take. */
@@ -50,7 +48,7 @@ export class KeyVisit {
   readonly #reader: KeyReader;
   readonly #steps: Steps;
   /** The keys that this pop has chosen are offered to no other until it ends. */
-  readonly #chosen: OpenKey[] = [];
+  readonly #chosen: QueueKey[] = [];
   readonly #taken = new Map<KeyQueue, number[]>();
 
   /** Returns true if the visit is finished. Otherwise it continues later and calls `goOn`. */
@@ -209,10 +207,10 @@ export class KeyVisit {
   }
 
   /** Returns the keys to take, by queue and with ascending offsets, as clients expect them. */
-  #choose(horizon: number): OpenKey[] {
+  #choose(horizon: number): QueueKey[] {
     const { leases } = this.#deps.context.pop;
     const pop = this.#pop;
-    let keys: OpenKey[] = [];
+    let keys: QueueKey[] = [];
     while (keys.length === 0 && this.#chosen.length < MAX_LEFT) {
       const chosen = this.#table.choose(this.#served, horizon, pop.room);
       if (chosen.length === 0) break;
@@ -220,7 +218,7 @@ export class KeyVisit {
       keys = chosen.filter(({ popTime, state }) => state !== MessageState.LEASED || !leases.protects(popTime));
     }
     const count = countToTake(pop, keys.length, (at) => keys[at]!.attempts);
-    const byQueue = new Map<KeyQueue, OpenKey[]>();
+    const byQueue = new Map<KeyQueue, QueueKey[]>();
     for (let at = 0; at < keys.length; at++) {
       const key = keys[at]!;
       const own = innerList(byQueue, key.queue);
@@ -231,7 +229,7 @@ export class KeyVisit {
   }
 
   /** Takes the run of consecutive offsets that begins at `chosen[from]`. Returns how many keys it has dealt with. */
-  *#take(chosen: readonly OpenKey[], from: number): Steps<number> {
+  *#take(chosen: readonly QueueKey[], from: number): Steps<number> {
     const { context } = this.#deps;
     const { consumers, store } = context;
     const pop = this.#pop;
@@ -271,7 +269,7 @@ export class KeyVisit {
   }
 
   /** The copy of a waiting message goes on waiting (retries/kept-jobs.ts). Returns false if it is due. */
-  #hideUntilDue(key: OpenKey): boolean {
+  #hideUntilDue(key: QueueKey): boolean {
     const { body, bodyBytes, popTime } = this.#pop;
     const [copy] = decodeMessages(body.subarray(bodyBytes, bodyBytes + this.#result.totalBytes));
     const dueMs = Number(copy?.properties.get(DUE_PROPERTY));
@@ -284,19 +282,19 @@ export class KeyVisit {
   }
 
   /** Wakes the other members for a message that only they want, once, as `QueueVisit` does. */
-  #leaveToOthers(key: OpenKey): void {
+  #leaveToOthers(key: QueueKey): void {
     const { filter, group, topic } = this.#pop;
     if (key.offeredAt !== key.popTime) this.#deps.context.pop.waiting.notifyEachFilter(topic, group, filter);
     key.offeredAt = key.popTime;
   }
 
-  #deliver(queue: KeyQueue, run: readonly OpenKey[]): void {
+  #deliver(queue: KeyQueue, run: readonly QueueKey[]): void {
     const { delivery, offsets, pop: pops } = this.#deps.context;
     const pop = this.#pop;
     const result = this.#result;
     const { group, topic } = queue;
     const { bodyBytes: start, handout } = pop;
-    const delivered: OpenKey[] = [];
+    const delivered: QueueKey[] = [];
     let at = start;
     for (const key of run) {
       const { attempts, offset } = key;
@@ -323,7 +321,7 @@ export class KeyVisit {
   }
 
   /** Tells the client of earlier deliveries. The record of a retry has a count of its own, which is raised in place. */
-  #reportAttempts({ attempts, offset, queue: { queueId, topic } }: OpenKey, at: number, size: number): void {
+  #reportAttempts({ attempts, offset, queue: { queueId, topic } }: QueueKey, at: number, size: number): void {
     const pop = this.#pop;
     if (topic !== pop.topic) raiseAttempts(pop.body, at, size, attempts);
     else pop.orderCounts = addItem(pop.orderCounts, offsetOrderCountItem(topic, queueId, offset, attempts));
@@ -374,7 +372,7 @@ export class KeyVisit {
 }
 
 /** Counts the keys from `chosen[from]` on whose offsets are consecutive. A retry may not be due, and is read alone. */
-function runLength(chosen: readonly OpenKey[], from: number): number {
+function runLength(chosen: readonly QueueKey[], from: number): number {
   const { offset, queue } = chosen[from]!;
   if (queue.isRetry) return 1;
   let length = 1;
@@ -387,7 +385,7 @@ function dropFrom(result: GetResult, end: number): void {
   while (result.count > 0 && result.queueOffsets[result.count - 1]! >= end) keepFirst(result, result.count - 1);
 }
 
-function isNear({ offset }: OpenKey, others: readonly OpenKey[]): boolean {
+function isNear({ offset }: QueueKey, others: readonly QueueKey[]): boolean {
   for (const other of others) if (Math.abs(offset - other.offset) >= MAX_SPAN) return false;
   return true;
 }

@@ -28,7 +28,6 @@ type Context = Pick<
   | 'delivery'
   | 'groups'
   | 'logger'
-  | 'orders'
   | 'peerClock'
   | 'pop'
   | 'random'
@@ -197,16 +196,14 @@ export class NotificationProcessor {
   /** Returns whether a queue has something to pop. Returns undefined if the check continues after a disk read. */
   #hasMessage(notification: Notification, place: Place): boolean | undefined {
     const { topic, queueId, filter } = place;
-    const { config, delivery, orders, store } = this.#context;
+    const { config, delivery, pop, store } = this.#context;
     const { group, isOrder, attemptId } = notification;
     place.seenEnd = this.#endOf(place);
-    if (isOrder && orders.byQueue.isBlocked({ topic, group, queueId }, attemptId, 0)) return false;
+    const { handouts } = pop.account;
+    if (isOrder && handouts.isQueueOut({ topic, group, queueId }, attemptId)) return false;
     const offset = delivery.offsets.ofLook(group, topic, queueId);
-    const keys = isOrder ? orders.byKey.peek({ topic, group, queueId }) : undefined;
-    if (keys?.lowest === offset) {
-      orders.byKey.watch(keys.table);
-      return keys.available(place.seenEnd) > 0;
-    }
+    const keys = isOrder ? handouts.watchKeys({ topic, group, queueId }, offset) : undefined;
+    if (keys !== undefined) return keys.available(place.seenEnd) > 0;
     const rest = place.seenEnd - offset;
     if (rest <= 0) return false;
     const matchesAll = filter.all && filter.record === undefined;

@@ -3,28 +3,18 @@
 // A pop delivers messages and hides them from the rest of the group for an "invisible time". The group's offset moves
 // past them immediately, so that other members can pop the next ones. The offset alone therefore can't bring back a
 // message that is never acknowledged. A check point does that: it is a record that says which messages were delivered,
-// to which group, and until when. Acknowledgements are records too. When the time is up, the revive service (revive/)
+// to which group, and until when. Acknowledgements are records too. When the time is up, the revive service
 // matches the two. It copies every message without an acknowledgement to the group's retry topic, which pops read as
 // well.
 //
 // One rule holds all of this together: the saved offset of a group passes a message only if that message is
 // acknowledged or a durable check point covers it. So a crash can deliver a message twice, but can't lose one.
 //
-// A pop is remembered in one of four ways. They are tried in this order:
+// An ordered pop needs no check point, because the group's offset stays before its unacknowledged messages. So there
+// are three keepers, each with its folder: unordered/, by-queue/ and by-key/. Requests and tools reach them through
+// `account`.
 //
-//   when                         field       what is kept, and where               the group's offset moves when
-//   the client asks for order    `order`     the blocked queue or keys, in JSON    a message is acknowledged
-//   no master takes check points `unstored`  the whole pop, in memory only         the whole pop is acknowledged
-//   enablePopBufferMerge is on   `buffer`    the pop, in memory for some seconds   it is acknowledged, or stored
-//   otherwise                    `revive`    a check point, in the log or RocksDB  the check point is stored
-//
-// The first two need no retry topic. The group's offset has not passed their unacknowledged messages, so these are
-// popped again from their own queue. The third saves writes: only a pop that stays open for long is passed on to
-// `revive`. An acknowledgement goes to the same place as its pop. Its receipt handle shows only whether the pop was in
-// order, so `checkPoints` asks `unstored` and `buffer` first, and an acknowledgement that neither of them accepts is
-// stored through `revive`.
-//
-// This is an example of the usual, fourth way. A group pops offsets 10 to 12 with an invisible time of 30 s:
+// This is an example without order. A group pops offsets 10 to 12 with an invisible time of 30 s:
 //
 //    0 s   The check point {10, 11, 12} is stored, and the group's offset becomes 13. Then the client gets its answer.
 //          consumerOffset.json may say 13 only once the check point is synced. A power failure before that leaves 10 in
@@ -37,7 +27,7 @@
 //
 // A pop that finds nothing is held in `waiting`. A new message wakes it through `Arrivals`. But messages can also
 // become available without any arrival, so the constructor connects three more events to `waiting`: the block of an
-// ordered queue ends, a queue no longer has too many unacknowledged messages, or the time of a pop in `unstored` is up.
+// ordered queue ends, a queue no longer has too many unacknowledged messages, or the time of a job without a record is up.
 
 import type { Clock, FailStop, Logger } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
@@ -50,20 +40,17 @@ import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
 import { Account } from '../account/account.ts';
-import { adoptIfUnknown } from '../account/adoption.ts';
 import type { QueueLevelConsumerManager } from '../account/queue-level-consumer-manager.ts';
 import { InheritedKeys } from '../by-key/inherited-keys.ts';
 import { KeyKeeper } from '../by-key/key-keeper.ts';
 import { Leases } from '../popped/leases.ts';
 import { AccountRebuild } from '../unordered/account-rebuild.ts';
-import { CheckPointKeeper } from '../unordered/job-keeper.ts';
+import { JobKeeper } from '../unordered/job-keeper.ts';
 import { type KvPut, openKvStore } from '../unordered/kv/kv-put.ts';
 import { LateResults } from '../unordered/late-results.ts';
 import { PopBufferMerge } from '../unordered/pop-buffer-merge.ts';
 import { PopQueues } from '../unordered/pop-queues.ts';
 import { RevivePut, type RevivePutDependencies } from '../unordered/revive-put.ts';
-import { UnstoredPops } from '../unordered/unstored-pops.ts';
-import { WaitingCopies } from '../unordered/waiting-copies.ts';
 import { PopLongPolling } from './pop-long-polling.ts';
 
 export interface PopStateDependencies extends RevivePutDependencies, ConsumptionTables {
@@ -80,11 +67,10 @@ export interface PopStateDependencies extends RevivePutDependencies, Consumption
 }
 
 export class PopState {
-  /** Settles receipts, and says what is unfinished. Its keepers are `checkPoints`, `keys` and `order.byQueue`. */
+  /** Settles receipts, and says what is unfinished. Its keepers are `jobs`, `keys` and `order.byQueue`. */
   readonly account: Account;
-  readonly checkPoints: CheckPointKeeper;
+  readonly jobs: JobKeeper;
   readonly keys: KeyKeeper;
-  readonly copies: WaitingCopies;
   readonly rebuild: AccountRebuild;
   readonly inherited: InheritedKeys;
   /** How far each group has popped each queue, and how much of that may be saved. */
@@ -93,8 +79,6 @@ export class PopState {
   readonly revive: RevivePut;
   /** Matches pops and acknowledgements in memory, if enablePopBufferMerge is on. */
   readonly buffer: PopBufferMerge;
-  /** Keeps the pops of a slave that acts as master, while no other master takes their check points. */
-  readonly unstored: UnstoredPops;
   /** Holds the pops that wait for a message. */
   readonly waiting: PopLongPolling;
   /** Holds the waiting requests that only ask whether a pop would find something. */
@@ -112,7 +96,7 @@ export class PopState {
 
   constructor(deps: PopStateDependencies) {
     this.#deps = deps;
-    const { arrivals, clock, config, orders, peerClock, topics } = deps;
+    const { arrivals, config, orders, peerClock, topics } = deps;
     const queuesOf = (topic: string): number => topics.select(topic)?.readQueueNums ?? 0;
     this.waiting = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf });
     this.notifications = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf, notifications: true });
@@ -124,34 +108,32 @@ export class PopState {
     this.#kv = openKvStore(deps);
     this.rows = this.#kv?.rows;
     this.revive = this.#kv ?? new RevivePut(deps);
-    this.copies = new WaitingCopies(deps);
-    this.rebuild = new AccountRebuild({ ...deps, pop: this });
-    this.inherited = new InheritedKeys({ ...deps, pop: this });
-    this.queues = new PopQueues({
+    const { late, leases, revive, rows } = this;
+    const queues = new PopQueues({
       ...deps,
-      rebuild: this.rebuild,
-      log: this.revive.log,
-      threshold: () =>
-        config.enablePopMessageThreshold ? config.popInflightMessageThreshold : Number.POSITIVE_INFINITY,
-      onRelief: ({ topic, group, queueId }) => this.wakeIfAny(topic, group, queueId),
+      log: revive.log,
+      countOrdered: (queue) => orders.byQueue.list(queue).length,
     });
-    const { queues, revive } = this;
+    this.queues = queues;
+    this.rebuild = new AccountRebuild({ ...deps, queues, revive, rows });
     this.buffer = new PopBufferMerge({ ...deps, queues, revive });
-    this.unstored = new UnstoredPops(clock, queues, ({ topic, group, queueId }) => {
-      const asked = normalTopicOf(topic, group);
-      if (!this.waiting.notify(asked, group, queueId)) this.waiting.notify(asked, group, -1);
-    });
-    this.checkPoints = new CheckPointKeeper({
+    this.jobs = new JobKeeper({
       ...deps,
-      queues,
-      revive,
       buffer: this.buffer,
-      late: this.late,
-      unstored: this.unstored,
+      late,
+      queues,
+      rebuild: this.rebuild,
+      revive,
+      onRelief: ({ topic, group, queueId }) => this.wakeIfAny(topic, group, queueId),
+      onDue: ({ topic, group, queueId }) => {
+        const asked = normalTopicOf(topic, group);
+        if (!this.waiting.notify(asked, group, queueId)) this.waiting.notify(asked, group, -1);
+      },
     });
     this.keys = new KeyKeeper({ ...deps, queues, tables: orders.byKey });
-    const context = { ...deps, pop: this };
-    this.account = new Account({ ...context, adoptIfUnknown: (...delivery) => adoptIfUnknown(context, ...delivery) });
+    this.inherited = new InheritedKeys({ ...deps, keys: this.keys, leases });
+    const { inherited, jobs, keys, rebuild } = this;
+    this.account = new Account({ ...deps, inherited, jobs, keys, late, leases, queues, rebuild });
   }
 
   /**
@@ -220,15 +202,14 @@ export class PopState {
     this.rebuild.start();
   }
 
-  /** Ends that work. The pops in `buffer` are stored. Those in `unstored` are forgotten, and will be popped again. */
+  /** Ends that work. The pops in `buffer` are stored. Those that can't be are forgotten, and will be popped again. */
   stop(): void {
     this.rebuild.stop();
-    this.copies.clear();
     this.inherited.forget();
     this.leases.stop();
     this.late.forget();
     this.buffer.stop();
-    this.unstored.stop();
+    this.jobs.unstored.stop();
     this.queues.stop();
   }
 

@@ -19,9 +19,10 @@ import { MAX_ANSWER_BYTES } from '../../../remoting/index.ts';
 import { type Cursor, GetMessageStatus, type GetRequest, type GetResult } from '../../../store/index.ts';
 import type { GuardedRead } from '../../state/filter/guarded-read.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
+import type { Handouts } from '../account/handouts.ts';
 import { keepFirst } from '../delivery/keep-first.ts';
 import type { PoppedMessages } from '../delivery/read-offsets.ts';
-import { countToTake, MessageState } from '../popped/open-message.ts';
+import { countToTake } from '../popped/open-message.ts';
 import type { PopQueue } from '../unordered/pop-queue.ts';
 import { appendRecords, attemptsAt, raiseAttempts, recodeRetries } from './answer-records.ts';
 import { isHeldByRetry } from './key-visit.ts';
@@ -31,6 +32,7 @@ import { reportVisitFailure } from './visit-dependencies.ts';
 
 export class QueueVisit implements PoppedMessages {
   readonly #deps: VisitDependencies;
+  readonly #handouts: Handouts;
   readonly #pop: Pop;
   readonly #stage: PopStage;
   readonly #queue: PopQueue;
@@ -50,6 +52,7 @@ export class QueueVisit implements PoppedMessages {
 
   constructor(deps: VisitDependencies, pop: Pop, stage: PopStage, queue: PopQueue) {
     this.#deps = deps;
+    this.#handouts = deps.context.pop.account.handouts;
     this.#pop = pop;
     this.#stage = stage;
     this.#queue = queue;
@@ -104,11 +107,7 @@ export class QueueVisit implements PoppedMessages {
   }
 
   restartAt(offset: number): void {
-    const queue = this.#queue;
-    this.#deps.context.pop.order.clearBlock(queue);
-    queue.clear();
-    queue.commit(offset);
-    queue.forgetInFlight();
+    this.#handouts.restartAt(this.#queue, offset);
   }
 
   #findBeginning(): boolean {
@@ -134,22 +133,13 @@ export class QueueVisit implements PoppedMessages {
     const queue = this.#queue;
     const { group, topic, queueId } = queue;
     const { isOrder, order } = pop.wants;
-    if (isOrder) {
-      // Unlike in RocketMQ, the messages of a blocked queue are not added to `pop.rest`. That would wake other pops,
-      // which would find the queue blocked too.
-      if (this.#isBlocked(offset)) {
-        pop.areKeysBlocked = true;
-        return true;
-      }
-      queue.forgetInFlight();
-      if (this.#stage.keys) return this.#prepareKeys();
-    }
+    if (isOrder && !this.#beginInOrder(offset)) return true;
     if (pop.isFull) {
       pop.rest += context.store.maxOffsetInQueue(topic, queueId) - offset;
       return true;
     }
     const request = this.#request;
-    const due = isOrder ? undefined : context.pop.unstored.due(queue);
+    const due = isOrder ? undefined : this.#handouts.dueAgain(queue);
     const room = order === undefined ? pop.room : 1;
     this.#isAgain = due !== undefined;
     request.offset = due?.offset ?? offset;
@@ -162,38 +152,27 @@ export class QueueVisit implements PoppedMessages {
     return this.#select();
   }
 
-  /** After a change of the group's order, the messages that are out under the former one block the queue too. */
-  #isBlocked(offset: number): boolean {
-    const { clock, pop: pops } = this.#deps.context;
-    const { wants } = this.#pop;
+  /**
+   * Returns whether the visit goes on to read the queue. After a change of the group's order, the messages that are out
+   * under the former one block the queue too.
+   */
+  #beginInOrder(offset: number): boolean {
+    const handouts = this.#handouts;
+    const pop = this.#pop;
     const queue = this.#queue;
     const isByKey = this.#stage.keys !== undefined;
-    const { leases } = pops;
-    const { byKey, byQueue } = pops.order;
-    if (wants.isLease && leases.awaitsUnknown && !queue.isNew) return true;
-    if (byQueue.isBlocked(queue, isByKey ? undefined : wants.attemptId, wants.invisibleTimeMs)) return true;
-    if (byQueue.list(queue).some(({ popTime, state }) => state === MessageState.LEASED && leases.protects(popTime))) {
-      return true;
+    const isBlocked =
+      handouts.isBlockedByQueue(queue, pop.wants, isByKey) ||
+      (!isByKey && isHeldByRetry(this.#deps.context, pop, queue.queueId));
+    if (!isBlocked && isByKey) {
+      handouts.enterOrderByKey(queue);
+      return false;
     }
-    if (isByKey) return false;
-    if (isHeldByRetry(this.#deps.context, this.#pop, queue.queueId)) return true;
-    const keys = byKey.find(queue, offset);
-    if (keys === undefined) return false;
-    byKey.watch(keys.table);
-    if (keys.open.items.some((key) => key.isHeld(clock.now()))) return true;
-    byKey.remove(keys);
+    if (!isBlocked && handouts.leaveOrderByKey(queue, offset)) return true;
+    // Unlike in RocketMQ, the messages of a blocked queue are not added to `pop.rest`. That would wake other pops, which
+    // would find the queue blocked too.
+    pop.areKeysBlocked = true;
     return false;
-  }
-
-  #prepareKeys(): true {
-    const { offsets, pop: pops } = this.#deps.context;
-    const { byKey, byQueue } = pops.order;
-    const queue = this.#queue;
-    const keys = byKey.of(queue, queue.committed);
-    keys.before ??= byQueue.lastPop(queue);
-    byQueue.remove(queue);
-    offsets.find(queue.group, queue.topic)?.flows?.delete(queue.queueId);
-    return true;
   }
 
   // --- Read
@@ -278,12 +257,12 @@ export class QueueVisit implements PoppedMessages {
 
   /** Returns false if the read begins with copies that are done. The group moves past them, and the pop looks again. */
   #applyLateResults(result: GetResult): boolean {
-    const { late, queues } = this.#deps.context.pop;
+    const { queues } = this.#deps.context.pop;
     const pop = this.#pop;
     const { positions, sizes } = result;
-    const isFirstDone = late.ofCopy(positions[0]!) === 'done';
+    const isFirstDone = this.#handouts.lateResultOf(positions[0]!) === 'done';
     for (let i = 0, at = pop.bodyBytes; i < result.count; at += sizes[i++]!) {
-      const reported = late.ofCopy(positions[i]!);
+      const reported = this.#handouts.lateResultOf(positions[i]!);
       if ((reported === 'done') !== isFirstDone) keepFirst(result, i);
       else if (reported === 'unseen') raiseAttempts(pop.body, at, sizes[i]!, -1);
     }
@@ -297,7 +276,7 @@ export class QueueVisit implements PoppedMessages {
     const pop = this.#pop;
     const { attemptId, isOrder } = pop.wants;
     const { queueOffsets, sizes } = result;
-    const last = this.#deps.context.pop.order.byQueue.lastPop(this.#queue);
+    const last = this.#handouts.lastByQueue(this.#queue);
     let end = pop.bodyBytes;
     const attemptsOf = (i: number): number => {
       end += sizes[i]!;
@@ -311,8 +290,7 @@ export class QueueVisit implements PoppedMessages {
   /** Moves past messages that don't match or no longer exist. RocketMQ calls this addCkMock. */
   #nothing(result: GetResult): boolean {
     if (this.#isAgain) {
-      // The message no longer exists, so nobody can acknowledge it.
-      this.#deps.context.pop.unstored.ack(this.#queue, [this.#request.offset]);
+      this.#handouts.giveUp(this.#queue, this.#request.offset);
       return true;
     }
     const { status, nextBeginOffset, maxOffset } = result;
@@ -349,15 +327,9 @@ export class QueueVisit implements PoppedMessages {
     pop.count += count;
     pop.batched += result.batched;
     const start = pop.bodyBytes;
-    const ordered = pop.wants.isOrder ? context.pop.order.byQueue.lastPop(this.#queue) : undefined;
+    const ordered = pop.wants.isOrder ? this.#handouts.lastByQueue(this.#queue) : undefined;
     appendRecords(pop, result, ordered?.messages);
     if (isRetry) recodeRetries(this.#deps, pop, start, topic, offset);
-    // A batch that is stored as one record is acknowledged as one message, so it counts once here. RocketMQ counts each
-    // of its members, so in RocketMQ the count keeps growing until it blocks the queue.
-    if (!this.#isAgain) {
-      context.pop.queues.notePopTime(pop.popTime);
-      this.#queue.inFlight += count;
-    }
     this.#queue.usedMs = pop.popTime;
     this.#queue.lastPosition = result.positions[count - 1]!;
     const entry = context.offsets.of(group, topic);
@@ -372,22 +344,20 @@ export class QueueVisit implements PoppedMessages {
    */
   #takeAgain({ count, queueOffsets, sizes }: GetResult): void {
     const { body, bodyBytes, handout } = this.#pop;
-    const { unstored } = this.#deps.context.pop;
     for (let i = 0, at = bodyBytes; i < count; at += sizes[i++]!) {
-      raiseAttempts(body, at, sizes[i]!, unstored.poppedAgain(this.#queue, queueOffsets[i]!, handout));
+      raiseAttempts(body, at, sizes[i]!, this.#handouts.takeAgain(this.#queue, queueOffsets[i]!, handout));
     }
   }
 
   /** The answer says how often each message was delivered before, and the lowest of these numbers. */
   #takeInOrder(result: GetResult): boolean {
-    const { byQueue } = this.#deps.context.pop.order;
     const pop = this.#pop;
-    const { group, topic, queueId } = this.#queue;
+    const { topic, queueId } = this.#queue;
     // The handle of a lease stands for a single message (adoption.ts).
     const isLease = pop.wants.isLease && pop.wants.order !== undefined;
-    byQueue.take({ group, topic, queueId, offsets: offsetsOf(result, 0) }, { ...pop.handout, isLease });
+    this.#handouts.takeByQueue(this.#queue, offsetsOf(result, 0), { ...pop.handout, isLease });
     let least = Number.MAX_SAFE_INTEGER;
-    for (const { attempts, offset } of byQueue.list(this.#queue)) {
+    for (const { attempts, offset } of this.#handouts.lastByQueue(this.#queue)!.unfinished) {
       if (attempts > 1) {
         pop.orderCounts = addItem(pop.orderCounts, offsetOrderCountItem(topic, queueId, offset, attempts - 1));
       }
@@ -407,7 +377,7 @@ export class QueueVisit implements PoppedMessages {
     // would have the same key, so the second pop takes nothing. RocketMQ calls this a mergeKey conflict.
     if (queue.lastStart === start && queue.lastPopTime === pop.popTime) return false;
     const taken = { pop, queue, start, next: result.nextBeginOffset, distances: offsetsOf(result, start) };
-    const refusal = this.#deps.context.pop.checkPoints.take(taken, pop.handout);
+    const refusal = this.#handouts.take(taken, pop.handout);
     pop.refused ??= refusal;
     return refusal === undefined;
   }

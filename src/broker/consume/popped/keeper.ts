@@ -2,7 +2,7 @@
 
 import type { ReceiptHandle } from '../../../message/index.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import type { ChangeOutcome, ChangeReason, Handout, OpenMessage } from './open-message.ts';
+import type { ChangeOutcome, ChangeReason, Handout, UnfinishedMessage } from './open-message.ts';
 
 /** What a receipt handle says: from which queue a pop has delivered, and when. */
 export interface Receipt extends GroupQueue {
@@ -26,7 +26,7 @@ export interface Changed {
 }
 
 /** In order by key, it is the first message of a key in its queue, and has the optional fields. */
-export interface Unfinished extends Readonly<Omit<OpenMessage, 'change' | 'deliver'>> {
+export interface Unfinished extends UnfinishedMessage {
   readonly name?: string;
   /** The offset of the key's last message in this queue, and the number of its messages in all queues. */
   readonly last?: number;

@@ -34,23 +34,19 @@ export interface Handout {
   readonly attemptId?: string | undefined;
 }
 
-export class OpenMessage {
-  offset: number;
+export abstract class UnfinishedMessage {
+  abstract readonly offset: number;
   /** The number of messages that this stands for: in order by key, those of its key in its queue. */
-  count = 1;
-  state: MessageState = MessageState.WAITING;
-  attempts = 0;
+  abstract readonly count: number;
+  abstract readonly state: MessageState;
+  abstract readonly attempts: number;
   /** Identifies the last delivery. It is 0 before the first. */
-  popTime = 0;
+  abstract readonly popTime: number;
   /** The message is hidden until this wall-clock time. */
-  dueMs = 0;
-  lastError: string | undefined = undefined;
+  abstract readonly dueMs: number;
+  abstract readonly lastError: string | undefined;
   /** Who has last got it from this broker. */
-  holder: Holder | undefined = undefined;
-
-  constructor(offset: number) {
-    this.offset = offset;
-  }
+  abstract readonly holder: Holder | undefined;
 
   /** Whether a consumer has got it, and has not said how it ended. Its time may be over. */
   get isOut(): boolean {
@@ -73,6 +69,22 @@ export class OpenMessage {
   /** An attempt that is still running has not failed. */
   failures(nowMs: number): number {
     return this.attempts - (this.isHeld(nowMs) ? 1 : 0);
+  }
+}
+
+export class OpenMessage extends UnfinishedMessage {
+  offset: number;
+  count = 1;
+  state: MessageState = MessageState.WAITING;
+  attempts = 0;
+  popTime = 0;
+  dueMs = 0;
+  lastError: string | undefined = undefined;
+  holder: Holder | undefined = undefined;
+
+  constructor(offset: number) {
+    super();
+    this.offset = offset;
   }
 
   deliver({ holder, invisibleTimeMs, isLease, popTime }: Handout): void {

@@ -1,6 +1,16 @@
 // Copies a message into a retry topic of its group, outside the revive service.
 
-import { DELIVERY_PROPERTIES, PropertyName, popRetryTopic, type StoredMessage } from '../../../message/index.ts';
+import {
+  DELIVERY_PROPERTIES,
+  innerMessages,
+  isInnerBatch,
+  normalTopicOf,
+  PropertyName,
+  popRetryTopic,
+  type StoredMessage,
+  SysFlag,
+  setLastError,
+} from '../../../message/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
 import { isStored, type MessageStore } from '../../../store/index.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
@@ -12,6 +22,9 @@ export interface CopyDependencies extends RetryTopicDependencies {
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
 }
+
+/** A retry that waits this long is always copied, and an ordered message is kept for this long after it is due. */
+export const LONG_WAIT_MS = 3_600_000;
 
 /** The copy keeps the number of its deliveries. `origin` is the topic that it was sent to. @throws if it has no queue */
 export async function retryCopyOf(
@@ -31,6 +44,28 @@ export async function retryCopyOf(
   for (const name of DELIVERY_PROPERTIES) if (name !== PropertyName.LAST_ERROR) copy.properties.delete(name);
   copy.properties.set(PropertyName.ORIGIN_GROUP, group).set(PropertyName.RETRY_TOPIC, origin);
   return copy;
+}
+
+/**
+ * Returns the retries of a popped record that has had `attempts` further deliveries. A batch that is stored as one record
+ * is split, because a retry topic takes no batches.
+ */
+export async function popRetriesOf(
+  deps: CopyDependencies,
+  group: string,
+  record: StoredMessage,
+  attempts: number,
+  lastError: string | undefined,
+): Promise<InternalMessage[]> {
+  const copies: InternalMessage[] = [];
+  const isBatch = isInnerBatch(record) && (record.sysFlag & SysFlag.COMPRESSED) === 0;
+  for (const message of isBatch ? innerMessages(record, record.body) : [record]) {
+    const copy = await retryCopyOf(deps, message, group, normalTopicOf(record.topic, group), 'pop');
+    copy.reconsumeTimes += attempts;
+    if (lastError !== undefined) setLastError(copy.properties, lastError);
+    copies.push(copy);
+  }
+  return copies;
 }
 
 /** Resolves to its queue offset. A copy that only lacks a replica's answer is in the log, and must not be made again. */

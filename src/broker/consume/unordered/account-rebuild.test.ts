@@ -5,7 +5,7 @@ import { numbered } from '../../clock-world.test.support.ts';
 import { groupSnapshots } from '../../operate/diagnosis/group-snapshots.ts';
 import { remainsOf } from '../../operate/drain/remains.ts';
 import { PopWorld } from '../pop/pop-world.test.support.ts';
-import { OpenPops } from './job-table.ts';
+import { Matcher } from './matcher.ts';
 
 const FAILURE = { gantryFailed: true };
 const ALL = { topic: 'T', queueId: 0, from: 0, to: 6 };
@@ -146,7 +146,7 @@ test('the check points of a deleted group take no room in a rebuild', async (t) 
   const { w } = await withJobs();
   await w.pass(1000);
   w.context.offsets.starts.groupDeleted('G');
-  const added = t.mock.method(OpenPops.prototype, 'add');
+  const added = t.mock.method(Matcher.prototype, 'add');
   leadAgain(t, w, async () => {});
   await w.pass(1000);
   assert.ok(w.context.pop.account.isKnown);

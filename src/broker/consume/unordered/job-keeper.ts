@@ -1,141 +1,117 @@
-// Keeps the pops without order, as check points and acknowledgements (pop-state.ts). A change stores a new check point,
-// and then acknowledges the old one. A crash in between can duplicate the message, but can't lose it.
+// Keeps the pops without order. Each method stores a record first, and then takes the job's step in its table. The new
+// record of a job always precedes the acknowledgement of the old one, so a crash can repeat a job but can't lose it.
+//
+// A pop is remembered in one of three ways. They are tried in this order:
+//
+//   when                          place                               the group's offset moves when
+//   no master takes check points  the queue itself (unstored-pops)    the whole pop is acknowledged
+//   enablePopBufferMerge is on    memory, for some seconds            it is acknowledged, or stored
+//   otherwise                     a check point, or rows of kvStore   that is stored
+//
+// A receipt handle does not say which it was, so an acknowledgement is stored unless the table has its job in memory.
 
-import { isSlaveRole } from '../../../common/index.ts';
-import type { AckMsg, PopCheckPoint } from '../../../message/index.ts';
+import { type BaseDependencies, errorText, isSlaveRole, RateLimitedWarning } from '../../../common/index.ts';
+import {
+  type AckMsg,
+  normalTopicOf,
+  offsetByIndex,
+  type PopCheckPoint,
+  type StoredMessage,
+} from '../../../message/index.ts';
+import type { InternalMessage } from '../../base/internal-put.ts';
+import type { TrafficStats } from '../../base/traffic-stats.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import type { Pop } from '../pop/pop.ts';
-import type { PopState, PopStateDependencies } from '../pop/pop-state.ts';
-import type { Change, Changed, Keeper, Receipt } from '../popped/keeper.ts';
-import type { Handout, OpenMessage } from '../popped/open-message.ts';
+import type { FailingGroups } from '../../state/progress/failing-groups.ts';
+import type { Change, Changed, Keeper, Receipt, Unfinished } from '../popped/keeper.ts';
+import { type Handout, MessageState } from '../popped/open-message.ts';
+import type { AccountRebuild } from './account-rebuild.ts';
+import { appendDelayed, copiesOfFailure, type FailureDependencies, mayBeCopied } from './failure-copies.ts';
+import { Job, type JobHandle, Place, type WaitingCopy } from './job.ts';
+import { Step } from './job-table.ts';
+import type { LateResults } from './late-results.ts';
+import { BufferedJob, type PopBufferMerge } from './pop-buffer-merge.ts';
 import type { PopQueue } from './pop-queue.ts';
-import { MAX_AHEAD_MS } from './revive-put.ts';
-import { MAX_UNACKNOWLEDGED } from './unstored-pops.ts';
+import type { PopQueues } from './pop-queues.ts';
+import { MAX_AHEAD_MS, type PopOrigin, type RevivePut } from './revive-put.ts';
+import { MAX_UNACKNOWLEDGED, UnstoredPops } from './unstored-pops.ts';
+import { deliveredCopies } from './waiting-copies.ts';
 
 /** One record names at most this many messages, because readers reject records above 64 KiB. */
 const MAX_OFFSETS = 1024;
 
 /** A pop has read from `start` up to `next`, and takes the messages at these distances from `start`. */
-interface Taken {
-  readonly pop: Pop;
+export interface Taken {
+  /** Its answer must wait for the log up to `logEnd`, which the keeper sets. */
+  readonly pop: { readonly reviveQueueId: number; readonly wants: PopOrigin; logEnd: number };
   readonly queue: PopQueue;
   readonly start: number;
   readonly next: number;
   readonly distances: number[];
 }
 
-type Dependencies = PopStateDependencies & Pick<PopState, 'buffer' | 'late' | 'queues' | 'revive' | 'unstored'>;
+export interface JobKeeperDependencies extends BaseDependencies, ConsumptionTables, FailureDependencies {
+  readonly failing: FailingGroups;
+  readonly traffic: TrafficStats;
+  readonly buffer: PopBufferMerge;
+  readonly late: LateResults;
+  readonly queues: PopQueues;
+  readonly rebuild: AccountRebuild;
+  readonly revive: RevivePut;
+  /** Is called when a queue's number of jobs in flight has dropped back to popInflightMessageThreshold. */
+  readonly onRelief: (queue: PopQueue) => void;
+  /** Is called when a message can be popped again from its own queue. */
+  readonly onDue: (queue: PopQueue) => void;
+}
 
-export class CheckPointKeeper implements Keeper<Taken> {
-  readonly #deps: Dependencies;
+export class JobKeeper implements Keeper<Taken> {
+  readonly unstored: UnstoredPops;
+  readonly #deps: JobKeeperDependencies;
+  readonly #warnings: RateLimitedWarning;
 
-  constructor(deps: Dependencies) {
+  constructor(deps: JobKeeperDependencies) {
     this.#deps = deps;
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
+    this.unstored = new UnstoredPops(deps.clock, deps.queues, deps.onDue);
   }
 
-  take({ distances, next, pop, queue, start }: Taken, handout: Handout): string | undefined {
-    const { buffer, config, offsets, queues, revive, store, traffic, unstored } = this.#deps;
+  // --- Pops
+
+  take(taken: Taken, handout: Handout): string | undefined {
+    const { offsets, revive, store, traffic } = this.#deps;
+    const { distances, next, pop, queue, start } = taken;
     // The next offset can fail to advance only in a corrupt batch queue, because its units store their own offsets.
     if (next <= start) return `queue ${queue.queueId} of ${queue.topic} is corrupt at offset ${start}`;
     const ck = this.checkPointOf(queue, start, handout, distances);
     offsets.starts.poppedFrom(ck, store.deletedBelow(ck.topic));
     const { popRefusal } = revive.log.sink;
-    if (popRefusal !== undefined) {
-      if (!unstored.add(ck, queue, next, handout)) {
-        return `${popRefusal}, and ${MAX_UNACKNOWLEDGED} messages of this queue are not acknowledged`;
-      }
-    } else if (!buffer.add(ck, pop.reviveQueueId, queue, next)) {
+    if (popRefusal === undefined) {
+      const refusal = this.#takeWithRecord(taken, ck, handout);
+      if (refusal !== undefined) return refusal;
+    } else if (!this.unstored.add(ck, queue, next, handout)) {
+      return `${popRefusal}, and ${MAX_UNACKNOWLEDGED} messages of this queue are not acknowledged`;
+    }
+    queue.lastStart = start;
+    queue.lastPopTime = handout.popTime;
+    traffic.checkPointed(pop.wants.topic, queue.group, 1);
+    return undefined;
+  }
+
+  #takeWithRecord({ next, pop, queue, start }: Taken, ck: PopCheckPoint, { holder }: Handout): string | undefined {
+    const { buffer, config, queues, revive, store } = this.#deps;
+    let job = buffer.add(ck, pop.reviveQueueId, queue, next);
+    if (job === undefined) {
       if (!revive.checkPoint(ck, pop.reviveQueueId, pop.wants)) {
         const lacksEscape = isSlaveRole(store.config.brokerRole) && !config.enableRemoteEscape;
         return lacksEscape ? 'this slave acts as master, and enableRemoteEscape is false' : revive.reason;
       }
       pop.logEnd = revive.logEnd;
       revive.commit(queue, queues.add(queue, start, next, -1));
+      job = new Job(ck, pop.reviveQueueId, revive.place, pop.logEnd);
     }
-    queue.lastStart = start;
-    queue.lastPopTime = handout.popTime;
-    if (popRefusal === undefined) queues.opened(queue, ck, handout.holder, pop.logEnd);
-    traffic.checkPointed(pop.topic, queue.group, 1);
+    job.holder = holder;
+    for (let i = 0; i < ck.num; i++) this.#enter(Step.POP, queue, offsetByIndex(ck, i), undefined, job);
     return undefined;
-  }
-
-  /** The answer must wait for `revive.logEnd`. With `isBatch`, even one offset is stored as a batch, as in RocketMQ. */
-  acknowledge(receipt: Receipt, offsets: readonly number[], isBatch: boolean = offsets.length > 1): string | undefined {
-    const { revive } = this.#deps;
-    if (this.acknowledgeInMemory(receipt, offsets)) return undefined;
-    const { invisibleTimeMs, popTime, reviveQueueId } = receipt.handle;
-    const ack = this.#ackOf(receipt, isBatch ? -1 : offsets[0]!);
-    for (let at = 0; at < offsets.length; at += MAX_OFFSETS) {
-      const batch = isBatch && Object.assign(ack, { ackOffsets: offsets.slice(at, at + MAX_OFFSETS) });
-      const dueMs = popTime + invisibleTimeMs;
-      if (!(batch ? revive.batchAck(batch, reviveQueueId, dueMs) : revive.ack(ack, reviveQueueId, dueMs))) {
-        return revive.reason;
-      }
-    }
-    this.#count(receipt, offsets);
-    return undefined;
-  }
-
-  /** Returns false if the pop is not kept in memory, so that its acknowledgements must be stored. */
-  acknowledgeInMemory(receipt: Receipt, offsets: readonly number[]): boolean {
-    const { buffer, clock, late, unstored } = this.#deps;
-    const { invisibleTimeMs, popTime } = receipt.handle;
-    if (clock.now() >= popTime + invisibleTimeMs) for (const offset of offsets) late.report(receipt, offset, 'done');
-    const isDone = unstored.ack(receipt, offsets) || buffer.ack(this.#ackOf(receipt, offsets[0]!), offsets);
-    if (isDone) this.#count(receipt, offsets);
-    return isDone;
-  }
-
-  change(change: Change): Changed | string {
-    const { config, logger, offsets, queues, revive, store, traffic, unstored } = this.#deps;
-    const { group, handle, invisibleTimeMs, isLease, offset, queueId, topic } = change;
-    const { kind, lastError } = change.reason;
-    const popTime = this.#nextPopTime(change);
-    const inMemory = unstored.change(change, popTime + invisibleTimeMs);
-    if (inMemory !== undefined) return { outcome: inMemory, popTime, invisibleTimeMs };
-    const ck = this.checkPointOf(change, offset, { popTime, invisibleTimeMs, isLease: isLease && kind === 'renewal' });
-    ck.suspend = kind === 'unseen';
-    ck.lastError = isLease && kind === 'failure' ? (lastError ?? '') : lastError;
-    if (kind === 'failure' && ck.lastError === undefined) ck.isFailed = true;
-    // The new pop time is earlier than the old one if the clock was set back, or that of the last master was ahead.
-    offsets.starts.popped(group, popTime);
-    if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
-    if (!revive.checkPoint(ck, handle.reviveQueueId)) return revive.reason;
-    if (config.enablePopLog) {
-      logger.info(`${group} has ${topic} queue ${queueId} offset ${offset} back at ${popTime + invisibleTimeMs}`);
-    }
-    const { logEnd } = revive;
-    const outcome = queues.changed(change, ck, logEnd) ? 'changed' : 'repeated';
-    traffic.checkPointed(topic, group, 1);
-    traffic.acknowledged(topic, group, 1);
-    const synced = revive.replace(handle, () => this.#ackOrigin(change));
-    return {
-      outcome,
-      popTime,
-      invisibleTimeMs,
-      ...(synced ? { synced } : { logEnd: Math.max(logEnd, revive.logEnd) }),
-    };
-  }
-
-  /** Ends the pop of a failed message whose retry is a durable copy by now. */
-  endCopied(change: Change): Changed {
-    const { queues, revive } = this.#deps;
-    this.#ackOrigin(change);
-    queues.copied(change);
-    return {
-      outcome: 'changed',
-      popTime: this.#nextPopTime(change),
-      invisibleTimeMs: change.invisibleTimeMs,
-      logEnd: revive.logEnd,
-    };
-  }
-
-  list({ group, queueId, topic }: GroupQueue): readonly OpenMessage[] {
-    const queue = this.#deps.queues.find(topic, group, queueId);
-    if (queue === undefined) return [];
-    const unstored = this.#deps.unstored.messagesOf(queue);
-    if (unstored === undefined) return queue.open.list();
-    return [...unstored.values(), ...queue.open.list().filter(({ offset }) => !unstored.has(offset))];
   }
 
   checkPointOf(queue: GroupQueue, startOffset: number, handout: Handout, offsetDiffs: number[] = [0]): PopCheckPoint {
@@ -157,8 +133,185 @@ export class CheckPointKeeper implements Keeper<Taken> {
     };
   }
 
+  // --- Acknowledgements
+
+  /** The answer must wait for `revive.logEnd`. With `isBatch`, even one offset is stored as a batch, as in RocketMQ. */
+  acknowledge(receipt: Receipt, offsets: readonly number[], isBatch: boolean = offsets.length > 1): string | undefined {
+    const { revive } = this.#deps;
+    if (this.acknowledgeInMemory(receipt, offsets)) return undefined;
+    for (let at = 0; at < offsets.length; at += MAX_OFFSETS) {
+      const some = offsets.length > MAX_OFFSETS ? offsets.slice(at, at + MAX_OFFSETS) : offsets;
+      if (!this.#storeAck(receipt, some, isBatch)) return revive.reason;
+      this.#acknowledged(receipt, some);
+    }
+    return undefined;
+  }
+
+  /** Returns false if the acknowledgements must be stored. */
+  acknowledgeInMemory(receipt: Receipt, offsets: readonly number[]): boolean {
+    const { buffer, clock, late } = this.#deps;
+    const { handle } = receipt;
+    if (clock.now() >= handle.popTime + handle.invisibleTimeMs) {
+      for (const offset of offsets) late.report(receipt, offset, 'done');
+    }
+    const queue = buffer.size > 0 || this.unstored.isUsed ? this.#find(receipt) : undefined;
+    if (queue === undefined) return false;
+    const { inFlight } = queue.jobs;
+    if (this.unstored.acknowledge(queue, offsets, handle)) {
+      this.#count(receipt, queue, offsets.length);
+      this.#relieve(queue, inFlight);
+    } else if (offsets.some((offset) => buffer.accepts(queue.jobs.find(offset, handle)))) {
+      this.#acknowledged(receipt, offsets);
+    } else return false;
+    return true;
+  }
+
+  #storeAck({ group, handle, queueId, topic }: Receipt, offsets: readonly number[], isBatch: boolean): boolean {
+    const { config, revive } = this.#deps;
+    const { invisibleTimeMs, popTime, reviveQueueId, startOffset } = handle;
+    const ackOffset = isBatch ? -1 : offsets[0]!;
+    const ack: AckMsg = { ackOffset, startOffset, group, topic, queueId, popTime, brokerName: config.brokerName };
+    const dueMs = popTime + invisibleTimeMs;
+    if (!isBatch) return revive.ack(ack, reviveQueueId, dueMs);
+    return revive.batchAck(Object.assign(ack, { ackOffsets: offsets.slice() }), reviveQueueId, dueMs);
+  }
+
+  #acknowledged(receipt: Receipt, offsets: readonly number[]): void {
+    const queue = this.#find(receipt);
+    const job = this.#end(Step.ACKNOWLEDGE, receipt, queue, receipt.handle, offsets, 0);
+    if (job !== undefined && job.state !== MessageState.FAILED) {
+      queue!.newestDoneSinceMs = Math.max(queue!.newestDoneSinceMs, job.sinceMs);
+    }
+    this.#count(receipt, queue, offsets.length);
+  }
+
+  #count({ group, topic }: GroupQueue, queue: PopQueue | undefined, count: number): void {
+    const { clock, failing, traffic } = this.#deps;
+    traffic.acknowledged(topic, group, count);
+    failing.acknowledged(topic, group, count);
+    if (queue !== undefined) queue.lastDoneMs = clock.now();
+  }
+
+  // --- Changes
+
+  /** Returns the handle that has replaced that of a lease, if its consumer has missed the answer, and else its own. */
+  latestHandle(change: Change): Change['handle'] {
+    const { handle, isLease, offset } = change;
+    const jobs = isLease ? this.#find(change)?.jobs.all(offset) : undefined;
+    const job = jobs?.find((one) => one.isAnswerTo(handle));
+    return job === undefined ? handle : { ...job.handle, reviveQueueId: handle.reviveQueueId };
+  }
+
+  /** Works like `change`, but lets a failed job wait as a copy if it would otherwise hold its log file. */
+  changeOrCopy(change: Change): Changed | string | Promise<Changed | string> {
+    return mayBeCopied(this.#deps, change) ? this.#copyOrChange(change) : this.change(change);
+  }
+
+  change(asked: Change): Changed | string {
+    const { config, failing, groups, logger, offsets, queues, revive, store, traffic } = this.#deps;
+    const { group, invisibleTimeMs, isLease, offset, queueId, topic } = asked;
+    const { kind, lastError } = asked.reason;
+    const handle = this.latestHandle(asked);
+    const popTime = this.#nextPopTime(handle, invisibleTimeMs);
+    const queue = groups.has(group) ? queues.of(topic, group, queueId) : this.#find(asked);
+    const inMemory = queue && this.unstored.change(queue, asked, popTime);
+    if (inMemory !== undefined) return { outcome: inMemory, popTime, invisibleTimeMs };
+
+    const ck = this.checkPointOf(asked, offset, { popTime, invisibleTimeMs, isLease: isLease && kind === 'renewal' });
+    ck.suspend = kind === 'unseen';
+    ck.lastError = isLease && kind === 'failure' ? (lastError ?? '') : lastError;
+    if (kind === 'failure' && ck.lastError === undefined) ck.isFailed = true;
+    // The new pop time is earlier than the old one if the clock was set back, or that of the last master was ahead.
+    offsets.starts.popped(group, popTime);
+    if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
+    if (!revive.checkPoint(ck, handle.reviveQueueId)) return revive.reason;
+    if (config.enablePopLog) {
+      logger.info(`${group} has ${topic} queue ${queueId} offset ${offset} back at ${popTime + invisibleTimeMs}`);
+    }
+
+    const old = queue?.jobs.find(offset, handle);
+    const held = old?.state === MessageState.FAILED ? undefined : old;
+    const job = new Job(ck, handle.reviveQueueId, revive.place, revive.logEnd);
+    // A proxy renews over a connection of its own.
+    job.continues({ holder: held?.holder?.isOpen ? held.holder : asked.holder, sinceMs: held?.sinceMs ?? popTime });
+    if (isLease) job.answers(asked.handle);
+    const durability = this.#replace({ group, topic, queueId, handle }, queue, offset, job, job.logEnd);
+    if (kind === 'failure') failing.popFailed(topic, group, handle.popTime, 'reported');
+    traffic.checkPointed(topic, group, 1);
+    traffic.acknowledged(topic, group, 1);
+    const isFirstChange = held?.sinceMs === handle.popTime;
+    return { outcome: isFirstChange ? 'changed' : 'repeated', popTime, invisibleTimeMs, ...durability };
+  }
+
+  async #copyOrChange(change: Change): Promise<Changed | string> {
+    try {
+      const copies = await copiesOfFailure(this.#deps, change);
+      const changed = copies && this.#waitAsCopies(change, copies);
+      if (changed !== undefined) return changed;
+    } catch (error) {
+      const { group, topic } = change;
+      this.#warnings.warn(
+        'copy',
+        `a retry of ${group} in ${topic} is not copied, and holds its log file: ${errorText(error)}`,
+      );
+    }
+    return this.change(change);
+  }
+
+  /** Returns undefined if no copy can wait for that long. @throws if one can't be stored */
+  #waitAsCopies(change: Change, copies: readonly InternalMessage[]): Changed | undefined {
+    const { failing, queues, rebuild, store } = this.#deps;
+    const { group, invisibleTimeMs, offset, queueId, topic } = change;
+    const handle = this.latestHandle(change);
+    const popTime = this.#nextPopTime(handle, invisibleTimeMs);
+    if (rebuild.isKnown && this.#find(change)?.jobs.find(offset, handle) === undefined) {
+      // The consumer repeats a failure whose answer it has missed, or the job has come back already.
+      return { outcome: 'repeated', popTime, invisibleTimeMs, logEnd: store.watermarks.wrote };
+    }
+    const entries = appendDelayed(this.#deps, copies, invisibleTimeMs);
+    if (entries === undefined) return undefined;
+    for (const { copy, id, queue } of entries) {
+      const { jobs } = queues.of(queue.topic, queue.group, queue.queueId);
+      if (!jobs.change(Step.COPY, id, undefined, copy)) rebuild.repeat();
+    }
+    failing.popFailed(topic, group, handle.popTime, 'reported');
+    const durability = this.endByRecord({ group, topic, queueId, handle }, offset);
+    return { outcome: 'changed', popTime, invisibleTimeMs, ...durability };
+  }
+
+  /** Ends a job for which the last record of the log has taken over. */
+  endByRecord(receipt: Receipt, offset: number): Durability {
+    return this.#replace(receipt, this.#find(receipt), offset, undefined, this.#deps.store.watermarks.wrote);
+  }
+
+  /**
+   * Acknowledges the old record of a job, after the new one has been stored up to `logEnd`. That is the check point of
+   * `job`, or else a copy of the message. A failure is only logged, and both records then bring the job back.
+   */
+  #replace(
+    receipt: Receipt,
+    queue: PopQueue | undefined,
+    offset: number,
+    job: Job | undefined,
+    logEnd: number,
+  ): Durability {
+    const { buffer, logger, revive } = this.#deps;
+    const { handle, queueId, topic } = receipt;
+    const isInMemory = buffer.accepts(queue?.jobs.find(offset, handle));
+    const acknowledge = (): void => {
+      if (this.#storeAck(receipt, [offset], false)) return;
+      logger.error(`the old invisible time of ${topic} queue ${queueId} offset ${offset} stays: ${revive.reason}`);
+    };
+    const synced = isInMemory ? undefined : revive.replace(handle, acknowledge, job === undefined);
+    const old = this.#end(job === undefined ? Step.COPY : Step.CHANGE, receipt, queue, handle, [offset], logEnd, job);
+    if (old === undefined && job !== undefined && queue !== undefined) {
+      this.#enter(Step.CHANGE, queue, offset, undefined, job);
+    }
+    return synced ? { synced } : { logEnd: isInMemory ? logEnd : Math.max(logEnd, revive.logEnd) };
+  }
+
   /** The new check point needs a pop time that differs from the old one's. Otherwise one acknowledgement would end both. */
-  #nextPopTime({ handle, invisibleTimeMs }: Change): number {
+  #nextPopTime(handle: Change['handle'], invisibleTimeMs: number): number {
     const { clock, config } = this.#deps;
     const now = clock.now();
     const aheadMs = handle.popTime - now;
@@ -169,23 +322,85 @@ export class CheckPointKeeper implements Keeper<Taken> {
     return config.popConsumerKVServiceEnable && isSameRow ? popTime + 1 : popTime;
   }
 
-  /** Acknowledges the old pop. A failure is only logged, and both check points then redeliver the message. */
-  #ackOrigin(change: Change): void {
-    const { buffer, logger, revive } = this.#deps;
-    const { handle, offset, queueId, topic } = change;
-    const ack = this.#ackOf(change, offset);
-    if (buffer.ack(ack, [offset]) || revive.ack(ack, handle.reviveQueueId, handle.popTime + handle.invisibleTimeMs)) {
-      return;
+  // --- What the revive service reports
+
+  /** Ends a job whose time is over. `message` is given if it has just been copied to the retry topic. */
+  expired(ck: PopCheckPoint, offset: number, message?: StoredMessage): void {
+    const { group, popTime, suspend, topic } = ck;
+    const { failing } = this.#deps;
+    const job = this.#end(Step.EXPIRE, ck, this.#find(ck), ck, [offset], 0);
+    const consumer = job?.isOut ? job.holder : undefined;
+    if (consumer !== undefined) {
+      failing.popFailed(topic, group, popTime, consumer.isOpen ? 'expired' : 'left', consumer.remoteAddress);
     }
-    logger.error(`the old invisible time of ${topic} queue ${queueId} offset ${offset} stays: ${revive.reason}`);
+    if (message !== undefined && !suspend) {
+      failing.repeats(normalTopicOf(topic, group), group, message.messageId, message.reconsumeTimes + 1);
+    }
   }
 
-  #ackOf({ group, handle: { popTime, startOffset }, queueId, topic }: Receipt, ackOffset: number): AckMsg {
-    return { ackOffset, startOffset, group, topic, queueId, popTime, brokerName: this.#deps.config.brokerName };
+  /** Notes that the jobs of `ck` could not be revived, and that `later` has been stored for them. */
+  postponed(ck: PopCheckPoint, offsets: readonly number[], later: Job): void {
+    const jobs = this.#find(ck)?.jobs;
+    for (const offset of offsets) {
+      const old = jobs?.find(offset, ck);
+      if (old !== undefined && old.place !== Place.QUEUE) jobs!.change(Step.CHANGE, offset, old, later.continues(old));
+    }
   }
 
-  #count(receipt: Receipt, offsets: readonly number[]): void {
-    this.#deps.traffic.acknowledged(receipt.topic, receipt.group, offsets.length);
-    this.#deps.queues.noteAcknowledged(receipt, offsets);
+  // --- The table
+
+  list(queue: GroupQueue): readonly Unfinished[] {
+    return this.#find(queue)?.jobs.list() ?? [];
+  }
+
+  /** Lists the copies that will go to a queue of a retry topic. */
+  copies(queue: GroupQueue): WaitingCopy[] {
+    const copies = this.#find(queue)?.jobs.copies();
+    if (!copies?.size) return [];
+    const isDelivered = deliveredCopies(this.#deps);
+    return [...copies.values()].filter((copy) => !isDelivered(copy));
+  }
+
+  #find({ group, queueId, topic }: GroupQueue): PopQueue | undefined {
+    return this.#deps.queues.find(topic, group, queueId);
+  }
+
+  #enter(step: Step, queue: PopQueue, offset: number, old: Job | undefined, job: Job): void {
+    if (!queue.jobs.change(step, offset, old, job)) this.#deps.rebuild.repeat();
+  }
+
+  /** Ends the entries that a handle names, or replaces them by `next`. Returns their job, if the table had any. */
+  #end(
+    step: Step,
+    place: GroupQueue,
+    queue: PopQueue | undefined,
+    handle: JobHandle,
+    offsets: readonly number[],
+    logEnd: number,
+    next?: Job,
+  ): Job | undefined {
+    this.#deps.rebuild.ended(place, handle, offsets, step !== Step.EXPIRE);
+    if (queue === undefined) return undefined;
+    const { inFlight } = queue.jobs;
+    let ended: Job | undefined;
+    for (const offset of offsets) {
+      const job = queue.jobs.find(offset, handle);
+      // A record says nothing about a delivery that has none.
+      if (job === undefined || (step.from & job.place) === 0 || job.place === Place.QUEUE) continue;
+      queue.jobs.change(step, offset, job, next);
+      ended = job;
+    }
+    if (ended instanceof BufferedJob) this.#deps.buffer.ended(ended, offsets, logEnd);
+    this.#relieve(queue, inFlight);
+    return ended;
+  }
+
+  #relieve(queue: PopQueue, inFlightBefore: number): void {
+    const { enablePopMessageThreshold, popInflightMessageThreshold: threshold } = this.#deps.config;
+    const wasBlocked = enablePopMessageThreshold && inFlightBefore > threshold;
+    if (wasBlocked && queue.jobs.inFlight <= threshold) this.#deps.onRelief(queue);
   }
 }
+
+/** What the answer to a change must wait for. */
+export type Durability = Pick<Changed, 'logEnd' | 'synced'>;

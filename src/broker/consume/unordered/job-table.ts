@@ -1,126 +1,175 @@
-// The messages of one queue that have a check point, and are neither acknowledged nor revived. This is derived from
-// the stored check points, and account-rebuild.ts restores it when a broker begins to lead.
+// The unfinished jobs of one group in one queue. `change` is the only function that adds, replaces or removes an entry,
+// and `Step` lists what it allows. docs/design/delivery.md has the diagram.
+//
+// The stored records are the truth. A job comes back because its check point has no acknowledgement, whatever this
+// table says. So a full table stops no delivery, and account-rebuild.ts can restore it when a broker begins to lead.
 
-import { innerList } from '../../../common/index.ts';
-import { type PopCheckPoint, reviveTimeOf } from '../../../message/index.ts';
-import { MessageState, OpenMessage } from '../popped/open-message.ts';
+import { assert, type FailStop } from '../../../common/index.ts';
+import type { UnfinishedMessage } from '../popped/open-message.ts';
+import { type Job, type JobHandle, Place, type WaitingCopy } from './job.ts';
 
-/** With more unfinished messages than this in one queue, the account is unknown. Delivery does not depend on it. */
+/** With more popped messages or more copies than this in one queue, the account is unknown. */
 export const MAX_ACCOUNTED = 1_000_000;
 
-/** One check point, which all its messages share. Their attempts are counted in their records. */
-export class OpenPop extends OpenMessage {
-  /** A change of the invisible time gives a message a new pop time, but keeps this. */
-  receivedMs = 0;
-  /** A truncation before this offset of the log removes the check point. */
-  logEnd = 0;
+const { BUFFER, CHECK_POINT, COPY, NONE, QUEUE, ROW } = Place;
+const RECORD = CHECK_POINT | ROW;
 
-  /** The state follows from the check point alone, so that it is the same after a restart. */
-  static of(ck: PopCheckPoint): OpenPop {
-    const pop = new OpenPop(ck.startOffset);
-    if (ck.isFailed || ck.lastError !== undefined) pop.state = MessageState.FAILED;
-    else if (!ck.suspend) pop.state = ck.isLease ? MessageState.LEASED : MessageState.DELIVERED;
-    pop.attempts = ck.suspend ? 0 : 1;
-    pop.popTime = ck.popTime;
-    pop.receivedMs = ck.popTime;
-    pop.dueMs = reviveTimeOf(ck);
-    pop.lastError = ck.lastError || undefined;
-    return pop;
-  }
-
-  override get sinceMs(): number {
-    return this.receivedMs;
-  }
-
-  /** Describes one of its messages. */
-  at(offset: number): OpenPop {
-    if (offset === this.offset) return this;
-    // A list has a copy for each unfinished message, and `Object.assign` is too slow for that.
-    const copy = new OpenPop(offset);
-    copy.count = this.count;
-    copy.state = this.state;
-    copy.attempts = this.attempts;
-    copy.popTime = this.popTime;
-    copy.dueMs = this.dueMs;
-    copy.lastError = this.lastError;
-    copy.holder = this.holder;
-    copy.receivedMs = this.receivedMs;
-    copy.logEnd = this.logEnd;
-    return copy;
-  }
+/** The places from which and to which a step may take a job. */
+export interface Step {
+  readonly from: number;
+  readonly to: number;
 }
 
-export class OpenPops {
-  /** When the consumer had received the newest of the messages that it has acknowledged. */
-  newestDoneSinceMs = 0;
-  lastDoneMs = 0;
-  /** The newest check point of each message, by queue offset. */
-  readonly #newest = new Map<number, OpenPop>();
-  /** A message that is popped again after a crash or a reset has further ones. No list is empty. */
-  readonly #older = new Map<number, OpenPop[]>();
-  #list: OpenPop[] | undefined;
+export const Step = {
+  POP: { from: NONE, to: BUFFER | QUEUE | RECORD } as Step,
+  /** A rebuild has found its record. */
+  FIND: { from: NONE, to: RECORD | COPY } as Step,
+  /** Its time in the merge buffer is over. */
+  STORE: { from: BUFFER, to: RECORD } as Step,
+  /** It has a new record with another deadline. The table may have lacked the old one. */
+  CHANGE: { from: NONE | BUFFER | RECORD, to: RECORD } as Step,
+  /** It is changed or popped again while nothing can be stored. */
+  CHANGE_UNSTORED: { from: QUEUE, to: QUEUE } as Step,
+  /** A copy takes over. That is an entry of another table, so this step is taken once in each of the two. */
+  COPY: { from: NONE | BUFFER | RECORD, to: NONE | COPY } as Step,
+  ACKNOWLEDGE: { from: BUFFER | QUEUE | RECORD, to: NONE } as Step,
+  /** Its retry is in the retry topic, or it has been given up and named. */
+  EXPIRE: { from: RECORD | COPY, to: NONE } as Step,
+  /** Its record is truncated or elsewhere, its topic or group is deleted, or another broker serves the group. */
+  FORGET: { from: BUFFER | QUEUE | RECORD | COPY, to: NONE } as Step,
+} as const;
 
+export class JobTable {
+  readonly #failStop: FailStop | undefined;
+  /** The newest entry of each message, by queue offset. */
+  readonly #newest = new Map<number, Job>();
+  /** A message that is popped again after a crash or a reset has further ones. No list is empty. */
+  #older: Map<number, Job[]> | undefined;
+  #copies: Map<string, WaitingCopy> | undefined;
+  #list: UnfinishedMessage[] | undefined;
+  #epoch = 1;
+  #inFlight = 0;
+  #unstored = 0;
+
+  constructor(failStop?: FailStop) {
+    this.#failStop = failStop;
+  }
+
+  /** The number of popped messages, without the copies. */
   get size(): number {
     return this.#newest.size;
   }
 
-  /** Returns false if there is no room. A check point that is known already is ignored. */
-  add(offset: number, pop: OpenPop): boolean {
-    const other = this.#newest.get(offset);
-    if (other === undefined && this.size >= MAX_ACCOUNTED) return false;
-    if (other !== undefined && this.find(offset, pop.popTime) !== undefined) return true;
-    const isNewest = other === undefined || other.popTime < pop.popTime;
-    if (isNewest) this.#newest.set(offset, pop);
-    if (other !== undefined) innerList(this.#older, offset).push(isNewest ? other : pop);
+  get isEmpty(): boolean {
+    return this.#newest.size === 0 && !this.#copies?.size;
+  }
+
+  /**
+   * The number of entries that limits further pops. As RocketMQ's PopInflightMessageCounter does, it leaves out the pops
+   * from before a restart or a reset.
+   */
+  get inFlight(): number {
+    return this.#inFlight;
+  }
+
+  /** The number of entries whose place is the queue itself. */
+  get unstored(): number {
+    return this.#unstored;
+  }
+
+  hasRoomFor(count: number): boolean {
+    return this.size + count <= MAX_ACCOUNTED;
+  }
+
+  /** Starts `inFlight` again at 0. */
+  forgetInFlight(): void {
+    this.#epoch++;
+    this.#inFlight = 0;
+  }
+
+  /**
+   * Replaces the entry `from` by `to`. The key of a popped message is its offset, and that of a copy its id. Returns false
+   * if there is no room.
+   */
+  change(step: Step, key: number, from: Job | undefined, to: Job | undefined): boolean;
+  change(step: Step, key: string, from: WaitingCopy | undefined, to: WaitingCopy | undefined): boolean;
+  change(step: Step, key: number | string, from?: Job | WaitingCopy, to?: Job | WaitingCopy): boolean {
+    const isAllowed = (step.from & (from?.place ?? NONE)) !== 0 && (step.to & (to?.place ?? NONE)) !== 0;
+    assert(isAllowed, 'a job moves only as its step allows', this.#failStop);
+    if (typeof key === 'string') return this.#setCopy(key, to as WaitingCopy | undefined);
+    return this.#setJob(step, key, from as Job | undefined, to as Job | undefined);
+  }
+
+  #setCopy(id: string, copy: WaitingCopy | undefined): boolean {
+    this.#copies ??= new Map();
+    if (copy === undefined) this.#copies.delete(id);
+    else if (this.#copies.size < MAX_ACCOUNTED || this.#copies.has(id)) this.#copies.set(id, copy);
+    else return false;
+    return true;
+  }
+
+  #setJob(step: Step, offset: number, from: Job | undefined, to: Job | undefined): boolean {
+    const newest = this.#newest.get(offset);
+    if (newest === undefined && from === undefined && !this.hasRoomFor(1)) return false;
+    if (newest !== from || this.#older?.has(offset)) this.#setAmongSeveral(offset, from, to);
+    else if (to === undefined) this.#newest.delete(offset);
+    else this.#newest.set(offset, to);
+    if (to !== undefined) to.epoch = step === Step.POP ? this.#epoch : (from?.epoch ?? 0);
+    this.#inFlight += Number(to?.epoch === this.#epoch) - Number(from?.epoch === this.#epoch);
+    this.#unstored += Number(to?.place === QUEUE) - Number(from?.place === QUEUE);
     this.#list = undefined;
     return true;
   }
 
-  find(offset: number, popTime: number): OpenPop | undefined {
+  #setAmongSeveral(offset: number, from: Job | undefined, to: Job | undefined): void {
+    const all = this.all(offset);
+    assert(from === undefined || all.includes(from), 'only an entry of the table is changed', this.#failStop);
+    const jobs = all.filter((job) => job !== from).concat(to ?? []);
+    jobs.sort((a, b) => a.popTime - b.popTime);
+    this.#newest.set(offset, jobs.pop()!);
+    this.#older ??= new Map();
+    if (jobs.length > 0) this.#older.set(offset, jobs);
+    else this.#older.delete(offset);
+  }
+
+  /** Takes a step that ends each entry for which `isEnded` holds. */
+  endIf(step: Step, isEnded: (job: Job) => boolean): void {
+    for (const [offset, jobs] of this.#older ?? []) {
+      for (const job of jobs.filter(isEnded)) this.change(step, offset, job, undefined);
+    }
+    for (const [offset, job] of this.#newest) if (isEnded(job)) this.change(step, offset, job, undefined);
+  }
+
+  endCopiesIf(step: Step, isEnded: (copy: WaitingCopy) => boolean): void {
+    for (const [id, copy] of this.copies()) if (isEnded(copy)) this.change(step, id, copy, undefined);
+  }
+
+  find(offset: number, handle: JobHandle): Job | undefined {
     const newest = this.#newest.get(offset);
-    if (newest?.popTime === popTime) return newest;
-    return this.#older.get(offset)?.find((pop) => pop.popTime === popTime);
+    if (newest === undefined || newest.hasHandle(handle)) return newest;
+    return this.#older?.get(offset)?.find((job) => job.hasHandle(handle));
+  }
+
+  /** Returns every entry of a message, the newest first. */
+  all(offset: number): Job[] {
+    const newest = this.#newest.get(offset);
+    return newest === undefined ? [] : [newest, ...(this.#older?.get(offset)?.toReversed() ?? [])];
   }
 
   offsets(): Iterable<number> {
     return this.#newest.keys();
   }
 
-  /** Returns every open check point of a message. */
-  all(offset: number): OpenPop[] {
-    const newest = this.#newest.get(offset);
-    return newest === undefined ? [] : [newest, ...(this.#older.get(offset) ?? [])];
-  }
-
-  /** Ends one delivery of a message, and returns its check point if that was open. */
-  remove(offset: number, popTime: number): OpenPop | undefined {
-    const pop = this.find(offset, popTime);
-    if (pop === undefined) return undefined;
-    const older = this.#older.get(offset);
-    if (older === undefined) this.#newest.delete(offset);
-    else if (older.includes(pop)) older.splice(older.indexOf(pop), 1);
-    else this.#newest.set(offset, older.pop()!);
-    if (older?.length === 0) this.#older.delete(offset);
-    this.#list = undefined;
-    return pop;
-  }
-
-  removeIf(isRemoved: (pop: OpenPop) => boolean): void {
-    for (const [offset, pops] of this.#older) {
-      for (const pop of pops.filter(isRemoved)) this.remove(offset, pop.popTime);
-    }
-    for (const [offset, pop] of this.#newest) if (isRemoved(pop)) this.remove(offset, pop.popTime);
-  }
-
-  postpone(offset: number, popTime: number, dueMs: number): void {
-    const pop = this.find(offset, popTime);
-    if (pop !== undefined) pop.dueMs = dueMs;
-    this.#list = undefined;
-  }
-
-  /** Lists each message once. */
-  list(): readonly OpenMessage[] {
-    this.#list ??= Array.from(this.#newest, ([offset, pop]) => pop.at(offset));
+  /** Lists each popped message once. */
+  list(): readonly UnfinishedMessage[] {
+    this.#list ??= Array.from(this.#newest, ([offset, job]) => job.at(offset));
     return this.#list;
   }
+
+  /** This includes the copies that were delivered since the last sweep (waiting-copies.ts). */
+  copies(): ReadonlyMap<string, WaitingCopy> {
+    return this.#copies ?? NO_COPIES;
+  }
 }
+
+const NO_COPIES: ReadonlyMap<string, WaitingCopy> = new Map();

@@ -1,6 +1,6 @@
-// The unfinished pops of one revive queue: their check points, and which messages are acknowledged. Most pops are
-// acknowledged and removed quickly. What remains when a pop's time is up is revived. An acknowledgement can come before
-// its check point, and then waits here for it.
+// Folds the records of one revive queue into its unfinished pops, as a stream: a check point adds its messages, and an
+// acknowledgement removes them. The revive service brings back what remains when a pop's time is up, and a rebuild enters
+// it into the tables of jobs. An acknowledgement can come before its check point, and may then wait here for it.
 //
 //   revive queue   . . ck1 . ack2 . . ack1 . ck2 . . scanned
 //                      ^ position + 1: the first record that is still needed
@@ -13,7 +13,27 @@
 // Their number is limited. When the table is full, new check points are skipped. Reading continues, because
 // acknowledgements make room, and later returns to the first skipped record (`resumeAt`).
 
-import { offsetByIndex, type PopCheckPoint, reviveTimeOf } from '../../../message/index.ts';
+import {
+  ACK_TAG,
+  type AckMsg,
+  BATCH_ACK_TAG,
+  CK_TAG,
+  decodeAckMsg,
+  decodeBatchAckMsg,
+  decodeCheckPoint,
+  mergeKey,
+  offsetByIndex,
+  type PopCheckPoint,
+  reviveTimeOf,
+} from '../../../message/index.ts';
+
+export type PopRecord =
+  | { readonly ck: PopCheckPoint }
+  | { readonly ack: AckMsg; readonly offsets: readonly number[] }
+  | { readonly fault: string };
+
+/** What an acknowledgement and its check point have in common. */
+export type PopName = Omit<AckMsg, 'ackOffset'>;
 
 /** One check point with unfinished messages. */
 export interface OpenPoint {
@@ -46,23 +66,38 @@ const MAX_OPEN = 100_000;
 /** At most this many acknowledged offsets wait for one check point. No check point has that many messages. */
 const MAX_EARLY = 256;
 
-export class OpenCheckPoints {
+/** The body of a check point or acknowledgement has at most this many bytes. RocketMQ's have at most a few hundred. */
+const MAX_BODY_BYTES = 64 * 1024;
+
+/** Reads the body `bytes[start, end)` of a record for the revive topic. */
+export function decodePopRecord(tag: string | undefined, bytes: Buffer, start: number, end: number): PopRecord {
+  const body = end - start > MAX_BODY_BYTES ? '' : bytes.toString('utf8', start, end);
+  if (tag === CK_TAG) {
+    const ck = decodeCheckPoint(body);
+    return ck !== undefined && makesSense(ck) ? { ck } : { fault: `it is no check point: ${body}` };
+  }
+  if (tag !== ACK_TAG && tag !== BATCH_ACK_TAG) return { fault: `its tag is ${tag}` };
+  const batch = tag === BATCH_ACK_TAG ? decodeBatchAckMsg(body) : undefined;
+  const ack = tag === BATCH_ACK_TAG ? batch : decodeAckMsg(body);
+  if (ack === undefined) return { fault: `it is no acknowledgement: ${body}` };
+  return { ack, offsets: batch?.ackOffsets ?? [ack.ackOffset] };
+}
+
+export class Matcher {
+  readonly #brokerName: string;
   readonly #maxOpen: number;
   /** The entries are ordered by `from`. */
   readonly #entries = new Map<string, OpenEntry>();
   /** The first record that was skipped. */
   resumeAt: number | undefined;
 
-  constructor(maxOpen: number = MAX_OPEN) {
+  constructor(brokerName: string, maxOpen: number = MAX_OPEN) {
+    this.#brokerName = brokerName;
     this.#maxOpen = maxOpen;
   }
 
   get size(): number {
     return this.#entries.size;
-  }
-
-  has(key: string): boolean {
-    return this.#entries.has(key);
   }
 
   entries(): Iterable<OpenEntry> {
@@ -76,7 +111,8 @@ export class OpenCheckPoints {
   }
 
   /** Adds the check point in record `offset` of the queue. */
-  add(key: string, ck: PopCheckPoint, offset: number, physicalOffset: number): void {
+  add(ck: PopCheckPoint, offset: number, physicalOffset: number): void {
+    const key = this.#keyOf(ck);
     const entry = this.#entries.get(key);
     if (entry === undefined) {
       const pending = messagesOf(ck);
@@ -93,26 +129,10 @@ export class OpenCheckPoints {
     this.settle(entry);
   }
 
-  /**
-   * Marks messages as acknowledged. If their check point has not been read yet, the acknowledgements wait for it.
-   * `dueMs` is the time when the record was due.
-   */
-  ack(key: string, messages: readonly number[], offset: number, dueMs: number): void {
-    const entry = this.#entries.get(key);
-    if (entry === undefined) {
-      if (!this.#takes(offset)) return;
-      const early = messages.slice(0, MAX_EARLY);
-      this.#entries.set(key, { key, from: offset, points: [], early, earlyMs: dueMs });
-      return;
-    }
-    if (entry.early !== undefined) {
-      for (const message of messages) {
-        if (entry.early.length >= MAX_EARLY) break;
-        if (!entry.early.includes(message)) entry.early.push(message);
-      }
-      entry.earlyMs = Math.max(entry.earlyMs, dueMs);
-      return;
-    }
+  /** Ends messages of a pop. Returns false if its check point has not been read, or is finished. */
+  acknowledge(pop: PopName, messages: readonly number[]): boolean {
+    const entry = this.#entries.get(this.#keyOf(pop));
+    if (entry === undefined || entry.early !== undefined) return false;
     for (const { pending } of entry.points) {
       for (const message of messages) {
         const at = pending.indexOf(message);
@@ -120,6 +140,23 @@ export class OpenCheckPoints {
       }
     }
     this.settle(entry);
+    return true;
+  }
+
+  /** Lets the acknowledgements in record `offset` of the queue wait for their check point. They were due at `dueMs`. */
+  keepEarly(pop: PopName, messages: readonly number[], offset: number, dueMs: number): void {
+    const key = this.#keyOf(pop);
+    const entry = this.#entries.get(key);
+    if (entry?.early === undefined) {
+      const early = messages.slice(0, MAX_EARLY);
+      if (this.#takes(offset)) this.#entries.set(key, { key, from: offset, points: [], early, earlyMs: dueMs });
+      return;
+    }
+    for (const message of messages) {
+      if (entry.early.length >= MAX_EARLY) break;
+      if (!entry.early.includes(message)) entry.early.push(message);
+    }
+    entry.earlyMs = Math.max(entry.earlyMs, dueMs);
   }
 
   /** Removes an entry if nothing is left to do. */
@@ -136,6 +173,12 @@ export class OpenCheckPoints {
   /** Returns whether the table has become half empty. */
   get hasRoom(): boolean {
     return this.#entries.size < this.#maxOpen / 2;
+  }
+
+  /** As in RocketMQ, a record that names no broker means this one. */
+  #keyOf(pop: PopName): string {
+    pop.brokerName ||= this.#brokerName;
+    return mergeKey(pop);
   }
 
   #takes(offset: number): boolean {

@@ -1,27 +1,22 @@
-// With enablePopBufferMerge, pops and their acknowledgements are matched in memory, so a pop that is acknowledged
-// within seconds is never stored. The group's offset moves only once the pop is fully acknowledged or stored. If the
-// process is killed, the messages are popped again, even acknowledged ones.
+// With enablePopBufferMerge, a pop that is acknowledged within seconds is never stored. Its jobs are in their table,
+// and this class stores those that stay too long. The group's offset moves only once the pop is fully acknowledged or
+// stored. If the process is killed, the messages are popped again, even acknowledged ones.
 //
-//   pop ─► entry ─► each acknowledgement sets a bit ─► all set: entry removed, offset moves
-//                   │ after popCkStayBufferTime, or popCkStayBufferTimeOut before the messages become visible again
-//                   └─► check point stored, offset moves ─► acknowledgements stored ─► entry removed
+//   pop ─► each acknowledgement ends a job ─► none is left: the offset moves
+//          │ after popCkStayBufferTime, or popCkStayBufferTimeOut before the messages become visible again
+//          └─► check point stored, offset moves ─► acknowledgements stored
 //
-// A check point is the stored record of a pop: which messages were delivered, to which group, and until when. An entry
-// is looked at only when it gets an acknowledgement or its time is up. This is unlike RocketMQ's PopBufferMergeService,
-// which checks every entry every 5 ms.
+// A pop is looked at only when it gets an acknowledgement or its time is up. This is unlike RocketMQ's
+// PopBufferMergeService, which checks every entry every 5 ms.
 
 import { type BaseDependencies, innerList, type Timer } from '../../../common/index.ts';
-import {
-  type AckMsg,
-  indexOfAck,
-  mergeKey,
-  offsetByIndex,
-  type PopCheckPoint,
-  reviveTimeOf,
-} from '../../../message/index.ts';
+import { type AckMsg, mergeKey, type PopCheckPoint, reviveTimeOf } from '../../../message/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { BrokerStats } from '../../base/broker-stats.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
+import { Job, Place } from './job.ts';
+import { Step } from './job-table.ts';
+import { messagesOf } from './matcher.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
 import type { RevivePut } from './revive-put.ts';
@@ -33,32 +28,40 @@ export interface PopBufferMergeDependencies extends BaseDependencies, Pick<Consu
   readonly stats: BrokerStats;
 }
 
-/** As in RocketMQ, an entry stops accepting acknowledgements this long before it must be stored. */
+/** As in RocketMQ, a pop stops accepting acknowledgements this long before it must be stored. */
 const MARGIN_MS = 1500;
-/** The time in ms between two checks for entries that must be stored. The timer runs only while there are entries. */
+/** The time in ms between two checks for pops that must be stored. The timer runs only while there are pops. */
 const TICK_MS = 100;
 
-/** One pop in memory. */
-interface Entry {
-  readonly key: string;
+export class BufferedJob extends Job {
   readonly ck: PopCheckPoint;
-  readonly reviveQueueId: number;
   readonly queue: PopQueue;
   readonly range: PoppedRange;
-  /** These two have a bit for each message: whether it is acknowledged, and whether its acknowledgement is stored. */
-  acked: number;
-  storedAcks: number;
-  isStored: boolean;
+  /** The records that have taken over some of the jobs end here in the log. The group's offset must wait for them. */
+  successorsEnd = 0;
+  /** These acknowledgements have yet to follow the stored check point. */
+  unstoredAcks: number[] | undefined = undefined;
+  isOver = false;
+
+  constructor(ck: PopCheckPoint, reviveQueueId: number, queue: PopQueue, range: PoppedRange) {
+    super(ck, reviveQueueId, Place.BUFFER, 0);
+    this.ck = ck;
+    this.queue = queue;
+    this.range = range;
+  }
+
+  get openOffsets(): number[] {
+    const { handle } = this;
+    return messagesOf(this.ck).filter((offset) => this.queue.jobs.find(offset, handle) === this);
+  }
 }
 
 export class PopBufferMerge {
+  /** The number of pops in memory. */
+  size = 0;
   readonly #deps: PopBufferMergeDependencies;
-  readonly #entries = new Map<string, Entry>();
-  /**
-   * The entries, by the tick (time / TICK_MS) in which they must be stored. An entry stays listed after it is fully
-   * acknowledged, and is skipped then.
-   */
-  readonly #ticks = new Map<number, Entry[]>();
+  /** The pops, by the tick (time / TICK_MS) in which they must be stored. One that is over stays listed. */
+  readonly #ticks = new Map<number, BufferedJob[]>();
   #timer: Timer | undefined;
   #stopped = false;
 
@@ -66,99 +69,91 @@ export class PopBufferMerge {
     this.#deps = deps;
   }
 
-  /** Returns the number of pops in memory. */
-  get size(): number {
-    return this.#entries.size;
-  }
-
-  /**
-   * Keeps a pop in memory; its messages may then be delivered. Returns false if its check point must be stored instead.
-   */
-  add(ck: PopCheckPoint, reviveQueueId: number, queue: PopQueue, next: number): boolean {
+  /** Returns the entry for the jobs of a pop, or undefined if its check point must be stored instead. */
+  add(ck: PopCheckPoint, reviveQueueId: number, queue: PopQueue, next: number): Job | undefined {
     const { clock, config, queues } = this.#deps;
-    if (!config.enablePopBufferMerge || this.#stopped) return false;
-    const now = clock.now();
-    if (reviveTimeOf(ck) - now < config.popCkStayBufferTimeOut + MARGIN_MS) return false;
-    if (this.#entries.size > config.popCkMaxBufferSize || queue.uncommitted >= config.popCkOffsetMaxQueueSize) {
-      return false;
-    }
-    const key = mergeKey(ck);
-    if (this.#entries.has(key)) return false;
-    const range = queues.add(queue, ck.startOffset, next, -1);
-    const entry: Entry = { key, ck, reviveQueueId, queue, range, acked: 0, storedAcks: 0, isStored: false };
-    this.#entries.set(key, entry);
+    if (!config.enablePopBufferMerge || this.#stopped) return undefined;
+    if (reviveTimeOf(ck) - clock.now() < config.popCkStayBufferTimeOut + MARGIN_MS) return undefined;
+    if (this.size > config.popCkMaxBufferSize || queue.uncommitted >= config.popCkOffsetMaxQueueSize) return undefined;
+    // A job that the table lacks would count as acknowledged.
+    if (!queue.jobs.hasRoomFor(ck.num)) return undefined;
+    if (messagesOf(ck).some((offset) => queue.jobs.find(offset, ck) !== undefined)) return undefined;
+    const job = new BufferedJob(ck, reviveQueueId, queue, queues.add(queue, ck.startOffset, next, -1));
+    this.size++;
     const stay = ck.popTime + config.popCkStayBufferTime;
-    this.#leaveAt(Math.min(stay, reviveTimeOf(ck) - config.popCkStayBufferTimeOut), entry);
-    if (config.enablePopLog) this.#log(key, `${ck.num} messages from ${ck.startOffset} on, in memory`);
-    return true;
+    this.#leaveAt(Math.min(stay, reviveTimeOf(ck) - config.popCkStayBufferTimeOut), job);
+    if (config.enablePopLog) this.#log(job, `${ck.num} messages from ${ck.startOffset} on, in memory`);
+    return job;
   }
 
-  /** Applies acknowledgements of one check point. Returns false if they must be stored instead. */
-  ack(ack: AckMsg, offsets: readonly number[]): boolean {
-    const { clock, config, logger } = this.#deps;
-    // After the setting is turned off, the pops that are still in memory go on accepting acknowledgements.
-    if ((!config.enablePopBufferMerge && this.#entries.size === 0) || this.#stopped) return false;
-    const key = mergeKey(ack);
-    const entry = this.#entries.get(key);
+  /** Whether the acknowledgement of a job needs no record. */
+  accepts(job: Job | undefined): boolean {
+    if (!(job instanceof BufferedJob)) return false;
+    const { clock, config } = this.#deps;
+    // In kvStore an acknowledgement deletes a row, and a pop in memory has no row yet. So its acknowledgements must stay
+    // in memory too.
+    if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable) return true;
     const now = clock.now();
-    const refusal = entry === undefined || entry.isStored ? 'it is not in memory' : refusalAt(entry.ck, config, now);
-    if (config.enablePopLog) {
-      this.#log(key, `acknowledged ${offsets.join()}${refusal === '' ? '' : `, stored: ${refusal}`}`);
-    }
-    if (entry === undefined || refusal !== '') return false;
-    const { ck } = entry;
-    for (const offset of offsets) {
-      const index = indexOfAck(ck, offset);
-      if (index >= 0) entry.acked |= 1 << index;
-      else logger.warn(`${entry.key}: offset ${offset} was acknowledged and is not of this pop`);
-    }
-    if (isAll(entry)) this.#done(entry);
-    return true;
+    const isNearlyDue = job.dueMs - now < config.popCkStayBufferTimeOut + MARGIN_MS;
+    return !isNearlyDue && now - job.popTime <= config.popCkStayBufferTime - MARGIN_MS;
+  }
+
+  /** Must be called after jobs have left their table. `logEnd` is the end of the record that has taken over, or 0. */
+  ended(job: BufferedJob, offsets: readonly number[], logEnd: number): void {
+    if (this.#deps.config.enablePopLog) this.#log(job, `acknowledged ${offsets.join()}`);
+    job.successorsEnd = Math.max(job.successorsEnd, logEnd);
+    if (job.openOffsets.length === 0) this.#finish(job);
   }
 
   start(): void {
     this.#stopped = false;
   }
 
-  /** Stores everything that is in memory. Later pops and acknowledgements are refused. */
+  /** Stores everything that is in memory. Later pops are refused. */
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();
     this.#timer = undefined;
-    this.#ticks.clear();
-    for (const entry of this.#entries.values()) {
-      if (this.#leave(entry)) continue;
-      this.#deps.logger.warn(`${entry.key} could not be stored; its messages are popped again`);
+    for (const job of [...this.#ticks.values()].flat()) {
+      if (job.isOver || this.#leave(job)) continue;
+      this.#deps.logger.warn(`${mergeKey(job.ck)} could not be stored; its messages are popped again`);
+      this.#forget(job);
+      this.#release(job);
     }
-    this.#entries.clear();
+    this.#ticks.clear();
   }
 
-  #log(key: string, what: string): void {
-    this.#deps.logger.info(`pop ${key}: ${what}`);
+  #log({ ck }: BufferedJob, what: string): void {
+    this.#deps.logger.info(`pop ${mergeKey(ck)}: ${what}`);
   }
 
-  #done(entry: Entry): void {
-    if (this.#deps.config.enablePopLog) this.#log(entry.key, 'over, and never stored');
-    this.#entries.delete(entry.key);
-    this.#deps.revive.commit(entry.queue, entry.range, 0);
+  #finish(job: BufferedJob): void {
+    if (this.#deps.config.enablePopLog) this.#log(job, 'over, and never stored');
+    this.#release(job);
+    this.#deps.revive.commit(job.queue, job.range, job.successorsEnd);
   }
 
-  #leaveAt(timeMs: number, entry: Entry): void {
-    const tick = Math.floor(timeMs / TICK_MS);
-    innerList(this.#ticks, tick).push(entry);
+  #forget(job: BufferedJob): void {
+    for (const offset of job.openOffsets) job.queue.jobs.change(Step.FORGET, offset, job, undefined);
+  }
+
+  #release(job: BufferedJob): void {
+    job.isOver = true;
+    this.size--;
+  }
+
+  #leaveAt(timeMs: number, job: BufferedJob): void {
+    innerList(this.#ticks, Math.floor(timeMs / TICK_MS)).push(job);
     this.#timer ??= this.#deps.clock.every(TICK_MS, () => this.#tick());
   }
 
   #tick(): void {
     const now = this.#deps.clock.now();
     const tick = Math.floor(now / TICK_MS);
-    for (const [due, entries] of this.#ticks) {
+    for (const [due, jobs] of this.#ticks) {
       if (due > tick) continue;
       this.#ticks.delete(due);
-      for (const entry of entries) {
-        const isHere = this.#entries.get(entry.key) === entry;
-        if (isHere && !this.#leave(entry)) this.#leaveAt(now + TICK_MS, entry);
-      }
+      for (const job of jobs) if (!job.isOver && !this.#leave(job)) this.#leaveAt(now + TICK_MS, job);
     }
     this.#deps.stats.events?.popBufferScanned(this.#deps.clock.now() - now);
     if (this.#ticks.size > 0) return;
@@ -166,60 +161,52 @@ export class PopBufferMerge {
     this.#timer = undefined;
   }
 
-  /** Stores an entry. Returns false if some of it could not be stored. */
-  #leave(entry: Entry): boolean {
-    const { config, logger, revive } = this.#deps;
-    const { ck, queue, range, reviveQueueId } = entry;
-    if (!this.#deps.groups.has(ck.group)) {
-      logger.warn(`${entry.key} is dropped, since the group is not there`);
-      this.#done(entry);
-      return true;
+  /** Stores a pop. Returns false if some of it could not be stored. */
+  #leave(job: BufferedJob): boolean {
+    const { groups, logger } = this.#deps;
+    if (job.unstoredAcks === undefined) {
+      if (!groups.has(job.ck.group)) {
+        logger.warn(`${mergeKey(job.ck)} is dropped, since the group is not there`);
+        this.#forget(job);
+      }
+      // A deleted topic or group has taken its jobs along.
+      if (job.openOffsets.length === 0) {
+        this.#finish(job);
+        return true;
+      }
+      if (!this.#storeCheckPoint(job)) return false;
     }
-    if (!entry.isStored) {
-      if (!revive.checkPoint(ck, reviveQueueId)) return false;
-      entry.isStored = true;
-      revive.commit(queue, range);
-      if (config.enablePopLog) this.#log(entry.key, 'its check point is stored');
-    }
-    if (!this.#storeAcks(entry)) return false;
-    if (config.enablePopLog && entry.storedAcks !== 0) this.#log(entry.key, 'its acknowledgements are stored');
-    this.#entries.delete(entry.key);
+    if (!this.#storeAcks(job, job.unstoredAcks!)) return false;
+    this.#release(job);
     return true;
   }
 
-  #storeAcks(entry: Entry): boolean {
+  #storeCheckPoint(job: BufferedJob): boolean {
     const { config, revive } = this.#deps;
-    const { ck, reviveQueueId } = entry;
+    const { ck, openOffsets, queue, range, reviveQueueId } = job;
+    if (!revive.checkPoint(ck, reviveQueueId)) return false;
+    const stored = new Job(ck, reviveQueueId, revive.place, revive.logEnd).continues(job);
+    for (const offset of openOffsets) queue.jobs.change(Step.STORE, offset, job, stored);
+    job.unstoredAcks = messagesOf(ck).filter((offset) => !openOffsets.includes(offset));
+    revive.commit(queue, range);
+    if (config.enablePopLog) this.#log(job, 'its check point is stored');
+    return true;
+  }
+
+  #storeAcks(job: BufferedJob, ackOffsets: number[]): boolean {
+    const { config, revive } = this.#deps;
+    const { ck, dueMs, reviveQueueId } = job;
     const { brokerName, group, popTime, queueId, startOffset, topic } = ck;
     const ack: AckMsg = { ackOffset: 0, startOffset, group, topic, queueId, popTime, brokerName };
-    const left = entry.acked & ~entry.storedAcks;
-    const ackOffsets: number[] = [];
-    for (let i = 0; i < ck.num; i++) {
-      if (((left >>> i) & 1) === 0) continue;
-      const offset = offsetByIndex(ck, i);
-      if (config.enablePopBatchAck) ackOffsets.push(offset);
-      else if (revive.ack({ ...ack, ackOffset: offset }, reviveQueueId, reviveTimeOf(ck))) entry.storedAcks |= 1 << i;
-      else return false;
-    }
     if (ackOffsets.length === 0) return true;
-    // As RocketMQ does, we omit the broker name. The broker that reads the record then assumes its own name.
-    if (!revive.bufferedAck({ ...ack, ackOffsets }, reviveQueueId, reviveTimeOf(ck))) return false;
-    entry.storedAcks = entry.acked;
+    if (config.enablePopBatchAck) {
+      if (!revive.bufferedAck({ ...ack, ackOffsets }, reviveQueueId, dueMs)) return false;
+    } else {
+      for (; ackOffsets.length > 0; ackOffsets.shift()) {
+        if (!revive.ack({ ...ack, ackOffset: ackOffsets[0]! }, reviveQueueId, dueMs)) return false;
+      }
+    }
+    if (config.enablePopLog) this.#log(job, 'its acknowledgements are stored');
     return true;
   }
-}
-
-/** Returns why an acknowledgement must be stored, or '' if it can stay in memory. RocketMQ calls this addAk. */
-function refusalAt(ck: PopCheckPoint, config: BrokerConfig, now: number): string {
-  // In kvStore an acknowledgement deletes a row, and a pop in memory has no row yet. So its acknowledgements must stay
-  // in memory too.
-  if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable) return '';
-  if (reviveTimeOf(ck) - now < config.popCkStayBufferTimeOut + MARGIN_MS) return 'its time is nearly over';
-  if (now - ck.popTime > config.popCkStayBufferTime - MARGIN_MS) return 'it is about to leave the memory';
-  return '';
-}
-
-function isAll({ acked, ck }: Entry): boolean {
-  const all = ck.num >= 32 ? -1 : (1 << ck.num) - 1;
-  return (acked & all) === all;
 }

@@ -11,9 +11,11 @@
 //
 // RocketMQ has this in PopBufferMergeService and QueueLockManager, which save offsets without checking what is synced.
 
+import type { FailStop } from '../../../common/index.ts';
 import type { ConsumerOffsetManager, GroupOffsets } from '../../state/offset/consumer-offset-manager.ts';
 import { ReadLock } from '../popped/read-lock.ts';
-import { OpenPops } from './job-table.ts';
+import { Place } from './job.ts';
+import { JobTable, Step } from './job-table.ts';
 
 /** `#joinFinished` runs each time the number of uncommitted pops has grown by this much. */
 const MANY_WAITING = 1024;
@@ -31,12 +33,11 @@ export class PopQueue extends ReadLock {
   readonly topic: string;
   readonly group: string;
   readonly queueId: number;
-  /**
-   * Delivered messages that are neither acknowledged nor visible again. RocketMQ calls this PopInflightMessageCounter.
-   */
-  inFlight = 0;
-  /** Unlike `inFlight`, which limits pops, this outlasts a restart and a reset, as check points do. */
-  readonly open: OpenPops = new OpenPops();
+  /** The jobs outlast a reset of the offset, as their check points do. */
+  readonly jobs: JobTable;
+  /** When the consumer had received the newest of the messages that it has acknowledged, and when it last did that. */
+  newestDoneSinceMs = 0;
+  lastDoneMs = 0;
   /** The wall-clock time in ms of the last pop. */
   usedMs = 0;
   /** Only in queue 0: when a consumer of the topic last said that it has no free slot. */
@@ -64,12 +65,13 @@ export class PopQueue extends ReadLock {
   #ranges: PoppedRange[] = [];
   #committed = 0;
 
-  constructor(topic: string, group: string, queueId: number, positions: ConsumerOffsetManager) {
+  constructor(topic: string, group: string, queueId: number, positions: ConsumerOffsetManager, failStop: FailStop) {
     super();
     this.topic = topic;
     this.group = group;
     this.queueId = queueId;
     this.#positions = positions;
+    this.jobs = new JobTable(failStop);
   }
 
   /**
@@ -186,15 +188,16 @@ export class PopQueue extends ReadLock {
     ranges.splice(at);
     // Some of these messages will never be acknowledged, and nobody knows which. Counting too few messages in flight is
     // safe, since that blocks no queue.
-    this.forgetInFlight();
+    this.jobs.forgetInFlight();
     if (at >= this.#committed) return;
     this.#committed = at;
     this.#positions.commitTo(offsets, 'pop', this.queueId, start);
     if (at === 0) offsets.unsaved?.delete(this.queueId);
   }
 
-  forgetInFlight(): void {
-    this.inFlight = 0;
+  /** Ends the jobs that only the group's offset would bring back. */
+  forgetUnstored(): void {
+    if (this.jobs.unstored > 0) this.jobs.endIf(Step.FORGET, ({ place }) => place === Place.QUEUE);
   }
 
   /** Forgets all pops, because the group continues at another offset. RocketMQ calls this clearOffsetQueue. */
@@ -204,5 +207,6 @@ export class PopQueue extends ReadLock {
     this.#ranges = [];
     this.#committed = 0;
     this.#generation++;
+    this.forgetUnstored();
   }
 }

@@ -25,9 +25,9 @@ function usedBytes(): number {
 }
 
 async function storePops(w: PopWorld, invisibleTimeMs: number): Promise<void> {
-  const { checkPoints, revive } = w.context.pop;
+  const { jobs, revive } = w.context.pop;
   for (let offset = 0; offset < UNFINISHED * POPS_FOR_EACH; offset++) {
-    const ck = checkPoints.checkPointOf(QUEUE, offset, { popTime: w.clock.now(), invisibleTimeMs, isLease: false });
+    const ck = jobs.checkPointOf(QUEUE, offset, { popTime: w.clock.now(), invisibleTimeMs, isLease: false });
     assert.ok(revive.checkPoint(ck, 0));
     if (offset % POPS_FOR_EACH > 0) assert.ok(revive.ack({ ...ck, ackOffset: offset }, 0, reviveTimeOf(ck)));
     if (offset % POPS_A_SECOND > 0) continue;

@@ -28,8 +28,8 @@ import { OwnLog } from '../../base/own-log.ts';
 import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
 import { timerSlotOf } from '../../produce/timer/timer-put.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
-import type { PopWants } from '../pop/pop.ts';
 import type { Receipt } from '../popped/keeper.ts';
+import { Place } from './job.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 
 export interface RevivePutDependencies extends PutDependencies {
@@ -40,7 +40,10 @@ export interface RevivePutDependencies extends PutDependencies {
 }
 
 /** What the client asked for in a pop. */
-export type PopOrigin = Pick<PopWants, 'topic' | 'attemptId'>;
+export interface PopOrigin {
+  readonly topic: string;
+  readonly attemptId: string | undefined;
+}
 
 /**
  * Each change of an invisible time needs a new pop time, so several changes in one millisecond push it ahead of the
@@ -78,6 +81,11 @@ export class RevivePut {
     request.isOwn = true;
   }
 
+  /** Where `checkPoint` stores at present. */
+  get place(): Place {
+    return Place.CHECK_POINT;
+  }
+
   /** Records a pop, or a change of its invisible time. Returns false if that fails; see `reason`. */
   checkPoint(ck: PopCheckPoint, reviveQueueId: number, _origin?: PopOrigin): boolean {
     return this.checkPointInLog(ck, reviveQueueId);
@@ -86,9 +94,10 @@ export class RevivePut {
   /**
    * Ends the old pop after a change of the invisible time, by calling `end`. A crash must not keep that acknowledgement
    * and lose the new check point. In the log, the order of the two records prevents that, so `end` runs immediately.
-   * KvPut may have to sync first; it then returns a promise that resolves when both are durable.
+   * KvPut may have to sync first; it then returns a promise that resolves when both are durable. With `isCopy`, what takes
+   * over is no check point, but a message in the log.
    */
-  replace(_old: Receipt['handle'], end: () => void): Promise<void> | undefined {
+  replace(_old: Receipt['handle'], end: () => void, _isCopy: boolean): Promise<void> | undefined {
     end();
     return undefined;
   }

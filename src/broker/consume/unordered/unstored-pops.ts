@@ -1,16 +1,17 @@
-// A slave that acts as master can't store check points. If no other master takes them, its pops are kept here in
-// memory, and the group's offset moves past a message only when it is acknowledged. A message whose time is over is
-// popped again from its own queue. So nothing is lost if the slave dies or the master returns: the group goes on at its
-// first unacknowledged message.
+// A slave that acts as master can't store check points. If no other master takes them, its jobs are only in their table,
+// and the group's offset moves past a message only when it is acknowledged. A message whose time is over is popped again
+// from its own queue. So nothing is lost if the slave dies or the master returns: the group goes on at its first
+// unacknowledged message.
 //
 // This is unlike RocketMQ, which hands the messages out and loses their check points.
 
 import type { Clock, Timer } from '../../../common/index.ts';
-import { offsetByIndex, type PopCheckPoint, reviveTimeOf } from '../../../message/index.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { PopCheckPoint } from '../../../message/index.ts';
 import type { Change, Receipt } from '../popped/keeper.ts';
-import type { ChangeOutcome, Handout } from '../popped/open-message.ts';
-import { OpenMessage } from '../popped/open-message.ts';
+import { type ChangeOutcome, type Handout, MessageState, OpenMessage } from '../popped/open-message.ts';
+import { Job, JobMessage, Place } from './job.ts';
+import { Step } from './job-table.ts';
+import { messagesOf } from './matcher.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
 
@@ -19,26 +20,46 @@ export const MAX_UNACKNOWLEDGED = 10_000;
 /** The time in ms between two checks for messages whose time is over. */
 const CHECK_INTERVAL_MS = 200;
 
-/** A message that is not acknowledged. */
-interface Open extends OpenMessage {
-  /** The pop that delivered the message. `left` is the number of its messages that are not acknowledged. */
-  readonly pop: { readonly range: PoppedRange; readonly popTime: number; left: number };
+/** The pop that has first delivered a message. `left` is the number of its messages that are not acknowledged. */
+interface FirstPop {
+  readonly ck: PopCheckPoint;
+  readonly range: PoppedRange;
+  left: number;
 }
 
-interface OpenQueue {
-  /** The queue's `generation` at the first of these pops. */
-  readonly generation: number;
-  /** The keys are queue offsets, the lowest first. */
-  readonly messages: Map<number, Open>;
-  /** No message is due before this time. */
-  dueMs: number;
+/** No record counts the attempts of this job, so it has an entry of its own that does. */
+class UnstoredJob extends Job {
+  readonly first: FirstPop;
+  readonly #attempts: number;
+
+  constructor(first: FirstPop, { attempts, dueMs, isLeased, lastError, offset, state }: OpenMessage, popTime: number) {
+    const handle = { startOffset: offset, popTime, invisibleTimeMs: dueMs - popTime };
+    const isFailed = state === MessageState.FAILED;
+    const status = { isLease: isLeased, isFailed, suspend: state === MessageState.WAITING };
+    super({ ...first.ck, ...handle, ...status, lastError: isFailed ? lastError : undefined }, 0, Place.QUEUE, 0);
+    this.first = first;
+    this.#attempts = attempts;
+  }
+
+  override get attempts(): number {
+    return this.#attempts;
+  }
+
+  /**
+   * Any delivery of this slave may end the job. An older handle is a master's, whose log may have had another message at
+   * that offset.
+   */
+  override hasHandle({ popTime }: Receipt['handle']): boolean {
+    return popTime >= Math.min(this.first.ck.popTime, this.popTime);
+  }
 }
 
 export class UnstoredPops {
   readonly #clock: Clock;
   readonly #queues: PopQueues;
   readonly #wake: (queue: PopQueue) => void;
-  readonly #open = new Map<PopQueue, OpenQueue>();
+  /** The queues with such jobs, each with a time before which none of them is due. */
+  readonly #dueMs = new Map<PopQueue, number>();
   #timer: Timer | undefined;
 
   /** `wake` is called with each queue that has a message whose time is over. */
@@ -48,105 +69,105 @@ export class UnstoredPops {
     this.#wake = wake;
   }
 
+  get isUsed(): boolean {
+    return this.#dueMs.size > 0;
+  }
+
   /** Keeps a pop. Returns false if its queue has too many unacknowledged messages. */
   add(ck: PopCheckPoint, queue: PopQueue, next: number, handout: Handout): boolean {
-    const visibleMs = reviveTimeOf(ck);
-    const open = this.#of(queue) ?? { generation: queue.generation, messages: new Map(), dueMs: visibleMs };
-    if (open.messages.size >= MAX_UNACKNOWLEDGED) return false;
-    this.#open.set(queue, open);
-    const pop = { range: this.#queues.add(queue, ck.startOffset, next, -1), popTime: ck.popTime, left: ck.num };
-    for (let i = 0; i < ck.num; i++) {
-      const message = Object.assign(new OpenMessage(offsetByIndex(ck, i)), { pop });
-      message.deliver(handout);
-      open.messages.set(message.offset, message);
-    }
-    open.dueMs = Math.min(open.dueMs, visibleMs);
+    if (queue.jobs.unstored >= MAX_UNACKNOWLEDGED || !queue.jobs.hasRoomFor(ck.num)) return false;
+    const first = { ck, range: this.#queues.add(queue, ck.startOffset, next, -1), left: ck.num };
+    for (const offset of messagesOf(ck)) this.#deliver(queue, first, undefined, new OpenMessage(offset), handout);
     this.#timer ??= this.#clock.every(CHECK_INTERVAL_MS, () => this.#check());
     return true;
   }
 
-  /** Returns a queue's unacknowledged messages, by offset. */
-  messagesOf(queue: PopQueue): ReadonlyMap<number, OpenMessage> | undefined {
-    return this.#of(queue)?.messages;
-  }
-
   /** Returns the first run of consecutive messages in a queue whose invisible time is over. */
   due(queue: PopQueue): { offset: number; count: number } | undefined {
-    const open = this.#of(queue);
-    if (open === undefined) return undefined;
+    if (queue.jobs.unstored === 0) return undefined;
     const now = this.#clock.now();
-    if (now < open.dueMs) return undefined;
-    const isDue = (offset: number): boolean => (open.messages.get(offset)?.dueMs ?? now + 1) <= now;
-    let dueMs = Number.POSITIVE_INFINITY;
-    for (const [offset, { dueMs: visibleMs }] of open.messages) {
-      dueMs = Math.min(dueMs, visibleMs);
+    if (now < this.#dueMs.get(queue)!) return undefined;
+    const isDue = (offset: number): boolean => (jobAt(queue, offset)?.dueMs ?? now + 1) <= now;
+    for (const offset of queue.jobs.offsets()) {
       let count = 0;
       while (isDue(offset + count)) count++;
       if (count > 0) return { offset, count };
     }
-    open.dueMs = dueMs;
     return undefined;
   }
 
   /** Hides a message that is popped again. Returns how often it has come back. */
   poppedAgain(queue: PopQueue, offset: number, handout: Handout): number {
-    const message = this.#of(queue)?.messages.get(offset);
-    message?.deliver(handout);
-    return (message?.attempts ?? 1) - 1;
+    const job = jobAt(queue, offset);
+    if (job !== undefined) this.#deliver(queue, job.first, job, new JobMessage(job, offset), handout);
+    return job?.attempts ?? 0;
   }
 
-  /** Changes when a message comes back. Returns undefined if the message is not kept here. */
-  change({ group, handle, offset, queueId, reason, topic }: Change, dueMs: number): ChangeOutcome | undefined {
-    const open = this.#of(this.#queues.find(topic, group, queueId));
-    if (open !== undefined) open.dueMs = Math.min(open.dueMs, dueMs);
-    const message = open?.messages.get(offset);
-    return message && (isHandleOf(message, handle) ? message.change(reason, dueMs) : 'stale');
+  /** Changes when a message comes back, and gives it a new pop time. Returns undefined if it is not kept here. */
+  change(queue: PopQueue, change: Change, popTime: number): ChangeOutcome | undefined {
+    const { handle, invisibleTimeMs, offset, reason } = change;
+    const job = jobAt(queue, offset);
+    if (job === undefined) return undefined;
+    const message = new JobMessage(job, offset);
+    const outcome = job.hasHandle(handle) ? message.change(reason, popTime + invisibleTimeMs) : 'stale';
+    if (outcome === 'stale') return outcome;
+    const changed = new UnstoredJob(job.first, message, popTime).continues(job);
+    changed.answers(handle);
+    this.#enter(queue, job, changed);
+    return outcome;
   }
 
   /** Applies acknowledgements, of which the broker's own have no handle. Returns false if their messages are not kept here. */
-  ack({ group, handle, queueId, topic }: GroupQueue & Partial<Receipt>, offsets: readonly number[]): boolean {
-    if (this.#open.size === 0) return false;
-    const queue = this.#queues.find(topic, group, queueId);
-    const open = this.#of(queue);
-    if (queue === undefined || open === undefined || !offsets.some((offset) => open.messages.has(offset))) return false;
+  acknowledge(queue: PopQueue, offsets: readonly number[], handle?: Receipt['handle']): boolean {
+    let isKept = false;
     for (const offset of offsets) {
-      const message = open.messages.get(offset);
-      if (message === undefined || (handle !== undefined && !isHandleOf(message, handle))) continue;
-      open.messages.delete(offset);
-      if (--message.pop.left === 0) message.pop.range.logEnd = 0;
+      const job = jobAt(queue, offset);
+      isKept ||= job !== undefined;
+      if (job === undefined || (handle !== undefined && !job.hasHandle(handle))) continue;
+      queue.jobs.change(Step.ACKNOWLEDGE, offset, job, undefined);
+      if (--job.first.left === 0) job.first.range.logEnd = 0;
     }
-    queue.advance();
-    return true;
+    if (isKept) queue.advance();
+    return isKept;
   }
 
   /** Forgets all pops. Nothing is lost, since the groups' offsets have not moved past the unacknowledged messages. */
   stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    this.#open.clear();
+    for (const queue of this.#dueMs.keys()) queue.forgetUnstored();
+    this.#dueMs.clear();
   }
 
-  /**
-   * Returns the open pops of a queue. They are forgotten if, after they were made, the queue's offset was reset or its
-   * topic or group was deleted.
-   */
-  #of(queue: PopQueue | undefined): OpenQueue | undefined {
-    const open = queue && this.#open.get(queue);
-    if (queue === undefined || open === undefined || open.generation === queue.generation) return open;
-    this.#open.delete(queue);
-    return undefined;
+  #deliver(queue: PopQueue, first: FirstPop, old: Job | undefined, message: OpenMessage, handout: Handout): void {
+    message.deliver(handout);
+    const job = new UnstoredJob(first, message, handout.popTime);
+    job.holder = handout.holder;
+    this.#enter(queue, old, job);
+  }
+
+  #enter(queue: PopQueue, old: Job | undefined, job: Job): void {
+    queue.jobs.change(old === undefined ? Step.POP : Step.CHANGE_UNSTORED, job.offset, old, job);
+    this.#dueMs.set(queue, Math.min(job.dueMs, this.#dueMs.get(queue) ?? job.dueMs));
   }
 
   #check(): void {
-    for (const [queue, { messages }] of this.#open) {
-      if (messages.size === 0) this.#open.delete(queue);
-      else if (this.due(queue) !== undefined) this.#wake(queue);
+    const now = this.#clock.now();
+    for (const [queue, dueMs] of this.#dueMs) {
+      if (queue.jobs.unstored === 0) this.#dueMs.delete(queue);
+      else if (dueMs <= now) this.#dueMs.set(queue, firstDueMs(queue));
+      if (this.due(queue) !== undefined) this.#wake(queue);
     }
-    if (this.#open.size === 0) this.stop();
+    if (this.#dueMs.size === 0) this.stop();
   }
 }
 
-/** A handle from before this slave's pops is a master's, whose log may have had another message at that offset. */
-function isHandleOf(message: Open, { popTime }: Receipt['handle']): boolean {
-  return popTime >= Math.min(message.pop.popTime, message.popTime);
+function jobAt({ jobs }: PopQueue, offset: number): UnstoredJob | undefined {
+  return jobs.unstored === 0 ? undefined : jobs.all(offset).find((job) => job instanceof UnstoredJob);
+}
+
+function firstDueMs(queue: PopQueue): number {
+  let dueMs = Number.POSITIVE_INFINITY;
+  for (const offset of queue.jobs.offsets()) dueMs = Math.min(dueMs, jobAt(queue, offset)?.dueMs ?? dueMs);
+  return dueMs;
 }

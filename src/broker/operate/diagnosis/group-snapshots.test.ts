@@ -63,11 +63,11 @@ test('many unfinished messages are listed for one queue in each turn of the even
     await world.send(numbered(2500), { queueId });
     for (let i = 0; i < 70; i++) popped += (await world.pop({ queueId, maxMsgNums: 32 })).popped.length;
   }
-  const { checkPoints } = context.pop;
-  const list = checkPoints.list.bind(checkPoints);
+  const { jobs } = context.pop;
+  const list = jobs.list.bind(jobs);
   const listed = new Set<number>();
   let mostInOneTurn = 0;
-  t.mock.method(checkPoints, 'list', (queue: Parameters<typeof list>[0]) => {
+  t.mock.method(jobs, 'list', (queue: Parameters<typeof list>[0]) => {
     mostInOneTurn = Math.max(mostInOneTurn, listed.add(queue.queueId).size);
     clock.soon(() => listed.clear());
     return list(queue);

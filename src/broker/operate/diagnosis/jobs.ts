@@ -3,11 +3,11 @@
 import type { TimeSlice } from '../../../common/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { WaitingCopy } from '../../consume/account/sources.ts';
 import type { Unfinished } from '../../consume/popped/keeper.ts';
+import { shownKeyOf } from '../../consume/popped/key-names.ts';
 import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
-import { shownKeyOf } from '../../consume/unordered/waiting-copies.ts';
+import type { WaitingCopy } from '../../consume/unordered/job.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { GroupSnapshot, Job, QueueLag } from './types.ts';
 

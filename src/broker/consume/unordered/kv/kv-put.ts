@@ -4,16 +4,18 @@
 // every place that may hold its pop. This is unlike RocketMQ, which follows only the current setting, and so delivers
 // the messages of earlier pops again.
 
+import type { Logger } from '../../../../common/index.ts';
 import { errorText } from '../../../../common/index.ts';
+import type { FileSystem } from '../../../../io/index.ts';
 import { isDatabase } from '../../../../io/rocksdb/index.ts';
 import { type AckMsg, type BatchAckMsg, type PopCheckPoint, retryFlagOf } from '../../../../message/index.ts';
 import { type AckTarget, type MessageStore, PutMessageStatus } from '../../../../store/index.ts';
 import { OwnLog } from '../../../base/own-log.ts';
-import type { PopStateDependencies } from '../../pop/pop-state.ts';
 import type { Receipt } from '../../popped/keeper.ts';
+import { Place } from '../job.ts';
 import { messagesOf } from '../matcher.ts';
 import type { PoppedRange, PopQueue } from '../pop-queue.ts';
-import { type PopOrigin, RevivePut } from '../revive-put.ts';
+import { type PopOrigin, RevivePut, type RevivePutDependencies } from '../revive-put.ts';
 import { keysOf, rowOf } from './pop-row.ts';
 import { PopRows } from './pop-rows.ts';
 
@@ -25,8 +27,13 @@ const ONLY_ROWS = 1;
 /** This limits the length of a group and of an attempt id. Clients choose them, and each row repeats them. */
 const MAX_TEXT_LENGTH = 1024;
 
+interface KvDependencies extends RevivePutDependencies {
+  readonly fs: FileSystem;
+  readonly logger: Logger;
+}
+
 /** Returns undefined unless a setting asks for kvStore. */
-export function openKvStore(deps: PopStateDependencies): KvPut | undefined {
+export function openKvStore(deps: KvDependencies): KvPut | undefined {
   const { config, fs, logger, store } = deps;
   const path = `${store.config.storePathRootDir}/kvStore`;
   if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable) {
@@ -65,12 +72,12 @@ export class KvPut extends RevivePut {
   readonly rows: PopRows;
   /** Rows of pops up to this time may have been moved to the log. */
   exportedMs = -1;
-  readonly #deps: PopStateDependencies;
+  readonly #deps: KvDependencies;
   /** Pops up to this time may have their check point in the log. */
   #loggedMs = 0;
   #recordEnd = 0;
 
-  constructor(deps: PopStateDependencies, rows: PopRows) {
+  constructor(deps: KvDependencies, rows: PopRows) {
     super(deps, new LogAndRows(deps.store, rows));
     this.rows = rows;
     this.#deps = deps;
@@ -101,6 +108,10 @@ export class KvPut extends RevivePut {
     }
   }
 
+  override get place(): Place {
+    return this.#usesRows ? Place.ROW : Place.CHECK_POINT;
+  }
+
   override get logEnd(): number {
     if (!this.#usesRows) return this.recordEnd;
     const { flushed, wrote } = this.#deps.store.watermarks;
@@ -125,11 +136,12 @@ export class KvPut extends RevivePut {
    * kvStore, which are synced separately. So both are synced before the old pop is ended. If that fails, the old pop
    * stays, and its message comes back at the old time.
    */
-  override replace(old: Receipt['handle'], end: () => void): Promise<void> | undefined {
-    const mayLieElsewhere = this.#usesRows
-      ? old.popTime <= Math.max(this.#loggedMs, this.exportedMs)
-      : this.isMaster && old.popTime + old.invisibleTimeMs <= this.rows.latestMs;
-    if (!mayLieElsewhere) return super.replace(old, end);
+  override replace(old: Receipt['handle'], end: () => void, isCopy: boolean): Promise<void> | undefined {
+    const mayLieElsewhere =
+      this.#usesRows && !isCopy
+        ? old.popTime <= Math.max(this.#loggedMs, this.exportedMs)
+        : this.isMaster && old.popTime + old.invisibleTimeMs <= this.rows.latestMs;
+    if (!mayLieElsewhere) return super.replace(old, end, isCopy);
     const syncBoth = async (): Promise<void> => {
       await Promise.all([this.syncLog(), this.rows.written()]);
     };
@@ -153,7 +165,7 @@ export class KvPut extends RevivePut {
     const { committed } = this.#deps.store.watermarks;
     this.rows.whenSynced(() => {
       // The offset is saved only when the popped messages are durable, too.
-      range.logEnd = committed;
+      range.logEnd = Math.max(committed, logEnd ?? 0);
       if (queue.generation === generation) queue.advance();
     });
   }

@@ -3,6 +3,7 @@
 // row is deleted only when the new record is synced. RocketMQ's PopConsumerService doesn't wait for that sync.
 
 import { errorText, type Timer, TimeSlice, WorkQueue } from '../../../../common/index.ts';
+import { Job, Place } from '../job.ts';
 import type { KvPut } from '../kv/kv-put.ts';
 import { checkPointOf, dueOf, type PopRow, timeKey, timeOfKey } from '../kv/pop-row.ts';
 import type { FoundRow } from '../kv/pop-rows.ts';
@@ -193,12 +194,13 @@ export class KvRevive {
 
   /** Stores the row again with a later deadline. */
   #backOff(row: PopRow): number {
-    const { clock, config, queues } = this.#state.deps;
+    const { clock, config, jobs } = this.#state.deps;
     const waitMs = 1000 * BACK_OFF_S[Math.min(row.attemptTimes, BACK_OFF_S.length - 1)]!;
     const invisibleTime = Math.max(clock.now(), dueOf(row)) + waitMs - row.popTime;
     const later = { ...row, invisibleTime, attemptTimes: row.attemptTimes + 1 };
     this.#put.rows.put(later, [row.offset]);
-    queues.postponed(checkPointOf(later, config.brokerName), [row.offset]);
+    const ck = checkPointOf(later, config.brokerName);
+    jobs.postponed(ck, [row.offset], new Job(ck, 0, Place.ROW, 0));
     this.#state.counts.rePut++;
     return GONE;
   }

@@ -2,11 +2,11 @@
 // at a time.
 
 import { errorText } from '../../../../common/index.ts';
-import { normalTopicOf, type PopCheckPoint, type StoredMessage } from '../../../../message/index.ts';
+import type { PopCheckPoint, StoredMessage } from '../../../../message/index.ts';
 import { messageInQueue } from '../../popped/message-in-queue.ts';
+import { isForeign, nameOf, whyDropped } from '../dropped-pops.ts';
 import { remoteMessage } from './remote-message.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
-import type { ReviveDependencies } from './revive-dependencies.ts';
 import type { ReviveState } from './revive-state.ts';
 
 /** `revive` returns this instead of an offset if the message no longer exists. */
@@ -72,47 +72,4 @@ export class MessageReviver {
     if (end > 0 && deps.config.enablePopLog) deps.logger.info(`revive: ${nameOf(ck, [offset])} comes back`);
     return end;
   }
-}
-
-type Tables = Pick<ReviveDependencies, 'config' | 'groups' | 'offsets' | 'store' | 'topics'>;
-type Popped = Pick<PopCheckPoint, 'brokerName' | 'group' | 'popTime' | 'queueId' | 'topic'>;
-
-/** See `MessageReviver.whyDropped`. `startMs` is when this broker began to lead. */
-export function whyDropped(deps: Tables, ck: Popped, physicalOffset: number, startMs: number): string | undefined {
-  const { config, offsets, store, topics } = deps;
-  if (isForeign(deps, ck)) return undefined;
-  const normal = normalTopicOf(ck.topic, ck.group);
-  if (!topics.has(normal)) return `topic ${normal} is deleted`;
-  const isGroupGone = ck.popTime < offsets.starts.deletedMs(ck.group) || !hasGroup(deps, ck, startMs);
-  if (config.popReviveSkipIfGroupAbsent && isGroupGone) return 'the group is deleted';
-  if (physicalOffset < store.deletedBelow(ck.topic)) return 'its topic was deleted and made again since';
-  return undefined;
-}
-
-/** Whether `whyDropped` has a reason that is final. A topic or group that is merely missing may still be created. */
-export function precedesDeletion({ config, offsets, store }: Tables, ck: Popped, physicalOffset: number): boolean {
-  const isGroupDeleted = config.popReviveSkipIfGroupAbsent && ck.popTime < offsets.starts.deletedMs(ck.group);
-  return isGroupDeleted || physicalOffset < store.deletedBelow(ck.topic);
-}
-
-/**
- * Returns whether the group exists. With configManagerVersion=v2, a Java broker doesn't save a group that a client
- * has created. So for a pop from before this start, an offset of the group is taken as proof too.
- */
-function hasGroup({ config, groups, offsets }: Tables, ck: Popped, startMs: number): boolean {
-  const { group, popTime, queueId, topic } = ck;
-  if (groups.has(group)) return true;
-  return config.configManagerVersion === 'v2' && popTime < startMs && offsets.query(group, topic, queueId) >= 0;
-}
-
-/**
- * Returns whether the popped messages are stored on another broker. Without enableSlaveActingMaster, no other broker
- * sends check points here. So a different broker name can only be an earlier name of this broker.
- */
-export function isForeign({ config }: Tables, { brokerName }: Pick<PopCheckPoint, 'brokerName'>): boolean {
-  return config.enableSlaveActingMaster && (brokerName || config.brokerName) !== config.brokerName;
-}
-
-export function nameOf(ck: PopCheckPoint, offsets: readonly number[]): string {
-  return `${offsets.length} messages of ${ck.topic} queue ${ck.queueId} (${offsets.slice(0, 4).join()}${offsets.length > 4 ? ',...' : ''}) popped by ${ck.group}`;
 }

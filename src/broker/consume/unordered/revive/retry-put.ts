@@ -23,6 +23,7 @@ import { isRetryTopic } from '../../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../../store/index.ts';
 import { copyOf, type InternalMessage, toPutRequest } from '../../../base/internal-put.ts';
 import { makeRetryTopic, missingRetryQueues, retryQueueOf } from '../../popped/retry-topics.ts';
+import { Job, Place } from '../job.ts';
 import type { ReviveState } from './revive-state.ts';
 
 /** A put returns this instead of an offset if the store accepts nothing at the moment. */
@@ -170,9 +171,11 @@ export class RetryPut {
       rePutTimes: failed ? String(times + 1) : ck.rePutTimes,
       reviveOffset: 0,
     };
-    const { checkPoints, queues } = this.#state.deps;
-    queues.postponed(again, messages);
-    if (checkPoints.checkPointInLog(again, reviveQueueId)) return checkPoints.recordEnd;
+    const { checkPoints, jobs } = this.#state.deps;
+    if (checkPoints.checkPointInLog(again, reviveQueueId)) {
+      jobs.postponed(ck, messages, new Job(again, reviveQueueId, Place.CHECK_POINT, checkPoints.recordEnd));
+      return checkPoints.recordEnd;
+    }
     const { status } = checkPoints.result;
     const isLater = status !== PutMessageStatus.WHEEL_TIMER_MSG_ILLEGAL && status !== PutMessageStatus.MESSAGE_ILLEGAL;
     if (isLater) this.#state.warnings.warn('later', `revive waits: ${putStatusName(status)} ${checkPoints.reason}`);

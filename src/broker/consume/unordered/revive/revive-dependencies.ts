@@ -7,6 +7,7 @@ import type { NameServers } from '../../../base/name-servers.ts';
 import type { TimerMessageService } from '../../../produce/timer/timer-message-service.ts';
 import type { ConsumptionTables, PutDependencies } from '../../../state/dependencies.ts';
 import type { Leases } from '../../popped/leases.ts';
+import type { JobKeeper } from '../job-keeper.ts';
 import type { LateResults } from '../late-results.ts';
 import type { PopQueues } from '../pop-queues.ts';
 import type { RevivePut } from '../revive-put.ts';
@@ -17,7 +18,8 @@ export interface ReviveDependencies extends BaseDependencies, PutDependencies, C
   readonly timer: TimerMessageService;
   readonly stats: BrokerStats;
   readonly checkPoints: RevivePut;
-  readonly queues: Pick<PopQueues, 'expired' | 'postponed' | 'revivedToMs'>;
+  readonly jobs: Pick<JobKeeper, 'expired' | 'postponed'>;
+  readonly queues: Pick<PopQueues, 'revivedToMs'>;
   readonly late: LateResults;
   readonly leases: Pick<Leases, 'protectedAt'>;
   readonly reach: NameServers;

@@ -4,14 +4,6 @@
 
 import { assert, nextTurn, TimeSlice, viewOf } from '../../../../common/index.ts';
 import {
-  ACK_TAG,
-  type AckMsg,
-  BATCH_ACK_TAG,
-  CK_TAG,
-  decodeAckMsg,
-  decodeBatchAckMsg,
-  decodeCheckPoint,
-  mergeKey,
   type PopCheckPoint,
   PropertyBytes,
   PropertyTable,
@@ -22,7 +14,7 @@ import {
 } from '../../../../message/index.ts';
 import { MATCH_ALL } from '../../../../protocol/filter/index.ts';
 import { GetMessageStatus, GetResult, getStatusName, PutMessageStatus } from '../../../../store/index.ts';
-import { makesSense, OpenCheckPoints, type OpenEntry, type OpenPoint } from '../matcher.ts';
+import { decodePopRecord, Matcher, type OpenEntry, type OpenPoint } from '../matcher.ts';
 import { GONE, MessageReviver } from './message-reviver.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
@@ -35,8 +27,6 @@ const READ_BYTES = 1024 * 1024;
  * into the timer.
  */
 const FAR_MS = 5000;
-/** The body of a check point or acknowledgement has at most this many bytes. RocketMQ's have at most a few hundred. */
-const MAX_BODY_BYTES = 64 * 1024;
 /** A time slice revives at most this many messages, since writing and dispatching them follows in the same turn. */
 const SLICE_MESSAGES = 256;
 /** Larger read buffers are not kept for the next read. */
@@ -48,7 +38,7 @@ export class ReviveQueue {
   readonly queueId: number;
   /** The next record to read. */
   scanned: number;
-  readonly open: OpenCheckPoints;
+  readonly open: Matcher;
   readonly #state: ReviveState;
   readonly #put: RetryPut;
   readonly #reviver: MessageReviver;
@@ -71,7 +61,7 @@ export class ReviveQueue {
     this.#reviver = new MessageReviver(state, put);
     this.queueId = queueId;
     this.scanned = position + 1;
-    this.open = new OpenCheckPoints(maxOpen);
+    this.open = new Matcher(state.deps.config.brokerName, maxOpen);
   }
 
   /** Returns the last record that is no longer needed, as RocketMQ saves it, or -1 if there is none. */
@@ -188,37 +178,28 @@ export class ReviveQueue {
 
   #take(bytes: Buffer, record: RecordView): void {
     const { counts } = this.#state;
+    const { config, logger, stats } = this.#state.deps;
+    const { bodyEnd, bodyStart, queueOffset: offset } = record;
     const properties = this.#properties;
-    const offset = record.queueOffset;
     properties.read(bytes, record.propertiesStart, record.propertiesEnd);
     const tag = properties.get(TAGS);
-    const size = record.bodyEnd - record.bodyStart;
-    const body = size > MAX_BODY_BYTES ? '' : bytes.toString('utf8', record.bodyStart, record.bodyEnd);
-    const { config, logger } = this.#state.deps;
-    if (config.enablePopLog) logger.info(`revive: queue ${this.queueId} offset ${offset} is ${tag}: ${body}`);
-    if (tag === CK_TAG) {
-      const ck = decodeCheckPoint(body);
-      if (ck === undefined || !makesSense(ck)) return this.#setAside(offset, `it is no check point: ${body}`);
+    const read = decodePopRecord(tag, bytes, bodyStart, bodyEnd);
+    if ('fault' in read) return this.#setAside(offset, read.fault);
+    if (config.enablePopLog) {
+      logger.info(
+        `revive: queue ${this.queueId} offset ${offset} is ${tag}: ${bytes.toString('utf8', bodyStart, bodyEnd)}`,
+      );
+    }
+    if ('ck' in read) {
       counts.checkPoints++;
-      this.#state.deps.stats.events?.reviveRead(ck, 'CK', this.queueId);
-      this.open.add(this.#keyOf(ck), ck, offset, record.physicalOffset);
-    } else if (tag === ACK_TAG || tag === BATCH_ACK_TAG) {
-      const batch = tag === BATCH_ACK_TAG ? decodeBatchAckMsg(body) : undefined;
-      const ack = tag === BATCH_ACK_TAG ? batch : decodeAckMsg(body);
-      if (ack === undefined) return this.#setAside(offset, `it is no acknowledgement: ${body}`);
-      counts.acks++;
-      this.#state.deps.stats.events?.reviveRead(ack, 'ACK', this.queueId);
-      const key = this.#keyOf(ack);
-      const messages = batch === undefined ? [ack.ackOffset] : batch.ackOffsets;
-      const dueMs = this.open.has(key) ? 0 : Number(properties.get(DELIVER_MS) ?? record.storeTimestamp);
-      this.open.ack(key, messages, offset, Number.isSafeInteger(dueMs) ? dueMs : record.storeTimestamp);
-    } else this.#setAside(offset, `its tag is ${tag}`);
-  }
-
-  /** As in RocketMQ, an acknowledgement that names no broker means this one. */
-  #keyOf(of: PopCheckPoint | AckMsg): string {
-    if (of.brokerName === undefined || of.brokerName === '') of.brokerName = this.#state.deps.config.brokerName;
-    return mergeKey(of);
+      stats.events?.reviveRead(read.ck, 'CK', this.queueId);
+      return this.open.add(read.ck, offset, record.physicalOffset);
+    }
+    counts.acks++;
+    stats.events?.reviveRead(read.ack, 'ACK', this.queueId);
+    if (this.open.acknowledge(read.ack, read.offsets)) return;
+    const dueMs = Number(properties.get(DELIVER_MS));
+    this.open.keepEarly(read.ack, read.offsets, offset, Number.isSafeInteger(dueMs) ? dueMs : record.storeTimestamp);
   }
 
   #setAside(offset: number, reason: string): void {

@@ -3,8 +3,8 @@
 
 import { type NewEvent, RateLimitedWarning, recordDiscarded } from '../../../../common/index.ts';
 import type { PopCheckPoint, StoredMessage } from '../../../../message/index.ts';
+import { nameOf } from '../dropped-pops.ts';
 import { EarlierCopies } from './earlier-copies.ts';
-import { nameOf } from './message-reviver.ts';
 import { ReviveCounts, type ReviveDependencies } from './revive-dependencies.ts';
 
 /** Messages that can't be revived are logged one by one up to this number, and only counted afterwards. */
@@ -28,7 +28,7 @@ export class ReviveState {
 
   /** Counts one message of a pop as no longer in flight, because it is revived or no longer exists. */
   endInFlight(ck: PopCheckPoint, offset: number, message?: StoredMessage): void {
-    this.deps.queues.expired(ck, offset, message);
+    this.deps.jobs.expired(ck, offset, message);
   }
 
   /** Logs that messages of a pop have been given up on, and records that as a loss of its group. */

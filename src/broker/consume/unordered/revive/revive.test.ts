@@ -136,7 +136,7 @@ test('pops of a deleted topic or group are dropped; popReviveSkipIfGroupAbsent=f
   for (const popReviveSkipIfGroupAbsent of [true, false]) {
     const w = await tenMessages(new ReviveWorld({ popReviveSkipIfGroupAbsent }));
     let expired = 0;
-    w.broker.context.pop.queues.expired = () => void expired++;
+    w.broker.context.pop.jobs.expired = () => void expired++;
     await w.pop([0], { topic: 'V' });
     await w.pop([1], { group: 'H' });
     await w.pop([2]);
@@ -320,7 +320,7 @@ test('messages that no retry topic takes are tried again after longer and longer
     const [saved, end] = w.position();
     assert.equal(saved, end - 1, 'the position does not wait for it');
     let expired = 0;
-    w.broker.context.pop.queues.expired = () => void expired++;
+    w.broker.context.pop.jobs.expired = () => void expired++;
     await w.pop([10], { rePutTimes: '17' });
     await w.pass(5000 + ROUNDS_MS, 100);
     assert.deepEqual([w.counts.rePut, w.counts.dropped], skip ? [5, 1] : [6, 0]);

@@ -1,0 +1,54 @@
+// Decides whether a failed job waits for its retry as a copy, and stores that. Otherwise it waits as a check point, whose
+// receipt handle stays valid and which needs no read of the body, but which holds the message's log file.
+
+import { type Clock, isSlaveRole, type Random } from '../../../common/index.ts';
+import { PutMessageStatus } from '../../../store/index.ts';
+import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
+import { delayRetry } from '../../produce/send/retry-delay.ts';
+import { retentionMs } from '../../state/topic/topic-keeping.ts';
+import type { Change } from '../popped/keeper.ts';
+import { messageInQueue } from '../popped/message-in-queue.ts';
+import { type CopyDependencies, LONG_WAIT_MS, popRetriesOf } from '../popped/retry-copies.ts';
+import { type CopyEntry, type CopyServices, copyEntryOf } from './waiting-copies.ts';
+
+export interface FailureDependencies extends CopyDependencies, CopyServices {
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** A shorter wait is not worth reading the message's age. */
+const MIN_COPIED_MS = 60_000;
+
+export function mayBeCopied({ config, store }: FailureDependencies, { invisibleTimeMs, reason }: Change): boolean {
+  const minMs = Math.min(MIN_COPIED_MS, config.timerMaxDelaySec * 1000);
+  return reason.kind === 'failure' && invisibleTimeMs >= minMs && !isSlaveRole(store.config.brokerRole);
+}
+
+/** Returns undefined if the job can wait as a check point. @throws if its message can't be read */
+export async function copiesOfFailure(
+  deps: FailureDependencies,
+  change: Change,
+): Promise<InternalMessage[] | undefined> {
+  const { clock, config, store } = deps;
+  const { group, invisibleTimeMs, offset, reason, topic } = change;
+  const message = await messageInQueue(store, change, offset);
+  if (message?.topic !== topic) return undefined;
+  const leftMs = message.storeTimestamp + retentionMs(deps, topic) - clock.now();
+  if (invisibleTimeMs < Math.min(LONG_WAIT_MS, leftMs - LONG_WAIT_MS, config.timerMaxDelaySec * 1000)) return undefined;
+  return await popRetriesOf(deps, group, message, 1, reason.lastError);
+}
+
+/** Appends the copies to the log. Returns undefined if they can't wait for that long. @throws if the store refuses one */
+export function appendDelayed(
+  deps: FailureDependencies,
+  copies: readonly InternalMessage[],
+  delayMs: number,
+): CopyEntry[] | undefined {
+  const { clock, store, storeHost } = deps;
+  if (copies.some((copy) => delayRetry(deps, copy, delayMs) < delayMs)) return undefined;
+  return copies.flatMap((copy) => {
+    const { queueOffset, reason, status } = putInternal(store, copy, storeHost, () => {});
+    if (status !== PutMessageStatus.PUT_OK) throw new Error(`${copy.topic}: ${reason}`);
+    return copyEntryOf(deps, { ...copy, queueOffset, storeTimestamp: clock.now() }) ?? [];
+  });
+}

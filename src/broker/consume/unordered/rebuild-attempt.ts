@@ -1,0 +1,184 @@
+// Reads the stored records of unfinished jobs once, in the order in which they pass through their places:
+//
+//   kvStore ─► timer ─► revive topic       check points, less their acknowledgements
+//   timer, delay levels                    copies
+//
+// Only what these services have yet to handle is read, so the cost does not grow with the log.
+//
+// The records are matched as a stream, so memory follows the unfinished messages. Whatever the invisible time, the
+// timer has the check point one second before its acknowledgements, so a finished pop is held only while that second is
+// read.
+//
+// An acknowledgement can also be read before its check point: that may have moved on to the revive topic meanwhile, or
+// be there twice after a crash. Remembering every acknowledgement for this case would take memory for each finished
+// pop. Instead, a second pass applies the acknowledgements once more to whatever the first has left.
+
+import { type BaseDependencies, bufferOf, getOrCreate, TimeSlice } from '../../../common/index.ts';
+import { CK_TAG, type PopCheckPoint, PropertyName, type StoredMessage } from '../../../message/index.ts';
+import { isRetryTopic, REVIVE_GROUP, SCHEDULE_TOPIC } from '../../../protocol/index.ts';
+import { batchesFrom } from '../../base/queue-batches.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import { deliveryKey } from '../popped/keeper.ts';
+import { deletionAfter, isForeign, type PopTables, whyDropped } from './dropped-pops.ts';
+import { Job, type JobHandle, Place } from './job.ts';
+import { MAX_ACCOUNTED, Step } from './job-table.ts';
+import { checkPointOf, decodeRow } from './kv/pop-row.ts';
+import type { PopRows } from './kv/pop-rows.ts';
+import { decodePopRecord, Matcher, makesSense, type OpenPoint } from './matcher.ts';
+import type { PopQueues } from './pop-queues.ts';
+import type { RevivePut } from './revive-put.ts';
+import { type CopyServices, copyEntryOf } from './waiting-copies.ts';
+
+export interface RebuildDependencies extends BaseDependencies, PopTables, CopyServices {
+  readonly queues: PopQueues;
+  readonly revive: RevivePut;
+  readonly rows: PopRows | undefined;
+}
+
+const NO_ROOM = `a queue has more than ${MAX_ACCOUNTED} of them`;
+/** The pops of one revive queue may belong to several tables. */
+const MAX_MATCHED = 4 * MAX_ACCOUNTED;
+/** The rows of kvStore are matched as if they were a revive queue with this id. */
+const ROWS = -1;
+
+export class RebuildAttempt {
+  isCancelled = false;
+  readonly #deps: RebuildDependencies;
+  readonly #slice: TimeSlice;
+  /** The keys are the ids of the revive queues. */
+  readonly #matchers = new Map<number, Matcher>();
+  /** The deliveries that have ended here, and whose check points may yet be read, by `deliveryKey`. */
+  readonly #ended = new Set<string>();
+  readonly #startMs: number;
+  #phase: 'rows' | 'first pass' | 'second pass' = 'rows';
+
+  constructor(deps: RebuildDependencies) {
+    this.#deps = deps;
+    this.#slice = new TimeSlice(deps.clock);
+    this.#startMs = deps.clock.now();
+  }
+
+  ended(queue: GroupQueue, handle: JobHandle, offsets: readonly number[], isAcknowledged: boolean): void {
+    const { group, queueId, topic } = queue;
+    const { popTime, reviveQueueId, startOffset } = handle;
+    const pop = { group, topic, queueId, popTime, startOffset, brokerName: undefined };
+    for (const [id, matcher] of this.#matchers) {
+      if (id === ROWS) for (const offset of offsets) matcher.acknowledge({ ...pop, startOffset: offset }, [offset]);
+      else if (id === (reviveQueueId ?? id)) matcher.acknowledge(pop, offsets);
+    }
+    if (this.#phase === 'second pass') return;
+    // The pops that are made meanwhile have no bound, and need no note: if their check point is in this log, so are their
+    // acknowledgements. Those of an older pop may go to another broker, and in kvStore they only delete a row.
+    if (isAcknowledged && popTime > this.#startMs && this.#phase !== 'rows') return;
+    for (const offset of offsets) this.#ended.add(deliveryKey(queue, offset, popTime));
+  }
+
+  /** @throws if something can't be read now, or after a cancellation */
+  async run(): Promise<void> {
+    const { config, offsets, queues, revive, rows, schedule, store, topics } = this.#deps;
+    // The revive service may pass an acknowledgement after its check point has been read here.
+    const positions = new Map(offsets.find(REVIVE_GROUP, revive.topic)?.committed);
+    const { wrote } = store.watermarks;
+    // The name of a retry topic of pops has a separator between group and topic.
+    const retryTopics = Array.from(topics.all(), ({ topicName }) => topicName).filter(
+      (name) => isRetryTopic(name) && /[_+]/.test(name),
+    );
+    // A truncation may have removed some, and their entries don't say where they lie in the log.
+    for (const { jobs } of queues.all()) jobs.endCopiesIf(Step.FORGET, () => true);
+    await rows?.scanAll((_, value) => {
+      const row = decodeRow(Buffer.from(value));
+      const ck = row && checkPointOf(row, config.brokerName);
+      if (ck !== undefined && makesSense(ck)) this.#addPoint(ROWS, ck, wrote);
+    });
+    this.#phase = 'first pass';
+    await this.#pass(positions, retryTopics);
+    this.#phase = 'second pass';
+    for (const queueId of retryTopics.length === 0 ? [] : store.queueIdsOf(SCHEDULE_TOPIC)) {
+      await this.#read(batchesFrom(store, SCHEDULE_TOPIC, queueId, schedule.nextOffset(queueId + 1)));
+    }
+    if ([...this.#matchers].some(([id, { size }]) => id !== ROWS && size > 0)) await this.#pass(positions, []);
+    await this.#enterAll();
+  }
+
+  /** Reads the records for the revive topic from `positions` on, and the timer's copies for `retryTopics`. */
+  async #pass(positions: ReadonlyMap<number, number>, retryTopics: readonly string[]): Promise<void> {
+    const { revive, store, timer } = this.#deps;
+    const { topic } = revive;
+    await this.#read(timer.pending(new Set([topic, ...retryTopics])));
+    for (const queueId of store.queueIdsOf(topic)) {
+      await this.#read(batchesFrom(store, topic, queueId, (positions.get(queueId) ?? -1) + 1));
+    }
+  }
+
+  async #read(batches: AsyncIterable<StoredMessage[]>): Promise<void> {
+    for await (const batch of batches) {
+      if (this.#slice.step(Math.max(1, batch.length))) await this.#slice.next();
+      this.#check();
+      for (const record of batch) this.#take(record);
+    }
+  }
+
+  #check(): void {
+    if (this.isCancelled) throw new Error('the rebuild is cancelled');
+  }
+
+  #take(record: StoredMessage): void {
+    const { queues, revive, store } = this.#deps;
+    const { physicalOffset, properties, topic } = record;
+    if (topic === revive.topic) return this.#match(record.queueId, record);
+    const realTopic = properties.get(PropertyName.REAL_TOPIC) ?? topic;
+    if (realTopic === revive.topic) return this.#match(Number(properties.get(PropertyName.REAL_QID)), record);
+    if (!isRetryTopic(realTopic) || physicalOffset < store.deletedBelow(realTopic)) return;
+    const entry = copyEntryOf(this.#deps, record);
+    if (entry === undefined) return;
+    const { jobs } = queues.of(realTopic, entry.queue.group, entry.queue.queueId);
+    if (!jobs.change(Step.FIND, entry.id, undefined, entry.copy)) throw new Error(NO_ROOM);
+  }
+
+  /** The revive service names the records that are invalid. */
+  #match(reviveQueueId: number, { body, physicalOffset, properties }: StoredMessage): void {
+    const tag = properties.get(PropertyName.TAGS);
+    if (!(reviveQueueId >= 0) || (tag === CK_TAG && this.#phase === 'second pass')) return;
+    const read = decodePopRecord(tag, bufferOf(body), 0, body.length);
+    if ('ck' in read) this.#addPoint(reviveQueueId, read.ck, physicalOffset);
+    else if ('ack' in read) this.#matchers.get(reviveQueueId)?.acknowledge(read.ack, read.offsets);
+  }
+
+  #addPoint(reviveQueueId: number, ck: PopCheckPoint, physicalOffset: number): void {
+    if (isForeign(this.#deps, ck) || deletionAfter(this.#deps, ck, physicalOffset) !== undefined) return;
+    const { brokerName } = this.#deps.config;
+    const matcher = getOrCreate(this.#matchers, reviveQueueId, () => new Matcher(brokerName, MAX_MATCHED));
+    matcher.add(ck, 0, physicalOffset);
+    if (matcher.resumeAt !== undefined) throw new Error(NO_ROOM);
+  }
+
+  async #enterAll(): Promise<void> {
+    for (const [reviveQueueId, matcher] of this.#matchers) {
+      for (const entry of matcher.entries()) {
+        this.#check();
+        for (const point of entry.points) this.#enter(reviveQueueId, point);
+        matcher.delete(entry);
+        if (this.#slice.step()) await this.#slice.next();
+      }
+    }
+    this.#check();
+  }
+
+  #enter(reviveQueueId: number, { ck, pending, physicalOffset }: OpenPoint): void {
+    const { clock, queues, store } = this.#deps;
+    const { group, popTime, queueId, topic } = ck;
+    if (!store.hasQueue(topic, queueId) || whyDropped(this.#deps, ck, physicalOffset, clock.now()) !== undefined)
+      return;
+    const { jobs } = queues.of(topic, group, queueId);
+    const isRow = reviveQueueId === ROWS;
+    const job = new Job(ck, isRow ? 0 : reviveQueueId, isRow ? Place.ROW : Place.CHECK_POINT, physicalOffset);
+    const { handle } = job;
+    for (const offset of pending) {
+      const hasEnded = this.#ended.size > 0 && this.#ended.has(deliveryKey(ck, offset, popTime));
+      // A pop that this master has made is in the table already.
+      if (hasEnded || jobs.all(offset).some((other) => other.place !== Place.QUEUE && other.hasHandle(handle)))
+        continue;
+      if (!jobs.change(Step.FIND, offset, undefined, job)) throw new Error(NO_ROOM);
+    }
+  }
+}
