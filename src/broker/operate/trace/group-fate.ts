@@ -5,11 +5,12 @@
 //     popped or passed   │ or in flight      │
 
 import { timeText } from '../../../common/index.ts';
-import { normalTopicOf, PropertyName, propertiesText, reviveTimeOf } from '../../../message/index.ts';
+import { normalTopicOf, PropertyName, propertiesText } from '../../../message/index.ts';
 import { buildSubscription } from '../../../protocol/filter/index.ts';
 import { type GroupFinding, isDeadLetterTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
+import type { Unfinished } from '../../consume/popped/keeper.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
 import { memberFilter, passes } from '../../state/filter/member-filters.ts';
 import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
@@ -22,23 +23,30 @@ import {
   type TopicHistory,
 } from '../../state/offset/group-history.ts';
 import { lastPull } from '../../state/offset/group-positions.ts';
-import type { Copy } from './copies.ts';
-import { findOpenPop, openPopOf, type PopContext } from './open-pop.ts';
+import type { Copy, SearchContext } from './copies.ts';
 import { orderedVerdict } from './ordered-fate.ts';
 
-export type GroupContext = PopContext &
-  Pick<BrokerContext, 'consumers' | 'groups' | 'locks' | 'offsets' | 'quotas' | 'schedule' | 'subscriptions'>;
+export type GroupContext = SearchContext &
+  Pick<
+    BrokerContext,
+    'clock' | 'config' | 'consumers' | 'groups' | 'locks' | 'offsets' | 'pop' | 'quotas' | 'schedule' | 'subscriptions'
+  >;
 
 type Verdict = Partial<GroupFinding> & Pick<GroupFinding, 'state'>;
 
 const NOT_SEEN =
   'The group is past it, but may not have got it. A client has either skipped it, or fetched it from a slave or before a restart or a failover.';
 
+const NO_ID = 'The message has no id, so it is uncertain whether this overdue retry has been stored already.';
+/** A new master usually has its account within this time. */
+const MAX_REBUILD_WAIT_MS = 2000;
+
 export const unknown = (reason: string): { state: 'unknown'; reason: string } => ({ state: 'unknown', reason });
 
 /** `copy` is in its own topic, or is a retry or dead letter of the group. */
 export async function groupVerdict(context: GroupContext, copy: Copy, group: string): Promise<Verdict> {
-  const verdict = await verdictOfCopy(context, copy, group);
+  await context.pop.account.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
+  const verdict = verdictOfCopy(context, copy, group);
   if (verdict.state !== 'passed' && verdict.state !== 'in-flight') return verdict;
   // A reset that has delivered the copy again makes it newer than the retries and dead letters of earlier deliveries.
   const [entry, queue] = placeOf(group, copy.topic, copy.queueId);
@@ -48,7 +56,7 @@ export async function groupVerdict(context: GroupContext, copy: Copy, group: str
   return rewind === undefined ? verdict : { ...verdict, sinceMs: Math.max(rewind.atMs, verdict.sinceMs ?? 0) };
 }
 
-async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): Promise<Verdict> {
+function verdictOfCopy(context: GroupContext, copy: Copy, group: string): Verdict {
   const { consumers, groups, locks, offsets, pop, schedule, store } = context;
   const { topic, queueId, queueOffset, sentTo, storeTimestamp } = copy;
   const config = groups.find(group);
@@ -72,7 +80,6 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
 
   const committed = offsets.query(group, topic, queueId);
   const pulled = lastPull(context, group, topic, queueId);
-  const held = openPopOf(context, group, copy);
   const clientAt = (address: string | undefined): string | undefined =>
     [...(members?.channels.values() ?? [])].find(({ channel }) => channel.remoteAddress === address)?.clientId ??
     address;
@@ -101,31 +108,31 @@ async function verdictOfCopy(context: GroupContext, copy: Copy, group: string): 
     return skip ?? { state: 'in-flight', client: clientAt(pulled.address) };
   }
 
-  // A pop that only memory has keeps the committed offset before its messages.
-  const unstored = queueOffset >= committed ? held : undefined;
-  const { open, isCertain } = await findOpenPop(context, copy, group);
-  if (open === undefined && unstored) {
-    return { state: 'in-flight', atMs: unstored.dueMs, client: clientAt(unstored.holder?.remoteAddress) };
+  const job = pop.account.jobAt({ group, topic, queueId }, queueOffset);
+  if (job !== undefined) return verdictOfJob(context, copy, job, clientAt(job.holder?.remoteAddress));
+  // Any group may have popped earlier. A slave never knows, and says so only of those that may pop now.
+  const mayHaveJobs = pop.account.isRebuilding || (mode ?? 'pop') === 'pop';
+  if (!pop.account.isKnown && pulled === undefined && mayHaveJobs) {
+    const why = pop.account.isRebuilding ? 'This master is still counting them.' : 'Only a master knows them.';
+    return unknown(`The message may be among the unfinished jobs of the group. ${why}`);
   }
-  if (!isCertain && pulled === undefined) return unknown('There are too many records of pops to read them all.');
-  if (open === undefined) return skip ?? doubtOf(context, copy, group) ?? { state: 'passed' };
-  const atMs = reviveTimeOf(open);
-  const sinceMs = open.popTime;
-  const known = held?.popTime === open.popTime ? held : undefined;
-  if (atMs > context.clock.now() && known?.state !== MessageState.FAILED && open.lastError === undefined) {
-    return { state: 'in-flight', atMs, sinceMs, client: clientAt(known?.holder?.remoteAddress) };
-  }
+  return skip ?? doubtOf(context, copy, group) ?? { state: 'passed' };
+}
+
+function verdictOfJob({ clock }: GroupContext, copy: Copy, job: Unfinished, client: string | undefined): Verdict {
+  const { attempts, dueMs: atMs, lastError, popTime: sinceMs, state } = job;
+  const isOverdue = atMs <= clock.now();
+  if (!isOverdue && state !== MessageState.FAILED) return { state: 'in-flight', atMs, sinceMs, client };
+  // After a restart, the revive service recognizes a retry that it has stored before only by its id.
+  const isUncertain = isOverdue && !copy.properties.has(PropertyName.UNIQ_KEY);
   return {
     state: 'retrying',
     atMs,
     sinceMs,
-    retry: copy.reconsumeTimes + (open.suspend ? 0 : 1),
-    ...errorOf(open.lastError),
+    retry: copy.reconsumeTimes + attempts,
+    ...(lastError && { lastError }),
+    ...(isUncertain && { reason: NO_ID }),
   };
-}
-
-function errorOf(lastError: string | undefined): Pick<Verdict, 'lastError'> {
-  return lastError ? { lastError } : {};
 }
 
 function jumpOver({ jumps }: TopicHistory, queue: string, offset: number): Jump | undefined {

@@ -28,12 +28,13 @@ import { awaitsItsTime, type Copy, isRecall, Search } from './copies.ts';
 import { hasEndRecord } from './ended-transaction.ts';
 import { type GroupContext, groupVerdict, unknown } from './group-fate.ts';
 
-type Context = GroupContext & Pick<BrokerContext, 'access' | 'role' | 'timer'>;
+type Context = GroupContext & Pick<BrokerContext, 'access' | 'role' | 'transactions'>;
 
 type State = Pick<MessageFinding, 'atMs' | 'checks' | 'reason' | 'state'>;
 type Allows = (need: Need) => boolean;
 
 const NOT_ALL_COPIES = unknown('Not all copies of the message could be looked up.');
+const NO_ID = unknown('The message has no id, so a retry that was due cannot be found, and is uncertain.');
 const READ = ['Sub', 'Get'] as const;
 /** A broker works on at most this many traces at a time. */
 const MAX_RUNNING = 8;
@@ -95,11 +96,12 @@ export async function traceOnBroker(
 }
 
 /** Some states rest on the absence of a copy, which may have been stored during the search. Two searches must agree. */
-function mayBeStale({ pop }: Context, messages: readonly MessageFinding[]): boolean {
+function mayBeStale({ subscriptions }: Context, messages: readonly MessageFinding[]): boolean {
   const isAbsent = messages.some(({ state }) => state === 'rolled-back' || state === 'unknown');
-  // kvStore replaces the row of a pop by its retry.
-  const isPassed = messages.some(({ groups }) => groups.some(({ state }) => state === 'passed'));
-  return isAbsent || (isPassed && pop.rows !== undefined);
+  // A job leaves the account when its retry is stored.
+  const mayHaveLeft = ({ groups, topic }: MessageFinding): boolean =>
+    groups.some(({ group, state }) => state === 'passed' && subscriptions.find(group, topic)?.mode === 'pop');
+  return isAbsent || messages.some(mayHaveLeft);
 }
 
 /** The number of copies counts too, since each of two searches may have missed another new one. */
@@ -136,7 +138,10 @@ async function findingOf(
       let verdict = await search.attempt(() => groupVerdict(context, copy, group));
       // A retry can be ruled out only if all copies were found. An offset id finds just one.
       const isSure = search.isComplete && copy.offsetMessageId !== key.toUpperCase();
-      if (verdict === undefined || (verdict.state === 'passed' && !isSure)) verdict = NOT_ALL_COPIES;
+      if (verdict?.state === 'passed' && !isSure) {
+        verdict = copy.properties.has(PropertyName.UNIQ_KEY) || !search.isComplete ? NOT_ALL_COPIES : NO_ID;
+      }
+      verdict ??= NOT_ALL_COPIES;
       const lastError = copy.group && copy.properties.get(PropertyName.LAST_ERROR);
       if (lastError) verdict = { lastError, ...verdict };
       findings.push({ group, retry: copy.group ? copy.reconsumeTimes : 0, sinceMs: copy.storeTimestamp, ...verdict });
