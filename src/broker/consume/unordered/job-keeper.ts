@@ -12,6 +12,7 @@
 
 import { type BaseDependencies, errorText, isSlaveRole, RateLimitedWarning } from '../../../common/index.ts';
 import {
+  ACK_TIME_INTERVAL_MS,
   type AckMsg,
   normalTopicOf,
   offsetByIndex,
@@ -107,11 +108,19 @@ export class JobKeeper implements Keeper<Taken> {
       }
       pop.logEnd = revive.logEnd;
       revive.commit(queue, queues.add(queue, start, next, -1));
-      job = new Job(ck, pop.reviveQueueId, revive.place, pop.logEnd);
+      job = this.#storedJob(ck, pop.reviveQueueId);
     }
     job.holder = holder;
     for (let i = 0; i < ck.num; i++) this.#enter(Step.POP, queue, offsetByIndex(ck, i), undefined, job);
     return undefined;
+  }
+
+  /** Returns the entry for the check point that has just been stored. */
+  #storedJob(ck: PopCheckPoint, reviveQueueId: number): Job {
+    const { revive } = this.#deps;
+    const job = new Job(ck, reviveQueueId, revive.place, revive.logEnd);
+    if (revive.usesOnlyOwnLog) job.watchAcks(ck.num);
+    return job;
   }
 
   checkPointOf(queue: GroupQueue, startOffset: number, handout: Handout, offsetDiffs: number[] = [0]): PopCheckPoint {
@@ -166,14 +175,34 @@ export class JobKeeper implements Keeper<Taken> {
     return true;
   }
 
-  #storeAck({ group, handle, queueId, topic }: Receipt, offsets: readonly number[], isBatch: boolean): boolean {
+  /** Must be called while the table still has the jobs. */
+  #storeAck(receipt: Receipt, offsets: readonly number[], isBatch: boolean): boolean {
     const { config, revive } = this.#deps;
+    const { group, handle, queueId, topic } = receipt;
     const { invisibleTimeMs, popTime, reviveQueueId, startOffset } = handle;
     const ackOffset = isBatch ? -1 : offsets[0]!;
     const ack: AckMsg = { ackOffset, startOffset, group, topic, queueId, popTime, brokerName: config.brokerName };
     const dueMs = popTime + invisibleTimeMs;
-    if (!isBatch) return revive.ack(ack, reviveQueueId, dueMs);
-    return revive.batchAck(Object.assign(ack, { ackOffsets: offsets.slice() }), reviveQueueId, dueMs);
+    const isStored = isBatch
+      ? revive.batchAck(Object.assign(ack, { ackOffsets: offsets.slice() }), reviveQueueId, dueMs)
+      : revive.ack(ack, reviveQueueId, dueMs);
+    if (isStored && revive.usesOnlyOwnLog) this.#noteAckRecord(receipt, offsets);
+    return isStored;
+  }
+
+  /** Tells the timer of a check point whose last job the record that has just been stored acknowledges. */
+  #noteAckRecord(receipt: Receipt, offsets: readonly number[]): void {
+    const { revive, timer } = this.#deps;
+    const jobs = this.#find(receipt)?.jobs;
+    let job: Job | undefined;
+    let count = 0;
+    for (let i = 0; i < offsets.length; i++) {
+      const found = jobs?.find(offsets[i]!, receipt.handle);
+      job ??= found;
+      if (found !== undefined && found === job && offsets.indexOf(offsets[i]!) === i) count++;
+    }
+    const ackEnds = job?.acknowledgedBy(revive.recordEnd, count);
+    if (ackEnds !== undefined) timer.popFinished(job!.dueMs - ACK_TIME_INTERVAL_MS, job!.logEnd, ackEnds);
   }
 
   #acknowledged(receipt: Receipt, offsets: readonly number[]): void {
@@ -231,7 +260,7 @@ export class JobKeeper implements Keeper<Taken> {
 
     const old = queue?.jobs.find(offset, handle);
     const held = old?.state === MessageState.FAILED ? undefined : old;
-    const job = new Job(ck, handle.reviveQueueId, revive.place, revive.logEnd);
+    const job = this.#storedJob(ck, handle.reviveQueueId);
     // A proxy renews over a connection of its own.
     job.continues({ holder: held?.holder?.isOpen ? held.holder : asked.holder, sinceMs: held?.sinceMs ?? popTime });
     if (isLease) job.answers(asked.handle);

@@ -111,6 +111,9 @@ export class JobTable {
   #setJob(step: Step, offset: number, from: Job | undefined, to: Job | undefined): boolean {
     const newest = this.#newest.get(offset);
     if (newest === undefined && from === undefined && !this.hasRoomFor(1)) return false;
+    if (to !== undefined && (newest !== from || this.#older?.has(offset)) && this.#joinsTwin(offset, from, to)) {
+      return from === undefined || this.#setJob(step, offset, from, undefined);
+    }
     if (newest !== from || this.#older?.has(offset)) this.#setAmongSeveral(offset, from, to);
     else if (to === undefined) this.#newest.delete(offset);
     else this.#newest.set(offset, to);
@@ -118,6 +121,20 @@ export class JobTable {
     this.#inFlight += Number(to?.epoch === this.#epoch) - Number(from?.epoch === this.#epoch);
     this.#unstored += Number(to?.place === QUEUE) - Number(from?.place === QUEUE);
     this.#list = undefined;
+    return true;
+  }
+
+  /**
+   * A repeated request can store two check points with one handle. An acknowledgement ends both, so they share an entry,
+   * and the timer must forward that acknowledgement.
+   */
+  #joinsTwin(offset: number, from: Job | undefined, to: Job): boolean {
+    const { handle } = to;
+    const isTwin = (job: Job): boolean => job !== from && job.place !== QUEUE && job.hasHandle(handle);
+    const twin = to.place === QUEUE ? undefined : this.all(offset).find(isTwin);
+    if (twin === undefined) return false;
+    twin.watchAcks(0);
+    to.watchAcks(0);
     return true;
   }
 

@@ -47,6 +47,9 @@ export class Job extends UnfinishedMessage {
   epoch = 0;
   #heldMs = 0;
   #replacedMs = 0;
+  /** With `watchAcks`, the number of its jobs that lack a stored acknowledgement, and where the others' end in the log. */
+  #left = 0;
+  #ackEnds: number[] | undefined = undefined;
 
   constructor(ck: PopCheckPoint, reviveQueueId: number, place: Place, logEnd: number) {
     super();
@@ -103,6 +106,20 @@ export class Job extends UnfinishedMessage {
 
   isAnswerTo({ popTime }: JobHandle): boolean {
     return this.#replacedMs !== 0 && this.popTime - this.#replacedMs === popTime;
+  }
+
+  /** Must be called only if this master has stored the check point in its own log, and sees all `count` jobs end. */
+  watchAcks(count: number): void {
+    this.#left = count;
+  }
+
+  /** Notes the record that has acknowledged `count` of its jobs. After the last job, it returns the ends of all of them. */
+  acknowledgedBy(recordEnd: number, count: number): number[] | undefined {
+    if (this.#left === 0) return undefined;
+    if (this.#ackEnds === undefined) this.#ackEnds = [recordEnd];
+    else this.#ackEnds.push(recordEnd);
+    this.#left -= count;
+    return this.#left === 0 ? this.#ackEnds : undefined;
   }
 
   /** Describes one of its messages. */

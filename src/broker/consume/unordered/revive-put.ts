@@ -86,6 +86,11 @@ export class RevivePut {
     return Place.CHECK_POINT;
   }
 
+  /** Whether all check points and acknowledgements go to this broker's timer, and nowhere else. */
+  get usesOnlyOwnLog(): boolean {
+    return this.log.sink === this.#deps.store;
+  }
+
   /** Records a pop, or a change of its invisible time. Returns false if that fails; see `reason`. */
   checkPoint(ck: PopCheckPoint, reviveQueueId: number, _origin?: PopOrigin): boolean {
     return this.checkPointInLog(ck, reviveQueueId);

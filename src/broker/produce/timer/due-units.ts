@@ -47,14 +47,21 @@ export class DueUnits {
 
   /** Returns the units whose magic has a bit of `TimerMagic`. */
   having(bit: number): DueUnits {
+    return this.where((i) => (this.magics[i]! & bit) !== 0);
+  }
+
+  /** Returns the units at the indexes that `isWanted` picks. */
+  where(isWanted: (index: number) => boolean): DueUnits {
     const some = new DueUnits();
     const unit = new TimerUnit();
     for (let i = 0; i < this.count; i++) {
+      if (!isWanted(i)) continue;
       unit.magic = this.magics[i]!;
       unit.offset = this.offsets[i]!;
       unit.size = this.sizes[i]!;
       unit.writeTime = this.writeTimes[i]!;
-      if ((unit.magic & bit) !== 0) some.push(this.positions[i]!, unit);
+      some.push(this.positions[i]!, unit);
+      if (i < this.rows) some.rows++;
     }
     return some;
   }

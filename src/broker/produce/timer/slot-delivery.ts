@@ -2,9 +2,10 @@
 // slot names it.
 
 import { errorText, RETRY_MS, TimeSlice } from '../../../common/index.ts';
-import { PropertyBytes } from '../../../message/index.ts';
+import { PropertyBytes, reviveTopic } from '../../../message/index.ts';
 import { TimerSlot } from '../../../store/index.ts';
 import { type DueUnits, dueUnits } from './due-units.ts';
+import type { FinishedPops } from './finished-pops.ts';
 import { Pace } from './pace.ts';
 import { type RecallOrders, rollsOn, type SlotOrders } from './recall-orders.ts';
 import type { Fetched, Missing, RecordFetch } from './record-fetch.ts';
@@ -25,6 +26,7 @@ export interface SlotDependencies {
   readonly delivery: TimerDelivery;
   readonly orders: RecallOrders;
   readonly fetch: RecordFetch;
+  readonly finished: FinishedPops;
 }
 
 export class SlotDelivery {
@@ -58,7 +60,8 @@ export class SlotDelivery {
         `timer: the chain of ${slotMs} is broken at ${position} of the timer log, which is looked through instead`,
       );
     });
-    const due = state.timeline === undefined ? units : await state.timeline.withRows(slotMs, units);
+    const all = state.timeline === undefined ? units : await state.timeline.withRows(slotMs, units);
+    const due = this.#withoutFinishedPops(slotMs, all);
     this.#ofRows.clear();
     if (slotMs >= (this.#laterMs ?? 0)) this.#laterMs = undefined;
     const ordered = await orders.keysOf(due);
@@ -76,7 +79,8 @@ export class SlotDelivery {
       for (let k = 0; k < batch.length; ) {
         if (!state.running) {
           if (stopAt === Number.POSITIVE_INFINITY) stopAt = clock.now() + STOP_MS;
-          if (deletes === undefined || clock.now() >= stopAt) return this.#leaveRest(deletes, slotMs, due, from + k);
+          if (deletes === undefined || clock.now() >= stopAt)
+            return this.#leaveRest(deletes, slotMs, all, due, from + k);
         }
         const missing = due.offsets[from + k]! < unreadAt ? MAY_BE_RECALLED : this.#open(batch, k);
         const isOrder = ordered?.units.has(from + k);
@@ -89,7 +93,7 @@ export class SlotDelivery {
           k = lost;
         } else if (end !== RETRY) break;
         ends.fill(0);
-        if (!state.running) return this.#leaveRest(deletes, slotMs, due, from + k);
+        if (!state.running) return this.#leaveRest(deletes, slotMs, all, due, from + k);
         await state.pause(RETRY_MS);
       }
       if (from < due.rows && state.running) await this.#pace.after(batch.length);
@@ -97,7 +101,20 @@ export class SlotDelivery {
       await slice.next();
     }
     if (ordered !== undefined) this.#finishOrders(due, ordered);
+    this.#countFinishedPops(all.count - due.count);
     return true;
+  }
+
+  #withoutFinishedPops(slotMs: number, all: DueUnits): DueUnits {
+    const { finished, state } = this.#deps;
+    const dropped = finished.begin(slotMs, all, state.sink.safeEnd);
+    return dropped === undefined ? all : all.where((i) => !dropped.has(all.offsets[i]! + all.sizes[i]!));
+  }
+
+  #countFinishedPops(count: number): void {
+    const { config, figures, metrics } = this.#deps.state;
+    figures.finished += count;
+    if (count > 0) metrics.add(reviveTopic(config.brokerClusterName), -count);
   }
 
   /** Opens the record of unit `k`. Returns the reason if its message can't be delivered. */
@@ -195,8 +212,19 @@ export class SlotDelivery {
    * Remembers where a stop has interrupted the slot. A slot with delete orders starts again from the beginning, since
    * they apply to all of it.
    */
-  #leaveRest(deletes: ReadonlySet<string> | undefined, slotMs: number, due: DueUnits, count: number): boolean {
-    if (count > 0 && deletes === undefined) this.#partial = { slotMs, due, done: count };
+  #leaveRest(
+    deletes: ReadonlySet<string> | undefined,
+    slotMs: number,
+    all: DueUnits,
+    due: DueUnits,
+    count: number,
+  ): boolean {
+    if (count === 0 || deletes !== undefined) return false;
+    // The rest of the chain keeps the finished pops in it, which the next start forwards.
+    let done = count;
+    while (all.offsets[done] !== due.offsets[count] || all.positions[done] !== due.positions[count]) done++;
+    this.#countFinishedPops(done - count);
+    this.#partial = { slotMs, due: all, done };
     return false;
   }
 

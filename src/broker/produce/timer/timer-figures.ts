@@ -7,6 +7,8 @@ export class TimerFigures {
   delivered = 0;
   deleted = 0;
   rolled = 0;
+  /** Check points and acknowledgements of finished pops, which were not forwarded. */
+  finished = 0;
   /** Invalid timer messages that were left out. */
   setAside = 0;
   /** The time in ms between the end of a slot and the delivery of its messages. */
@@ -36,6 +38,7 @@ export class TimerFigures {
       gantryTimerSetAside: String(this.setAside),
       gantryTimerDelivered: String(this.delivered),
       gantryTimerDeleted: String(this.deleted),
+      gantryTimerFinishedPopRecords: String(this.finished),
       gantryTimerLateMs: `${lateness.count} messages, median ${lateness.quantile(0.5).toFixed(0)} ms, 99 % ${lateness.quantile(0.99).toFixed(0)} ms, longest ${lateness.maxMs.toFixed(0)} ms`,
     };
   }

@@ -31,6 +31,7 @@ import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { type Removal, type RetentionFloor, readIdleTimer, recoverTimer } from '../../../store/index.ts';
 import type { Adoption, ConfigDependencies } from '../../base/config-manager.ts';
 import { OwnLog } from '../../base/own-log.ts';
+import { FinishedPops } from './finished-pops.ts';
 import { MetricsRevision } from './metrics-revision.ts';
 import { decodeProgress, encodeLiveProgress, encodeProgress } from './peer-progress.ts';
 import { pendingMessages } from './pending-messages.ts';
@@ -42,7 +43,7 @@ import { SlotDelivery, type SlotDependencies } from './slot-delivery.ts';
 import { TimerDelivery } from './timer-delivery.ts';
 import { TimerFigures } from './timer-figures.ts';
 import { TimerMetrics } from './timer-metrics.ts';
-import { timerPrecision } from './timer-put.ts';
+import { slotOf, timerPrecision } from './timer-put.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { TimerRetention } from './timer-retention.ts';
 import { TimerSaving } from './timer-saving.ts';
@@ -86,6 +87,7 @@ export class TimerMessageService implements RetentionFloor {
   readonly precisionMs: number;
   readonly #configDeps: ConfigDependencies;
   readonly #deps: TimerDependencies;
+  readonly #finished = new FinishedPops();
   #work: Work | undefined;
   #retention: TimerRetention | undefined;
   #rollCheck: RollCheck | undefined;
@@ -107,6 +109,7 @@ export class TimerMessageService implements RetentionFloor {
     this.log = new OwnLog(deps.store);
     this.precisionMs = timerPrecision(deps.config);
     this.metrics = new TimerMetrics(configDeps);
+    deps.store.watchLog({ cut: (end) => this.#finished.forget(end) });
   }
 
   /** Returns whether the timer is switched on and loaded. */
@@ -243,7 +246,7 @@ export class TimerMessageService implements RetentionFloor {
     const delivery = new TimerDelivery(state);
     const queue = new TimerQueue(state, delivery, recovered, () => this.#wake());
     const fetch = new RecordFetch(store, clock);
-    const deps = { state, queue, delivery, fetch, orders: new RecallOrders(state, fetch) };
+    const deps = { state, queue, delivery, fetch, finished: this.#finished, orders: new RecallOrders(state, fetch) };
     const revision = new MetricsRevision(state);
     const saving = new TimerSaving(state, queue, recovered, () => {
       this.figures.sample(clock.now());
@@ -420,6 +423,7 @@ export class TimerMessageService implements RetentionFloor {
 
   #run({ state, queue, slotDelivery }: Work): void {
     slotDelivery.forgetRest();
+    this.#finished.forget(state.store.watermarks.wrote);
     this.#drainFor = -1;
     this.#rollCheck = new RollCheck(state);
     state.running = true;
@@ -476,6 +480,17 @@ export class TimerMessageService implements RetentionFloor {
   recalled(slotMs: number, key: string): void {
     if (this.mayRecall(slotMs)) this.#work!.orders.note(slotMs, key, this.#deps.store.watermarks.wrote);
     this.noted();
+  }
+
+  /**
+   * Lets the timer drop the records of a pop whose messages are all acknowledged. The check point is due at `dueMs`, and
+   * the acknowledgements a second later. The numbers say where the records end in this broker's log.
+   * @internal
+   */
+  popFinished(dueMs: number, checkPointEnd: number, ackEnds: readonly number[]): void {
+    const state = this.#work?.state;
+    if (state?.running !== true) return;
+    this.#finished.add(slotOf(dueMs, this.precisionMs), state.openFrom, checkPointEnd, ackEnds);
   }
 
   /** Call this after every truncation of the log. @internal */

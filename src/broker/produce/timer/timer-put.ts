@@ -71,9 +71,13 @@ export function timerSlotOf(
   if (deliver - now > maxMs) {
     return illegal(`the delay is ${deliver - now} ms, and timerMaxDelaySec is ${config.timerMaxDelaySec}`);
   }
-  const precision = timerPrecision(config);
-  const out = deliver % precision === 0 ? deliver - precision : Math.floor(deliver / precision) * precision;
+  const out = slotOf(deliver, timerPrecision(config));
   return congested(deps, timer.pendingAt(out)) ?? out;
+}
+
+/** Returns the slot at whose end a message is delivered. */
+export function slotOf(deliverMs: number, precisionMs: number): number {
+  return deliverMs % precisionMs === 0 ? deliverMs - precisionMs : Math.floor(deliverMs / precisionMs) * precisionMs;
 }
 
 /** Redirects a message to the timer's topic, with the slot `out`. */

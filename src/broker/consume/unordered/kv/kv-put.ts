@@ -112,6 +112,10 @@ export class KvPut extends RevivePut {
     return this.#usesRows ? Place.ROW : Place.CHECK_POINT;
   }
 
+  override get usesOnlyOwnLog(): boolean {
+    return false;
+  }
+
   override get logEnd(): number {
     if (!this.#usesRows) return this.recordEnd;
     const { flushed, wrote } = this.#deps.store.watermarks;

@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { sumBy } from '../../../common/index.ts';
+import { numbered } from '../../clock-world.test.support.ts';
+import { PopWorld } from '../../consume/pop/pop-world.test.support.ts';
+
+const INVISIBLE_MS = 20_000;
+
+async function withPop(options: Parameters<typeof PopWorld.open>[0] = {}) {
+  const w = await PopWorld.open(options);
+  w.context.revive.start();
+  await w.send(numbered(3));
+  return { w, popped: (await w.settle(w.pop({ invisibleTime: INVISIBLE_MS }))).popped };
+}
+
+/** Lets the pop expire, and returns how many records the revive topic has got, and which messages have come back. */
+async function outcome(w: PopWorld) {
+  await w.pass(INVISIBLE_MS + 10_000, 250);
+  const { pop, store } = w.context;
+  const forwarded = sumBy(store.queueIdsOf(pop.revive.topic), (id) => store.maxOffsetInQueue(pop.revive.topic, id));
+  return { forwarded, revived: await w.bodies('%RETRY%G_T') };
+}
+
+for (const [where, options] of Object.entries({
+  'the wheel': {},
+  'a wheel of 100 ms': { broker: { timerPrecisionMs: 100 } },
+  rows: { store: { timerRocksDBEnable: true } },
+})) {
+  test(`a finished pop does not pass from ${where} to the revive topic`, async () => {
+    const { popped, w } = await withPop(options);
+    await w.settle(w.ackTogether([popped[0]!, popped[0]!, popped[1]!]));
+    await w.settle(w.ack(popped[2]!));
+    await w.settle(w.context.store.flushLog());
+    assert.deepEqual(await outcome(w), { forwarded: 0, revived: [] });
+    assert.equal(w.context.timer.metrics.count(w.context.pop.revive.topic), 0);
+  });
+}
+
+test('a pop with one job left is forwarded with its acknowledgements, however often the others are acknowledged', async () => {
+  const { popped, w } = await withPop();
+  await w.settle(w.ackTogether([popped[0]!, popped[0]!, popped[1]!]));
+  await w.settle(w.ack(popped[1]!));
+  await w.settle(w.context.store.flushLog());
+  assert.deepEqual(await outcome(w), { forwarded: 3, revived: ['m2'] });
+});
+
+test('a pop whose last acknowledgement is not durable in time is forwarded', async (t) => {
+  const { popped, w } = await withPop();
+  const safeEnd = w.context.store.watermarks.wrote;
+  t.mock.getter(w.context.timer.log, 'safeEnd', () => safeEnd);
+  await w.settle(w.ackTogether(popped));
+  assert.deepEqual(await outcome(w), { forwarded: 2, revived: [] });
+});
+
+test('a job comes back if a failed write has taken its acknowledgement, and the others of its pop end later', async () => {
+  const { popped, w } = await withPop();
+  const fault = w.fs.fail({
+    operation: 'write',
+    path: /commitlog/,
+    code: 'DISK_FULL',
+    times: Number.POSITIVE_INFINITY,
+  });
+  assert.notEqual((await w.settle(w.ack(popped[0]!))).code, 0);
+  fault.clear();
+  while ((await w.settle(w.ackTogether(popped.slice(1))))[0]!.code !== 0) await w.pass(500);
+  await w.settle(w.context.store.flushLog());
+  assert.deepEqual((await outcome(w)).revived, ['m0']);
+});
+
+test('the acknowledgements of a check point that the timer has read late are forwarded too', async () => {
+  const { popped, w } = await withPop({ broker: { timerStopEnqueue: true } });
+  await w.settle(w.ackTogether(popped));
+  await w.settle(w.context.store.flushLog());
+  await w.pass(INVISIBLE_MS - (w.clock.now() % 1000) + 100, 100);
+  w.context.config.timerStopEnqueue = false;
+  w.context.timer.noted();
+  assert.deepEqual(await outcome(w), { forwarded: 2, revived: [] });
+});
+
+test('a change that is stored twice with one handle needs one acknowledgement', async () => {
+  const { popped, w } = await withPop();
+  const answers = await Promise.all([w.change(popped[0]!, 10_000), w.change(popped[0]!, 10_000)]);
+  const [first, second] = answers.map(({ ext }) => ext['popTime']);
+  assert.equal(first, second);
+  const handle = ['0', first, '10000', ...popped[0]!.handle.split(' ').slice(3)].join(' ');
+  await w.settle(w.ackTogether([{ ...popped[0]!, handle }, ...popped.slice(1)]));
+  assert.equal(w.context.pop.account.outstanding({ group: 'G', topic: 'T', queueId: 0 }, 3).count, 0);
+  await w.settle(w.context.store.flushLog());
+  assert.deepEqual((await outcome(w)).revived, []);
+});
+
+for (let atMs = INVISIBLE_MS - 1500; atMs <= INVISIBLE_MS + 2500; atMs += 500) {
+  test(`a kill ${atMs} ms after a finished pop brings nothing back`, async () => {
+    const { popped, w } = await withPop();
+    await w.settle(w.ackTogether(popped));
+    await w.settle(w.context.store.flushLog());
+    w.context.groups.persist();
+    await w.pass(atMs, 100);
+    await w.kill();
+    w.context.revive.start();
+    assert.deepEqual((await outcome(w)).revived, []);
+  });
+}
