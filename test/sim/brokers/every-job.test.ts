@@ -14,7 +14,7 @@ import { mergeKey, type PopCheckPoint, parseReceiptHandle, reviveTimeOf } from '
 import { TIMER_TOPIC } from '../../../src/protocol/index.ts';
 import { createGroup, createTopic } from './model/feature.ts';
 import { type Popped, RawPops } from './raw-pops.ts';
-import { type Scenario, scenario } from './scenario.ts';
+import { type Scenario, scenario, TOPIC } from './scenario.ts';
 
 const JOBS = 'jobs';
 const GROUP = 'workers';
@@ -60,6 +60,9 @@ class World {
     await createTopic(this.#s, JOBS, 2);
     for (const group of [GROUP, BY_KEY]) await createGroup(this.#s, group);
     await this.#producer.start();
+    // The level of an hour is then further than that of two hours, so that a rebuild must not confuse them.
+    for (let i = 0; i < 20; i++) await this.#producer.send({ topic: TOPIC, body: 'later', delayTimeLevel: 17 });
+    await this.#passAnHour();
     const steps: Array<[weight: number, step: () => Promise<unknown>]> = [
       [5, () => this.#send()],
       [6, () => this.#pop()],

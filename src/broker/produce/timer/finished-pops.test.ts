@@ -68,13 +68,22 @@ test('a job comes back if a failed write has taken its acknowledgement, and the 
 });
 
 test('the acknowledgements of a check point that the timer has read late are forwarded too', async () => {
-  const { popped, w } = await withPop({ broker: { timerStopEnqueue: true } });
-  await w.settle(w.ackTogether(popped));
-  await w.settle(w.context.store.flushLog());
-  await w.pass(INVISIBLE_MS - (w.clock.now() % 1000) + 100, 100);
-  w.context.config.timerStopEnqueue = false;
-  w.context.timer.noted();
-  assert.deepEqual(await outcome(w), { forwarded: 2, revived: [] });
+  const w = await PopWorld.open();
+  const { config, revive, store, timer } = w.context;
+  revive.start();
+  await w.send(numbered(2));
+  await w.pass(1100 - (w.clock.now() % 1000), 1);
+  const dueMs = w.clock.now() + INVISIBLE_MS;
+  // This pop stays open, so that the slot is in the wheel.
+  await w.pop({ invisibleTime: INVISIBLE_MS, maxMsgNums: 1 });
+  await w.pass(50, 10);
+  config.timerStopEnqueue = true;
+  await w.ackTogether((await w.pop({ invisibleTime: INVISIBLE_MS })).popped);
+  await w.settle(store.flushLog());
+  await w.pass(dueMs + 200 - w.clock.now(), 50);
+  config.timerStopEnqueue = false;
+  timer.noted();
+  assert.deepEqual(await outcome(w), { forwarded: 3, revived: ['m0'] });
 });
 
 test('a change that is stored twice with one handle needs one acknowledgement', async () => {
