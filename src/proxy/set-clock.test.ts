@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { FakeClock, NO_FAIL_STOP, silentLogger } from '../common/index.ts';
 import type { Brokers } from './brokers/brokers.ts';
-import { Remembered } from './brokers/remembered.ts';
+import { RefreshingCache } from './brokers/refreshing-cache.ts';
 import { ClientSessions } from './clients/client-sessions.ts';
 import { defaultProxyConfig } from './proxy-config.ts';
 import { GrpcServer } from './transport/grpc-server.ts';
@@ -46,7 +46,7 @@ test('the stream of a silent gRPC client is ended, so that its shutdown does not
 test('a wall clock that is set back does not keep old routes for hours', async () => {
   const clock = new FakeClock();
   let asked = 0;
-  const routes = new Remembered(clock, 20_000, async () => ++asked);
+  const routes = new RefreshingCache(clock, 20_000, async () => ++asked);
   assert.equal(await routes.fresh('T'), 1);
   clock.jump(-11 * HOUR);
   clock.advance(20_000);

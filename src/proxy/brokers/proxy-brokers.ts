@@ -34,7 +34,7 @@ import { HeartbeatSyncer } from './heartbeat-syncer.ts';
 import { NewTopics } from './new-topics.ts';
 import type { OwnBroker } from './own-broker.ts';
 import { announceProxy } from './proxy-presence.ts';
-import { Remembered } from './remembered.ts';
+import { RefreshingCache } from './refreshing-cache.ts';
 import { SlowBrokers } from './slow-brokers.ts';
 import { Topics } from './topics.ts';
 
@@ -78,7 +78,7 @@ export class ProxyBrokers implements Brokers {
   readonly #findings: Findings;
   readonly #failStop: FailStop;
   readonly #openRelay: OpenRelay;
-  readonly #groups: Remembered<GroupInfo> | undefined;
+  readonly #groups: RefreshingCache<GroupInfo> | undefined;
   /** Thousands of calls may wait for look-ups that end together. Only some of them continue in one turn. */
   readonly #turns: InputTurns;
   readonly #hasCredentials: boolean;
@@ -111,7 +111,7 @@ export class ProxyBrokers implements Brokers {
     this.#failStop = failStop;
     this.#turns = new InputTurns(clock);
     this.#hasCredentials = Boolean(options.credentials);
-    this.#groups = others && new Remembered(clock, refreshMs, (name) => others.tables.group(name));
+    this.#groups = others && new RefreshingCache(clock, refreshMs, (name) => others.tables.group(name));
     const warnings = new RateLimitedWarning(clock, logger);
     // As in RocketMQ, a proxy beside a broker neither shares its consumers nor avoids slow brokers.
     const alone =

@@ -10,7 +10,7 @@ import type { Cluster } from './cluster.ts';
 import type { ClusterTables, TopicSettings } from './cluster-tables.ts';
 import type { OwnBroker, TopicConfig } from './own-broker.ts';
 import { writable } from './queue-choice.ts';
-import { Remembered } from './remembered.ts';
+import { RefreshingCache } from './refreshing-cache.ts';
 
 export interface TopicsDependencies extends BaseDependencies {
   readonly own: OwnBroker | undefined;
@@ -42,12 +42,12 @@ const NOT_MASTER = -1;
 
 export class Topics {
   readonly #deps: TopicsDependencies;
-  readonly #found: Remembered<Found>;
+  readonly #found: RefreshingCache<Found>;
   readonly #warnings: RateLimitedWarning;
 
   constructor(deps: TopicsDependencies) {
     this.#deps = deps;
-    this.#found = new Remembered(deps.clock, deps.refreshMs, (name, before) => this.#lookUp(name, before));
+    this.#found = new RefreshingCache(deps.clock, deps.refreshMs, (name, before) => this.#lookUp(name, before));
     this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 

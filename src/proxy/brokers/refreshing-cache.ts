@@ -19,7 +19,7 @@ const MAX_ENTRIES = 20_000;
 /** After this many refresh periods without a look-up, an entry is looked up again before it is served. */
 const MAX_UNUSED_PERIODS = 2;
 
-export class Remembered<T> {
+export class RefreshingCache<T> {
   readonly #clock: Clock;
   readonly #refreshMs: number;
   readonly #ask: Ask<T>;

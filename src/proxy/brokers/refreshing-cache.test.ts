@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FakeClock } from '../../common/index.ts';
-import { Remembered } from './remembered.ts';
+import { RefreshingCache } from './refreshing-cache.ts';
 
 test('what nobody has used for long is not served again, since it may have been deleted', async () => {
   const clock = new FakeClock();
   let value: string | undefined = 'old';
-  const groups = new Remembered(clock, 20_000, async () => value);
+  const groups = new RefreshingCache(clock, 20_000, async () => value);
   assert.equal(await groups.fresh('G'), 'old');
   value = undefined;
   clock.advance(19_000);
@@ -19,7 +19,7 @@ test('what nobody has used for long is not served again, since it may have been 
 test('the cached value serves while look-ups fail or hang', async () => {
   const clock = new FakeClock();
   let answer = (): Promise<string> => Promise.resolve('old');
-  const routes = new Remembered(clock, 20_000, () => answer());
+  const routes = new RefreshingCache(clock, 20_000, () => answer());
   await routes.fresh('T');
   answer = () => Promise.reject(new Error('no name server answers'));
   assert.equal(await routes.fresh('T'), 'old');
