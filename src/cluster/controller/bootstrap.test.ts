@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RemotingServer } from '../../remoting/index.ts';
+import { RemotingServer, RequestCode } from '../../remoting/index.ts';
 import { ABSENT_PEER_MS } from './bootstrap.ts';
 import { World } from './controller.test.support.ts';
 import type { Controller } from './controller.ts';
@@ -42,6 +42,30 @@ test('two empty controllers wait to be added to an existing one, also while it i
   await world.until(() => leaders(added) === 'n0,n0', 5);
   await leader.stop();
   await world.until(() => /n1,n1|n2,n2/.test(leaders(added)), 10);
+});
+
+test('two members with empty logs do not elect each other beside a member that has a history', async (t) => {
+  const world = new World(t);
+  const [, , three] = await peerLists(world);
+  const original = await world.start('n0', three);
+  const { ext } = await world.ask(original, 'CONTROLLER_GET_METADATA_INFO');
+  const port = Number(original.address.split(':')[1]);
+  await original.stop();
+  // The stand-in reports a history but never campaigns, so only an empty member could win an election.
+  const standIn = new RemotingServer(world);
+  t.after(() => standIn.close(0));
+  let answers = 0;
+  standIn.register(RequestCode.CONTROLLER_GET_METADATA_INFO, (request) => {
+    answers++;
+    request.respond(0, undefined, { ...ext, gantryHistory: true });
+  });
+  await standIn.listen('127.0.0.1', port);
+
+  const empty = await Promise.all(['n1', 'n2'].map((id) => world.start(id, three)));
+  await world.until(() => answers >= 4, 5);
+  const endMs = world.clock.monotonic() + 2 * ABSENT_PEER_MS;
+  await world.until(() => world.clock.monotonic() > endMs, 50);
+  assert.equal(leaders(empty), 'none,none');
 });
 
 test('a new group starts with a member down, which later votes although its log is empty', async (t) => {
