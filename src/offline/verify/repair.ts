@@ -56,7 +56,7 @@ export function repairStore(
 /** Returns whether the next start rebuilds the faulty file. */
 function isRebuilt(root: string, { of, file }: Fault, faults: readonly Fault[]): boolean {
   // A RocksDB is not moved aside: for a queue whose messages have all expired, only the database knows the next offset.
-  if (of === 'queue') return ![true, false].some((isSeparate) => file === queueDatabasePath(root, isSeparate));
+  if (of === 'queue') return !isQueueDatabase(root, file);
   if (of === 'index') return true;
   if (of === 'timer') return !file.startsWith(`${root}/config/`);
   const queueFiles = `${root}/compaction/compactionCq/`;
@@ -64,6 +64,12 @@ function isRebuilt(root: string, { of, file }: Fault, faults: readonly Fault[]):
   const folder = (path: string): string => path.slice(0, path.lastIndexOf('/'));
   const logFolder = `${root}/compaction/compactionLog/${folder(file).slice(queueFiles.length)}`;
   return faults.every((other) => folder(other.file) !== logFolder);
+}
+
+function isQueueDatabase(root: string, path: string): boolean {
+  const isInOwnFolder = path === queueDatabasePath(root, true);
+  const isInQueueFolder = path === queueDatabasePath(root, false);
+  return isInOwnFolder || isInQueueFolder;
 }
 
 type Move = (from: string, name: string) => void;

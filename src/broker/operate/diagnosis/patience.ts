@@ -19,24 +19,39 @@ export class Patience {
   #waitedMs = 0;
   /** Reads may overlap, so time before this moment is not counted again. */
   #countedToMs = 0;
-  #reads = 0;
+  #openReads = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Returns undefined if `read` fails or takes too long. */
+  /** Returns undefined if `read` fails, takes too long, or is not begun because the budget is spent. */
   async learn<T>(read: () => Promise<T>): Promise<T | undefined> {
     const startMs = this.#clock.monotonic();
-    if (startMs >= this.#periodEndMs) [this.#periodEndMs, this.#waitedMs] = [startMs + PERIOD_MS, 0];
-    if (this.#waitedMs >= WAIT_MS || this.#reads >= MAX_READS) return undefined;
-    const reading = read().catch(() => undefined);
-    this.#reads++;
-    void reading.then(() => this.#reads--);
-    const result = await within(this.#clock, WAIT_MS - this.#waitedMs, reading, undefined);
-    const endMs = this.#clock.monotonic();
-    this.#waitedMs += endMs - Math.max(startMs, this.#countedToMs);
-    this.#countedToMs = endMs;
+    if (startMs >= this.#periodEndMs) this.#beginPeriod(startMs);
+    const budgetMs = WAIT_MS - this.#waitedMs;
+    if (budgetMs <= 0 || this.#openReads >= MAX_READS) return undefined;
+    const result = await within(this.#clock, budgetMs, this.#beginRead(read), undefined);
+    this.#countWaitSince(startMs);
     return result;
+  }
+
+  #beginPeriod(nowMs: number): void {
+    this.#periodEndMs = nowMs + PERIOD_MS;
+    this.#waitedMs = 0;
+  }
+
+  /** A read counts as open until it ends, even if nobody waits for it any more. */
+  #beginRead<T>(read: () => Promise<T>): Promise<T | undefined> {
+    const reading = read().catch(() => undefined);
+    this.#openReads++;
+    void reading.then(() => this.#openReads--);
+    return reading;
+  }
+
+  #countWaitSince(startMs: number): void {
+    const nowMs = this.#clock.monotonic();
+    this.#waitedMs += nowMs - Math.max(startMs, this.#countedToMs);
+    this.#countedToMs = nowMs;
   }
 }

@@ -55,7 +55,8 @@ export class RunningMove {
     const { from, isBack } = this.record;
     await this.#save({});
     await prepareTargets(this.#cluster, this.#plan);
-    // After a turn, the held groups must be able to finish what is now a source.
+    // With --back, a former target becomes a source. The move waits until that is consumed, so the groups that it has
+    // suspended there must be resumed.
     await this.#release(({ brokerName }) => from.includes(brokerName));
     if (!isBack) await this.#save({ prints: fingerprintsOf(await refreshed(this.#cluster, this.#plan)) });
   }
@@ -68,13 +69,16 @@ export class RunningMove {
     try {
       await this.#set(this.#plan.sources.map(({ brokerName }) => [brokerName, Perm.READ]));
     } catch (error) {
-      // The former brokers must not stay write-only for the sake of a broken one.
+      // On the way back, a source that can't be closed must not leave the targets write-only.
       if (this.record.isBack) await this.#set(this.#goal(false));
       throw error;
     }
   }
 
-  /** Whatever it returns, the targets are readable by then. If it still waits for something, groups may be held. */
+  /**
+   * Waits until the sources are consumed, or until the deadline. The targets are readable afterwards in both cases. If
+   * the result still has `waitsFor`, groups that are behind may be suspended on the targets.
+   */
   async awaitSources(): Promise<SourceStatus> {
     const { readers, record, sources, targets } = this.#plan;
     const isWriteOnly =
@@ -85,26 +89,18 @@ export class RunningMove {
     const routesEndMs = this.#cluster.clock.monotonic() + (isGraceOver ? 0 : this.#options.grace);
     const watch = watchSources(this.#cluster, this.#plan, this.#options.grace, routesEndMs);
     const check = (): Promise<SourceStatus> => watch().catch((error: unknown) => this.#withoutSources(error));
-    const waitsFor = (one: SourceStatus): string | undefined => (one.isStalled ? undefined : one.waitsFor);
-    const unseen = { readers, remains: remainsOf(readers), waitsFor: 'an answer of the source', isStalled: false };
-    let seen: SourceStatus = await check().catch(() => unseen);
+
+    let status = await check().catch(() => withoutAnswer(readers));
     if (isWriteOnly) {
       const untilMs = Math.max(routesEndMs, Math.min(this.#deadlineMs, routesEndMs + MAX_OVERTIME_MS));
-      seen = await poll(this.#cluster, seen, check, waitsFor, untilMs);
-      await this.#openForReading(seen);
+      status = await poll(this.#cluster, status, check, pendingUnlessStalled, untilMs);
+      await this.#openForReading(status);
     }
-    const release = async (one: SourceStatus): Promise<SourceStatus> => {
-      const behind = record.isOrdered ? awaited(one.remains, record).map(({ name }) => name) : [];
-      await this.#release(({ group }) => !behind.includes(group));
-      return one;
-    };
-    // With --timeout, a group that does not consume has all of that time to start.
-    const waitsToEnd = this.#options.timeout === undefined ? waitsFor : (one: SourceStatus) => one.waitsFor;
-    seen = await poll(this.#cluster, await release(seen), () => check().then(release), waitsToEnd, this.#deadlineMs);
-    if (seen.waitsFor !== undefined) return seen;
-    await this.#openForReading(seen);
+    status = await this.#awaitGroups(status, check);
+    if (status.waitsFor !== undefined) return status;
+    await this.#openForReading(status);
     await this.#save({ stage: 'moved' });
-    return seen;
+    return status;
   }
 
   async checkGroups(): Promise<void> {
@@ -119,7 +115,8 @@ export class RunningMove {
     const { away, sources, topic } = this.#plan;
     // A group that the move has not waited for may still read its backlog, so only --finish gives rows up.
     const { finish, timeout = 0 } = this.#options;
-    const [givenUp, deadlineMs] = finish ? [this.#options, deadlineOf(cluster.clock, { timeout })] : [{}, 0];
+    const givenUp = finish ? this.#options : {};
+    const deadlineMs = finish ? deadlineOf(cluster.clock, { timeout }) : 0;
     const left = awaited(awayRows(away), givenUp);
     await this.closeSources();
     for (const source of sources) {
@@ -147,6 +144,24 @@ export class RunningMove {
     await expectRoute(cluster, topic, this.#goal(false));
     await this.#save({ stage: left.length === 0 ? 'done' : 'moved' });
     return left;
+  }
+
+  /** Waits for the groups to finish the sources, and resumes each suspended group as soon as it has. */
+  async #awaitGroups(first: SourceStatus, check: () => Promise<SourceStatus>): Promise<SourceStatus> {
+    const checkAndResume = async (): Promise<SourceStatus> => {
+      const status = await check();
+      await this.#resumeFinishedGroups(status);
+      return status;
+    };
+    // With --timeout, a group that does not consume has all of that time to start.
+    const reasonToWait = this.#options.timeout === undefined ? pendingUnlessStalled : pending;
+    await this.#resumeFinishedGroups(first);
+    return await poll(this.#cluster, first, checkAndResume, reasonToWait, this.#deadlineMs);
+  }
+
+  async #resumeFinishedGroups({ remains }: SourceStatus): Promise<void> {
+    const behind = this.record.isOrdered ? awaited(remains, this.record).map(({ name }) => name) : [];
+    await this.#release(({ group }) => !behind.includes(group));
   }
 
   /** The way back does not wait for sources that have failed meanwhile. @throws `error` in any other case */
@@ -234,6 +249,20 @@ export class RunningMove {
     }
     this.#plan = { ...this.#plan, record };
   }
+}
+
+/** Stands in for a first check that has failed: the sources count as they were when the plan was made. */
+function withoutAnswer(readers: SourceStatus['readers']): SourceStatus {
+  return { readers, remains: remainsOf(readers), waitsFor: 'an answer of the source', isStalled: false };
+}
+
+function pending(status: SourceStatus): string | undefined {
+  return status.waitsFor;
+}
+
+/** Waiting does not help while only groups that don't consume are left. */
+function pendingUnlessStalled(status: SourceStatus): string | undefined {
+  return status.isStalled ? undefined : status.waitsFor;
 }
 
 export function awayRows(names: readonly string[]): Remainder[] {
