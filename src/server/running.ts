@@ -78,4 +78,4 @@ export function tuneForServing(): void {
 }
 
 /** Collects the steps that a stop must take. */
-export type Steps = { push(step: () => Promise<void> | void): void; readonly checks?: ReadyCheck[] };
+export type StopSteps = { push(step: () => Promise<void> | void): void; readonly checks?: ReadyCheck[] };

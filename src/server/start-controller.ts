@@ -10,7 +10,7 @@ import { ControllerMetrics, withCertificates } from '../monitoring/metrics/index
 import { splitAddress } from '../remoting/index.ts';
 import { formatAddress, listenAddress } from './advertised-address.ts';
 import { defaultFolder } from './data-folder.ts';
-import type { Steps } from './running.ts';
+import type { StopSteps } from './running.ts';
 import { type ServerOptions, settingsInput, withJvmOptions } from './server-settings.ts';
 import { openMonitoring } from './start-monitoring.ts';
 
@@ -51,7 +51,7 @@ export function controllerSettings(options: ControllerCommandOptions): Settings 
 
 export async function openController(
   settings: Settings,
-  running: Steps,
+  running: StopSteps,
   logger: Logger,
   failStop: FailStop,
 ): Promise<Controller> {

@@ -18,7 +18,7 @@ import { nodeFileSystem } from '../io/index.ts';
 import type { ClusterReach } from '../monitoring/dashboard/index.ts';
 import { NameServerList } from '../remoting/discovery/index.ts';
 import { listenAddress } from './advertised-address.ts';
-import type { Steps } from './running.ts';
+import type { StopSteps } from './running.ts';
 import type { BrokerOptions, EnvironmentVariables } from './server-settings.ts';
 
 export interface DashboardFacts {
@@ -42,7 +42,7 @@ interface Spec {
 export async function openClusterDashboard(
   spec: Spec,
   namesrvAddr: string,
-  running: Steps,
+  running: StopSteps,
   logger: Logger,
   failStop: FailStop,
 ): Promise<DashboardFacts | undefined> {
@@ -67,7 +67,7 @@ export async function openClusterDashboard(
 export async function openDashboard(
   { settings, options, environment }: Spec,
   deployment: { broker: Broker } | { cluster: ClusterReach },
-  running: Steps,
+  running: StopSteps,
   logger: Logger,
   failStop: FailStop,
 ): Promise<DashboardFacts | undefined> {

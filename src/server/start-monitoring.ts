@@ -6,7 +6,7 @@ import type { Settings } from '../common/config/index.ts';
 import { type Logger, silentLogger, systemClock } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import { defaultMetricsConfig, gauge, Monitoring, withCertificates } from '../monitoring/metrics/index.ts';
-import type { Steps } from './running.ts';
+import type { StopSteps } from './running.ts';
 
 /**
  * Opens the ports for monitors. Once the server runs, the caller passes it to the returned object. Before the server
@@ -15,7 +15,7 @@ import type { Steps } from './running.ts';
 export async function openMonitoring(
   settings: Settings,
   host: string,
-  running: Steps,
+  running: StopSteps,
   logger: Logger,
 ): Promise<Monitoring> {
   const monitoring = new Monitoring(settings.fill(defaultMetricsConfig()), systemClock, logger);
@@ -25,7 +25,12 @@ export async function openMonitoring(
 }
 
 /** Opens the monitoring of a proxy that runs without a broker. */
-export async function monitorProxy(settings: Settings, host: string, running: Steps, logger: Logger): Promise<void> {
+export async function monitorProxy(
+  settings: Settings,
+  host: string,
+  running: StopSteps,
+  logger: Logger,
+): Promise<void> {
   const monitoring = await openMonitoring(settings, host, running, logger);
   running.push(() => monitoring.unwatch());
   const source = {

@@ -23,7 +23,7 @@ import type { Tls } from '../remoting/index.ts';
 import { formatAddress } from './advertised-address.ts';
 import { hasOwnTlsSettings } from './jvm-settings.ts';
 import type { ProcessLogger } from './log/pino-logger.ts';
-import type { Steps } from './running.ts';
+import type { StopSteps } from './running.ts';
 import { isPublicProxy } from './server-settings.ts';
 
 /** Opens the proxy beside a broker, and returns host:port. Returns undefined if the default port is taken. */
@@ -32,7 +32,7 @@ export async function openLocalProxy(
   host: string,
   broker: Broker,
   brokerSettings: Settings,
-  running: Steps,
+  running: StopSteps,
   logger: ProcessLogger,
   failStop: FailStop,
 ): Promise<string | undefined> {
@@ -51,7 +51,7 @@ export async function openProxyOfMembers(
   host: string,
   namesrvAddr: string,
   brokerSettings: Settings,
-  running: Steps,
+  running: StopSteps,
   logger: ProcessLogger,
   failStop: FailStop,
 ): Promise<string | undefined> {
@@ -101,7 +101,7 @@ async function openBeside(
   settings: Settings,
   host: string,
   side: { auth: AuthConfig; tls: Tls; brokers: ProxyOptions['brokers'] },
-  running: Steps,
+  running: StopSteps,
   { logger, findings, failStop }: Omit<Reporters, 'recordEvent'>,
 ): Promise<string | undefined> {
   const { GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
@@ -148,7 +148,7 @@ function expectBrokerChecks(settings: Settings, ofBroker: AuthConfig): void {
 export async function openClusterProxy(
   settings: Settings,
   host: string,
-  running: Steps,
+  running: StopSteps,
   logger: ProcessLogger,
   failStop: FailStop,
 ): Promise<string> {

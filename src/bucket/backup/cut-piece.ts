@@ -4,7 +4,7 @@
 import { crc32, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, ENTRY_HEAD_BYTES, headBytesAt, RecordView, Verify } from '../../message/index.ts';
 import { Found, LogReader, recordStarts } from '../../store/index.ts';
-import { atOnce, type Piece, type Steps } from '../format/index.ts';
+import { atOnce, type PausableWork, type Piece } from '../format/index.ts';
 
 export interface Cut {
   /** Physical offsets: the end of the piece, the end of the bytes in its object, and the start of its last record. */
@@ -52,7 +52,7 @@ export function pieceOf(
   return { level: 0, start, end, writer, newestMs, stored: bytes.length, last, lastCrc };
 }
 
-export function* cutInSteps({ bytes, start, fileEnd, limit }: Window, verify: Verify): Steps<Cut | number> {
+export function* cutInSteps({ bytes, start, fileEnd, limit }: Window, verify: Verify): PausableWork<Cut | number> {
   const reader = new LogReader();
   const record = new RecordView();
   const windowEnd = start + bytes.length;

@@ -3,7 +3,7 @@
 import { javaHashUtf8, viewOf } from '../../common/index.ts';
 import type { RecordView } from '../../message/index.ts';
 import { keyHash, type RecordProperties, type TopicSeeds } from '../../store/index.ts';
-import { addSums, objectBytes, type Steps } from '../format/index.ts';
+import { addSums, objectBytes, type PausableWork } from '../format/index.ts';
 import { type Chain, type ColdQueue, extendChain } from './catalog.ts';
 import {
   DIRECTORY_ENTRY_BYTES,
@@ -186,7 +186,7 @@ export class SectionBuilder {
     to: number,
     queues: readonly ColdQueue[],
     endOf: (queue: ColdQueue) => number,
-  ): Steps<[key: string, object: Uint8Array]> {
+  ): PausableWork<[key: string, object: Uint8Array]> {
     // Searches by time need times that rise from section to section, so an empty section takes the newest time of the
     // previous one.
     if (this.#oldest > this.#newest) this.#oldest = this.#newest = chain.newest;
@@ -234,7 +234,7 @@ export class SectionBuilder {
   }
 
   /** Returns the new place of each unit. */
-  *#writeUnits(target: DataView): Steps<Uint32Array> {
+  *#writeUnits(target: DataView): PausableWork<Uint32Array> {
     const runs = [...this.#runs.values()];
     const source = this.#units.view;
     const places = new Uint32Array(this.#units.length / UNIT_BYTES);
@@ -251,7 +251,7 @@ export class SectionBuilder {
   }
 
   /** Sorts the keys by slot. Within a slot they stay in the order of the log. */
-  *#writeKeys(slots: DataView, target: DataView, places: Uint32Array): Steps<void> {
+  *#writeKeys(slots: DataView, target: DataView, places: Uint32Array): PausableWork<void> {
     const { view } = this.#keys;
     const count = this.#keys.length / KEY_BYTES;
     const next = new Uint32Array(SLOTS + 1);
@@ -274,7 +274,7 @@ export class SectionBuilder {
 }
 
 /** Goes through the numbers below `count`, with one call of `work` in each step. */
-function* inRanges(count: number, work: (from: number, to: number) => void): Steps<void> {
+function* inRanges(count: number, work: (from: number, to: number) => void): PausableWork<void> {
   for (let from = 0; from < count; from += STEP_ENTRIES) {
     if (from > 0) yield;
     work(from, Math.min(count, from + STEP_ENTRIES));

@@ -7,7 +7,7 @@
 import { crc32, viewOf } from '../../common/index.ts';
 import type { Bucket, ByteRange, ScanOptions, TakeBytes } from '../target/index.ts';
 import { BucketDamage, getNeeded, needed } from './damage.ts';
-import type { Steps } from './steps.ts';
+import type { PausableWork } from './steps.ts';
 
 export const BLOCK_BYTES: number = 32 * 1024;
 const SUM_BYTES = 4;
@@ -25,7 +25,7 @@ export function logBytesOf(objectLength: number): number {
 }
 
 /** Turns the first `length` bytes of `buffer` into the object `key`, in place. The buffer must have room for it. */
-export function* addSums(key: string, buffer: Uint8Array, length: number): Steps<Uint8Array> {
+export function* addSums(key: string, buffer: Uint8Array, length: number): PausableWork<Uint8Array> {
   const view = viewOf(buffer);
   const seed = crc32(Buffer.from(key));
   // The last block moves first, so that none is overwritten before it has moved.

@@ -36,6 +36,6 @@ export {
   writerId,
   writerOfClaim,
 } from './names.ts';
-export { atOnce, type Steps, withPauses } from './steps.ts';
+export { atOnce, type PausableWork, withPauses } from './steps.ts';
 export { adoptStoreNote, readStoreNote, type StoreNote, saveStoreNote } from './store-note.ts';
 export { decodeRows, openSealed, QUEUE_ENDS, ROWS, readTable, SEALED, SMALL_TABLE_BYTES, USERS } from './tables.ts';
