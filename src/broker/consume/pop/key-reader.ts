@@ -26,7 +26,7 @@ import { GO_KEY_PROPERTY } from '../popped/key-names.ts';
 import type { Pop } from './pop.ts';
 import type { VisitContext } from './visit-dependencies.ts';
 
-export type Steps<T = void> = Generator<Promise<void> | undefined, T>;
+export type KeySteps<T = void> = Generator<Promise<void> | undefined, T>;
 
 export const SCAN_MESSAGES = 32;
 const SCAN_BYTES = 256 * 1024;
@@ -65,7 +65,7 @@ export class KeyReader {
     return this.#reads >= MAX_READS || this.#bytes >= MAX_BYTES;
   }
 
-  *verify(queue: KeyQueue): Steps {
+  *verify(queue: KeyQueue): KeySteps {
     const { logger, pop, store } = this.#context;
     const { markOffset, queueId, topic } = queue;
     // A new master may have the message, and not have confirmed it yet.
@@ -83,7 +83,7 @@ export class KeyReader {
     pop.order.byKey.remove(queue);
   }
 
-  *search(queue: KeyQueue, filter: TagFilter): Steps {
+  *search(queue: KeyQueue, filter: TagFilter): KeySteps {
     const from = queue.searching.first!.offset;
     if (!(yield* this.#read(queue, from, SCAN_MESSAGES, filter)) || !this.hasAdvanced(queue, from)) return;
     const { count, nextBeginOffset, sizes } = this.#result;
@@ -95,7 +95,7 @@ export class KeyReader {
     this.#context.pop.keys.commit(queue);
   }
 
-  *scan(queue: KeyQueue, filter: TagFilter): Steps {
+  *scan(queue: KeyQueue, filter: TagFilter): KeySteps {
     const from = queue.scanned;
     if (!(yield* this.#read(queue, from, SCAN_MESSAGES, filter)) || !this.hasAdvanced(queue, from)) return;
     const { count, nextBeginOffset, queueOffsets, sizes } = this.#result;
@@ -131,7 +131,7 @@ export class KeyReader {
   }
 
   /** Returns false if there is no memory for the records. */
-  *#read({ queueId, topic }: KeyQueue, offset: number, maxMessages: number, filter: TagFilter): Steps<boolean> {
+  *#read({ queueId, topic }: KeyQueue, offset: number, maxMessages: number, filter: TagFilter): KeySteps<boolean> {
     const { store } = this.#context;
     const pop = this.#pop;
     const result = this.#result;

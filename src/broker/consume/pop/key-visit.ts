@@ -25,7 +25,7 @@ import { keylessName } from '../popped/keeper.ts';
 import { countToTake, MessageState } from '../popped/open-message.ts';
 import { retryTopicsToRead } from '../popped/retry-topics.ts';
 import { appendRecords, raiseAttempts, recodeRetries } from './answer-records.ts';
-import { KeyReader, SCAN_MESSAGES, type Steps } from './key-reader.ts';
+import { KeyReader, SCAN_MESSAGES, type KeySteps } from './key-reader.ts';
 import type { Pop } from './pop.ts';
 import type { VisitContext, VisitDependencies } from './visit-dependencies.ts';
 import { reportVisitFailure } from './visit-dependencies.ts';
@@ -46,7 +46,7 @@ export class KeyVisit {
   readonly #served: readonly KeyQueue[];
   readonly #result: GetResult;
   readonly #reader: KeyReader;
-  readonly #steps: Steps;
+  readonly #steps: KeySteps;
   /** The keys that this pop has chosen are offered to no other until it ends. */
   readonly #chosen: QueueKey[] = [];
   readonly #taken = new Map<KeyQueue, number[]>();
@@ -148,7 +148,7 @@ export class KeyVisit {
     return isRetry || this.#pop.queueId < 0 || this.#pop.queueId === queueId;
   }
 
-  *#visit(): Steps {
+  *#visit(): KeySteps {
     const pop = this.#pop;
     const reader = this.#reader;
     for (const queue of this.#queues) if (!queue.isVerified) yield* reader.verify(queue);
@@ -165,7 +165,7 @@ export class KeyVisit {
   }
 
   /** Reads in rounds, so that neither the searches nor one queue hold up the rest. Returns the horizon. */
-  *#readKeys(): Steps<number> {
+  *#readKeys(): KeySteps<number> {
     const { store } = this.#deps.context;
     const reader = this.#reader;
     const endOf = ({ queueId, topic }: KeyQueue): number => store.maxOffsetInQueue(topic, queueId);
@@ -229,7 +229,7 @@ export class KeyVisit {
   }
 
   /** Takes the run of consecutive offsets that begins at `chosen[from]`. Returns how many keys it has dealt with. */
-  *#take(chosen: readonly QueueKey[], from: number): Steps<number> {
+  *#take(chosen: readonly QueueKey[], from: number): KeySteps<number> {
     const { context } = this.#deps;
     const { consumers, store } = context;
     const pop = this.#pop;
