@@ -18,10 +18,18 @@ export class RateLimitedWarning {
 
   /** `condition` is the key for the rate limit. The text may differ each time. */
   warn(condition: string, text: string): void {
-    const now = this.#clock.monotonic();
-    const last = this.#warnedAt.get(condition);
-    if (last !== undefined && now - last < QUIET_MS) return;
-    this.#warnedAt.set(condition, now);
+    if (this.isSuppressed(condition)) return;
+    this.#warnedAt.set(condition, this.#clock.monotonic());
     this.#logger.warn(text);
+  }
+
+  isSuppressed(condition: string): boolean {
+    const last = this.#warnedAt.get(condition);
+    return last !== undefined && this.#clock.monotonic() - last < QUIET_MS;
+  }
+
+  /** The next warning about the condition is logged at once. */
+  reset(condition: string): void {
+    this.#warnedAt.delete(condition);
   }
 }

@@ -1,27 +1,25 @@
-// Logs a repeated warning only once a minute. While a broker is away, the same warning would come every second.
+// The client's warnings. While a broker is away, the same one would come every second. To the rate limit this adds that
+// a changed text is logged at once, and that a repeated one says how often it was suppressed.
 
-import type { Clock, Logger } from '../../common/index.ts';
-
-const INTERVAL_MS = 60_000;
+import { type Clock, type Logger, RateLimitedWarning } from '../../common/index.ts';
 
 /** A limit is needed, since subjects may hold numbers that change. */
 const MAX_SUBJECTS = 1000;
 
 interface Said {
   text: string;
-  at: number;
   skipped: number;
 }
 
 export class RepeatedLog {
   readonly #logger: Logger;
-  readonly #clock: Clock;
+  readonly #warnings: RateLimitedWarning;
   readonly #said = new Map<string, Said>();
   readonly #saidOnce = new Set<string>();
 
   constructor(logger: Logger, clock: Clock) {
     this.#logger = logger;
-    this.#clock = clock;
+    this.#warnings = new RateLimitedWarning(clock, logger);
   }
 
   /** True while a client closes: failures are expected then. */
@@ -30,17 +28,18 @@ export class RepeatedLog {
   /** `subject` says what the line is about, for instance a topic or an address. */
   warn(subject: string, text: string): void {
     if (this.muted) return;
-    const now = this.#clock.monotonic();
     const last = this.#said.get(subject);
-    const same = last !== undefined && last.text === text;
-    if (same && now - last.at < INTERVAL_MS) {
+    const isRepeat = last !== undefined && last.text === text;
+    if (isRepeat && this.#warnings.isSuppressed(subject)) {
       last.skipped++;
       return;
     }
-    const more = same && last.skipped > 0 ? ` (and ${last.skipped} times since)` : '';
-    if (last === undefined && this.#said.size >= MAX_SUBJECTS) this.#said.clear();
-    this.#said.set(subject, { text, at: now, skipped: 0 });
-    this.#logger.warn(`${text}${more}`);
+    const more = isRepeat && last.skipped > 0 ? ` (and ${last.skipped} times since)` : '';
+    const isFull = last === undefined && this.#said.size >= MAX_SUBJECTS;
+    if (isFull) for (const other of this.#said.keys()) this.clear(other);
+    this.#said.set(subject, { text, skipped: 0 });
+    this.#warnings.reset(subject);
+    this.#warnings.warn(subject, `${text}${more}`);
   }
 
   /** Warns of a mistake in the program, which would be the same each time. @internal */
@@ -53,5 +52,6 @@ export class RepeatedLog {
   /** Notes that the trouble is over, so the subject's next warning is logged immediately. */
   clear(subject: string): void {
     this.#said.delete(subject);
+    this.#warnings.reset(subject);
   }
 }
