@@ -1,6 +1,14 @@
 // Reads parsed JSON or YAML of an unknown shape. A value of the wrong type is refused, never skipped.
 
-import { GantryError, isJsonObject, parseJson } from '../common/index.ts';
+import {
+  FieldError,
+  GantryError,
+  isJsonObject,
+  type JsonObject,
+  parseJson,
+  readList,
+  readText,
+} from '../common/index.ts';
 import { ResponseCode } from '../remoting/index.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -8,6 +16,16 @@ export type Fields = Readonly<Record<string, unknown>>;
 /** Throws an error that is answered with NO_PERMISSION. RocketMQ uses that code for invalid users and ACLs, too. */
 export function refuse(reason: string): never {
   throw new GantryError('BODY', reason, { responseCode: ResponseCode.NO_PERMISSION });
+}
+
+/** Reads a field with one of the common readers, and turns its error into a refusal. */
+function readOrRefuse<T>(read: (json: JsonObject, name: string) => T, fields: Fields, name: string): T {
+  try {
+    return read(fields as JsonObject, name);
+  } catch (error) {
+    if (error instanceof FieldError) refuse(`${name} is not ${error.expected}`);
+    throw error;
+  }
 }
 
 export function objectOf(value: unknown, name: string): Fields {
@@ -20,8 +38,7 @@ export function parseObject(json: Uint8Array | string, references = true): Field
 }
 
 export function listIn(fields: Fields, name: string): readonly unknown[] {
-  const value = fields[name] ?? [];
-  return Array.isArray(value) ? value : refuse(`${name} is not a list`);
+  return readOrRefuse(readList, fields, name) ?? [];
 }
 
 export function objectsIn(fields: Fields, name: string): Fields[] {
@@ -30,8 +47,7 @@ export function objectsIn(fields: Fields, name: string): Fields[] {
 
 /** Returns a text field, or the empty text if it is missing. */
 export function textIn(fields: Fields, name: string): string {
-  const value = fields[name] ?? '';
-  return typeof value === 'object' ? refuse(`${name} is not a text`) : String(value);
+  return readOrRefuse(readText, fields, name) ?? '';
 }
 
 export function textsIn(fields: Fields, name: string): string[] {

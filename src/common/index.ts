@@ -61,6 +61,18 @@ export { systemLookup } from './host-lookup.ts';
 export { IdTable } from './id-table.ts';
 export { javaHashUtf8, javaStringHash } from './java-hash.ts';
 export { FieldError } from './json/field-error.ts';
+export {
+  readBoolean,
+  readInt32,
+  readInteger,
+  readIntegerMap,
+  readList,
+  readObject,
+  readStringMap,
+  readTable,
+  readText,
+  toInteger,
+} from './json/fields.ts';
 export { type Kept, keptOf, unknownFields, withKept } from './json/kept.ts';
 export {
   isJsonObject,

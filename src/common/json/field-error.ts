@@ -6,12 +6,14 @@ import { type JsonObject, JsonPlaces, type JsonValue, lineAt, parseJson } from '
 export class FieldError extends GantryError {
   readonly object: object;
   readonly field: string;
+  /** What the field should have been, such as "a list". */
+  readonly expected: string;
 
-  /** `expected` says what the field should have been, such as "a list". */
   constructor(object: object, field: string, expected: string) {
     super('CONFIG_FILE', `field "${field}" is not ${expected}`, { responseCode: 1 });
     this.object = object;
     this.field = field;
+    this.expected = expected;
   }
 
   /** Returns the line of the field in `text`. `root` must be the result of parsing `text`. */
