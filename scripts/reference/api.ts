@@ -104,6 +104,11 @@ function memberBlocks(owner: Declaration, places: Places): string[] {
   const members = membersOf(owner);
   return [...new Set(members.map(({ name }) => name))].flatMap((name) => {
     const overloads = members.filter((member) => member.name === name);
+    checkDocumented(
+      owner,
+      name,
+      overloads.map(({ doc }) => doc),
+    );
     // Without a suffix, `topicRoute` would take the anchor of the type `TopicRoute`.
     const isTaken = [...places].some(
       ([type, file]) => file === places.get(owner) && type.name.toLowerCase() === name.toLowerCase(),
@@ -117,10 +122,12 @@ function memberBlocks(owner: Declaration, places: Places): string[] {
   });
 }
 
-/** @throws if an option of the client has no docstring */
+function checkDocumented(owner: Declaration, name: string, docs: readonly string[]): void {
+  if (docs.every((doc) => doc === '')) throw new Error(`${owner.name}.${name} has no docstring`);
+}
+
 function fieldRow({ code, doc, name, owner }: Member): string[] {
-  const isOption = owner.path.startsWith('client/') && /(Options|Limits|Settings)$/.test(owner.name);
-  if (isOption && doc === '') throw new Error(`${owner.name}.${name} has no docstring`);
+  checkDocumented(owner, name, [doc]);
   const rest = signatureOf(code)
     .replace(/^readonly /, '')
     .slice(name.length);
@@ -148,7 +155,7 @@ function definitionBlocks(declaration: Declaration, places: Places): string[] {
   return [/<| extends /.test(head) ? fenced(head) : '', fields, links];
 }
 
-/** Returns the texts of the pages by their paths in the repository. */
+/** Returns the texts of the pages by their paths in the repository. @throws if a member has no docstring */
 export function apiPages(): Record<string, string> {
   const roots = new Map(ALSO_SHARED.map((name) => [exported('client', name), SHARED]));
   for (const [file, [entry, ...names]] of Object.entries(PAGES)) {
@@ -165,12 +172,15 @@ export function apiPages(): Record<string, string> {
   const pages: Record<string, string> = {};
   for (const [file, [entry]] of Object.entries(PAGES)) {
     const [main, ...others] = placedOn(file) as [Declaration, ...Declaration[]];
+    // A function is followed by its options anyway, since they come second in PAGES.
+    const options = others.filter(({ name }) => name === `${main.name}Options`);
     pages[`${API_FOLDER}/${file}`] = page(
       main.name,
       ...docBlocks(main.doc, `import { ${main.name} } from 'gantry/${entry}';\n\n`),
+      ...options.flatMap(section),
       main.kind === 'class' ? '## Members' : '',
       ...definitionBlocks(main, places),
-      ...others.flatMap(section),
+      ...others.filter((one) => !options.includes(one)).flatMap(section),
     );
   }
   const shared = placedOn(SHARED).sort((a, b) => (a.name < b.name ? -1 : 1));

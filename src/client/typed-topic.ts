@@ -22,7 +22,9 @@ export type MessageFields = Omit<MessageContent, 'body' | 'json' | 'bodyBase64'>
  * consumer.subscribe(orders.name);
  */
 export class TypedTopic<Input, Output = Input> {
+  /** The name of the topic. */
   readonly name: string;
+  /** The schema that bodies must match. */
   readonly schema: StandardSchema<Input, Output>;
 
   /** @throws GantryError MESSAGE (illegal name), CONFIG_VALUE */

@@ -38,9 +38,12 @@ export type ErrorCode = keyof typeof ErrorCode;
 
 /** Reports an operating failure. `code` is stable. If `responseCode` is set, a remoting client is answered with it. */
 export class GantryError extends Error {
+  /** The kind of failure. Compare this, since the text of the message may change. */
   readonly code: ErrorCode;
+  /** The response code of RocketMQ's protocol, if the failure has one. */
   readonly responseCode: number | undefined;
 
+  /** Makes an error with this code, for instance for a mock in a test. */
   constructor(code: ErrorCode, message: string, options: { cause?: unknown; responseCode?: number } = {}) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause });
     this.name = 'GantryError';

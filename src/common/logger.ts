@@ -5,9 +5,13 @@ import type { StandingFindings } from './findings.ts';
 
 /** Each call writes one line. The text is for a person, and `fields` are for machines. */
 export interface Logger {
+  /** Logs a detail that helps to find a fault. */
   debug(text: string, fields?: object): void;
+  /** Logs an ordinary event. */
   info(text: string, fields?: object): void;
+  /** Logs something that may need attention. */
   warn(text: string, fields?: object): void;
+  /** Logs a failure. */
   error(text: string, fields?: object): void;
   /** @deprecated A logger only logs. `broker.context.logger` still has this, and shares it with what it is given to. */
   readonly findings?: StandingFindings | undefined;

@@ -10,6 +10,7 @@ export interface MessageTrace {
 
 /** What has happened to one message. */
 export interface MessageFate {
+  /** The topic that it was sent to. */
   topic: string;
   /** The id that the producer gave it. */
   msgId: string;
@@ -34,8 +35,9 @@ export interface MessageFate {
   reason?: string | undefined;
   /** The state in English. The wording may change. */
   text: string;
-  /** The broker and the offset id of the record from which the state is known. */
+  /** The broker that has the record from which the state is known. */
   brokerName: string;
+  /** The offset id of the record from which the state is known. */
   offsetMsgId: string;
   /** The time line: one event for each stored copy of the message, the oldest first. */
   events: FateEvent[];
@@ -45,8 +47,11 @@ export interface MessageFate {
 
 /** The storing of one copy of a message. */
 export interface FateEvent {
+  /** When it happened, in ms since 1970. */
   atMs: number;
+  /** What happened to the message. */
   kind: 'scheduled' | 'prepared' | 'checked' | 'parked' | 'recalled' | 'visible' | 'failed' | 'retry' | 'dead-letter';
+  /** The broker that has stored this copy. */
   brokerName: string;
   /** The group of a `failed`, `retry` or `dead-letter` event. */
   group?: string | undefined;
@@ -54,6 +59,7 @@ export interface FateEvent {
 
 /** What one group has done with a message. */
 export interface GroupFate {
+  /** The name of the consumer group. */
   group: string;
   /**
    * Only `passed` means that all is well: the group has gone past the message, and no failure of its last delivery is

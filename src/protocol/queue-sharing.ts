@@ -3,8 +3,11 @@
 // rule. RocketMQ has these rules in AllocateMessageQueueAveragely, its ByCircle variant, and QueryAssignmentProcessor.
 
 export interface MessageQueue {
+  /** The topic that the queue belongs to. */
   readonly topic: string;
+  /** The broker that has the queue. */
   readonly brokerName: string;
+  /** Its number among the queues of the topic on that broker, counted from 0. */
   readonly queueId: number;
 }
 

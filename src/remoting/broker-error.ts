@@ -18,6 +18,7 @@ export class BrokerError extends GantryError {
   /** The `ip:port` of the server that refused. */
   readonly address: string;
 
+  /** `what` names the request that the server at `address` has refused with `response`. */
   constructor(
     what: string,
     address: string,

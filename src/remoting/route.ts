@@ -6,6 +6,7 @@ import { compareText, LOGIC_BROKER_PREFIX, type MessageQueue, Perm } from '../pr
 
 /** The queues of a topic on one broker name. */
 export interface QueueData {
+  /** The broker that has these queues. */
   brokerName: string;
   /** Consumers read the queues with ids below this number. */
   readQueueNums: number;
@@ -13,12 +14,15 @@ export interface QueueData {
   writeQueueNums: number;
   /** The permission bits: 4 allows reads, 2 allows writes, and 1 lets new topics inherit from this one. */
   perm: number;
+  /** RocketMQ's system flags of the topic, usually 0. */
   topicSysFlag: number;
 }
 
 /** The brokers of one name. Id 0 is the master. */
 export interface BrokerData {
+  /** The name of the cluster that the broker belongs to. */
   cluster: string;
+  /** The name that a master and its slaves share. */
   brokerName: string;
   /** Maps each broker id, as text, to its `ip:port`. */
   brokerAddrs: Readonly<Record<string, string>>;
@@ -28,6 +32,7 @@ export interface BrokerData {
 export interface LogicQueue {
   /** This name is made up for clients, and stays the same when the queue moves. */
   readonly brokerName: string;
+  /** Its number in the static topic, counted from 0. */
   readonly queueId: number;
   /** The real name of its broker, or undefined if no broker has the queue. */
   readonly at: string | undefined;

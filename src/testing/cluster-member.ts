@@ -16,6 +16,7 @@ export interface TestMember {
   readonly brokerName: string;
   /** Its `host:port`, which stays the same after a restart. */
   readonly address: string;
+  /** What the test has last done to it. */
   readonly state: 'running' | 'paused' | 'partitioned' | 'killed';
   /**
    * The role that the broker believes it has. A master that is paused or partitioned does not know that it has been

@@ -40,8 +40,11 @@ const CLOSED = 'the test wants it so';
 
 /** The switches of one broker, across its restarts. */
 export class FaultSwitches implements Faults {
+  /** Message requests are answered SYSTEM_BUSY, as under too much load. */
   busy = false;
+  /** A message request closes its connection, and is not processed. */
   drop = false;
+  /** A message request is processed, then its connection closes without a response. */
   dropAnswers = false;
   #slow = 0;
   #refuse = false;
@@ -53,12 +56,14 @@ export class FaultSwitches implements Faults {
   /** True while a delayed request is being dispatched. */
   #waited = false;
 
+  /** A test need not call this: each test broker has its switches in `faults`. */
   constructor(faults: Partial<Faults>, onRequest: () => void, warn: Warn) {
     this.#warn = warn;
     this.#onRequest = onRequest;
     Object.assign(this, faults);
   }
 
+  /** Every request waits this many ms before it is handled. */
   get slow(): number {
     return this.#slow;
   }
@@ -67,6 +72,7 @@ export class FaultSwitches implements Faults {
     this.#slow = checkArgument('faults.slow', ms, FAULT_RULES.slow, this.#warn) ?? 0;
   }
 
+  /** While this is true, all connections are closed, and each new one as soon as it opens. */
   get refuse(): boolean {
     return this.#refuse;
   }

@@ -33,6 +33,7 @@ export interface TestGroup {
   order?: 'key' | 'queue';
   /** Failures after which a message becomes a dead letter. The default is 16. */
   retryMaxTimes?: number;
+  /** Any other field of RocketMQ's SubscriptionGroupConfig. */
   readonly [field: string]: unknown;
 }
 

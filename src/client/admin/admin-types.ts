@@ -6,6 +6,7 @@ import { compareQueues, type MessageQueue } from '../message/queues.ts';
 
 /** Which offsets one queue holds. */
 export interface QueueStats {
+  /** The queue that these offsets belong to. */
   queue: MessageQueue;
   /** The offset of the first message that is still there. */
   minOffset: number;
@@ -17,6 +18,7 @@ export interface QueueStats {
 
 /** How far a group has come in one queue. */
 export interface QueueProgress {
+  /** The queue that these offsets belong to. */
   queue: MessageQueue;
   /** The offset that the next stored message will get. */
   brokerOffset: number;
@@ -32,6 +34,7 @@ export interface QueueProgress {
 
 /** How far a group has come in all its queues. */
 export interface ConsumerProgress {
+  /** The progress in each queue. */
   queues: QueueProgress[];
   /** The messages consumed per second, as the brokers report it. */
   consumeTps: number;
@@ -41,9 +44,13 @@ export interface ConsumerProgress {
 
 /** Lists the members of a group that are online, and what they subscribe to. */
 export interface ConsumerConnection {
+  /** The members of the group that are connected. */
   connections: Array<{ clientId: string; clientAddr: string; language: string; version: number }>;
+  /** RocketMQ's name for the kind of consumer, such as `CONSUME_PASSIVELY` for a push consumer. */
   consumeType: string;
+  /** `CLUSTERING` if the members share the messages, or `BROADCASTING` if each gets all. */
   messageModel: string;
+  /** Where the group begins without a saved offset, such as `CONSUME_FROM_LAST_OFFSET`. */
   consumeFromWhere: string;
   /** Maps each topic to the expression of its subscription. */
   subscriptions: Record<string, string>;

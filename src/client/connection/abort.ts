@@ -4,8 +4,11 @@ import { is, type Rule } from '../../common/index.ts';
 
 /** The part of an AbortSignal that we use. It is spelt out so that our types need neither Node's nor the browser's. */
 export interface AbortSignalLike {
+  /** True once the signal has been aborted. */
   readonly aborted: boolean;
+  /** Why it was aborted. */
   readonly reason?: unknown;
+  /** Calls the listener when the signal is aborted. */
   addEventListener(type: 'abort', listener: () => void, options?: { once?: boolean }): void;
 }
 

@@ -10,20 +10,25 @@ import type { MessageQueue } from '../message/queues.ts';
 export interface ConnectionEvent {
   /** The server's `host:port`. */
   readonly address: string;
+  /** The kind of server. */
   readonly server: 'nameServer' | 'broker';
 }
 
 /** The queues that a consumer reads of one topic have changed, or are known for the first time. */
 export interface RebalancedEvent {
+  /** The topic whose queues have changed. */
   readonly topic: string;
   /** The queues of the topic that the consumer has now. */
   readonly queues: readonly MessageQueue[];
+  /** The queues that the consumer has gained. */
   readonly added: readonly MessageQueue[];
+  /** The queues that it has lost. */
   readonly removed: readonly MessageQueue[];
 }
 
 /** A handler or listener has failed on a message. */
 export interface HandlerFailedEvent {
+  /** The message on which it failed. */
   readonly message: ReceivedMessage;
   /** What it threw. It is undefined if it returned a failure. */
   readonly error: unknown;
@@ -35,26 +40,37 @@ export interface HandlerFailedEvent {
 
 /** A message has held up its consumer for `stalledAfterMs`. */
 export interface StalledEvent {
+  /** The message that holds the consumer up. */
   readonly message: ReceivedMessage;
   /** Either its handler is still `running`, or it keeps `failing` and blocks the queue of an ordered consumer. */
   readonly reason: 'running' | 'failing';
+  /** For how long it has done so, in ms. */
   readonly forMs: number;
 }
 
 /** A local transaction has thrown. Its message stays invisible until the producer's `check` decides. */
 export interface TransactionFailedEvent {
+  /** The topic of its message. */
   readonly topic: string;
+  /** The id of its message. */
   readonly msgId: string;
+  /** What it threw. */
   readonly error: unknown;
 }
 
 /** Maps the name of each event to what its listeners get. */
 export interface ClientEvents {
+  /** A connection to a server was made. */
   connected: ConnectionEvent;
+  /** A connection to a server has ended. */
   disconnected: ConnectionEvent;
+  /** A consumer's queues of one topic have changed. */
   rebalanced: RebalancedEvent;
+  /** A handler or listener has failed on a message. */
   handlerFailed: HandlerFailedEvent;
+  /** A message has held up its consumer for `stalledAfterMs`. */
   stalled: StalledEvent;
+  /** A local transaction has thrown. */
   transactionFailed: TransactionFailedEvent;
 }
 

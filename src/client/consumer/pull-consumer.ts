@@ -77,6 +77,7 @@ const DEFAULT_POLL_MESSAGES = 32;
  * await consumer.close();
  */
 export class PullConsumer extends Closable<'rebalanced'> {
+  /** The name of its consumer group. */
   readonly group: string;
   readonly #member: PullMember;
   #closing: Promise<void> | undefined;

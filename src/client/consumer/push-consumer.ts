@@ -147,6 +147,7 @@ const rulesFor = (options: unknown): Rules<PushConsumerOptions> => ({
  * await consumer.start();
  */
 export class PushConsumer extends Closable<'rebalanced' | 'handlerFailed' | 'stalled'> {
+  /** The name of its consumer group. */
   readonly group: string;
   readonly #member: PushMember;
   readonly #isAwaitedByListener: () => Promise<boolean>;

@@ -80,6 +80,7 @@ const RECEIVE_RULES: Rules<ReceiveOptions> = {
  * await consumer.close();
  */
 export class SimpleConsumer extends Closable {
+  /** The name of its consumer group. */
   readonly group: string;
   readonly #member: SimpleMember;
   #closing: Promise<void> | undefined;

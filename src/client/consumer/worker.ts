@@ -86,6 +86,7 @@ const RULES: Rules<WorkerOptions> = {
  * await worker.start();
  */
 export class Worker extends Closable<'handlerFailed' | 'stalled'> {
+  /** The name of its consumer group. */
   readonly group: string;
   readonly #member: WorkerMember;
   readonly #isAwaitedByHandler: () => Promise<boolean>;

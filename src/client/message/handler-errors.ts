@@ -31,6 +31,7 @@ function decide(error: Error, decision: RetryDecision): void {
  * @example throw new UnrecoverableError('the card is blocked', { cause });
  */
 export class UnrecoverableError extends Error {
+  /** `message` says why no retry can help, and `cause` is the original error. */
   constructor(message = 'the message cannot be processed', options?: { cause?: unknown }) {
     super(message, options);
     this.name = 'UnrecoverableError';
@@ -43,6 +44,7 @@ export class UnrecoverableError extends Error {
  * @example throw new RetryLaterError(30_000, 'the bank limits our rate');
  */
 export class RetryLaterError extends Error {
+  /** The time until the next try, in ms. */
   readonly delayMs: number;
 
   /** @throws GantryError CONFIG_VALUE */
@@ -56,6 +58,7 @@ export class RetryLaterError extends Error {
 
 /** One thing that a schema finds wrong with a body. */
 export interface BodyIssue {
+  /** What is wrong, in the words of the schema. */
   readonly message: string;
   /** Where it is, as in `items.0.price`. It is empty for the body as a whole. */
   readonly path: string;
@@ -66,6 +69,7 @@ export interface BodyIssue {
  * with that body becomes a dead letter at once.
  */
 export class InvalidBodyError extends GantryError {
+  /** Everything that the schema finds wrong. */
   readonly issues: readonly BodyIssue[];
 
   /** @param received the message whose body it is; none for a message that is about to be sent */

@@ -80,11 +80,13 @@ export interface SendResult {
 }
 
 export interface ReceivedFrom {
+  /** The queue from which it was read. */
   queue: MessageQueue;
   /** The topic to show for a message from a retry topic. */
   topic?: string;
-  /** Only popped messages have a handle and a time at which they become visible again. */
+  /** The receipt handle, which only a popped message has. */
   handle?: string;
+  /** When a popped message becomes visible again, in ms since 1970. */
   visibleAt?: number;
 }
 
@@ -117,6 +119,7 @@ export interface MessageJson
   bodyBase64?: string;
   /** Why the body cannot be decompressed. `body` and `bodyBase64` are missing then. */
   bodyError?: string;
+  /** The properties of the message, by name. */
   properties: Record<string, string>;
 }
 
@@ -164,6 +167,7 @@ export class ReceivedMessage {
   #visibleAt: number | undefined;
   #body: Uint8Array | undefined;
 
+  /** Consumers call this with a decoded record and the queue that it came from. @throws GantryError CONFIG_VALUE */
   constructor(stored: StoredMessage, from: ReceivedFrom) {
     if (stored?.properties?.get === undefined || from?.queue === undefined) {
       throw new GantryError('CONFIG_VALUE', 'a ReceivedMessage is made of a stored message and { queue }');

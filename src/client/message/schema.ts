@@ -17,6 +17,7 @@ type SchemaResult<Output> =
 
 /** A validator that implements Standard Schema, version 1. It takes an `Input`, and gives an `Output`. */
 export interface StandardSchema<Input = unknown, Output = Input> {
+  /** The property through which a schema library offers its validation. */
   readonly '~standard': {
     readonly version: 1;
     readonly vendor: string;

@@ -9,7 +9,9 @@ import { SUB_ALL, tagsOf } from '../../protocol/index.ts';
  * @example consumer.subscribe('orders', MessageSelector.bySql("price > 100 AND region IN ('eu', 'us')"));
  */
 export class MessageSelector {
+  /** The language of the expression. */
   readonly expressionType: 'TAG' | 'SQL92';
+  /** The filter, as it was given. */
   readonly expression: string;
 
   private constructor(expressionType: 'TAG' | 'SQL92', expression: string) {

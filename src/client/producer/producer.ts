@@ -170,6 +170,7 @@ export function selectByShardingKey(queues: readonly MessageQueue[], shardingKey
  * await producer.close();
  */
 export class Producer extends Closable<'transactionFailed'> {
+  /** The name of its producer group. */
   readonly group: string;
   /** @internal */
   protected readonly trace: MessageTrace | undefined;

@@ -54,6 +54,7 @@ const RULES: Rules<TransactionProducerOptions> = {
 
 /** Where the half message was stored, and how its transaction ended. */
 export interface TransactionSendResult extends SendResult {
+  /** The id by which the broker and `check` know the transaction. */
   transactionId: string;
   /** The state that the producer has reported to the broker. Only COMMIT_MESSAGE publishes the message. */
   state: LocalTransactionState;
@@ -119,6 +120,7 @@ export class TransactionProducer extends Producer {
     }
   }
 
+  /** Closes the producer, which then answers no more of the broker's checks. It may be called twice. */
   override async close(): Promise<void> {
     const wasRunning = this.isRunning;
     await super.close();

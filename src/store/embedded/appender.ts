@@ -22,6 +22,7 @@ export interface NewMessage {
   readonly queueId?: number | undefined;
   /** `findByKey` finds the message by each of these. A key has no spaces. */
   readonly keys?: string | readonly string[] | undefined;
+  /** One tag, by which consumers can filter. */
   readonly tags?: string | undefined;
   /** Together with keys and tags, at most 32767 bytes. The names that RocketMQ uses itself are refused. */
   readonly properties?: Readonly<Record<string, string>> | undefined;
@@ -33,6 +34,7 @@ export interface Appended {
   readonly id: string;
   /** The position in its queue, counted from 0. */
   readonly offset: number;
+  /** When it was stored, in ms since 1970. */
   readonly storeTimestamp: number;
 }
 

@@ -44,13 +44,19 @@ import { type Appended, Appender, MAX_QUEUE_ID, type NewMessage } from './append
 
 /** A message that was read from a `Store`. */
 export interface StoreMessage extends Appended {
+  /** The topic that it is stored in. */
   readonly topic: string;
+  /** The number of its queue in the topic. */
   readonly queueId: number;
   /** The bytes as they are stored. A broker's client may have compressed them, which `sysFlag` then says. */
   readonly body: Buffer;
+  /** RocketMQ's flag bits, such as that for a compressed body. */
   readonly sysFlag: number;
+  /** The keys by which `findByKey` finds it. */
   readonly keys: readonly string[];
+  /** Its tag, if it has one. */
   readonly tags: string | undefined;
+  /** Its properties, by name. */
   readonly properties: Readonly<Record<string, string>>;
 }
 
