@@ -4,6 +4,9 @@
 // Each step changes a draft of the catalog, and takes effect when that draft is saved. An object is stored before a
 // catalog names it, and is removed only after a newer catalog no longer does. So a stop at any point leaves at most
 // some unused objects, which are removed later.
+//
+// Indexing uses spare time until 16 GiB wait for it, or half of the log's space. After that it takes up to half of the
+// broker's time.
 
 import {
   type BaseDependencies,

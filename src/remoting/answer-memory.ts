@@ -6,6 +6,19 @@
 // - A long answer gets room if it leaves as much free as it takes.
 // - A short one gets room up to twice the limit, so that consumers of long messages don't hold up the others.
 // - While requests wait, a connection whose peer takes nothing is closed, since it would keep its share for minutes.
+//
+// Further rules keep the answers within that bound:
+//
+// - Pulls that want the same message above 256 KiB share one copy of it. TLS, pops and gRPC need a copy for each
+//   consumer, so those take turns. One turn of the event loop begins at most 6 MiB of long answers, or a single one.
+// - Long output goes to a TLS socket in pieces of 64 KiB, since the socket keeps a buffer as large as its longest
+//   write.
+// - Room covers the stored bytes. If compressed bodies inflate to more than 1 MiB, a gRPC answer takes room again, and
+//   gives back the messages beyond 4 MiB.
+// - Above the limit, a connection with more than 256 KiB of unread answers has its input paused, and gets no more
+//   messages from pulls or gRPC receives. Otherwise that allowance is 8 MiB, or 16 MiB for receives.
+// - The beginnings of gRPC messages are added up too. Above the limit, a connection with more than 256 KiB of them has
+//   further calls of that kind refused with `RESOURCE_EXHAUSTED`.
 
 import type { SlabPool } from '../common/index.ts';
 import { type Clock, type Logger, type Timer, TimeSlice } from '../common/index.ts';

@@ -4,6 +4,21 @@
 // Work is batched by loop turn. First sockets are read. Then the turn-end callbacks run (a broker writes its log
 // there). Then each connection writes its output. Input beyond a connection's share waits for the next turn.
 // A turn with very many or long reads also runs the callbacks and writes the output in between.
+//
+// The shares of a connection (docs/design/load.md):
+//
+// - In one turn, a connection gets one read of 64 KiB, and at most 256 of its requests are handled. While others send
+//   too, the limit is 64.
+// - After a frame of 4 KiB or more, a read may take 256 KiB, which saves calls, turns and copies. At most 64
+//   connections read so, and none while the store is behind or memory is short.
+// - A batch above 256 KiB is checked and encoded in shares of 128 KiB, a turn each, in a buffer of its own. It gets its
+//   place in the log when all of it is ready, so nobody waits behind it, and it is stored whole or not at all. Later
+//   requests of the same connection wait, so their order is kept.
+// - While more than 2 MiB wait to be written, or 32 MiB to be dispatched, a connection that has used its share is not
+//   read until the store has caught up.
+//
+// Ending a single sender's turn inside its read, without an immediate, makes no measurable gain. Nor does a smaller
+// young generation of the heap.
 
 import {
   type Clock,

@@ -10,6 +10,11 @@
 //
 // Answers have a share of the same size (answer-memory.ts). So have the first bytes of gRPC messages, which can't wait
 // for a claim.
+//
+// A frame of up to 64 KiB, or a gRPC message of up to 128 KiB, counts as short. Over remoting, what follows a waiting
+// request on its connection waits too. Over gRPC only that call waits. Forty connections that each send 15 MiB at once
+// add about 30 MB to a broker's resident memory over remoting. Over gRPC they add about 155 MB, because those buffers
+// wait for the garbage collector.
 
 import { assert, type Clock, type Logger, SlabPool, silentLogger, type Timer } from '../common/index.ts';
 import { AnswerMemory, DEFAULT_STALL_MS } from './answer-memory.ts';

@@ -8,6 +8,20 @@
 //                                 opens, but is silent  the peer is slow or paused, and nothing changes
 //
 // request-table.ts says which requests move to the new connection, and which must not overtake those on the old one.
+//
+// The original of a repeated request may still arrive. For each request that is marked `repeats`, this is why that is
+// harmless:
+//
+// - a pull: Once the client's heartbeat has arrived on the new connection, a pull on the old one commits nothing. If
+//   the dropped answer has reported a reset, the client is told again. RocketMQ's broker does neither: there the offset
+//   is outdated until the next commit, and such a reset is lost.
+// - a notification: It takes nothing. If it is woken, the next one is woken too.
+// - a slave's request for changes: It names its page, so an old one does not disturb the copy.
+// - a broker's registration: Gantry's name server refuses it. RocketMQ's takes it, so when the old connection has
+//   ended, the broker compares versions and sends the topics that have changed meanwhile once more.
+// - a DLedger heartbeat: It carries its term, as Raft requires of every message.
+// - queries of routes, settings, data versions and controllers: They change nothing, except that a query of the data
+//   version counts as a heartbeat.
 
 import type { Socket } from 'node:net';
 import { durationText, getOrCreate, type Timer } from '../common/index.ts';

@@ -1,4 +1,20 @@
 // The faults. Each begins, lasts as long as the run wants it to, and is undone as a supervisor or an operator would do it.
+//
+// How each kind is made:
+//
+// - kill, graceful shutdown, pause: signals, to one server or to several.
+// - partition: the sockets between two processes fall silent, and deliver late when the partition heals.
+// - hang: `hang-master` blocks the master's event loop, and expects its stack in the log. `hang-master-for-good` (mode
+//   `start`) waits until the parent has killed it.
+// - silent DNS: `slow-dns` restarts a slave while the first of two DNS servers is silent, and `kill-master-without-dns`
+//   needs a failover while both are. They are mocks on the loopback, asked by a stand-in for the system's resolver.
+// - wiped or restored store: the store is deleted, or replaced by a copy from the run's beginning.
+// - replaced disks: each member is stopped, wiped and started, the master last; the next follows as soon as `doctor`
+//   says healthy.
+// - upgrade: with `--upgrade-from`, that version makes the past and takes the first load. Each server is then upgraded
+//   in turn, before the seed's faults. The handover does not wait for old routes to expire.
+// - full disk: `statfs` reports no space, and writes that need more fail; such a seed runs with
+//   `gantrySegments=buffered`.
 
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';

@@ -1,4 +1,10 @@
 // What the applications do: a light, steady stream of all kinds of messages, and consumers that take them.
+//
+// `gantry/client` and RocketMQ's gRPC client for Node each send about 30 messages a second: normal, FIFO, timed and
+// transactional ones, the first also by delay level. Six groups read them: push, orderly, pop and FIFO pop, and through
+// the proxy simple and FIFO. One end of a transaction in five is left to the broker's check, and one popped message in
+// fifty is not acknowledged the first time. A witness sends to every member ten times a second, and so measures when
+// there is a master.
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { errorText, type Logger, type Random, silentLogger } from '../../src/common/index.ts';

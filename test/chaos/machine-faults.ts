@@ -1,4 +1,27 @@
 // The faults of `--machines`. They hit whole machines and the network between them, and no peer is told of any.
+//
+// The checks of verdict.ts apply, with three differences. The group must never be without a master for 20 s. A client's
+// gap may be 10 s. And any fault, with the 10 s after it, explains a repeat.
+//
+// How each is made:
+//
+// - `vanish-master`, `vanish-slave`: the machine's link is removed, and then its processes are killed. It returns with
+//   a new network stack.
+// - `move-master`, `move-slave-then-vanish-master`: it returns with another address. In the second, the next failover
+//   depends on it.
+// - `forget-connections`: all open connections drop every packet from then on, as behind a firewall that has lost its
+//   table.
+// - `partition-master`, `partition-pair`: the master's machine loses both other machines, or one, and keeps its
+//   clients.
+// - `block-replication`: the master's replication port drops all packets, so it must yield (`controller` only). As a
+//   slave it needs no such port, so `doctor` is asked before the failover.
+// - `isolate-proxy`: a slave's machine loses the other two, while a further gRPC producer uses a proxy there. Its sends
+//   must work through a second proxy within 30 s.
+// - `drop-outs`: the master's machine carries no packets five times, for 1 to 5 s. It must keep its role through those
+//   of up to 2.2 s.
+// - `hang-disk`: no sync returns on the master's machine. Gantry's client must send again within 15 s. Such a seed runs
+//   with `SYNC_FLUSH`.
+// - `lose-packets`: the master's machine loses 1 % of the packets that arrive, and must keep its role.
 
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,8 @@
 // The processes of `gantry start --brokers N --replicas 3`: its supervisor, and the brokers that this one starts.
+//
+// In the mode `start`, name server, controller and proxy are one process, the supervisor. Two faults kill or stop it,
+// and check that no broker outlives it. While a broker is to stay down, the process that the supervisor starts in its
+// place is held back.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,28 @@
 // Judges a history afterwards: losses, gaps in the service, and repeats.
 //
 // How long an election takes is not assumed but measured, by a witness that tries every broker of the group all the time.
+//
+// A broker that starts again knows only the progress that it had saved. So in a pair, and after faults that restart the
+// master at once or take down a majority, repeats may reach back 11 s. A message whose send has failed or timed out may
+// always come twice.
+//
+// The warnings `sends-refused` and `slow-sync` tell of the last minute. They count neither as the sign of a fault nor
+// against health.
+//
+// A seed fails on each of these, some of which are checked elsewhere in this folder:
+//
+// - loss: a group never gets an acknowledged message, or two brokers show different messages at one offset.
+// - content: a message was never sent, is early, belongs to a rolled back transaction, or passes an earlier one of its
+//   key.
+// - past: after any fault, a member lacks some of the state of past.ts; or in the end the idle queue and delay level
+//   don't continue where they had ended.
+// - failover: a master is down, paused, partitioned or full for 30 s, and no other takes messages (not in a pair).
+// - gap: a master takes messages for 2 s, and none of a client; the gRPC client gets 5 s more after the proxy's
+//   restart.
+// - repeats: a message comes again that was not sent, due or delivered between 1 s before a failover and 2 s after it.
+// - `doctor`: it says healthy when a fault has lasted 8 s, or not within 60 s after the fault.
+// - clients: their event loop stands still for 5 s.
+// - stores: the logs of a group differ in the end, or `gantry store verify` finds fault with one.
 
 import { GROUPS, type History, type Protocol, type Sent } from './history.ts';
 

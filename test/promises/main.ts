@@ -6,6 +6,28 @@
 //   npm run promises -- --latest            the latest release's quick checks; the types and one store of the others
 //   npm run promises -- WORD…               the checks whose names contain a word, slow or not
 //   npm run promises -- --against COMMIT    checks that commit instead of the working tree
+//
+// What must hold in each check:
+//
+// - `types declarations`: Everything reachable from an entry point is still there, and fits both where a program calls
+//   it and where it implements or fakes it. Members marked `@internal` are left out.
+// - `types programs`: The release's examples compile, and so do programs that depend on inference, such as wrappers and
+//   fakes.
+// - `tests …`: The release's own tests of the client and the test broker pass, with every public name taken from
+//   today's package. A test whose code and helpers are the same in a later release runs only there.
+// - `calls`: Calls that worked without being documented still do, such as `NaN` for an option, or a hook of
+//   `Broker.context`.
+// - `assignments`: A property of the client's objects that a program could assign can still be assigned.
+// - `manual …`: The examples of its README, its manual and `examples/` run. Those for Jest and Vitest are left out.
+// - `commands, flags, settings and metrics`: Each still exists. A setting keeps its default, its allowed values, and
+//   whether it can change while the broker runs.
+// - `findings, events and limits`: Each id of a finding and each kind of event still exists, and no limit of input is
+//   lower.
+// - `commands session`: About 45 commands end with the same exit codes. Their JSON, the dashboard's API and the metrics
+//   keep their fields, types and labels.
+// - `store …`: The release's servers store every kind of state and stop. Today's start on the same files, show the same
+//   state, deliver what was waiting, log no error, and pass `store verify`.
+// - `rollback …`: The same in the other direction, for the latest release.
 
 import { mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';

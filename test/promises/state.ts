@@ -1,4 +1,9 @@
 // Gives a broker every kind of state, and reads it back. Only requests are used, so it works with every release.
+//
+// The state includes topics and queues of every kind, a deleted topic, an expired queue, groups, offsets, dead letters,
+// users and ACLs, a live setting, quotas, events, delayed, timed and recalled messages, an open transaction, and pops
+// that are not acknowledged. The layouts are files, RocksDB, a group under a controller, a DLedger group, and a master
+// and a slave with a bucket, a cold tier and a repacked topic. That bucket is a directory, and is also restored.
 
 import assert from 'node:assert/strict';
 import { createHash, randomBytes } from 'node:crypto';

@@ -2,6 +2,11 @@
 // (src/auth) knows only what a request says at its arrival. It can't know the topic of a message that is named by its
 // offset, nor whether the user still exists when a message turns up later. test/security/bodies.test.ts walks all of
 // these places.
+//
+// A proxy or broker that passes a client's request on adds `gantryUser`, `gantryUserIp` and `gantryUserChecked`, which
+// says whether the user's ACL decides. A broker believes them if a super user has signed the request. A proxy adds
+// `gantryClientId` to pulls and pops, so that its gRPC clients share a quota equally. `gantryEscaped` marks the send of
+// a slave that acts as master, for which no quota holds.
 
 import {
   type AccessControl,

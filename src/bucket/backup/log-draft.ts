@@ -1,5 +1,9 @@
 // Uploads the log in pieces, and keeps the list of them for the next manifest: the entries of the last manifest, and
 // the pieces that were uploaded since.
+//
+// A piece has up to 16 MiB, unless one record is longer. A quiet broker writes small pieces. Once they are 32, or have
+// 1 MiB together, its next piece begins where the first of them began and replaces them. They are removed a minute
+// later. A reader that misses a piece looks for a newer manifest.
 
 import { crc32, crc32On, type GantryError, loopShare, nextTurn } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';

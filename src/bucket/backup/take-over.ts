@@ -4,6 +4,24 @@
 //
 // The first comparison keeps an unrelated store from deposing the rightful writer with its claim. The second one
 // decides, because the previous writer may have added a manifest before the claim was stored.
+//
+// What a master does, by what the bucket has:
+//
+// - no manifest ─► begins, unless its store has a backup at this very address (the directory may not be mounted), or
+//   has one elsewhere and its log no longer begins at 0 (the address may be mistyped).
+// - another cluster, broker name or length of files ─► refuses.
+// - a higher `term` ─► refuses, unless its store wrote that manifest or was restored from it.
+// - a log that its own log continues ─► goes on.
+// - a log that ends before its own begins ─► goes on behind a gap if its store has the `storeId`; else refuses.
+// - a log that begins like its own, and then is longer or differs ─► forks, if its term is higher: an election has
+//   decided which log is the truth. Else it refuses.
+// - a log that has nothing in common with its own ─► refuses.
+//
+// If the logs have no record in common, the `elections` of both show where they diverge. A piece that reaches beyond
+// that place is copied up to it.
+//
+// `gantryBucketTakeOver` overrules a refusal for all but the second case. After a fork, the pieces of the other history
+// stay until they expire, and so does the last manifest that names them.
 
 import { bytesText, durationText, GantryError, HOUR_MS, timeText, viewOf, waitFor } from '../../common/index.ts';
 import { BLANK_BYTES, frameSizeAt, isFillerAt } from '../../message/index.ts';

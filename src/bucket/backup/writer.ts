@@ -5,6 +5,11 @@
 // A manifest is "committed" once it is stored and the check after it has found no successor. Every later writer is then
 // sure to see it. Full pieces are uploaded between the rounds too. A round in which nothing has changed only checks for
 // a successor.
+//
+// It uploads confirmed bytes only, and names them in a manifest only once they are synced on its own disk. So a power
+// failure takes nothing from its log that the bucket has. It also checks for a successor before it stores a catalog of
+// the cold tier. If the listing lacks its own claim, somebody has emptied the prefix: it takes that manifest back,
+// warns, and begins again as a new writer (take-over.ts).
 
 import { GantryError, pause } from '../../common/index.ts';
 import { encodeDocument, LogIndex, type Manifest, manifestKey, saveStoreNote } from '../format/index.ts';

@@ -2,6 +2,12 @@
 // (docs/formats/cold-tier.md). A section is the index of a stretch of the log. A topic that is kept longer than the log
 // is repacked into sections of its own (`packs`), which hold its records too. The catalog's size grows with the number
 // of queues, not with the number of messages.
+//
+// Only the writer of the backup stores a catalog. It stores the sections first, then the next number if that is free,
+// and then checks by a listing that this is the highest. Only then does it remove anything. The last two catalogs stay.
+//
+// An attempt that fails leaves sections that no catalog names. They are removed when their chain expires past them.
+// Those of a topic without a chain are removed with the next file of the log.
 
 import { crc32, GantryError, innerMap, isRecord } from '../../common/index.ts';
 import type { Limit } from '../../store/index.ts';

@@ -1,4 +1,8 @@
 // Decides what a restore fetches: a range of the log, and the tables of one manifest. It changes nothing.
+//
+// A restore to a point in time takes the log from the newest manifest, and the progress from the last one before that
+// time. If the PUT of a manifest takes effect over a day late, the manifests with its tables may be gone. A restore
+// then warns, and uses an earlier one.
 
 import { type Clock, GantryError, type Logger, timeText } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';

@@ -4,6 +4,8 @@
 // A pop is open only for an open call. With one source it is a long poll. Several sources are popped one at a time and
 // without waiting, and the empty ones are then watched (source-watches.ts). An answer can still come too late, as after
 // an abort or from a stalled broker. It goes to another call if one is open, and is otherwise given back.
+//
+// A pop holds up the other topics and brokers for at most 0.5 s, or up to 3 s if its broker's last answer was slow too.
 
 import type { Timer } from '../../common/index.ts';
 import { errorText } from '../../common/index.ts';

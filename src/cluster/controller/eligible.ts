@@ -3,6 +3,10 @@
 //
 // A master whose set is smaller than minInSyncReplicas acknowledges and confirms nothing. So whoever was in the set when
 // it fell below that minimum misses nothing until the set has reached the minimum again, even across elections.
+//
+// A slave that cannot follow its master asks the other slaves every second, on their listenPort, and tells the
+// controller which of them answer. If minInSyncReplicas of them could form a set, the master yields after 5 s. If the
+// new master gets no slaves either, the next eligible replica is tried. The wait doubles each time, up to 80 s.
 
 import { eligibleOf, type ReplicaSet, replicaOf } from './replica-set.ts';
 

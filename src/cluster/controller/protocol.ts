@@ -1,4 +1,12 @@
 // What brokers and a controller send each other. Field names are RocketMQ's. Header fields travel as text.
+//
+// `CONTROLLER_GET_SYNC_STATE_DATA` sends a set's `uncleanAtMs` as `gantryUncleanAtMs`, and
+// `CONTROLLER_ALTER_SYNC_STATE_SET` with `gantryAcknowledge=true` clears it. Every header that names a master to a
+// broker says in `gantryUnclean` whether it is set. Every body with a sync state set lists the eligible replicas, if
+// there are any, as `gantryEligible`. `gantryAddressReused` in the answer to `CONTROLLER_GET_SYNC_STATE_DATA` lists the
+// dead replicas whose last address another one has now. An empty controller sends its peers
+// `CONTROLLER_GET_METADATA_INFO` with `gantryHistory=true`. The same field of the answer says whether the peer has
+// entries, or waits to be added. One that waits has the group's members, without itself, in its snapshot at index 0.
 
 import type { Trust } from '../../store/index.ts';
 

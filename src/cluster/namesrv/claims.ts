@@ -3,6 +3,14 @@
 // A broker that has restarted or moved differs from a second claimant only in that its earlier process is gone. So the
 // owner is asked over its connection, and loses what it has if it doesn't answer. Unlike RocketMQ, where the latest
 // registration wins and the route flips between the two, the second claimant is refused with the reason.
+//
+// A name server that has restarted may hear the second broker first. It gives the route to the one that has been
+// registered with any name server for longer, and keeps a broker that it had refused waiting for a minute. A
+// `brokerName` stays closed to a refused broker of another cluster for two minutes after its owner has left. Restart
+// that broker to end either wait.
+//
+// A master that was deposed while it reached no controller does not get the route back when its successor fails. The
+// name server remembers the higher epoch for two minutes.
 
 import type { Clock } from '../../common/index.ts';
 import { type Channel, MASTER_ID, RequestCode } from '../../remoting/index.ts';

@@ -10,6 +10,18 @@
 // Every request is still answered, since the others may be no better off.
 //
 // Only brokers that have further name servers hold a lease, so a cluster's only name server never does this.
+//
+// A name server doubts its routes when a broker has been silent for half its lease or has withdrawn, and it hears no
+// master of that group. It also does when a slave follows a master that does not register there, or when its own
+// controller has peers and no broker registers. The doubt ends when the group has a master again, or after ten minutes
+// if another group has one.
+//
+// A name server in doubt considers itself isolated on this evidence:
+//
+// - with one of several controllers in its process: That controller has had no leader for three times
+//   `jRaftElectionTimeoutMs`. Or the name server hears no master at all, although a slave follows one.
+// - any other: A slave follows a master that does not register there. Or it hears no master at all, and at most half of
+//   the brokers. Or it hears less than half of them, among which is a slave without its master.
 
 import { type BaseDependencies, setNewest, type Timer } from '../../common/index.ts';
 import { type Channel, MASTER_ID, type RemotingServer, type Request, RequestCode } from '../../remoting/index.ts';

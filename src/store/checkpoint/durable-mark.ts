@@ -10,6 +10,9 @@
 // checkpoint on disk. After a failed save the same slot is written again, so that the other, valid slot is never at
 // risk. The mark must be lowered before the log is truncated below it. A mark that is too low is safe, except that a
 // start may mistake damage for a torn end of the log.
+//
+// One bit of the six values may differ, since it may have flipped in the checkpoint. Without a checkpoint they are not
+// compared. The mark is also ignored if a record below it is younger than `newest`.
 
 import { attempt, type Clock, crc32, type GantryError } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, makeDirectoryDurably, readWhole } from '../../io/index.ts';

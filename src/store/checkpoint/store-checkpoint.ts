@@ -5,6 +5,9 @@
 //
 //   0 physicMsgTimestamp | 8 logicsMsgTimestamp | 16 indexMsgTimestamp | 24 masterFlushedOffset | 32 confirmPhyOffset
 //   40 logicsPhysicalOffset | 48 zeros                                              each i64, big-endian
+//
+// The two logics fields move only when all queues are flushed: once a minute by default, earlier if the log grows fast,
+// during a long start, and at the stop.
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, withFile } from '../../io/index.ts';

@@ -7,6 +7,23 @@
 // Sends and dispatch never write to the compaction log. A pull copies new records that are still in memory; a
 // background task copies the others. RocketMQ calls this CompactionLog, and feeds it from
 // CommitLogDispatcherCompaction.
+//
+// What a start finds, and what it does then:
+//
+// - `gantry/compaction-replacement.json` ─► carried out.
+// - `compacting/`, no `.delete` ─► removed: a compaction that did not end.
+// - `.delete`, and the first new file has not moved ─► the old names come back.
+// - `.delete`, and that file has moved ─► the rest moves up, and queue files are made again from the records.
+// - a queue file is missing, or lacks a unit ─► made again from its log file.
+// - a log file is missing ─► its records are written again from the CommitLog.
+// - records that the CommitLog lacks because it was truncated, or that differ from its own ─► truncated, durably.
+// - a message with a key is missing behind the position, and the CommitLog has it ─► truncated there, and taken in
+//   again.
+// - after an unclean stop: one of the last 8 MiB is not whole, or not what the CommitLog has ─► the same.
+// - corruption that a pull or a compaction meets ─► the record is written again from the CommitLog; else it is left
+//   out, named, and kept in `gantry/compaction-damaged/` before its file goes.
+// - a file of another length ─► `STORE_FILE_SIZE`, with nothing changed; a length that was lost in a power failure is
+//   given back.
 
 import {
   type BaseDependencies,

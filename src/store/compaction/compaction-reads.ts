@@ -1,6 +1,9 @@
 // Answers pulls of a compaction topic from the compaction log. If the message at an offset was compacted away, the pull
 // continues with the next one that exists. Tags are ignored, and no offset is too small. RocketMQ does this in
 // CompactionLog#getMessage and SparseConsumeQueue#iterateFromOrNext.
+//
+// The offset just behind the last message gets OFFSET_OVERFLOW_ONE. A later one gets OFFSET_OVERFLOW_BADLY, with the
+// next offset 0 if the first message is 0, and otherwise that behind the last.
 
 import { type QueueOffset, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';

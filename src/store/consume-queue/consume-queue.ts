@@ -9,6 +9,18 @@
 // tail-blocks.ts holds its memory.
 //
 // Invariants: synced <= written <= maxOffset <= nextOffset; tailStart <= written; unit N is at byte N * 20 (I2).
+//
+// What happens to a unit, by the queue offset in its record:
+//
+// - the next offset ─► appended.
+// - record ends at or below the newest unit's record ─► skipped: dispatched before.
+// - an offset beyond the end ─► the gap becomes filler units, one warning. RocketMQ appends at the end instead, and the
+//   offsets of records and units no longer match.
+// - more offsets are missing than the log has room for, and more than 2^20 ─► the offset must be corrupted: the record
+//   gets no unit, and `gantry doctor` names it.
+// - offset 0 in a queue that has units ─► the topic was deleted and created again under a Java broker: the queue begins
+//   anew, one warning.
+// - another offset that is taken ─► left as it is, one warning.
 
 import { assert, type FailStop, type Logger, reportersOf, writeI64 } from '../../common/index.ts';
 import type { SegmentFile } from '../segment/index.ts';

@@ -3,6 +3,11 @@
 // A queue has its rows from `firstRow` to `written`, and its newer units in its tail. Changes reach the database in the
 // order in which they were made (row-writer.ts). Expired rows are deleted by ranges: Java's compaction filter exists
 // only in its own build of RocksDB.
+//
+// Rows are written without a WAL, so a start dispatches again what came after the last flush. After a Java broker, it
+// begins at the log file with the checkpoint row's offset. The newest row of each queue is never deleted. Every
+// `cleanRocksDBDirtyCQIntervalMin` the database is compacted, if the deleted rows are more than a quarter of the
+// others.
 
 import {
   assert,

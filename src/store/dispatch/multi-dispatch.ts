@@ -7,6 +7,15 @@
 //   INNER_NUM, INNER_BASE    = 3, 40                the record holds the messages 40, 41 and 42
 //
 // Clients can set these properties. Invalid values are left out, and dispatch goes on.
+//
+// Names and numbers that make no sense:
+//
+// - a name that is no light queue's ─► gets an empty item, as in RocketMQ; dispatch counts and names it, and goes on.
+//   RocketMQ's dispatch stops there for ever.
+// - more or fewer offsets than names ─► no unit in any of these queues.
+// - an offset that leaves a gap of more than a file ─► no unit, because no put assigns such an offset.
+// - a name that is listed twice ─► one unit; RocketMQ counts twice, which leaves a hole.
+// - a name with `/`, or of more than 255 bytes ─► no unit.
 
 import { PropertyName } from '../../message/index.ts';
 import { isDeadLetterTopic, isRetryTopic, SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX } from '../../protocol/index.ts';

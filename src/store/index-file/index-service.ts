@@ -3,6 +3,15 @@
 //
 // Dispatch calls `beginMessage` for every record, then `putKey` for each key. Both touch only memory. A full file is
 // sealed in the background: its slots and header are written, and it is synced.
+//
+// After an unclean stop RocketMQ deletes every file that ends later than `indexMsgTimestamp` of the checkpoint, always
+// the newest one, and indexes again only what lies behind the start of its recovery: older keys are gone. Gantry checks
+// the units one by one, and puts in again only those of the last message, because a crash may have come between two of
+// its keys. For the same reason no message is ever indexed twice here, while RocketMQ repeats the last one.
+//
+// Units are written as they come, 64 KiB at a time. The header is written with each flush, and the slots when the file
+// is full and at the stop. A file is made only when the one before it exists. A Java broker that opens what a killed
+// Gantry left deletes the newest file, as it does with its own.
 
 import { attempt, errorText, GantryError, promised, unlessFailing } from '../../common/index.ts';
 import { type Done, withFile } from '../../io/index.ts';

@@ -1,4 +1,7 @@
 // Finds the candidates of one key in all index files, newest first. The caller compares the real key.
+//
+// The walk along a chain ends at previous = 0 or before the query's begin, and goes only to smaller unit numbers. So
+// that it skips no message, Gantry asks for a wider range and compares the records' own times.
 
 import { GantryError } from '../../common/index.ts';
 import { run, type Steps } from '../segment/index.ts';

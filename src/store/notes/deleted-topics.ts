@@ -7,6 +7,9 @@
 //
 // Invariant (I5): an end is saved only after the log is durable up to it. If a start finds the log shorter than that,
 // it has lost bytes through damage, and the start lowers the ends before anything is appended.
+//
+// The file is saved before a deletion is answered. Entries below the start of the log, and of the cold tier, are
+// dropped with the first deletion after the bounds have been saved.
 
 import { type Clock, GantryError, type Logger, TimeSlice } from '../../common/index.ts';
 import { type FileSystem, StateFile } from '../../io/index.ts';

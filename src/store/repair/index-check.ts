@@ -1,5 +1,8 @@
 // Finds keys that the index has lost. An index file cannot be rewritten while it is in use, so the index keeps such
 // keys in memory, where look-ups find them. After a restart the next pass finds them again.
+//
+// The units of all keys are compared. Its slots and links are tried with one key for each MiB of the log, along at most
+// 1,000 units of a chain.
 
 import { countOf, type Findings } from '../../common/index.ts';
 import { type RecordView, SysFlag } from '../../message/index.ts';

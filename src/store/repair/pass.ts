@@ -1,6 +1,10 @@
 // The background pass walks the log from its oldest byte to its newest, a step at a time (log-check.ts). For the rest of
 // its period it checks only what is appended, and then begins again. Two limits keep it out of the way of sends: a rate
 // in bytes, and a share of the time.
+//
+// The pass paces itself to take half of gantryCheckPeriodHours or of fileReservedTime, at between 512 KiB/s and
+// gantryCheckBytesPerSecond. It does not pause between rounds while it knows of corruption that is not repaired on
+// disk.
 
 import { GantryError, HOUR_MS, unlessFailing } from '../../common/index.ts';
 import { type DiskDependencies, readWhole, writeWhole } from '../../io/index.ts';

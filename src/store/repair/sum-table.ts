@@ -6,6 +6,34 @@
 //
 // An entry that is missing, torn or altered fails its own check, and its block simply has no sum. So the files need no
 // sync when they grow. Only a removal is synced, since the sum of bytes that were truncated must never be used again.
+//
+// When entries change:
+//
+// - the log grows ─► the sum is made of the bytes in memory. It is written within a second after they are synced, and
+//   is not synced itself.
+// - a block has no sum, or a short one ─► the background pass adds the records that pass their own checks.
+// - `gantry restore` ─► it sums the whole log that it has fetched, and leaves `keepsSums` in the durable mark.
+// - the running broker is about to truncate the log inside the bytes that a sum covers ─► the block is compared with
+//   its sum, and gets a durable entry for the bytes that stay. If it fails, that entry has the value 4 until the block
+//   has been compared with a replica's.
+// - the log is truncated ─► every entry that says something about a byte behind the truncation is removed, durably,
+//   before anything is appended. A start does the same at the end that it finds.
+// - a file of the log expires ─► its sums are removed.
+// - `gantryDamagedRecord=skip`, `gantry store repair` ─► the sums of the replaced bytes are removed first.
+// - a Java broker or an older Gantry has run ─► the start looks for the newest block that holds the head of a record
+//   and still fits its sum. It keeps only the sums of the files before that block's file, which no truncation can have
+//   reached. Java does not erase what it truncates, so the block proves nothing about its own file.
+// - a repair would overwrite an intact record or filler that the other copy lacks ─► the sum is out of date. It is
+//   removed with the later ones of its file, and the log stays as it is.
+// - `gantrySelfRepair=false` ─► the start removes the folder.
+//
+// A start knows that Java or an older Gantry has run from `gantry/durable`: it does not belong to the checkpoint, or
+// lacks `keepsSums`. A start puts back no byte behind what that file calls durable, since a truncation may have been
+// interrupted there.
+//
+// The entry for the bytes that stay is written before the log is truncated. If the power fails between the two, the
+// rest of that block stays in the log without a sum, until it is truncated again or the pass makes one from the disk. A
+// power failure that tears the entry itself leaves the whole block without a sum.
 
 import { crc32, crc32On, longCrc32, setNewest, viewOf, writeI64 } from '../../common/index.ts';
 import { type FileSystem, withFile } from '../../io/index.ts';

@@ -1,5 +1,16 @@
 // Keeps index, timed messages and open transactions in `rocksdbstore/` (`MessageStore.rows`). All rows derive from the
 // log.
+//
+// These rules hold for all three kinds of rows:
+//
+// - a power failure ─► Rows are written only after the log has synced their records. Lost rows are made again.
+// - the database is new, missing or behind ─► It is filled from the log while the broker runs. A search waits up to 2
+//   s, then answers with what there is. See `gantryRocksDbRowsBehindBytes` in `gantry stats`.
+// - the log was truncated ─► The rows of the lost records are removed.
+// - corruption ─► A start moves the folder to `rocksdbstore.damaged` and builds a new one. Corruption found later is
+//   logged, and needs a restart.
+// - the settings are turned off ─► A database with rows is still opened, and what waits in it is finished. Remove the
+//   folder only after that. Without the RocksDB library, the start logs an error.
 
 import { errorText, everyLive, GantryError, RateLimitedWarning, type Timer } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';

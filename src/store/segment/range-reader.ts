@@ -5,6 +5,9 @@
 //             from the page cache, on the loop ─► from the first miss on: one trip to a thread (read-lane.ts)
 //
 // A span is one read of a file. It covers ranges that are so near that copying their gaps costs less than more reads.
+//
+// Reads of the index have no rate limit. Any other read from disk counts as at least a page of 4 KiB. Without `koffi`
+// the store can't see what the page cache has, so every read of scattered records counts.
 
 import { type Clock, setBytes, viewOf } from '../../common/index.ts';
 import { gatherCached } from '../../io/index.ts';

@@ -3,6 +3,10 @@
 // A move first makes all three tables durable in the new layout. Then it sets the other copies aside, so that they
 // can't become outdated. If the process is killed in between, the next move finds several copies, of which none is
 // newer than the one just written.
+//
+// If copies disagree, their versions decide, and the log names the entries. Unknown fields of topics and groups move
+// along; those at the top of a file stay in the old copy. A start on JSON files leaves a database that it can't read
+// alone, with a warning. It is refused if no table has a file, or if one has none and a move was interrupted.
 
 import { errorText, type JsonObject } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, removeDurably, saveDurably } from '../../io/index.ts';

@@ -1,6 +1,28 @@
 // One seeded history of real brokers, with their name servers, controllers, bucket and clients. The seed draws a few
 // features, its own odds of faults, and a few episodes. After each episode, sends must work again and the group must
 // become healthy. Then the master is compared with the model, which is one broker that never fails.
+//
+// Each episode begins with a group that `doctor` calls healthy, and is one of these:
+//
+// - a storm: 4 to 19 overlapping faults: kills, power failures, pauses, graceful restarts, failing writes and syncs,
+//   slow and full disks, all faults of the network, clients that are partitioned or stop reading, handovers, elections
+//   by the operator, an outage of a name server, controller or bucket, a bucket that fails some requests, and a name
+//   server that drops the master. In a variant the replicas get only the log, so the journal alone carries the state.
+// - an outage: one fault that lasts until sends work again.
+// - the end of the log is lost: under `ASYNC_FLUSH` or with asynchronous replicas, consumers read messages that the
+//   master then loses. They may be partitioned until new messages have those offsets.
+// - days pass: files expire or leave for the bucket, topics are repacked there, and timers roll on. In variants, one
+//   member is away meanwhile, the master crashes, or the bucket fails.
+// - a drain begins and is undone: the master crashes right after each command.
+// - the bucket loses objects: the scrub must store them again.
+// - a disk is lost: it is emptied, put back from a copy, or rolled back to a snapshot, while other machines are off. In
+//   a variant, the master has lost its slaves before.
+// - a new disk is filled: faults strike before the copy is complete.
+// - all disks are replaced: the operator goes on to the next as soon as `doctor` says healthy.
+// - the controller loses its disk: some brokers restart meanwhile.
+// - the group is restored: all its machines are lost. One store is restored from the bucket: whole, `--recent` or
+//   `--until`. Consumers that have read the lost messages keep running.
+// - another member leads: in the instant in which `doctor` says healthy, the master is lost with its disk.
 
 import assert from 'node:assert/strict';
 import { SeededRandom } from '../../../src/common/index.ts';

@@ -1,5 +1,18 @@
 // Simulates the network between machines: names, addresses, ports, and links that are slow or drop packets. Nobody is
 // told of a drop. socket.ts has the ends of a TCP connection.
+//
+// The faults:
+//
+// - a partition: all is dropped in one direction of a link, between two machines, or around a machine. With three
+//   controllers, a machine has a broker, a name server and a controller, as in `gantry cluster init`.
+// - silent connections: one connection, all of a machine, or all idle ones carry nothing ever again, while new ones
+//   work. A firewall does that when it forgets them.
+// - a new address: a machine vanishes and returns with its disk. Its name then resolves to the new address, and the old
+//   one is dead.
+// - slow links: up to 300 ms of latency, as little as 8 kB/s, and up to 9 % loss.
+// - sockets that fill: in half of the seeds, a socket takes only 2 to 16 KiB that its peer has not read. The rest stays
+//   in the writer's own buffer, so a buffer that is reused too early corrupts the stream.
+// - resets: all connections of a machine break, and what is on its way is lost.
 
 import { EventEmitter } from 'node:events';
 import type { Server, ServerOpts, Socket } from 'node:net';

@@ -1,4 +1,19 @@
 // Draws the set-up of a history from its seed: the kind of group, its settings, and the features that clients use.
+//
+// What a seed draws:
+//
+// - servers: one broker, a pair with fixed roles, three brokers under one or three controllers, or a DLedger group of
+//   three or five; one to three name servers; addresses or host names; whether the group grows out of one broker.
+// - durability: `SYNC_FLUSH`, or `ASYNC_FLUSH` with or without power failures; replicas that a send waits for, or
+//   asynchronous ones.
+// - settings: a bucket with its provider and retention, a Java tier, access control, and short timeouts or those of
+//   `gantry cluster init`. Half of the seeds also turn on options that clients must not notice, such as mapped
+//   segments, or timers, transactions, the index, queues and tables in RocksDB, whose engine is simulated with the
+//   disk.
+// - features: plain queues, and about three of the others in the model.
+// - odds: a weight for each kind of fault, which is zero for many; how dense and how long faults are; how many aim at
+//   the master.
+// - episodes: a storm, and one to five others (history.ts).
 
 import type { KeyLimits } from '../../../src/broker/consume/by-key/key-queue.ts';
 import { FAILOVER_TIMES, type SettingTexts } from '../../../src/common/config/index.ts';

@@ -3,6 +3,11 @@
 //
 // The first request on a new connection always contains all topics, because a name server forgets a broker when the
 // connection ends or after its own restart.
+//
+// A broker with more than 5,000 topics registers them in parts of that many. In each period it then asks for the name
+// server's version, which also renews the registration, and sends one part, in turn. It sends all parts only if the
+// versions differ. A name server with `deleteTopicWithBrokerRegistration` would keep only the last part. It gets one
+// body, which is compressed above 8 MiB.
 
 import {
   BackOff,

@@ -1,5 +1,14 @@
 // What a broker's registrations say about its claim to its name and address. Gantry's name servers decide by these
 // fields between two brokers that claim the same (namesrv/claims.ts), and RocketMQ's ignore them.
+//
+// A Gantry broker adds these header fields to `REGISTER_BROKER`. A refusal has the code `SYSTEM_ERROR`, the reason as
+// its remark, and `gantryRefused=true`.
+//
+// - `gantryRunId`: a random number, drawn at each start.
+// - `gantryFixedRole`: whether its settings give it its role.
+// - `gantryElectors`: the addresses of its controllers or DLedger members, separated by semicolons.
+// - `gantryHeldMs`: for how long it has been registered with any name server.
+// - `gantryRefused`: this name server has refused its last registration.
 
 import type { Clock, Random } from '../../../common/index.ts';
 import { type ExtFields, type RemotingResponse, ResponseCode } from '../../../remoting/index.ts';

@@ -3,6 +3,10 @@
 // a message matches. The filters are saved because these bits refer to them. The filter of a disconnected group counts
 // as dead, but is kept for a day, so that its bits are still valid if the group reconnects. RocketMQ calls this
 // ConsumerFilterManager.
+//
+// A start gives each entry that was alive a deadTime of 30 s ago, or its bornTime if that is later. If an entry has
+// another number of bits or of bit positions than the settings give, the whole file counts as empty. An entry is
+// removed filterDataCleanTimeSpan after its deadTime.
 
 import {
   errorText,

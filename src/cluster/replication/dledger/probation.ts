@@ -9,6 +9,11 @@
 //
 // The question is a request for a vote in the term -1. Every member, including a Java one, compares the logs, names its
 // term and refuses without changing anything.
+//
+// A member on its own store continues after gantryElectionWaitMillis if the others don't answer.
+//
+// That wait can run out while the network is down. So until there has been a leader, it also lasts for 2 s after the
+// first contact with another member, or for 10 s if all have answered. The newest log then wins.
 
 import type { Ledger, Standing } from '../../../store/index.ts';
 import { type Packet, type Reply, TICKS_PER_SECOND } from './protocol.ts';

@@ -1,4 +1,11 @@
 // These are the requests and answers of DLedger 0.3.2, with its names. wire.ts turns them into frames.
+//
+// Among Gantry's own fields:
+//
+// - `gantry`: the sender is a Gantry broker.
+// - `gantryPreVoteTerm`: a pre-vote for this term; `term` is -1, so that a Java member changes nothing.
+// - `gantryLostEnd`: in a vote, whether the voter's log may have lost its end, so that the new leader may lack
+//   committed entries. Without the field, that is assumed of a Java member, and under `ASYNC_FLUSH`.
 
 export const LedgerRequest = {
   METADATA: 50_000,

@@ -5,6 +5,16 @@
 // By contrast, a RocketMQ slave asks only for what follows the end of its own log, and so appends to a log that may not
 // be the master's. If the first record differs, the next connection asks for an earlier place. That works with a Java
 // master, too.
+//
+// Rare cases, in most of which RocketMQ only exchanges heartbeats for ever:
+//
+// - the master's log is only shorter, without a controller ─► the slave warns, and treats it as differing bytes once
+//   the master writes there.
+// - the slave asks for a place outside the master's log ─► the master sends one heartbeat, closes, and logs why.
+// - the master has removed what the slave needs next ─► the master sends it from its bucket. If no bucket has it, the
+//   slave keeps its log, and says that its store must be emptied or copied.
+// - that bucket cannot be read ─► the master closes without a heartbeat, and logs why. The slave connects again.
+// - an epoch has no messages ─► it and the next are both saved, with the same start. RocketMQ does not save the next.
 
 import {
   BackOff,

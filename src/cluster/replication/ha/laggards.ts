@@ -1,6 +1,10 @@
 // Finds the slaves that would hold up all sends again and again, although they never lag for haMaxTimeSlaveNotCatchup:
 // one whose link keeps failing, and one that is far slower than the others. sync-state.ts leaves them out of a set that
 // can spare them. A verdict outlives the slave's connections, and ends after a time without new evidence.
+//
+// A stall is a lag of over half of haMaxTimeSlaveNotCatchup. After three stalls in a row, a slave stays out until it
+// has had none for five times that setting. A slow slave returns when it has kept up for as long, or at once if it is
+// needed. That time doubles with each relapse, up to 16-fold.
 
 import { durationText, getOrCreate, type Logger } from '../../../common/index.ts';
 import type { MessageStoreConfig } from '../../../store/index.ts';

@@ -3,6 +3,18 @@
 //
 // An event only notes what is wanted. `advance` then takes the next step towards that, and at most one piece of slow
 // work is under way at a time. So the newest assignment always wins, and a step-down never waits in a queue.
+//
+// Who sends which events:
+//
+// - the settings: no event. They choose `master` or `slave` as the first state.
+// - a controller, a DLedger election: `await`; then `assign master` or `assign slave` for each election and step-down.
+// - a master that copies its log back: `await`, then `assign master`.
+// - the check at a start with `enableSlaveActingMaster`: `await`, then `assign master` or `assign slave`.
+// - the watch on the group's members: `master-away`, `master-back`.
+// - a handover: `rest`, and `resume` if it fails. Its election arrives as `assign slave`.
+//
+// Two events change no state of the design page's table: `follow` names the master whose tables a slave copies, and
+// `timer-truncated` has the timer loaded again.
 
 import { isSlaveRole } from '../../../common/index.ts';
 import type { BrokerRole } from '../../../store/index.ts';

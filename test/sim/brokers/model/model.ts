@@ -1,4 +1,40 @@
 // Runs the features of a seed against a cluster, from one application and one operator.
+//
+// What must hold for each feature:
+//
+// - queues, also of lite topics and retries: an acknowledged message stays at its offset until it expires, and its key
+//   finds it. No offset is given out twice. Nothing comes back after a deletion.
+// - running groups (clustering, orderly, broadcasting, pulling and popping): every acknowledged message that the topic
+//   has after a recovery reaches every group that `doctor` has not named. That holds after any loss or restore, with a
+//   producer that retries, and when the topic is deleted and created again under both.
+// - timed and delayed messages, recalls, transactions: each arrives, not early, and not again much later. A timed or
+//   delayed message comes twice only if a fault was near its roll or delivery. What was recalled or rolled back never
+//   arrives. The end of a lost transaction with the same offsets has no effect. An operator's commit or rollback
+//   stands, whatever the producer says later.
+// - compacted topics: each key has its newest value.
+// - `BatchCQ` topics: each message of an acknowledged batch stays at its offset.
+// - queue locks: until a lock expires, only its owner gets it. A released lock does not come back.
+// - a Java tier: each message in it can be read at its offset.
+// - pops: a message comes until it is acknowledged, and not while it is invisible. An ordered pop holds its queue. In
+//   order by key, no message comes before its predecessors are acknowledged, and none is skipped.
+// - members that come, go and differ, and `gantry trace`: the trace of a message agrees with what happened to it.
+//   Handlers fail and hang, and groups are reset past them. It calls a message passed only if a handler has returned
+//   from it, and filtered only if no member that the broker knew wanted it. In the end each message has come to an end
+//   for each group.
+// - proxy: what a separate proxy acknowledges over either protocol reaches its gRPC consumer, although the proxy is
+//   killed too; it takes sends again after each episode.
+// - quotas: they are low enough to hold senders and consumers back, and all other rules stay as they are.
+// - offsets and resets: the next pull gets the reset.
+// - groups, topics, request modes, permissions to read, live settings, limits of cold reads, users, quotas: each has
+//   the value that was last set with success.
+//
+// A request that has failed may have taken effect or not. A failover may repeat the last second of a consumer's
+// progress, so progress is compared exactly only where it was made in the calm phase between two episodes. Under
+// `ASYNC_FLUSH` with power failures, and with asynchronous replicas, a message may be lost if it was acknowledged
+// during an episode, and no other. Only plain queues, pops and the running groups then take steps during an episode,
+// and the operator may give up messages that only a stopped replica has. With DLedger, the operator repeats the
+// deletions and creations of such an episode before the audit. At the end, each slave must have the master's bytes, and
+// give consumers the same messages.
 
 import { ClientInstance, TransactionProducer } from '../../../../src/client/index.ts';
 import type { Random } from '../../../../src/common/index.ts';

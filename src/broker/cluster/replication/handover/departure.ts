@@ -1,5 +1,9 @@
 // Runs a broker's departure (departure-steps.ts), which `gantry cluster handover` or SIGTERM begins, and says how far it
 // is. The broker does the steps by itself, so whoever stops it needs no password.
+//
+// After SIGTERM or --wait-for-replicas, a broker is leaving. No master hands over to it, and a Gantry controller
+// prefers an equally complete replica that stays. A broker can't tell a stopped replica from a crashed one. So unless
+// it has seen another replica leave, it waits for the missing ones to return.
 
 import { endsWithin, GantryError } from '../../../../common/index.ts';
 import type { Member } from '../role/member.ts';

@@ -1,4 +1,27 @@
 // What the parts of a handover tell each other and the command line (docs/formats/replica-requests.md).
+//
+// Each request, with its header fields, and after the arrow its answer:
+//
+// - 32410 begins or ends a drain: `graceMs`, or `undo=true`.
+// - 32411 asks about a drain: `routes=true` adds the topics that only this broker takes ─► JSON, as the command prints
+//   it with `--json`.
+// - 32412 begins a handover: `holdMs`; `to` is the id or address of the successor; `allowIncomplete=true` accepts one
+//   that lacks old messages ─► JSON with the plan, before the handover has ended.
+// - 32412 begins a departure: also `lingerMs`, `timeoutMs`, and `waitMs` if the broker is to stop. Only a broker whose
+//   answers have `runsDepartures` knows them ─► JSON with `departure.id`.
+// - 32413 renews a departure for 15 s: `departure` is its id ─► JSON with `departure`: `step`, `text`, `isOver`,
+//   `failure`, `hasLapsed`. In every answer, `leaving` is `waiting`, `going`, `ready` or absent.
+// - 32413 asks about a handover: `plan=true` adds the plan, for the successor `to`; `needed=true` adds `neededBecause`
+//   if the group would take no sends without this broker ─► as above.
+// - 32414 asks the successor for a step: `step` is `prepare`, `expect`, `confirm` or `cancel`; `logEnd`; `limitMs` ─►
+//   when the step is done. The body of `expect` has the `locks` of ordered consumers, unless there are more than 5,000.
+//   The change feed brings them too.
+// - 32415 forwards a client's request: the client's own fields, and `gantryCode`, `gantryOneway`, `gantryVia` (the
+//   addresses of the brokers that have forwarded it, with semicolons), `gantryClient` (a number for its connection),
+//   `gantryClientAddress`, `gantryLanguage` and `gantryVersion` ─► the answer for the client.
+// - 32415 says that a client has gone: `gantryClient`, `gantryGone=true`.
+// - 32416 asks a former master whether it has handed over: none ─► the field `isRelaying`. Gantry's clients give up
+//   their open requests there unless it is `true`.
 
 import type { Elector, Replica } from '../role/elector.ts';
 

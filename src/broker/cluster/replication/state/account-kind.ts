@@ -6,6 +6,9 @@
 // is deleted (config/gantryUserVersions.json). So a member that was down can tell which decisions it has missed.
 // Once a master that waits for replicas has changed a user, the entry also has `base`, the version before the first
 // such change. That tells a decision for the group from a change that a broker has made on its own.
+//
+// When members first compare their users, a dispute is ended only by a deletion, or by a change on a master that waits
+// for replicas. The latter does not overwrite an unrelated user of the same name that a new member brings.
 
 import type { AccountStore } from '../../../../auth/index.ts';
 import type { TableSource } from '../../../../bucket/backup/index.ts';

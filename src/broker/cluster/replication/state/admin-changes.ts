@@ -1,5 +1,17 @@
 // Holds back the answer to an administrative request until what it has changed is saved and, in a group, is in the
 // journal on the replicas. The handlers need not know of that.
+//
+// The rare cases:
+//
+// - If a request fails after it has changed something, as on a full disk, its entries go into the next record. So a
+//   request that is repeated succeeds only with them.
+// - A restart or a truncation makes the master forget those entries. So the first record of a repeated deletion names
+//   the topic or group that is gone already. A master that replays it removes the lite topics, request modes, ordered
+//   pops, broadcast offsets and history by itself.
+// - If a full disk refuses the first record, a deletion is made all the same, because it may let retention free that
+//   disk. Its answer is still an error.
+// - A new master whose queues may have lost their ends appends that loss too, before its first message.
+// - A record that can't be replayed is set aside and named by `doctor`.
 
 import { errorText, type Logger, type RecordEvent } from '../../../../common/index.ts';
 import {

@@ -1,6 +1,32 @@
 // Tells another Gantry broker what has changed in this broker's primary state since it last asked
 // (docs/formats/replica-requests.md). RocketMQ sends whole tables; here the cost depends only on how much has changed.
 // So a slave can ask five times a second, however large the tables are.
+//
+// The request has these header fields:
+//
+// - `page`: the number of the last answer on this connection, plus 1. With `reader`, the number of the last answer asks
+//   for that answer again. Any other number asks for all entries again.
+// - `reader`: as in the last answer. With it, the copy goes on over a new connection, within 60 s.
+// - `maxChars`: about how many characters of entries the answer may have, up to 16 MiB. Without it, 512 KiB, and twice
+//   as many while `hasMore` stays `true`.
+// - `kinds`: the names of the wanted kinds, with commas between. Without it, those of store format 3: `offsets`,
+//   `orderedPops`, `groupStarts`, `delays`, `timer`, `drain`.
+// - `timerMetrics`: `true` adds the timer's metrics.
+//
+// The answer is a JSON object:
+//
+// - `page`: the number of this answer. With 0 the master begins to send all entries.
+// - `reader`: names this copy.
+// - `kinds`: the kinds that it sends. `accounts` is only for a super user.
+// - the name of a kind: its changed entries. The kinds that have any share `maxChars`. A removed entry is `null`.
+// - `hasMore`: whether changed entries had no room. At the first `false` after page 0, the slave removes the entries
+//   that the master has not named.
+// - `journal`: the queue offset in the journal below which the state has all changes.
+// - `isMaster`: whether the broker is master now. A returning master also asks its slaves.
+// - `logStart`, `logEndBefore`, `logWritten`: the start of the log or of the cold tier, and its end before and after
+//   the entries were read.
+// - `logEnd`: how far the reader must have dispatched the log. It equals `logWritten`, except on a master below
+//   `minInSyncReplicas`, where it is the end of the confirmed part.
 
 import { type Clock, isSlaveRole, type Timer, toJson } from '../../../../common/index.ts';
 import { type Channel, type Request, ResponseCode } from '../../../../remoting/index.ts';

@@ -2,6 +2,13 @@
 // power failure. It then copies the rest back from the slave with the longest log, before it registers or takes a
 // message. By contrast, a RocketMQ master writes new messages at the offsets of the lost ones. start-rules.ts decides,
 // and this file asks the slaves and copies.
+//
+// In the answer to GET_BROKER_HA_STATUS, `gantryProblem` says why a slave does not follow, or why a master last refused
+// one.
+//
+// A slave answers EXCHANGE_BROKER_HA_INFO with `gantryLogEnd` and `gantryHaAddress`, and with `gantryIncomplete=true`
+// while it lacks its snapshot. After a request with `gantryLend=true`, it accepts connections on that port for 10 s, so
+// that its master can copy the log back.
 
 import type { DefaultHAService } from '../../../../cluster/replication/ha/index.ts';
 import {

@@ -1,4 +1,11 @@
 // Says how complete this store's primary state is (gantry/state.json in docs/formats/gantry-folder.md).
+//
+// A copy that lacks its snapshot acknowledges nothing to a master.
+//
+// Such a copy can have a longer log than a master that has lost its power. A master with a fixed role then copies that
+// log back, but keeps its own state. A controller elects that master once `gantryElectionWaitMillis` have passed, if no
+// other member was in sync. A member of the sync state set can lack its snapshot again, after it has undone a deletion.
+// It counts as absent once a complete member of the set has waited that long.
 
 import { type JsonObject, type PrettyDocument, toJsonBytes } from '../../../../common/index.ts';
 import { type ConfigDependencies, ConfigManager } from '../../../base/config-manager.ts';

@@ -1,4 +1,9 @@
 // The kinds of primary state that say how far consumers and the broker's own services have come.
+//
+// A timed message that is due beyond the wheel's window waits in an intermediate slot, from which the master stores it
+// again. Every member computes that slot from the store time, but versions and settings can differ. So a slave passes
+// such a slot only when its log has the next copy of each message there. A failover meanwhile repeats the timed
+// messages since that slot.
 
 import { type Clock, type JsonObject, parseJson, toJson, toJsonBytes } from '../../../../common/index.ts';
 import { TIMER_TOPIC } from '../../../../protocol/index.ts';

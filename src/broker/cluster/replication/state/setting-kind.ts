@@ -1,5 +1,12 @@
 // Live settings that a request has changed, as primary state (config/gantrySettings.json). A member adopts each change
 // once, and saves it in its own file like any other. So an operator who edits that file later is not overruled.
+//
+// A restored broker, and one without a file of its own (`inGroup` or `isKept`) or with a temporary one (`isKept`), sets
+// a saved value again at a start, if it starts with the value `atStart`. Unless it is restored, it does not if
+// `wasGiven` is false and the start names the setting. A restored broker also does so if it starts with `original`, the
+// value before the first change. It then notes its store's identity in `restoredIn`, so that a later edit of its file
+// is not undone. While a change is in force on a broker that is no slave and takes part in no elections, `savedFor`
+// identifies the store's folder. A member that starts in another folder counts as restored, once.
 
 import { editProperties, MACHINE_SETTINGS } from '../../../../common/config/index.ts';
 import { type BaseDependencies, errorText, type Findings, GantryError } from '../../../../common/index.ts';

@@ -1,6 +1,10 @@
 // Decides what a master with a fixed role does at its start: lead, wait for its slaves, or copy its log back from one.
 // Facts go in and a step comes out, without clock, disk or network. `CopyBack` gathers the facts and takes the step.
 // docs/design/replication.md has the same table.
+//
+// The name servers keep no state on disk. So if they have all restarted, an empty `ASYNC_MASTER` knows only the slaves
+// that have registered since, which a running slave does within about a second. A slave that comes later keeps its log,
+// and `doctor` reports `master-behind-slave`.
 
 import type { LossCause } from '../../../../store/index.ts';
 

@@ -1,5 +1,11 @@
 // Reconciles the table of topics with the queues, where neither the change feed nor the journal has the facts: for
 // topics that a send has created just before a failover, and for deletions by a master that doesn't tell them.
+//
+// A new master creates a topic that its log has and its table lacks, since a send may have created it just before the
+// failover. But a delayed message or a commit can also reach a topic after its deletion. So the master searches the
+// recent records for a send, and leaves the topic deleted if there is none, even if the deletion is older than the log.
+// If records are unreadable or not yet confirmed, it creates the topic, because a needless topic does less harm than
+// hidden messages.
 
 import { type Clock, errorText, type Logger, nextTurn } from '../../../../common/index.ts';
 import { PropertyName, type StoredMessage, SysFlag } from '../../../../message/index.ts';
