@@ -119,7 +119,7 @@ export function withMissingSettings(page: string): string {
     '',
     '| setting | in RocketMQ | why not |',
     '|---|---|---|',
-    ...explained.map((setting) => rowOf(setting, String(setting.unneeded))),
+    ...rowsByReason(explained),
   ];
   return page.replace(GENERATED, () => ['', ...lines, '', ''].join('\n'));
 }
@@ -131,8 +131,22 @@ function missingOf({ part, settings }: SettingTable): string[] {
   return ['', heading, '', '| setting | in RocketMQ | in Gantry |', '|---|---|---|', ...rows];
 }
 
-function rowOf({ key, text, guard }: Setting, here: string): string {
-  return `| \`${key}\` | ${text} | ${here}${guard === undefined ? '' : ' **Setting it stops the start.**'} |`;
+/** Three or more settings with the same reason share a row. */
+function rowsByReason(settings: readonly Setting[]): string[] {
+  const reasonOf = (setting: Setting): string => `${setting.unneeded}${refusalOf(setting)}`;
+  return [...new Set(settings.map(reasonOf))].flatMap((reason) => {
+    const alike = settings.filter((setting) => reasonOf(setting) === reason);
+    if (alike.length < 3) return alike.map((setting) => rowOf(setting, String(setting.unneeded)));
+    return `| ${alike.map(({ key }) => `\`${key}\``).join(', ')} | | ${reason} |`;
+  });
+}
+
+function rowOf(setting: Setting, here: string): string {
+  return `| \`${setting.key}\` | ${setting.text} | ${here}${refusalOf(setting)} |`;
+}
+
+function refusalOf({ guard }: Setting): string {
+  return guard === undefined ? '' : ' **Setting it stops the start.**';
 }
 
 if (import.meta.filename === process.argv[1]) {
