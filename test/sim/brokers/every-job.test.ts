@@ -61,7 +61,7 @@ class World {
     for (const group of [GROUP, BY_KEY]) await createGroup(this.#s, group);
     await this.#producer.start();
     // The level of an hour is then further than that of two hours, so that a rebuild must not confuse them.
-    for (let i = 0; i < 20; i++) await this.#producer.send({ topic: TOPIC, body: 'later', delayTimeLevel: 17 });
+    for (let i = 0; i < 20; i++) await this.#producer.send({ topic: TOPIC, body: 'later', delayLevel: 17 });
     await this.#passAnHour();
     const steps: Array<[weight: number, step: () => Promise<unknown>]> = [
       [5, () => this.#send()],
