@@ -11,5 +11,6 @@ export * from './queue-sharing.ts';
 export * from './quotas.ts';
 export * from './retry-policy.ts';
 export * from './tag-expression.ts';
+export * from './topic-flags.ts';
 export * from './topic-keep.ts';
 export { ZONE_MODE, ZONE_NAME, type Zone, zoneIn } from './zone.ts';

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, GantryError, SeededRandom, silentLogger } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../io/index.ts';
-import { KvConfig, ORDER_TOPIC_CONFIG } from './kv-config.ts';
+import { ORDER_TOPIC_CONFIG } from '../../protocol/index.ts';
+import { KvConfig } from './kv-config.ts';
 
 const PATH = '/home/namesrv/kvConfig.json';
 

@@ -11,12 +11,6 @@ import {
   saveDurably,
 } from '../../io/index.ts';
 
-/**
- * This namespace holds the queue layouts of ordered topics. A key is a topic, and its value looks like
- * `broker-a:4;broker-b:4`.
- */
-export const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG';
-
 type KvTable = Map<string, Map<string, string>>;
 
 export class KvConfig {

@@ -8,7 +8,7 @@
 // field. RocketMQ answers some such requests with success, although nothing was done.
 
 import { type BaseDependencies, crc32 } from '../../common/index.ts';
-import { ZONE_MODE, ZONE_NAME } from '../../protocol/index.ts';
+import { ORDER_TOPIC_CONFIG, ZONE_MODE, ZONE_NAME } from '../../protocol/index.ts';
 import {
   type Channel,
   type ExtFields,
@@ -24,7 +24,7 @@ import {
 } from '../../remoting/index.ts';
 import type { MinBrokerChange } from './broker-group.ts';
 import { type Claimant, Claims, nameOf } from './claims.ts';
-import { type KvConfig, ORDER_TOPIC_CONFIG } from './kv-config.ts';
+import type { KvConfig } from './kv-config.ts';
 import { LostBrokers } from './lost-brokers.ts';
 import { MissingTopics } from './missing-topics.ts';
 import type { NamesrvConfig, NamesrvSettings } from './namesrv-config.ts';

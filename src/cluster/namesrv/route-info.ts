@@ -3,7 +3,7 @@
 // which brokers to tell.
 
 import { innerMap, innerSet, removeInner } from '../../common/index.ts';
-import { Perm, SYNC_BROKER_MEMBER_PREFIX } from '../../protocol/index.ts';
+import { Perm, SYNC_BROKER_MEMBER_PREFIX, TopicSysFlag } from '../../protocol/index.ts';
 import { MASTER_ID, type QueueData } from '../../remoting/index.ts';
 import {
   addresses,
@@ -28,9 +28,6 @@ import {
 
 /** A broker counts as gone after this many ms without a heartbeat, unless it names a time of its own. */
 export const DEFAULT_BROKER_TIMEOUT_MS = 120_000;
-
-const UNIT_FLAG = 1;
-const UNIT_SUB_FLAG = 2;
 
 /** The settings that the tables need. They are read at each call, since they can change at run time. */
 export interface RouteSettings {
@@ -307,8 +304,8 @@ export class RouteInfo {
     return {
       topicList: this.#topicsWhere((queues) => {
         const flag = queues.values().next().value?.topicSysFlag ?? 0;
-        if (kind === 'unit') return (flag & UNIT_FLAG) !== 0;
-        return (flag & UNIT_SUB_FLAG) !== 0 && (kind === 'unitSub' || (flag & UNIT_FLAG) === 0);
+        if (kind === 'unit') return (flag & TopicSysFlag.UNIT) !== 0;
+        return (flag & TopicSysFlag.UNIT_SUB) !== 0 && (kind === 'unitSub' || (flag & TopicSysFlag.UNIT) === 0);
       }),
     };
   }

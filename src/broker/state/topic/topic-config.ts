@@ -3,9 +3,9 @@
 // by comparing objects, or by the table's `version`.
 
 import { sameEntries } from '../../../common/index.ts';
-import { Perm } from '../../../protocol/index.ts';
+import { Perm, permText, TopicSysFlag } from '../../../protocol/index.ts';
 
-export { Perm };
+export { Perm, TopicSysFlag };
 
 export function isReadable(perm: number): boolean {
   return (perm & Perm.READ) !== 0;
@@ -15,17 +15,9 @@ export function isWriteable(perm: number): boolean {
   return (perm & Perm.WRITE) !== 0;
 }
 
-/** RocketMQ calls this PermName#perm2String. */
-function permText(perm: number): string {
-  return `${isReadable(perm) ? 'R' : '-'}${isWriteable(perm) ? 'W' : '-'}${isInherited(perm) ? 'X' : '-'}`;
-}
-
 export function isInherited(perm: number): boolean {
   return (perm & Perm.INHERIT) !== 0;
 }
-
-/** The bits of `topicSysFlag`. */
-export const TopicSysFlag = { UNIT: 1, UNIT_SUB: 2 } as const;
 
 /**
  * A topic may have at most this many queues. A limit is needed because some requests visit every queue, and clients
