@@ -16,7 +16,7 @@ import { AdminClient } from '../src/client/index.ts';
 import { silentLogger } from '../src/common/index.ts';
 import { withRunbook } from '../src/common/runbooks.ts';
 import { until } from '../src/common/until.test.support.ts';
-import { defaultFolder, warningsOfUnusedStore } from '../src/server/data-folder.ts';
+import { defaultFolder, warningsOfUnusedMount, warningsOfUnusedStore } from '../src/server/data-folder.ts';
 import { Gantry } from './monitoring/gantry.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -85,6 +85,21 @@ test('the image names a mounted store that it does not use', (t) => {
   t.after(() => delete process.env['GANTRY_DATA_DIR']);
   assert.match(warningsOfUnusedStore('/data', [base]).join(), /is mounted, but this broker's store is \/data/);
   assert.deepEqual(warningsOfUnusedStore(base, [base, `${base}-missing`]), []);
+});
+
+test("the image for RocketMQ's files names a store that is mounted in another user's home", () => {
+  const mounts = (place: string): string =>
+    `1 0 0:1 / / rw - overlay overlay rw\n2 1 8:1 /v ${place} rw - ext4 /dev/a rw\n`;
+  assert.match(
+    warningsOfUnusedMount('/root/store', mounts('/home/rocketmq/store')).join(),
+    /^\/home\/rocketmq\/store is mounted, but this broker's store is \/root\/store: mount the volume at \/root\/store/,
+  );
+  assert.match(
+    warningsOfUnusedMount('/home/rocketmq/store', mounts('/root/store')).join(),
+    /^\/root\/store is mounted/,
+  );
+  assert.deepEqual(warningsOfUnusedMount('/root/store', mounts('/root/store')), []);
+  assert.deepEqual(warningsOfUnusedMount('/home/rocketmq/store/a', mounts('/home/rocketmq/store')), []);
 });
 
 test('the image runs without privileges, and compose.yaml has its ports on the loopback and its volume', () => {

@@ -1,6 +1,6 @@
 // GANTRY_DATA_DIR names the folder that outlives a container. The image sets it to its volume.
 
-import { existsSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { attempt } from '../common/index.ts';
 
@@ -28,16 +28,34 @@ export function warningsOfPlace(store: string): string[] {
 /** Compose files for RocketMQ's images mount the store at one of these places. */
 const ROCKETMQ_STORES = ['/home/rocketmq/store', '/root/store', '/opt/store'];
 
-/** Names a store that is mounted into the image, and that the broker does not use. */
+/** Names a store that is mounted into the default image, and that the broker does not use. */
 export function warningsOfUnusedStore(store: string, places: readonly string[] = ROCKETMQ_STORES): string[] {
   if (!process.env['GANTRY_DATA_DIR']) return [];
-  return places
-    .filter((place) => existsSync(place) && relative(place, store).startsWith('..'))
-    .map(
-      (place) =>
-        `${place} is mounted, but this broker's store is ${store}: add --store ${place} and run as its owner, or ` +
-        'build the image with --target rocketmq',
-    );
+  const adviceFor = (place: string): string =>
+    `add --store ${place} and run as its owner, or build the image with --target rocketmq`;
+  return unusedAmong(places.filter(existsSync), store, adviceFor);
+}
+
+/**
+ * Does the same under the names of RocketMQ's scripts, whose store follows the user's home. In their image one of the
+ * places always exists and another may be closed to the user, so only the table of mounts tells what is mounted.
+ */
+export function warningsOfUnusedMount(
+  store: string,
+  mountInfo: string = attempt(() => readFileSync('/proc/self/mountinfo', 'utf8')) ?? '',
+): string[] {
+  // The default image has its own warning.
+  if (process.env['GANTRY_DATA_DIR']) return [];
+  const mountPoints = mountInfo.split('\n').map((line) => line.split(' ')[4]);
+  const mounted = ROCKETMQ_STORES.filter((place) => mountPoints.includes(place));
+  return unusedAmong(mounted, store, (place) => `mount the volume at ${store}, or set storePathRootDir=${place}`);
+}
+
+function unusedAmong(mounted: readonly string[], store: string, adviceFor: (place: string) => string): string[] {
+  const realStore = attempt(() => realpathSync(store)) ?? store;
+  return mounted
+    .filter((place) => [store, realStore].every((path) => relative(place, path).startsWith('..')))
+    .map((place) => `${place} is mounted, but this broker's store is ${store}: ${adviceFor(place)}`);
 }
 
 function deviceOf(path: string): number | undefined {

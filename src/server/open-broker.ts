@@ -25,7 +25,7 @@ import {
   resolveHost,
 } from './advertised-address.ts';
 import type { BrokerFacts } from './banner.ts';
-import { warningsOfPlace, warningsOfUnusedStore } from './data-folder.ts';
+import { warningsOfPlace, warningsOfUnusedMount, warningsOfUnusedStore } from './data-folder.ts';
 import { AddressWatch } from './health/address-watch.ts';
 import { servePortMapping } from './health/port-mapping.ts';
 import { resolvedFolderSettings } from './log-folders.ts';
@@ -69,7 +69,7 @@ export interface BrokerPlan {
 export async function planBroker(
   settings: Settings,
   listen: string,
-  options: Pick<BrokerOptions, 'store'>,
+  options: Pick<BrokerOptions, 'store' | 'asRocketMq'>,
   name?: string,
 ): Promise<BrokerPlan> {
   const store = storeDirectory(settings);
@@ -81,6 +81,7 @@ export async function planBroker(
   settings.warnings.push(
     ...warningsOfPlace(store),
     ...warningsOfUnusedStore(store),
+    ...(options.asRocketMq ? warningsOfUnusedMount(store) : []),
     ...warningsOfSmallDisk(nodeFileSystem, settings, store),
   );
   const address = await chooseAdvertisedAddress({
