@@ -132,7 +132,7 @@ export function commandsPage(): string {
     GRAMMAR,
     ...commands.flatMap(sectionOf),
     "## mqadmin's names",
-    "`gantry` takes these sub-commands of `mqadmin`, as in `gantry updateTopic -c DefaultCluster -t orders`. The output is Gantry's, and other options are refused. Updates keep the settings that you don't name. The two resets act at once, without a preview. Scripts that parse the output can keep using [mqadmin itself](mqadmin.md).",
+    "`gantry` takes these sub-commands of `mqadmin`, as in `gantry updateTopic -c DefaultCluster -t orders`. The output is Gantry's, and other options are refused. Updates keep the settings that you don't name. The two resets act at once, without a preview. Scripts that parse the output can use [the exact sub-commands](rocketmq-image.md#mqadmin), or [mqadmin itself](mqadmin.md).",
     table(['sub-command', 'options', 'runs'], mqadmin),
     '## Earlier spellings',
     'These still work, although the help does not show them.',

@@ -21,7 +21,8 @@ export {
   type SendResult,
 } from './message/message-types.ts';
 export type { MessageContent, OutgoingMessage } from './message/outgoing.ts';
-export type { MessageQueue } from './message/queues.ts';
+export { queueEntries } from './message/queue-json.ts';
+export { compareQueues, type MessageQueue } from './message/queues.ts';
 export { MessageSelector } from './message/subscription.ts';
 export * from './operations/admin-requests.ts';
 export { broadcastRisks } from './operations/broadcast-reset.ts';

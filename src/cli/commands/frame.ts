@@ -41,7 +41,7 @@ export function clientCommand(...args: Parameters<typeof command>): Command {
   return added.addOption(Object.assign(timeout, { attributeName: () => 'answerMs' }));
 }
 
-function answerTime(text: string): number {
+export function answerTime(text: string): number {
   const ms = timeSpan(text);
   if (ms === 0 || ms > MAX_ANSWER_MS) throw new InvalidArgumentError('It must be more than 0, and at most 1d.');
   return ms;

@@ -1,6 +1,6 @@
 // Accepts the most used sub-commands of mqadmin, with their options. Each runs the gantry command that does the same.
 
-import { type Command, Option } from 'commander';
+import type { Command } from 'commander';
 import { sayHowRead } from './store/options.ts';
 
 /**
@@ -10,7 +10,6 @@ import { sayHowRead } from './store/options.ts';
  *   --name   it goes to this option of the gantry command
  *   <>       it is the command's next argument, and is required
  *   []       it is the command's next argument, and is optional
- *   true     it must be `true`, and is dropped
  *
  * An option without a target is a switch that is ignored.
  */
@@ -18,7 +17,7 @@ type Alias = readonly [command: string, ...options: string[]];
 
 const BROKERS = ['b brokerAddr --broker', 'c clusterName --cluster'];
 const CLUSTER = 'c cluster --cluster';
-const FORCE = 'f force true';
+const FORCE = 'f force --is-force';
 const TOPIC = 't topic <>';
 const GROUP = 'g groupName <>';
 
@@ -83,6 +82,11 @@ const ALIASES: Readonly<Record<string, Alias>> = {
   queryMsgByOffset: ['find', TOPIC, 'b brokerName --broker', 'i queueId --queue', 'o offset --offset'],
 };
 
+const TIME_OPTIONS = ['--to', '--until'];
+const LARGEST_LONG = '9223372036854775807';
+/** The latest time that our options take. */
+const MAX_TIME = '999999999999999';
+
 export const MQADMIN_NAMES: readonly string[] = Object.keys(ALIASES);
 
 export function addMqadminNames(program: Command): void {
@@ -92,7 +96,6 @@ export function addMqadminNames(program: Command): void {
     for (const [letter, long, target] of options) {
       const flags = `-${letter}, --${long}${target === undefined ? '' : ' <value>'}`;
       if (target === '<>') alias.requiredOption(flags, 'required');
-      else if (target === 'true') alias.addOption(new Option(flags).choices(['true']));
       else alias.option(flags);
     }
     alias.option('--json', 'print JSON').action(async (given: Record<string, string | undefined>) => {
@@ -100,8 +103,8 @@ export function addMqadminNames(program: Command): void {
       const args: string[] = [];
       for (const [, long = '', target] of options) {
         const value = given[long];
-        if (value === undefined || target === undefined || target === 'true') continue;
-        if (target.startsWith('--')) words.push(`${target}=${target === '--to' ? withoutLocalTime(value) : value}`);
+        if (value === undefined || target === undefined) continue;
+        if (target.startsWith('--')) words.push(`${target}=${TIME_OPTIONS.includes(target) ? ownTime(value) : value}`);
         else args.push(value);
       }
       await program.parseAsync([...words, '--', ...args], { from: 'user' });
@@ -109,8 +112,9 @@ export function addMqadminNames(program: Command): void {
   }
 }
 
-/** mqadmin writes a local time as 2026-01-31#08:15:00:000. */
-function withoutLocalTime(text: string): string {
+/** Translates mqadmin's own forms of a time: the local 2026-01-31#08:15:00:000, and the largest long for "no end". */
+export function ownTime(text: string): string {
+  if (text === LARGEST_LONG) return MAX_TIME;
   return text.replace(/^([\d-]{10})#([\d:]{8}):(\d{3})$/, (_, day, time, ms) => {
     const atMs = Date.parse(`${day}T${time}.${ms}`);
     sayHowRead(text, 'local time', atMs);

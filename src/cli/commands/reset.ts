@@ -1,4 +1,5 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
+import type { Move } from '../../client/index.ts';
 import { countOf, countText, timeText } from '../../common/index.ts';
 import { CommandFailure, print, printJson, table, usage } from '../../server/terminal/index.ts';
 import { quietLogger, warn } from '../client-side.ts';
@@ -9,6 +10,7 @@ import {
   loadOperations,
   onCluster,
   pointInTime,
+  trueOrFalse,
   zeroOrMore,
 } from './cluster-command.ts';
 import { yesOption } from './frame.ts';
@@ -18,6 +20,8 @@ interface ResetOptions {
   queue?: number;
   offset?: number;
   yes?: boolean;
+  /** mqadmin's `-f`. */
+  isForce?: boolean;
 }
 
 /** RocketMQ uses this time to mean the end of a queue. */
@@ -37,24 +41,35 @@ export function addReset(program: Command): void {
       'gantry reset billing orders -b broker-a --queue 3 --offset 1200 --yes',
     ],
   })
-    .option(
-      '--to <time>',
-      'start, end, a time ago like 30m, or 2026-01-31T08:15:00Z',
-      (text) => PLACES.get(text) ?? pointInTime(text),
-    )
+    .option('--to <time>', 'start, end, a time ago like 30m, or 2026-01-31T08:15:00Z', resetTime)
     .option('--queue <id>', 'only this queue', zeroOrMore)
     .option('--offset <offset>', 'reset one queue to this offset, in place of a time', zeroOrMore)
     .addOption(yesOption())
+    .addOption(new Option('--is-force <boolean>').argParser(trueOrFalse).hideHelp())
     .action(onCluster(reset));
 }
 
-async function reset(cluster: Cluster, group: string, topic: string, options: ResetOptions): Promise<void> {
+export function resetTime(text: string): number {
+  return PLACES.get(text) ?? pointInTime(text);
+}
+
+/**
+ * Checks a reset, warns of its risks, and with `yes` makes it. `warnings` are those about broadcasting members, and with
+ * `hasTable` they refer to the columns of `gantry reset`.
+ */
+export async function resetGroup(
+  cluster: Cluster,
+  group: string,
+  topic: string,
+  options: ResetOptions,
+  hasTable = true,
+): Promise<{ moves: readonly Move[]; warnings: string[] }> {
   if ((options.to ?? options.offset) === undefined) usage('--to or --offset is needed; see --help');
   if ((options.to ?? 0) > Date.now()) {
     quietLogger.warn(`${timeText(options.to)} is in the future, so the reset skips every message that waits now`);
   }
   const spec = { group, topic, to: options.to, queue: options.queue, offset: options.offset };
-  const { applyReset, broadcastRisks, expectMasters, planReset, resetTotals } = await loadOperations();
+  const { applyReset, broadcastRisks, expectMasters, planReset } = await loadOperations();
   if (cluster.onlyAddress === undefined) await expectMasters(cluster, await cluster.routes(), topic);
   // Most groups without offsets are new, so a preview does not warn of them.
   const plan = await planReset(cluster, await cluster.addresses(), spec, { suspectsNew: options.yes });
@@ -66,9 +81,17 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   if (spec.offset !== undefined && plan.moves.length > 1) {
     throw new CommandFailure('--offset moves one queue: name it with --queue and --broker');
   }
-  const warnings = broadcastRisks(plan, true);
+  const warnings = broadcastRisks(plan, hasTable);
   for (const text of new Set([...plan.risks, ...warnings])) warn(text);
-  const moves = options.yes ? await applyReset(cluster, plan) : plan.moves;
+  if (options.isForce === false) {
+    warn('as in RocketMQ, -f false keeps a group from skipping messages only with useServerSideResetOffset=false');
+  }
+  return { moves: options.yes ? await applyReset(cluster, plan, options.isForce) : plan.moves, warnings };
+}
+
+async function reset(cluster: Cluster, group: string, topic: string, options: ResetOptions): Promise<void> {
+  const { resetTotals } = await loadOperations();
+  const { moves, warnings } = await resetGroup(cluster, group, topic, options);
   const { repeated, skipped } = resetTotals(moves);
   if (cluster.options.json) return printJson({ written: options.yes === true, skipped, repeated, queues: moves });
   print(

@@ -1,5 +1,6 @@
 // `gantry mqadmin` runs the sub-commands of commands/mqadmin-names.ts, with the TLS options and the credentials that
-// RocketMQ's tool would use. For the other sub-commands it names Gantry's own.
+// RocketMQ's tool would use. For the other sub-commands it names Gantry's own. With GANTRY_MQADMIN=rocketmq, which the
+// image's script sets, those in exact/ take the place of their aliases.
 
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
@@ -11,6 +12,7 @@ import { namesrvSettings } from '../../server/server-settings.ts';
 import { CommandFailure, print, safeText, usage } from '../../server/terminal/index.ts';
 import { quietLogger } from '../client-side.ts';
 import { MQADMIN_NAMES } from '../commands/mqadmin-names.ts';
+import { EXACT_SUB_COMMANDS, runExact } from './exact/sub-commands.ts';
 
 /** Gantry's commands, each with the sub-commands whose work it does under other options. */
 export const COUNTERPARTS: Readonly<Record<string, string>> = {
@@ -57,14 +59,23 @@ const CREATED: Readonly<Record<string, string>> = { updateTopic: 'topic', update
 export function prepareMqadmin(program: Command, args: readonly string[], toolsFile?: string): string[] {
   const wantsHelp = ['help', '-h', '--help'].includes(args[0] ?? 'help');
   const [word, ...rest] = wantsHelp ? args.slice(1) : args;
+  // RocketMQ's tool has no --json, so a caller that gives it expects Gantry's output.
+  const exact = wantsRocketMq() && !rest.includes('--json') ? Object.keys(EXACT_SUB_COMMANDS) : [];
+  const names = [...new Set([...MQADMIN_NAMES, ...exact])];
   if (word === undefined) {
-    print(`This is Gantry ${BUILD.version}. Of mqadmin's sub-commands it takes:\n  ${MQADMIN_NAMES.join('\n  ')}\n`);
+    print(`This is Gantry ${BUILD.version}. Of mqadmin's sub-commands it takes:\n  ${names.join('\n  ')}\n`);
     return ['--help'];
   }
-  const name = subCommand(word);
-  if (wantsHelp) return [name, '--help'];
-  useTlsOptions();
-  if (toolsFile !== undefined) useCredentials(toolsFile);
+  const name = subCommand(word, names);
+  if (!wantsHelp) {
+    useTlsOptions();
+    if (toolsFile !== undefined) useCredentials(toolsFile);
+  }
+  const words = wantsHelp ? ['--help'] : rest;
+  if (exact.includes(name)) {
+    program.command('mqadmin').action(() => runExact(name, words));
+    return ['mqadmin'];
+  }
   program.hook('postAction', (_program, command) => {
     const { brokerAddr, clusterName, json } = command.opts();
     const created = CREATED[command.name()];
@@ -72,15 +83,21 @@ export function prepareMqadmin(program: Command, args: readonly string[], toolsF
       print(safeText(`create ${created} to ${brokerAddr ?? clusterName ?? 'all brokers'} success.`));
     }
   });
-  return [name, ...rest];
+  return [name, ...words];
+}
+
+function wantsRocketMq(): boolean {
+  const value = process.env['GANTRY_MQADMIN'] || 'gantry';
+  if (value !== 'gantry' && value !== 'rocketmq') usage('GANTRY_MQADMIN must be rocketmq or gantry');
+  return value === 'rocketmq';
 }
 
 /** As in RocketMQ, the case of the name does not matter. */
-function subCommand(word: string): string {
+function subCommand(word: string, names: readonly string[]): string {
   const isMeant = (name: string): boolean => name.toLowerCase() === word.toLowerCase();
-  const name = MQADMIN_NAMES.find(isMeant);
+  const name = names.find(isMeant);
   if (name !== undefined) return name;
-  const [ours] = Object.entries(COUNTERPARTS).find(([, names]) => names.split(' ').some(isMeant)) ?? [];
+  const [ours] = Object.entries(COUNTERPARTS).find(([, theirs]) => theirs.split(' ').some(isMeant)) ?? [];
   const advice = ours === undefined ? 'see "gantry --help"' : `use "gantry ${ours}"`;
   return usage(`Gantry's mqadmin has no ${safeText(word)}: ${advice}, or run RocketMQ's own mqadmin against Gantry`);
 }

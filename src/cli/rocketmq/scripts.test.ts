@@ -88,6 +88,6 @@ test('a sub-command that is missing names a command that exists', async () => {
     let command: Command | undefined = program;
     for (const word of ours.split(' ')) command = command?.commands.find((one) => one.name() === word);
     assert.ok(command, ours);
-    for (const name of theirs.split(' ')) assert.ok(page.includes(`| \`${name}\` |`), name);
+    for (const name of theirs.split(' ')) assert.ok(page.includes(`\`${name}\``), name);
   }
 });

@@ -26,6 +26,8 @@ export interface DesiredGroup {
   /** Each is `+name=value` or `-name`. */
   readonly attributes?: readonly string[];
   readonly handlerMs?: number | undefined;
+  /** What a warning tells the user to add so that the group keeps its order. The default is AdminClient's option. */
+  readonly orderOption?: string;
 }
 
 export interface GroupChange extends Start {
@@ -91,9 +93,8 @@ export function groupChange(start: Start, group: string, desired: DesiredGroup):
 function orderRisks(group: string, before: GroupOrderKind | false, body: Stored, desired: DesiredGroup): string[] {
   if (before === false || desired.order === false) return [];
   if (orderOfGroup(body) === false) {
-    return [
-      `${group} loses its order by ${before}, since its new settings name none. To keep it, add order: '${before}'.`,
-    ];
+    const option = desired.orderOption ?? `order: '${before}'`;
+    return [`${group} loses its order by ${before}, since its new settings name none. To keep it, add ${option}.`];
   }
   const given = attributesOf(body);
   const staysByKey = !given.has(`-${ORDER_ATTRIBUTE}`) && (given.get(`+${ORDER_ATTRIBUTE}`) ?? 'key') === 'key';

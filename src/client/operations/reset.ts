@@ -157,8 +157,8 @@ async function checkMoves(requests: AdminRequests, moves: readonly Move[], { off
 }
 
 /** Returns the moves that were made. */
-export async function applyReset(requests: AdminRequests, plan: ResetPlan): Promise<Move[]> {
-  const done = await resetMasters(requests, plan);
+export async function applyReset(requests: AdminRequests, plan: ResetPlan, isForce = true): Promise<Move[]> {
+  const done = await resetMasters(requests, plan, isForce);
   const offsets = new Map(
     Array.from(done, ([address, rows]) => [address, new Map(rows.map(([one, to]) => [one.queueId, to]))]),
   );

@@ -22,14 +22,19 @@ sh bin/mqadmin clusterList -n 127.0.0.1:9876
 /** The page as it should be. */
 export function renderPage(): string {
   const all = [...ALL_COMMANDS].sort((a, b) => (a.name.toLowerCase() < b.name.toLowerCase() ? -1 : 1));
-  const rows = all.map(({ name, note }) => `| \`${name}\` | ${note} |`);
+  const rows = all.filter(({ note }) => note !== '').map(({ name, note }) => `| \`${name}\` | ${note} |`);
+  const plain = all.filter(({ note }) => note === '').map(({ name }) => `\`${name}\``);
   return `${HEAD}All ${all.length} sub-commands work. \`npm run test:interop -- mqadmin\` runs them against a Java cluster and against Gantry, and compares what they print. The two for containers are run against Gantry alone, by \`npm run test:interop -- --long container\`.
+
+Gantry's stand-in for RocketMQ's image has no Java, and [a smaller \`mqadmin\` of its own](rocketmq-image.md#mqadmin).
 
 ## Sub-commands
 
 | Sub-command | What to know |
 |---|---|
 ${rows.join('\n')}
+
+These work as with RocketMQ: ${plain.join(', ')}.
 `;
 }
 
