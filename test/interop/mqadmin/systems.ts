@@ -106,6 +106,12 @@ export class Runner {
     return pair;
   }
 
+  /** Runs one command, and returns its standard output and standard error apart. */
+  async one(words: string[], until?: string): Promise<{ stdout: string; stderr: string }> {
+    const [stdout] = await this.#outputs([{ words, until, apart: true }]);
+    return { stdout: stdout!, stderr: String(this.#child.rows.at(-1)!['errors']) };
+  }
+
   /** What mqadmin prints without a command: the list of them. */
   async help(): Promise<string> {
     return (await this.#outputs([{ words: [] }]))[0]!;
@@ -115,7 +121,9 @@ export class Runner {
     await this.#child.close();
   }
 
-  async #outputs(requests: ReadonlyArray<{ words: string[]; until?: string | undefined }>): Promise<string[]> {
+  async #outputs(
+    requests: ReadonlyArray<{ words: string[]; until?: string | undefined; apart?: boolean }>,
+  ): Promise<string[]> {
     const from = this.#asked;
     this.#asked += requests.length;
     for (const request of requests) this.#child.write(JSON.stringify(request));
@@ -126,7 +134,7 @@ export class Runner {
   }
 }
 
-function fillIn(text: string, values: Values): string {
+export function fillIn(text: string, values: Values): string {
   return text.replace(/\{(\w+)\}/g, (all, name: string) => values[name] ?? all);
 }
 

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { ALL_COMMANDS, BEFORE, COMMANDS, CONTROLLED, type Command, FRESH } from '../mqadmin/commands.ts';
 import { difference, type Pair } from '../mqadmin/compare.ts';
+import { EXACT_SCENARIOS } from '../mqadmin/exact.ts';
 import { Cluster, Runner } from '../mqadmin/systems.ts';
 import { call } from '../probe.ts';
 import { startController } from '../replicas.ts';
@@ -110,5 +111,6 @@ export const mqadmin: Suite = {
         if (faults.length > 0) throw new InteropError(faults.join('\n\n'));
       },
     },
+    ...EXACT_SCENARIOS,
   ],
 };

@@ -14,6 +14,7 @@ import org.apache.rocketmq.tools.command.MQAdminStartup;
 /**
  * Runs commands of mqadmin in one process, one after the other. Each line of standard input is an object with the command's {@code words};
  * the row in answer has all that it printed. A command that never ends is interrupted once its output matches {@code until}.
+ * With {@code apart}, standard error is not in the row's {@code output} but in its {@code errors}.
  */
 final class Mqadmin extends MQAdminStartup {
     private static final long LIMIT_MS = 60_000;
@@ -29,18 +30,20 @@ final class Mqadmin extends MQAdminStartup {
             JSONObject request = JSON.parseObject(line);
             String until = request.getString("until");
             long began = System.nanoTime();
-            String output = run(request.getList("words", String.class).toArray(new String[0]), until == null ? null : Pattern.compile(until));
-            Out.line(Out.row("output", output, "ms", (System.nanoTime() - began) / 1_000_000));
+            ByteArrayOutputStream errors = new ByteArrayOutputStream();
+            String[] words = request.getList("words", String.class).toArray(new String[0]);
+            String output = run(words, until == null ? null : Pattern.compile(until), request.getBooleanValue("apart") ? errors : null);
+            Out.line(Out.row("output", output, "errors", errors.toString(StandardCharsets.UTF_8), "ms", (System.nanoTime() - began) / 1_000_000));
         }
     }
 
-    private static String run(String[] words, Pattern until) throws InterruptedException {
+    private static String run(String[] words, Pattern until, ByteArrayOutputStream apart) throws InterruptedException {
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         PrintStream stream = new PrintStream(bytes, true, StandardCharsets.UTF_8);
         PrintStream console = System.out;
         PrintStream errors = System.err;
         System.setOut(stream);
-        System.setErr(stream);
+        System.setErr(apart == null ? stream : new PrintStream(apart, true, StandardCharsets.UTF_8));
         // Some commands keep the client that they closed at their last run.
         SUB_COMMANDS.clear();
         Thread thread = new Thread(() -> MQAdminStartup.main(words), "mqadmin");
