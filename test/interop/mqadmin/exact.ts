@@ -124,7 +124,7 @@ async function withOneBroker(env: Env): Promise<void> {
     'consumerProgress',
     `${reset} -s 9223372036854775807 ${ALL}`,
     `${reset} -s 1700000000`,
-    `${reset} -s -1 --cplus`,
+    `${reset} -s -1`,
     `${reset} -s 0 ${one} -q 1 -o 3`,
     `${reset} -s now ${one} -q 1`,
   );

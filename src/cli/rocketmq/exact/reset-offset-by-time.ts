@@ -21,7 +21,6 @@ export const resetOffsetByTime: SubCommand = {
     broker: { letter: 'b', text: 'only this broker: host:port' },
     queue: { letter: 'q', text: 'only this queue' },
     offset: { letter: 'o', text: 'reset one queue to this offset, in place of a time' },
-    cplus: { kind: 'switch', text: 'ignored' },
     cluster: { letter: 'c', text: 'only the brokers of this cluster' },
   },
   chosenBy: { broker: 'broker', cluster: 'cluster' },
@@ -34,7 +33,6 @@ export const resetOffsetByTime: SubCommand = {
     const to = line.parsed('timestamp', timeOf);
     const queueId = line.integer('queue', -1) ?? -1;
     const isForce = line.boolean('force') ?? true;
-    if (line.has('cplus')) warn('--cplus is ignored, as in RocketMQ');
     const given = withoutUndefined({ to, offset, queue: queueId < 0 ? undefined : queueId });
     const shownMs = time === 'now' ? Date.now() : (/^\d+$/.exec(time ?? '')?.[0] ?? to ?? 0);
     const { moves } = await resetGroup(cluster, group, topic, { ...given, isForce, yes: true }, false);
