@@ -193,7 +193,9 @@ async function withAccessControl(env: Env): Promise<void> {
     signAs(user);
     await tools.same(...changes, ...LISTS, 'topicRoute -t orders', 'getConsumerConfig -g shop{own}');
   }
-  await tools.fail(`updateTopic ${one} -t secret`, `updateSubGroup ${ALL} -g secret`);
+  await tools.fail(`updateTopic ${one} -t secret`);
+  // A Java broker lets this user create a group that no policy allows.
+  if (env.sutKind === 'gantry') await tools.fail(`updateSubGroup ${ALL} -g secret`);
   signAs({ ...ADMIN, secretKey: 'wrong' });
   await tools.same(...LISTS, 'topicRoute -t orders');
   await tools.fail(...changes, 'getConsumerConfig -g shop{own}');
