@@ -191,6 +191,8 @@ const RULES: Readonly<Record<RequestName, Rule>> = {
   GANTRY_SET_HANDLER_TIME: group(UPDATE, 'group'),
   GANTRY_SILENCE_GROUP: group(UPDATE, 'group'),
   GANTRY_DEAD_LETTER_MESSAGE: groupAndTopic(UPDATE, 'group'),
+  GANTRY_CHANGE_JOBS: group(UPDATE, 'group'),
+  GANTRY_LIST_JOBS: group(['Get', 'Update'], 'group'),
   GANTRY_PREVIEW_RESET: groupAndTopic(['Get', 'Update'], 'group'),
   GANTRY_GET_REPLAY_TARGET: group(SUB_OR_GET, 'group'),
   GANTRY_REPLAY_DEAD_LETTER: group(['Sub'], 'group'),

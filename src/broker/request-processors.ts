@@ -36,6 +36,7 @@ import { registerSubscriptionAdmin } from './operate/admin/subscription-admin.ts
 import { registerTimerAdmin } from './operate/admin/timer-admin.ts';
 import { registerTopicAdmin } from './operate/admin/topic-admin.ts';
 import { registerDrain } from './operate/drain/drain-requests.ts';
+import { registerJobs } from './operate/jobs/job-requests.ts';
 import { registerOneMessage } from './operate/one-message/one-message-requests.ts';
 import { registerTraceMessage } from './operate/trace/trace-message.ts';
 import { registerRecallMessage } from './produce/send/recall-message.ts';
@@ -123,6 +124,7 @@ export function registerProcessors(
   registerEventRequests(registry, context);
   registerSubscriptionRequests(registry, context);
   registerOneMessage(registry, context);
+  registerJobs(registry, context);
   registerPeekMessage(registry, context);
   registerTopicAdmin(registry, context);
   registerStaticTopicAdmin(registry, context);

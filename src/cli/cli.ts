@@ -23,6 +23,7 @@ import { addFind } from './commands/find.ts';
 import { type Ends, isShownAlias } from './commands/frame.ts';
 import { addGroups } from './commands/groups.ts';
 import { addHelp } from './commands/help.ts';
+import { addJobs } from './commands/jobs.ts';
 import { addLag } from './commands/lag.ts';
 import { addMaintain } from './commands/maintain.ts';
 import { addMigrate } from './commands/migrate.ts';
@@ -59,6 +60,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
     addLag,
     addFind,
     addReset,
+    addJobs,
     addDeadLetters,
     addConfig,
   ],

@@ -49,6 +49,7 @@ export type { MessageQueue } from '../client/message/queues.ts';
 export type { StandardSchema } from '../client/message/schema.ts';
 export { MessageSelector } from '../client/message/subscription.ts';
 export type { Boundary } from '../client/offsets/initial-offset.ts';
+export type { JobActionOptions, JobListOptions } from '../client/operations/jobs.ts';
 export { deadLetterCopy } from '../client/operations/replay.ts';
 export type { TraceOptions } from '../client/producer/message-trace.ts';
 export {
@@ -83,4 +84,13 @@ export type {
   QuotaChange,
   QuotaLimits,
 } from '../protocol/index.ts';
+export type {
+  JobChange,
+  JobCounts,
+  JobErrorCount,
+  JobInfo,
+  JobList,
+  JobSelection,
+  JobsLeft,
+} from '../protocol/jobs.ts';
 export type { BrokerData, ClusterInfo, QueueData, TopicRoute } from '../remoting/index.ts';

@@ -15,5 +15,22 @@ export interface QueueReset {
   readonly skipped: number;
   /** The messages that it has finished, and would get again. */
   readonly repeated: number;
+  /** The messages of the queue from `to` on. Retries are not among them. */
   readonly lagAfter: number;
+  /** A broker tells this with its first queue. RocketMQ and earlier versions don't. */
+  readonly retries?: StayingRetries | undefined;
+}
+
+/** The retries of a topic that a reset leaves in place on one broker. */
+export interface StayingRetries {
+  readonly count: number;
+  /** The reset delivers the messages of this many again, and perhaps those of some more. */
+  readonly twice: number;
+  readonly perhapsTwice: number;
+  /** It is false while the broker still counts them. */
+  readonly isKnown: boolean;
+  /** The retries of a group that pulls are those of all its topics. */
+  readonly isPulled: boolean;
+  /** The retry topics of pops that have retries for the next consumer. */
+  readonly retryTopics: readonly string[];
 }

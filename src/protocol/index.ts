@@ -1,6 +1,7 @@
 export type * from './drain.ts';
 export * from './group-offsets.ts';
 export * from './group-order.ts';
+export * from './jobs.ts';
 export type * from './message-trace.ts';
 export { type LogExtent, type LogStart, lacksOldLog, logExtentOf, losesOldLog } from './missing-log.ts';
 export * from './names.ts';

@@ -90,6 +90,8 @@ export interface GroupFate {
   filter?: string | undefined;
   /** What the group's handler threw at the last failed delivery, if its client has told the broker. */
   lastError?: string | undefined;
+  /** Who has dropped the job with `gantry jobs drop`. Its state is then `skipped-by-reset`, and `atMs` says when. */
+  droppedBy?: string | undefined;
   /** The command that sends the group's dead letters again. */
   replay?: string | undefined;
   /** Why the state is `unknown`, or why a `waiting` message is not delivered. */

@@ -196,6 +196,8 @@ const REQUESTS: Readonly<Record<RequestName, RequestRow>> = {
   CLEAN_UNUSED_TOPIC: change('progress', EVERY_MEMBER),
 
   // Actions that change no primary state, or only store a message
+  GANTRY_CHANGE_JOBS: { ...change('progress', OWN_EVENT), role: 'master', hasLongAnswer: true },
+  GANTRY_LIST_JOBS: { ...LONG_QUERY, role: 'master' },
   GANTRY_REPLAY_DEAD_LETTER: { ...ACTION, role: 'master' },
   CONSUME_MESSAGE_DIRECTLY: { ...ACTION, proxy: 'to-client' },
   CLEAN_EXPIRED_CONSUMEQUEUE: ACTION,

@@ -4,6 +4,13 @@ import { type Broker, brokerQuotas, traceOnBroker } from '../broker/index.ts';
 import {
   type Accepted,
   type ContentWithBody,
+  changeJobs,
+  checkJobAction,
+  checkJobList,
+  type JobActionOptions,
+  type JobListOptions,
+  type JobScope,
+  listJobs,
   type Message,
   type MessageContent,
   type ReceivedMessage,
@@ -23,10 +30,11 @@ import {
   type Waiter,
   type Warn,
 } from '../common/index.ts';
-import type { ClusterQuota, MessageTrace, QuotaChange } from '../protocol/index.ts';
+import type { ClusterQuota, JobAction, JobChange, JobList, MessageTrace, QuotaChange } from '../protocol/index.ts';
 import { mergeQuotas } from '../protocol/quotas/index.ts';
 import { changeQuota } from './change-quota.ts';
 import { toMs } from './duration.ts';
+import { requestsTo } from './loopback-requests.ts';
 import { dispatched, messagesOfTopic, owedOf, type Rest, restsOf, waitingRetries } from './progress.ts';
 import type { Publisher } from './publisher.ts';
 import type { MovableClock } from './test-clock.ts';
@@ -174,6 +182,44 @@ export abstract class TestHelpers {
       // The request that has ended the sleep must be handled before the next look.
       await nextTurn(systemClock);
     }
+  }
+
+  // --- Jobs
+
+  /**
+   * Returns one page of the jobs of a group that pops, as `AdminClient.listJobs` does.
+   * @example const { waiting, jobs } = await broker.listJobs('mailer');
+   */
+  async listJobs(group: string, options: JobListOptions = {}): Promise<JobList> {
+    const checked = checkJobList(group, options);
+    return listJobs(await this.#jobScope(group), checked);
+  }
+
+  /** Makes waiting jobs run now, as `AdminClient.retryJobs` does. Unlike `advance`, it makes nothing else due. */
+  retryJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
+    return this.#changeJobs(group, 'retry', options);
+  }
+
+  /** Gives waiting jobs up, as `AdminClient.dropJobs` does. */
+  dropJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
+    return this.#changeJobs(group, 'drop', options);
+  }
+
+  /** Moves waiting jobs to the dead letters, as `AdminClient.deadLetterJobs` does. */
+  deadLetterJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
+    return this.#changeJobs(group, 'dead-letter', options);
+  }
+
+  async #changeJobs(group: string, action: JobAction, options: JobActionOptions): Promise<JobChange> {
+    const checked = checkJobAction(group, options);
+    const change = await changeJobs(await this.#jobScope(group), action, checked);
+    await this.#dispatchedMasters(WAIT_MS);
+    return change;
+  }
+
+  async #jobScope(group: string): Promise<JobScope> {
+    const masters = await this.#dispatchedMasters(WAIT_MS);
+    return { requests: requestsTo(masters), masters: masters.map(({ address }) => address), group };
   }
 
   // --- Quotas

@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
-import type { Move } from '../../client/index.ts';
+import type { Move, ResetPlan } from '../../client/index.ts';
 import { countOf, countText, timeText } from '../../common/index.ts';
-import { CommandFailure, print, printJson, table, usage } from '../../server/terminal/index.ts';
+import { CommandFailure, print, printJson, safeText, table, usage } from '../../server/terminal/index.ts';
 import { quietLogger, warn } from '../client-side.ts';
 import {
   type Cluster,
@@ -20,6 +20,7 @@ interface ResetOptions {
   queue?: number;
   offset?: number;
   yes?: boolean;
+  dropRetries?: boolean;
   /** mqadmin's `-f`. */
   isForce?: boolean;
 }
@@ -33,17 +34,27 @@ const PLACES = new Map([
   ['-1', QUEUE_END],
 ]);
 
+interface ResetOutcome {
+  readonly moves: readonly Move[];
+  readonly warnings: string[];
+  /** With `dropRetries`, the number of retries that were dropped, or would be. */
+  readonly dropped?: number | undefined;
+  /** The sentences about the retries that stay. */
+  readonly remarks: string[];
+}
+
 export function addReset(program: Command): void {
   clusterCommand(program, 'reset <group> <topic>', 'Reset a group to another time. Without --yes it is a preview.', {
     examples: [
       'gantry reset billing orders --to 2h',
-      'gantry reset billing orders --to end --yes',
+      'gantry reset billing orders --to end --drop-retries --yes',
       'gantry reset billing orders -b broker-a --queue 3 --offset 1200 --yes',
     ],
   })
     .option('--to <time>', 'start, end, a time ago like 30m, or 2026-01-31T08:15:00Z', resetTime)
     .option('--queue <id>', 'only this queue', zeroOrMore)
     .option('--offset <offset>', 'reset one queue to this offset, in place of a time', zeroOrMore)
+    .option('--drop-retries', 'also drop the retries of the topic, which would otherwise still run')
     .addOption(yesOption())
     .addOption(new Option('--is-force <boolean>').argParser(trueOrFalse).hideHelp())
     .action(onCluster(reset));
@@ -63,7 +74,7 @@ export async function resetGroup(
   topic: string,
   options: ResetOptions,
   hasTable = true,
-): Promise<{ moves: readonly Move[]; warnings: string[] }> {
+): Promise<ResetOutcome> {
   if ((options.to ?? options.offset) === undefined) usage('--to or --offset is needed; see --help');
   if ((options.to ?? 0) > Date.now()) {
     quietLogger.warn(`${timeText(options.to)} is in the future, so the reset skips every message that waits now`);
@@ -86,14 +97,34 @@ export async function resetGroup(
   if (options.isForce === false) {
     warn('as in RocketMQ, -f false keeps a group from skipping messages only with useServerSideResetOffset=false');
   }
-  return { moves: options.yes ? await applyReset(cluster, plan, options.isForce) : plan.moves, warnings };
+  const retries = await handleRetries(cluster, plan, options);
+  if (!hasTable) for (const remark of retries.remarks) warn(remark);
+  return { moves: options.yes ? await applyReset(cluster, plan, options.isForce) : plan.moves, warnings, ...retries };
+}
+
+async function handleRetries(
+  cluster: Cluster,
+  plan: ResetPlan,
+  options: ResetOptions,
+): Promise<Pick<ResetOutcome, 'dropped' | 'remarks'>> {
+  const { dropRetries, expectDroppable, retriesText, retryTotals } = await loadOperations();
+  const totals = retryTotals(plan.moves);
+  if (!options.dropRetries) return { remarks: [retriesText(totals, '"gantry reset --drop-retries"') ?? []].flat() };
+  expectDroppable(plan);
+  if (options.yes) return await dropRetries(cluster, plan);
+  return { dropped: totals!.count, remarks: [] };
 }
 
 async function reset(cluster: Cluster, group: string, topic: string, options: ResetOptions): Promise<void> {
-  const { resetTotals } = await loadOperations();
-  const { moves, warnings } = await resetGroup(cluster, group, topic, options);
+  const { resetTotals, retryTotals } = await loadOperations();
+  const { dropped, moves, remarks, warnings } = await resetGroup(cluster, group, topic, options);
   const { repeated, skipped } = resetTotals(moves);
-  if (cluster.options.json) return printJson({ written: options.yes === true, skipped, repeated, queues: moves });
+  if (cluster.options.json) {
+    for (const remark of remarks) warn(remark);
+    const retries = retryTotals(moves);
+    const queues = moves.map(({ retries, ...move }) => move);
+    return printJson({ written: options.yes === true, skipped, repeated, queues, retries, dropped });
+  }
   print(
     table(moves, [
       { title: 'BROKER', text: (move) => move.brokerName },
@@ -105,6 +136,8 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   );
   const time = (options.to ?? 0) > 0 ? ` to ${timeText(options.to)}` : '';
   print(`\nThe reset${time} skips ${countOf(skipped, 'message')} and delivers ${countText(repeated)} again.`);
+  if (dropped !== undefined) print(`It drops ${dropped === 1 ? '1 retry' : `${countText(dropped)} retries`}.`);
+  for (const remark of remarks) print(safeText(remark));
   const done = warnings.length > 0 ? 'Done. The warning names the exceptions.' : 'Done.';
   print(options.yes ? done : 'Nothing was changed. Add --yes to do it.');
 }

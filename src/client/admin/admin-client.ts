@@ -14,6 +14,9 @@ import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage
 import {
   type BrokerQuotas,
   type ClusterQuota,
+  type JobAction,
+  type JobChange,
+  type JobList,
   type MessageTrace,
   type QuotaChange,
   retryTopic,
@@ -33,7 +36,7 @@ import {
 } from '../../remoting/index.ts';
 import { CLOSABLE_RULES, Closable, checkOptions } from '../connection/closable.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
-import { jsonField } from '../message/queue-json.ts';
+import { jsonField, jsonNumber } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { checkGroup, checkTopic, NAME, QUEUE, TRUTHY } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
@@ -41,9 +44,11 @@ import { AdminRequests, type Request, topicFields } from '../operations/admin-re
 import { broadcastRisks } from '../operations/broadcast-reset.ts';
 import { onEvery, viewOf } from '../operations/cluster-access.ts';
 import { applyGroup, deleteGroup, planGroup } from '../operations/group.ts';
-import { clusterInfoOf, NO_ROUTES, scopeOf } from '../operations/masters.ts';
+import { changeJobs, type JobActionOptions, type JobListOptions, type JobScope, listJobs } from '../operations/jobs.ts';
+import { clusterInfoOf, NO_ROUTES, scopeOf, withoutMaster } from '../operations/masters.ts';
 import { deleteQuota, reviewQuota, saveQuota } from '../operations/quota.ts';
 import { planReset, previewReset, resetMasters, saveOffset } from '../operations/reset.ts';
+import { dropRetries, retriesText, retryTotals } from '../operations/reset-retries.ts';
 import { applyTopic, planTopic } from '../operations/topic.ts';
 import { applyTopicDeletion, planTopicDeletion } from '../operations/topic-deletion.ts';
 import {
@@ -65,6 +70,7 @@ import {
   type QueueStats,
 } from './admin-types.ts';
 import { BrokerFinder } from './broker-finder.ts';
+import { checkJobAction, checkJobList } from './job-options.ts';
 import { traceInCluster } from './message-trace.ts';
 
 /** Java's Long.MAX_VALUE, which mqadmin sends too. */
@@ -270,21 +276,72 @@ export class AdminClient extends Closable {
   }
 
   /**
-   * Returns how far a group is behind in each queue, for one topic or for all that it has consumed.
+   * Returns how far a group is behind in each queue, for one topic or for all that it has consumed. `lag` is the figure
+   * of `gantry lag`, which includes the jobs that run or wait for a retry.
    * @throws as `topicQueues`
    */
   async consumerProgress(group: string, topic?: string): Promise<ConsumerProgress> {
     checkArgument('group', group, is.text);
     const queues: ConsumerProgress['queues'] = [];
     let consumeTps = 0;
+    let lag = 0;
     for (const address of await this.#finder.serving(topic ?? retryTopic(group))) {
-      const header = { consumerGroup: group, topic };
+      const header = { consumerGroup: group, topic, gantryLag: true };
       const response = await this.#broker(`the progress of ${group}`, address, 'GET_CONSUME_STATS', header);
-      const progress = parseConsumerProgress(json(response));
+      const answer = json(response);
+      const progress = parseConsumerProgress(answer);
+      lag += jsonNumber(jsonField(answer, 'gantryLag'), Number.NaN);
       queues.push(...progress.queues);
       consumeTps += progress.consumeTps;
     }
-    return { queues, consumeTps, diffTotal: queues.reduce((sum, queue) => sum + queue.diff, 0) };
+    const diffTotal = queues.reduce((sum, queue) => sum + queue.diff, 0);
+    return { queues, consumeTps, diffTotal, ...(!Number.isNaN(lag) && { lag }) };
+  }
+
+  /**
+   * Returns one page of the jobs of a group that pops: the messages that run or wait for a retry. Only Gantry's brokers
+   * can tell.
+   * @example const { waiting, errors, jobs } = await admin.listJobs('mailer', { error: 'ECONNREFUSED' });
+   * @throws GantryError CONFIG_VALUE (an unknown or empty field), RESPONSE (no such group, or it only pulls), NO_ROUTE
+   * (a master is missing); BrokerError (it is still counting its jobs); as `clusterInfo`
+   */
+  async listJobs(group: string, options: JobListOptions = {}): Promise<JobList> {
+    const checked = checkJobList(group, options);
+    return listJobs(await this.#jobScope(group), checked);
+  }
+
+  /**
+   * Makes waiting jobs run now. Each keeps its attempts, and does not come again at its old time. Running jobs are left
+   * alone, and `left` in the result names any others that stay.
+   * @example await admin.retryJobs('mailer', { error: 'ECONNREFUSED' });
+   * @throws as `listJobs`
+   */
+  retryJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
+    return this.#changeJobs(group, 'retry', options);
+  }
+
+  /** Gives waiting jobs up, without a dead letter. Otherwise it works like `retryJobs`. @throws as `listJobs` */
+  dropJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
+    return this.#changeJobs(group, 'drop', options);
+  }
+
+  /** Moves waiting jobs to the group's dead letters. Otherwise it works like `retryJobs`. @throws as `listJobs` */
+  deadLetterJobs(group: string, options: JobActionOptions = {}): Promise<JobChange> {
+    return this.#changeJobs(group, 'dead-letter', options);
+  }
+
+  async #changeJobs(group: string, action: JobAction, options: JobActionOptions): Promise<JobChange> {
+    const checked = checkJobAction(group, options);
+    return changeJobs(await this.#jobScope(group), action, checked);
+  }
+
+  /** A group whose master is being elected may have jobs. One that is down may have been retired, and gives a warning. */
+  async #jobScope(group: string): Promise<JobScope> {
+    const { masters } = await this.#finder.scope({});
+    const [leaderless] = withoutMaster({ ...NO_ROUTES, brokers: (await this.#view.routes()).brokers });
+    if (leaderless !== undefined)
+      throw new GantryError('NO_ROUTE', `${leaderless} has no master now, and may have jobs`);
+    return { requests: this.#requests, masters: masters.map(({ address }) => address), group };
   }
 
   /**
@@ -307,6 +364,8 @@ export class AdminClient extends Closable {
    *
    * With `force` false, offsets only move back, but only on brokers with `useServerSideResetOffset=false`. As in
    * RocketMQ, the default server-side reset ignores `force`, and may skip messages. A dry run ignores it too.
+   *
+   * Retries stay and will still run, which is logged. With `dropsRetries`, those of a group that pops are dropped first.
    * @throws as `topicQueues`
    */
   async resetOffset(
@@ -315,6 +374,7 @@ export class AdminClient extends Closable {
     timestamp: number,
     force = true,
     dryRun = false,
+    dropsRetries = false,
   ): Promise<Array<[MessageQueue, number]>> {
     checkArgument('group', group, is.text);
     const spec = { group, topic, to: checkArgument('timestamp', timestamp, is.number(), this.client.warn) };
@@ -333,6 +393,8 @@ export class AdminClient extends Closable {
     }
     const plan = await planReset(this.#requests, masters, spec, { isLenient: true });
     this.#warnOf([...plan.risks, ...broadcastRisks(plan)]);
+    if (dropsRetries === true) this.#warnOf((await dropRetries(this.#requests, plan)).remarks);
+    else this.#warnOf([retriesText(retryTotals(plan.moves), 'The argument dropsRetries') ?? []].flat());
     return [...(await resetMasters(this.#requests, plan, isForce)).values()].flat();
   }
 

@@ -38,8 +38,16 @@ export interface ConsumerProgress {
   queues: QueueProgress[];
   /** The messages consumed per second, as the brokers report it. */
   consumeTps: number;
-  /** The number of messages that the group has yet to consume, in all queues together. */
+  /**
+   * As in RocketMQ, the sum of the differences between offsets. A pop moves the offset, so this leaves out the jobs that
+   * run or wait for a retry.
+   */
   diffTotal: number;
+  /**
+   * The number of messages that the group has yet to finish, as `gantry lag` counts them. With a topic, it includes all
+   * retries of a group that pulls. It is missing while a broker still counts, and if one runs RocketMQ or an older Gantry.
+   */
+  lag?: number | undefined;
 }
 
 /** Lists the members of a group that are online, and what they subscribe to. */

@@ -64,7 +64,8 @@ function joined(findings: MessageFinding[]): MessageFate {
     // The newest copy decides. But if the group was moved back to an earlier copy, that one will be delivered again.
     const { sinceMs, ...fate } = own.findLast(({ state }) => state === 'waiting') ?? own.at(-1)!;
     const wasDeadLetter = events.some(({ group, kind }) => group === name && kind === 'dead-letter');
-    const text = withReason(groupText(fate, wasDeadLetter), fate.reason);
+    const dropped = fate.droppedBy && `dropped by ${fate.droppedBy} at ${timeText(fate.atMs)}`;
+    const text = dropped || withReason(groupText(fate, wasDeadLetter), fate.reason);
     return { ...fate, text: fate.lastError === undefined ? text : `${text} (last error: ${fate.lastError})` };
   });
   return { ...best, text: withReason(messageText(best), best.reason), events, groups };

@@ -223,7 +223,7 @@ export async function saveOffset(
 }
 
 /** Makes the change on one master, and returns the new offsets. */
-async function resetAt(
+export async function resetAt(
   requests: AdminRequests,
   address: string,
   spec: ResetSpec,

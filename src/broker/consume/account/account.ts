@@ -31,8 +31,9 @@ import type { JobKeeper } from '../unordered/job-keeper.ts';
 import type { LateResults } from '../unordered/late-results.ts';
 import { type AdoptionDependencies, adoptIfUnknown } from './adoption.ts';
 import { Handouts } from './handouts.ts';
+import { type InterventionDependencies, Interventions, orderedReceipt } from './interventions.ts';
 
-export interface AccountDependencies extends AdoptionDependencies {
+export interface AccountDependencies extends AdoptionDependencies, InterventionDependencies {
   readonly failing: FailingGroups;
   readonly jobs: JobKeeper;
   readonly late: LateResults;
@@ -66,11 +67,14 @@ export interface Outstanding {
 export class Account {
   /** What a pop asks and reports while it visits a queue. */
   readonly handouts: Handouts;
+  /** What an operator asks and changes. */
+  readonly interventions: Interventions;
   readonly #deps: AccountDependencies;
 
   constructor(deps: AccountDependencies) {
     this.#deps = deps;
     this.handouts = new Handouts(deps);
+    this.interventions = new Interventions(deps);
   }
 
   /** Whether a receipt can be settled now. Otherwise the caller must go through `whenReady`. */
@@ -147,13 +151,32 @@ export class Account {
   }
 
   /** Ends an ordered message on the broker's own behalf. Resolves to false if it is no longer delivered and unfinished. */
-  finish(queue: GroupQueue, offset: number): Promise<boolean> {
+  finish(queue: GroupQueue, offset: number, isMeant?: (head: Unfinished) => boolean): Promise<boolean> {
+    return this.#withHead(queue, offset, (head, receipt) => {
+      return (isMeant?.(head) ?? true) && this.#keeperOf(receipt).acknowledge(receipt, [offset]) === undefined;
+    });
+  }
+
+  /** Makes an ordered message due now. It keeps its attempts and its error. Resolves as `finish` does. */
+  hasten(queue: GroupQueue, offset: number, isMeant: (head: Unfinished) => boolean): Promise<boolean> {
+    return this.#withHead(queue, offset, (head, receipt) => {
+      if (!isMeant(head)) return false;
+      const reason = { kind: 'failure', lastError: head.lastError } as const;
+      const changed = this.changeInOrder({ ...receipt, offset, reason, invisibleTimeMs: 0, isLease: false });
+      return typeof changed !== 'string' && changed.outcome !== 'stale';
+    });
+  }
+
+  /** Calls `act` with an ordered message that has been delivered, when no pop is reading its queue. */
+  #withHead(queue: GroupQueue, offset: number, act: (head: Unfinished, receipt: Receipt) => boolean): Promise<boolean> {
     const lock = this.#lockOf(queue);
-    if (lock?.isLocked) return new Promise((resolve) => lock.whenFree(() => resolve(this.finish(queue, offset))));
-    const { popTime = 0 } = this.of(queue)?.unfinished.find((message) => message.offset === offset) ?? {};
-    const handle = { popTime, invisibleTimeMs: 0, reviveQueueId: POP_ORDER_REVIVE_QUEUE, startOffset: offset };
-    const receipt = { group: queue.group, topic: queue.topic, queueId: queue.queueId, handle };
-    return Promise.resolve(popTime > 0 && this.#keeperOf(receipt).acknowledge(receipt, [offset]) === undefined);
+    if (lock?.isLocked)
+      return new Promise((resolve) => lock.whenFree(() => resolve(this.#withHead(queue, offset, act))));
+    const keys = this.#deps.keys.current(queue);
+    const head = keys?.deliveredAt(offset) ?? this.of(queue)?.unfinished.find((message) => message.offset === offset);
+    return Promise.resolve(
+      head !== undefined && head.popTime > 0 && act(head, orderedReceipt(queue, offset, head.popTime)),
+    );
   }
 
   /** Returns undefined if nothing is known about pops of the queue. */

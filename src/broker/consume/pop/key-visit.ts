@@ -25,7 +25,7 @@ import { keylessName } from '../popped/keeper.ts';
 import { countToTake, MessageState } from '../popped/open-message.ts';
 import { retryTopicsToRead } from '../popped/retry-topics.ts';
 import { appendRecords, raiseAttempts, recodeRetries } from './answer-records.ts';
-import { KeyReader, SCAN_MESSAGES, type KeySteps } from './key-reader.ts';
+import { KeyReader, type KeySteps, SCAN_MESSAGES } from './key-reader.ts';
 import type { Pop } from './pop.ts';
 import type { VisitContext, VisitDependencies } from './visit-dependencies.ts';
 import { reportVisitFailure } from './visit-dependencies.ts';
@@ -273,7 +273,8 @@ export class KeyVisit {
     const { body, bodyBytes, popTime } = this.#pop;
     const [copy] = decodeMessages(body.subarray(bodyBytes, bodyBytes + this.#result.totalBytes));
     const dueMs = Number(copy?.properties.get(DUE_PROPERTY));
-    if (!(dueMs > popTime)) return false;
+    // It is hidden only once, since an operator may have hastened it.
+    if (!(dueMs > popTime) || key.popTime > 0) return false;
     key.queue.deliver(key, { popTime, invisibleTimeMs: 0, isLease: false });
     key.queue.change(key, { kind: 'failure', lastError: copy!.properties.get(PropertyName.LAST_ERROR) }, dueMs);
     key.attempts--;

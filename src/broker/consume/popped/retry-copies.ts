@@ -46,10 +46,13 @@ export async function retryCopyOf(
   return copy;
 }
 
-/**
- * Returns the retries of a popped record that has had `attempts` further deliveries. A batch that is stored as one record
- * is split, because a retry topic takes no batches.
- */
+/** Splits a batch that is stored as one record, because retry and dead-letter topics take no batches. */
+export function membersOf(record: StoredMessage): StoredMessage[] {
+  const isBatch = isInnerBatch(record) && (record.sysFlag & SysFlag.COMPRESSED) === 0;
+  return isBatch ? innerMessages(record, record.body) : [record];
+}
+
+/** Returns the retries of a popped record that has had `attempts` further deliveries. */
 export async function popRetriesOf(
   deps: CopyDependencies,
   group: string,
@@ -58,8 +61,7 @@ export async function popRetriesOf(
   lastError: string | undefined,
 ): Promise<InternalMessage[]> {
   const copies: InternalMessage[] = [];
-  const isBatch = isInnerBatch(record) && (record.sysFlag & SysFlag.COMPRESSED) === 0;
-  for (const message of isBatch ? innerMessages(record, record.body) : [record]) {
+  for (const message of membersOf(record)) {
     const copy = await retryCopyOf(deps, message, group, normalTopicOf(record.topic, group), 'pop');
     copy.reconsumeTimes += attempts;
     if (lastError !== undefined) setLastError(copy.properties, lastError);

@@ -45,7 +45,7 @@ export function appendDelayed(
   delayMs: number,
 ): CopyEntry[] | undefined {
   const { clock, store, storeHost } = deps;
-  if (copies.some((copy) => delayRetry(deps, copy, delayMs) < delayMs)) return undefined;
+  if (copies.some((copy) => delayRetry(deps, copy, delayMs, true) < delayMs)) return undefined;
   return copies.flatMap((copy) => {
     const { queueOffset, reason, status } = putInternal(store, copy, storeHost, () => {});
     if (status !== PutMessageStatus.PUT_OK) throw new Error(`${copy.topic}: ${reason}`);

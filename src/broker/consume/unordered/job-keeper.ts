@@ -308,9 +308,10 @@ export class JobKeeper implements Keeper<Taken> {
     return { outcome: 'changed', popTime, invisibleTimeMs, ...durability };
   }
 
-  /** Ends a job for which the last record of the log has taken over. */
-  endByRecord(receipt: Receipt, offset: number): Durability {
-    return this.#replace(receipt, this.#find(receipt), offset, undefined, this.#deps.store.watermarks.wrote);
+  /** Ends a job for which the last record of the log has taken over. `onRefusal` learns if its old record stays. */
+  endByRecord(receipt: Receipt, offset: number, onRefusal?: (reason: string) => void): Durability {
+    const { wrote } = this.#deps.store.watermarks;
+    return this.#replace(receipt, this.#find(receipt), offset, undefined, wrote, onRefusal);
   }
 
   /**
@@ -323,13 +324,16 @@ export class JobKeeper implements Keeper<Taken> {
     offset: number,
     job: Job | undefined,
     logEnd: number,
+    onRefusal?: (reason: string) => void,
   ): Durability {
-    const { buffer, logger, revive } = this.#deps;
+    const { buffer, logger, rebuild, revive } = this.#deps;
     const { handle, queueId, topic } = receipt;
     const isInMemory = buffer.accepts(queue?.jobs.find(offset, handle));
     const acknowledge = (): void => {
       if (this.#storeAck(receipt, [offset], false)) return;
       logger.error(`the old invisible time of ${topic} queue ${queueId} offset ${offset} stays: ${revive.reason}`);
+      onRefusal?.(revive.reason);
+      rebuild.repeat();
     };
     const synced = isInMemory ? undefined : revive.replace(handle, acknowledge, job === undefined);
     const old = this.#end(job === undefined ? Step.COPY : Step.CHANGE, receipt, queue, handle, [offset], logEnd, job);

@@ -30,9 +30,11 @@ export const Step = {
   CHANGE: { from: NONE | BUFFER | RECORD, to: RECORD } as Step,
   /** It is changed or popped again while nothing can be stored. */
   CHANGE_UNSTORED: { from: QUEUE, to: QUEUE } as Step,
-  /** A copy takes over. That is an entry of another table, so this step is taken once in each of the two. */
+  /** Another record takes over. A waiting copy is an entry of another table, where it takes this step too. */
   COPY: { from: NONE | BUFFER | RECORD, to: NONE | COPY } as Step,
   ACKNOWLEDGE: { from: BUFFER | QUEUE | RECORD, to: NONE } as Step,
+  /** An operator has taken its copy out of the timer. */
+  RECALL: { from: COPY, to: NONE } as Step,
   /** Its retry is in the retry topic, or it has been given up and named. */
   EXPIRE: { from: RECORD | COPY, to: NONE } as Step,
   /** Its record is truncated or elsewhere, its topic or group is deleted, or another broker serves the group. */

@@ -129,6 +129,10 @@ export class PopQueues {
     return queues.some((queue) => queue.lastDoneMs >= sinceMs);
   }
 
+  ofGroup(group: string): PopQueue[] {
+    return Array.from(this.#topics.values(), (groups) => groups.get(group) ?? []).flat();
+  }
+
   *all(): Generator<PopQueue> {
     for (const groups of this.#topics.values()) yield* [...groups.values()].flat();
   }

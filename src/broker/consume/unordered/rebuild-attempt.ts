@@ -17,6 +17,7 @@ import { type BaseDependencies, bufferOf, getOrCreate, TimeSlice } from '../../.
 import { CK_TAG, type PopCheckPoint, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { isRetryTopic, REVIVE_GROUP, SCHEDULE_TOPIC } from '../../../protocol/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
+import { deleteKey, slotOf } from '../../produce/timer/timer-put.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { deliveryKey } from '../popped/keeper.ts';
 import { deletionAfter, isForeign, type PopTables, whyDropped } from './dropped-pops.ts';
@@ -93,11 +94,26 @@ export class RebuildAttempt {
     this.#phase = 'first pass';
     await this.#pass(positions, retryTopics);
     this.#phase = 'second pass';
+    await this.#endRecalledCopies();
     for (const queueId of retryTopics.length === 0 ? [] : store.queueIdsOf(SCHEDULE_TOPIC)) {
       await this.#read(batchesFrom(store, SCHEDULE_TOPIC, queueId, schedule.nextOffset(queueId + 1)));
     }
     if ([...this.#matchers].some(([id, { size }]) => id !== ROWS && size > 0)) await this.#pass(positions, []);
     await this.#enterAll();
+  }
+
+  /** A delete order may be read before or after the copy that it names. */
+  async #endRecalledCopies(): Promise<void> {
+    const { config, queues, timer } = this.#deps;
+    for (const { jobs, topic } of queues.all()) {
+      for (const [id, copy] of jobs.copies()) {
+        const { dueMs, level, msgId = '' } = copy;
+        const isRecalled =
+          level === 0 && timer.isRecalled(slotOf(dueMs, timer.precisionMs), deleteKey(config, topic, msgId));
+        if (isRecalled) jobs.change(Step.RECALL, id, copy, undefined);
+        if (this.#slice.step()) await this.#slice.next();
+      }
+    }
   }
 
   /** Reads the records for the revive topic from `positions` on, and the timer's copies for `retryTopics`. */
@@ -123,12 +139,14 @@ export class RebuildAttempt {
   }
 
   #take(record: StoredMessage): void {
-    const { queues, revive, store } = this.#deps;
+    const { queues, revive, store, timer } = this.#deps;
     const { physicalOffset, properties, topic } = record;
     if (topic === revive.topic) return this.#match(record.queueId, record);
     const realTopic = properties.get(PropertyName.REAL_TOPIC) ?? topic;
     if (realTopic === revive.topic) return this.#match(Number(properties.get(PropertyName.REAL_QID)), record);
     if (!isRetryTopic(realTopic) || physicalOffset < store.deletedBelow(realTopic)) return;
+    const recalled = properties.get(PropertyName.TIMER_DEL_UNIQKEY);
+    if (recalled !== undefined) return timer.recalled(Number(properties.get(PropertyName.TIMER_OUT_MS)), recalled);
     const entry = copyEntryOf(this.#deps, record);
     if (entry === undefined) return;
     const { jobs } = queues.of(realTopic, entry.queue.group, entry.queue.queueId);

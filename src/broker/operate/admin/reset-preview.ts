@@ -8,11 +8,13 @@ import { answerJson, answerLater, refuse } from '../../base/requests/handler-reg
 import type { BrokerContext } from '../../broker-context.ts';
 import { FilterScan } from '../../state/owed/filter-scan.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { GroupSource } from '../diagnosis/group-snapshots.ts';
+import { stayingRetries } from '../jobs/staying-retries.ts';
 
-export type PreviewContext = Pick<
-  BrokerContext,
-  'clock' | 'config' | 'groups' | 'offsets' | 'owed' | 'recordEvent' | 'store' | 'subscriptions' | 'topics'
->;
+export type PreviewContext = GroupSource & Pick<BrokerContext, 'recordEvent'>;
+
+/** A new master usually has its account within this time. */
+const MAX_REBUILD_WAIT_MS = 1000;
 
 /** Answers GANTRY_PREVIEW_RESET, which has the fields of a reset. */
 export function previewReset(context: PreviewContext, request: Request): void {
@@ -32,7 +34,12 @@ export function previewReset(context: PreviewContext, request: Request): void {
       if (offset < 0 && ms >= 0) to = await store.offsetInQueueByTime(topic, queueId, ms, 'LOWER');
       steps.push(await stepOf(context, { group, topic, queueId }, to));
     }
-    answerJson(responder, steps);
+    await context.pop.account.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
+    const retries = await stayingRetries(context, { group, topic }, steps);
+    answerJson(
+      responder,
+      steps.map((step, at) => (at === 0 ? { ...step, retries } : step)),
+    );
   });
 }
 

@@ -1,27 +1,16 @@
 // These admin requests report the sizes of queues and the progress of groups. RocketMQ has them in
 // AdminBrokerProcessor.
 
-import { GantryError, TimeSlice } from '../../../common/index.ts';
+import { GantryError, sumBy, TimeSlice } from '../../../common/index.ts';
 import type { MessageQueue } from '../../../protocol/index.ts';
+import { retryTopic } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson } from '../../../remoting/index.ts';
 import { answerJson, answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
+import { type GroupSource, groupSnapshots } from '../diagnosis/group-snapshots.ts';
 
-type Context = Pick<
-  BrokerContext,
-  | 'brokerAddress'
-  | 'clock'
-  | 'config'
-  | 'consumers'
-  | 'groups'
-  | 'limits'
-  | 'mappings'
-  | 'offsets'
-  | 'store'
-  | 'topics'
-  | 'traffic'
->;
+type Context = GroupSource & Pick<BrokerContext, 'brokerAddress' | 'limits' | 'mappings'>;
 
 export function registerStatsAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.GET_TOPIC_STATS_INFO, (request) => getTopicStats(context, request));
@@ -112,6 +101,8 @@ function getConsumeStats(context: Context, request: Request): void {
   context.limits.progressAsked(request.channel);
   const group = request.header.required('consumerGroup');
   const topics = topicsAskedFor(context, request, group);
+  const wantsLag = request.header.bool('gantryLag', false);
+  const asked = request.header.get('topic');
   answerLater(request, async (responder) => {
     const offsetTable = new Map<MessageQueue, OffsetWrapper>();
     let consumeTps = 0;
@@ -123,8 +114,27 @@ function getConsumeStats(context: Context, request: Request): void {
         offsetTable.set(queue, await offsetsOf(context, group, topic, queueId));
       }
     }
-    answerJson(responder, { consumeTps, offsetTable });
+    const lag = wantsLag && (await lagOf(context, group, asked, [...offsetTable.values()]));
+    answerJson(responder, { consumeTps, offsetTable, ...(typeof lag === 'number' && { gantryLag: lag }) });
   });
+}
+
+/** Returns the figure of `gantry lag`, with the topic's retries, or undefined while they are not all counted. */
+async function lagOf(
+  context: Context,
+  group: string,
+  topic: string | undefined,
+  queues: readonly OffsetWrapper[],
+): Promise<number | undefined> {
+  const [snapshot] = await groupSnapshots(context, group);
+  if (snapshot?.hasUncountedRetries) return undefined;
+  if (topic === undefined) return snapshot?.lag ?? 0;
+  const own = snapshot?.topics.filter((one) => one.topic === topic || one.retryOf === topic) ?? [];
+  // A group that has not come to this broker yet will get every message.
+  if (own.length === 0) return sumBy(queues, ({ brokerOffset, consumerOffset }) => brokerOffset - consumerOffset);
+  // A group that pulls has one retry topic for all its topics.
+  const pulled = snapshot?.topics.find((one) => one.topic === retryTopic(group) && !own.includes(one));
+  return sumBy([...own, ...(pulled ? [pulled] : [])], ({ lag }) => lag);
 }
 
 function getBrokerConsumeStats(context: Context, request: Request): void {

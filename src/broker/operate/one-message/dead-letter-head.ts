@@ -6,19 +6,19 @@
 // can't skip a single message, so one in the middle of a batch takes the unfinished ones before it along.
 
 import { countOf, listText, pause } from '../../../common/index.ts';
-import { PropertyName, type StoredMessage, SysFlag } from '../../../message/index.ts';
-import { dlqTopic, type MovedMessage } from '../../../protocol/index.ts';
+import { type StoredMessage, SysFlag } from '../../../message/index.ts';
+import type { MovedMessage } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
-import { copyOf, putInternal } from '../../base/internal-put.ts';
+import { putInternal } from '../../base/internal-put.ts';
 import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
-import { Perm } from '../../state/topic/topic-config.ts';
 import { findBlocking, unblock } from './blocking-key.ts';
+import { deadLetterOf, makeDeadLetterTopic } from './dead-letter-copy.ts';
 
 export type MoveContext = Pick<
   BrokerContext,
@@ -160,19 +160,10 @@ async function move(
   return 'pending';
 }
 
-/** The copy is like the one that a consumer's last send-back makes. */
 async function storeDeadLetter(context: MoveContext, group: string, message: StoredMessage): Promise<void> {
-  const { store, storeHost, topics } = context;
-  const own = { topic: dlqTopic(group), queueId: 0, reconsumeTimes: message.reconsumeTimes + 1 };
-  const copy = { ...copyOf(message), ...own, preparedTransactionOffset: 0 };
-  const { properties } = copy;
-  if (!properties.has(PropertyName.RETRY_TOPIC)) properties.set(PropertyName.RETRY_TOPIC, message.topic);
-  if (!properties.get(PropertyName.ORIGIN_MESSAGE_ID)?.trim()) {
-    properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.offsetMessageId);
-  }
-  properties.set(PropertyName.DELAY, '0');
-  topics.createInSendBack(copy.topic, 1, Perm.READ | Perm.WRITE, false, 0);
-  await topics.durable(copy.topic);
+  const { store, storeHost } = context;
+  const copy = deadLetterOf(group, message, 1);
+  await makeDeadLetterTopic(context, group);
   const failure = await new Promise<string | undefined>((resolve) => {
     putInternal(store, copy, storeHost, (status, _, reason) =>
       resolve(status === PutMessageStatus.PUT_OK ? undefined : reason),

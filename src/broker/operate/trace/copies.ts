@@ -133,7 +133,7 @@ export class Search {
     // look-up returns, the copies of a message may be among the rest. So these topics are searched by id too.
     const byId = new Set([TIMER_TOPIC]);
     for (const name of new Set([topic ?? [], WAITING, further].flat())) {
-      const records = await this.#lookUp(name, key);
+      const records = await this.lookUp(name, key);
       take(records);
       if (records.length < store.config.maxMsgsNumBatch) continue;
       byId.add(name);
@@ -142,7 +142,7 @@ export class Search {
       }
     }
     for (const id of new Set(Array.from(found.values(), ({ messageId }) => messageId))) {
-      for (const name of id === key ? [] : byId) take(await this.#lookUp(name, id));
+      for (const name of id === key ? [] : byId) take(await this.lookUp(name, id));
     }
     const isShortened = (queueId: number): boolean => store.minOffsetInLog(topic!, queueId) > 0;
     if (
@@ -157,7 +157,7 @@ export class Search {
     return [...found.values()].sort((a, b) => a.physicalOffset - b.physicalOffset);
   }
 
-  async #lookUp(topic: string, key: string): Promise<StoredMessage[]> {
+  async lookUp(topic: string, key: string): Promise<StoredMessage[]> {
     const { store } = this.#context;
     const found: StoredMessage[] = [];
     // Only the index in RocksDB keeps ids apart from keys.

@@ -24,6 +24,7 @@ import { answerLater, type HandlerRegistry } from '../../base/requests/handler-r
 import type { BrokerContext } from '../../broker-context.ts';
 import { checkTimesOf } from '../../produce/transaction/half-message.ts';
 import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
+import { type Drop, lastDrop } from '../jobs/drop-notes.ts';
 import { awaitsItsTime, type Copy, isRecall, Search } from './copies.ts';
 import { hasEndRecord } from './ended-transaction.ts';
 import { type GroupContext, groupVerdict, unknown } from './group-fate.ts';
@@ -125,17 +126,24 @@ async function findingOf(
   const own = copies.filter(({ group }) => group === undefined);
   const visible = own.findLast((copy) => !isWaitingTopic(copy.topic));
   const findings: GroupFinding[] = [];
+  // An operator has taken these retries out of the timer.
+  const orders = copies.filter((copy) => copy.group !== undefined && isRecall(copy));
+  const isRecalled = (copy: Copy): boolean =>
+    copy.topic === TIMER_TOPIC && orders.some((one) => slotOf(one) === slotOf(copy));
+  const retries = copies.filter((copy) => copy.group !== undefined && !isRecalled(copy));
+  const notes = await search.lookUp(context.pop.revive.topic, msgId);
   for (const group of groups.keys()) {
     const reads =
       [group, broadcastGroup(group)].some((name) => offsets.find(name, sentTo)?.committed.size) ||
       (offsets.history.entry(`${sentTo}@${group}`) ?? context.consumers.subscription(group, sentTo));
-    const judged = [(reads && visible) || [], copies.findLast((copy) => copy.group === group) ?? []].flat();
+    const judged = [(reads && visible) || [], retries.findLast((copy) => copy.group === group) ?? []].flat();
     for (const copy of BUILT_IN_GROUP.test(group) ? [] : judged) {
       if (!allows(groupNeed(group, READ))) {
         search.notes.add('Groups on which the user has neither Sub nor Get are left out.');
         continue;
       }
       let verdict = await search.attempt(() => groupVerdict(context, copy, group));
+      if (verdict?.state === 'passed') verdict = droppedVerdict(lastDrop(notes, group), copy, verdict) ?? verdict;
       // A retry can be ruled out only if all copies were found. An offset id finds just one.
       const isSure = search.isComplete && copy.offsetMessageId !== key.toUpperCase();
       if (verdict?.state === 'passed' && !isSure) {
@@ -156,10 +164,27 @@ async function findingOf(
   }
   if (!search.isComplete && (state.state === 'expired' || state.state === 'rolled-back')) state = NOT_ALL_COPIES;
   const events = copies
-    .filter(({ group }) => group === undefined || allows(groupNeed(group, READ)))
+    .filter((copy) => copy.group === undefined || (!isRecall(copy) && allows(groupNeed(copy.group, READ))))
     .map((copy) => ({ atMs: copy.storeTimestamp, kind: kindOf(copy), brokerName, group: copy.group }));
   const offsetMsgId = (newest ?? copies[0]!).offsetMessageId;
   return { topic: sentTo, msgId, ...state, brokerName, offsetMsgId, events, groups: findings };
+}
+
+function slotOf({ properties }: Copy): string | undefined {
+  return properties.get(PropertyName.TIMER_OUT_MS);
+}
+
+/** A copy that was stored or delivered again after the drop has really passed. */
+function droppedVerdict(drop: Drop | undefined, copy: Copy, { sinceMs = 0 }: Partial<GroupFinding>) {
+  if (drop === undefined || drop.physicalOffset < copy.physicalOffset || drop.atMs < sinceMs) return undefined;
+  const { atMs, by: droppedBy } = drop;
+  return {
+    state: 'skipped-by-reset',
+    atMs,
+    sinceMs: atMs,
+    droppedBy,
+    reason: `${droppedBy} has dropped the job.`,
+  } as const;
 }
 
 function kindOf(copy: Copy): FateEvent['kind'] {
@@ -184,8 +209,8 @@ function stateOf(context: Context, copy: Copy, all: readonly Copy[], hasEnded = 
     atMs += schedule.delayOf(queueId + 1);
     if (awaitsItsTime(context, copy)) return { state: 'scheduled', atMs };
   } else if (topic === TIMER_TOPIC) {
-    const slot = properties.get(PropertyName.TIMER_OUT_MS);
-    const recall = all.find((one) => isRecall(one) && one.properties.get(PropertyName.TIMER_OUT_MS) === slot);
+    const slot = slotOf(copy);
+    const recall = all.find((one) => isRecall(one) && slotOf(one) === slot);
     if (recall !== undefined) return { state: 'recalled', atMs: recall.storeTimestamp };
     atMs = Number(properties.get(PropertyName.TIMER_DELIVER_MS)) || Number(slot) + timer.precisionMs;
     if (awaitsItsTime(context, copy)) return { state: 'scheduled', atMs };

@@ -6,7 +6,7 @@ import { applyDelayLevel, type Destination } from '../../base/internal-put.ts';
 import type { ScheduleMessageService } from '../schedule/schedule-message-service.ts';
 import type { TimerMessageService } from '../timer/timer-message-service.ts';
 import type { TimerPutDependencies } from '../timer/timer-put.ts';
-import { timerSlotOf, toTimerTopic } from '../timer/timer-put.ts';
+import { deleteKey, timerSlotOf, toTimerTopic } from '../timer/timer-put.ts';
 
 export type RetryDelayContext = TimerPutDependencies & {
   readonly clock: Clock;
@@ -29,23 +29,38 @@ const OF_EARLIER_WAITS = [
   PropertyName.TIMER_ROLL_TIMES,
 ];
 
+export function withoutEarlierWait<Retry extends Destination>(retry: Retry): Retry {
+  for (const name of OF_EARLIER_WAITS) retry.properties.delete(name);
+  return retry;
+}
+
 /**
  * Redirects a retry to the timer, or to a delay level of exactly that length. If the timer is off or refuses it, the
  * retry takes the shortest level that is long enough, or else the longest. timerMaxDelaySec limits only senders.
- * Returns the delay that applies.
+ * `isRecallable` prefers the timer to every level, since only the timer can give a message up. Returns the delay that
+ * applies.
  */
-export function delayRetry(context: RetryDelayContext, retry: Destination, delayMs: number): number {
-  const { clock, schedule } = context;
-  for (const name of OF_EARLIER_WAITS) retry.properties.delete(name);
+export function delayRetry(
+  context: RetryDelayContext,
+  retry: Destination,
+  delayMs: number,
+  isRecallable = false,
+): number {
+  const { clock, config, schedule, timer } = context;
+  withoutEarlierWait(retry);
   if (delayMs <= 0) return delayMs;
   const levels = Array.from({ length: schedule.maxDelayLevel }, (_, at) => at + 1);
   levels.sort((a, b) => schedule.delayOf(a) - schedule.delayOf(b));
   const level = levels.find((one) => schedule.delayOf(one) >= delayMs) ?? levels.at(-1) ?? 0;
   const now = clock.now();
-  const slot = schedule.delayOf(level) === delayMs ? undefined : timerSlotOf(context, now + delayMs, now, MAX_RETRY_MS);
+  const fitsLevel = !isRecallable && schedule.delayOf(level) === delayMs;
+  const slot = fitsLevel ? undefined : timerSlotOf(context, now + delayMs, now, MAX_RETRY_MS);
   if (typeof slot === 'number') {
-    retry.properties.set(PropertyName.TIMER_DELIVER_MS, String(now + delayMs));
-    toTimerTopic(retry, slot);
+    // The delete order for another retry of the same message would take this one along.
+    const key = deleteKey(config, retry.topic, retry.properties.get(PropertyName.UNIQ_KEY) ?? '');
+    const openSlot = timer.openSlotFor(slot, key);
+    retry.properties.set(PropertyName.TIMER_DELIVER_MS, String(now + delayMs + openSlot - slot));
+    toTimerTopic(retry, openSlot);
     return delayMs;
   }
   retry.properties.set(PropertyName.DELAY, String(level));

@@ -1,0 +1,90 @@
+// The part of the account that an operator's commands use: it lists single jobs, and ends or hastens them. The caller
+// stores what takes over from a job before it ends that job here.
+
+import { POP_ORDER_REVIVE_QUEUE } from '../../../message/index.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { Receipt, Unfinished } from '../popped/keeper.ts';
+import type { Leases } from '../popped/leases.ts';
+import type { Job, WaitingCopy } from '../unordered/job.ts';
+import type { Durability, JobKeeper } from '../unordered/job-keeper.ts';
+import { Step } from '../unordered/job-table.ts';
+import type { PopQueues } from '../unordered/pop-queues.ts';
+import { type CopyEntry, type CopyServices, deliveredCopies } from '../unordered/waiting-copies.ts';
+
+export interface InterventionDependencies extends Pick<ConsumptionTables, 'offsets'>, CopyServices {
+  readonly jobs: JobKeeper;
+  readonly leases: Leases;
+  readonly queues: PopQueues;
+}
+
+export class Interventions {
+  readonly #deps: InterventionDependencies;
+
+  constructor(deps: InterventionDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Returns every queue in which a group may have jobs, some of them twice. */
+  queuesOf(group: string): GroupQueue[] {
+    const { offsets, queues } = this.#deps;
+    const withOffsets = offsets
+      .topicsOf(group)
+      .flatMap((topic) => Array.from(offsets.find(group, topic)!.committed.keys(), (queueId) => ({ topic, queueId })));
+    return [...withOffsets, ...queues.ofGroup(group)].map(({ queueId, topic }) => ({ group, topic, queueId }));
+  }
+
+  /** A new master protects an overdue lease, since its consumer could not renew it. */
+  isRunning(job: Unfinished, nowMs: number): boolean {
+    return job.isHeld(nowMs) || (job.isLeased && this.#deps.leases.protects(job.popTime));
+  }
+
+  /** Lists the messages that were popped without order. It builds no list, unlike `Account.outstanding`. */
+  offsetsIn(queue: GroupQueue): Iterable<number> {
+    return this.#tableOf(queue)?.offsets() ?? [];
+  }
+
+  /** A message has several entries if it was popped again after a reset or a crash. */
+  jobsAt(queue: GroupQueue, offset: number): Job[] {
+    return this.#tableOf(queue)?.all(offset) ?? [];
+  }
+
+  /** Ends a job without order, for which the last record of the log has taken over. */
+  end(
+    { group, queueId, topic }: GroupQueue,
+    offset: number,
+    job: Job,
+    onRefusal: (reason: string) => void,
+  ): Durability {
+    return this.#deps.jobs.endByRecord({ group, topic, queueId, handle: job.handle }, offset, onRefusal);
+  }
+
+  /** Yields the copies that still wait for a queue of a retry topic, with their ids. */
+  *copiesIn(queue: GroupQueue): Generator<[string, WaitingCopy]> {
+    const isDelivered = deliveredCopies(this.#deps);
+    for (const entry of this.#tableOf(queue)?.copies() ?? []) if (!isDelivered(entry[1])) yield entry;
+  }
+
+  hasCopy({ id, queue }: CopyEntry): boolean {
+    return this.#tableOf(queue)?.copies().has(id) ?? false;
+  }
+
+  /** Notes that a copy is recalled from the timer. `successor` is given if it was stored there again. */
+  replaceCopy({ id, queue }: CopyEntry, successor?: CopyEntry): void {
+    const jobs = this.#tableOf(queue);
+    const old = jobs?.copies().get(id);
+    if (old === undefined) return;
+    jobs!.change(Step.RECALL, id, old, undefined);
+    if (successor !== undefined) jobs!.change(Step.COPY, successor.id, undefined, successor.copy);
+  }
+
+  #tableOf({ group, queueId, topic }: GroupQueue) {
+    return this.#deps.queues.find(topic, group, queueId)?.jobs;
+  }
+}
+
+/** Returns the receipt of an ordered delivery, for a change that the broker makes on its own behalf. */
+export function orderedReceipt({ group, queueId, topic }: GroupQueue, offset: number, popTime: number): Receipt {
+  const handle = { popTime, invisibleTimeMs: 0, reviveQueueId: POP_ORDER_REVIVE_QUEUE, startOffset: offset };
+  return { group, topic, queueId, handle };
+}

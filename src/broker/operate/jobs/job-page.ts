@@ -1,0 +1,73 @@
+// Chooses the jobs of one page, and describes them. A page follows the rank of the last job of the one before, so that
+// jobs which end meanwhile shift nothing.
+
+import { PropertyName } from '../../../message/index.ts';
+import type { BrokerJobs } from '../../../protocol/index.ts';
+import { type FoundJob, type JobScan, namesOf, originOf } from './job-scan.ts';
+
+const TIME_DIGITS = 16;
+
+interface Ranked {
+  readonly rank: string;
+  readonly job: FoundJob;
+}
+
+export class JobPage {
+  readonly #brokerName: string;
+  readonly #size: number;
+  readonly #after: string;
+  readonly #afterMs: number;
+  #first: Ranked[] = [];
+  /** The page is full of jobs that are due by this time. */
+  #lastMs: number = Number.POSITIVE_INFINITY;
+
+  constructor(brokerName: string, size: number, after: string) {
+    this.#brokerName = brokerName;
+    this.#size = size;
+    this.#after = after;
+    this.#afterMs = Number(after.slice(0, TIME_DIGITS)) || 0;
+  }
+
+  offer(job: FoundJob): void {
+    const dueMs = Math.max(0, job.dueMs);
+    if (this.#size === 0 || dueMs < this.#afterMs || dueMs > this.#lastMs) return;
+    const { offset, queue } = job;
+    const place = job.kind === 'copy' ? `copy${job.copy.level}` : job.kind;
+    const time = String(dueMs).padStart(TIME_DIGITS, '0');
+    const rank = `${time},${this.#brokerName},${queue.topic},${queue.queueId},${place},${offset}`;
+    if (rank <= this.#after) return;
+    this.#first.push({ rank, job });
+    if (this.#first.length < 2 * this.#size) return;
+    this.#shorten();
+    this.#lastMs = Math.max(0, this.#first.at(-1)!.job.dueMs);
+  }
+
+  async describe(scan: JobScan): Promise<BrokerJobs['jobs']> {
+    this.#shorten();
+    const jobs: BrokerJobs['jobs'] = [];
+    for (const { job, rank } of this.#first) {
+      const { dueMs, lastError, queue } = job;
+      const state = job.state === 'waiting' ? 'waiting' : 'running';
+      const common = { rank, topic: originOf(queue), brokerName: this.#brokerName, state, dueMs, lastError } as const;
+      if (job.kind === 'copy') {
+        const { failures, key, msgId } = job.copy;
+        jobs.push({ ...common, msgId, key, attempt: failures + 1 });
+        continue;
+      }
+      const { attempts, holder } = job.job;
+      const message = await scan.messageOf(job).catch(() => undefined);
+      jobs.push({
+        ...common,
+        ...namesOf(message),
+        attempt: message && message.reconsumeTimes + attempts + (state === 'running' ? 0 : 1),
+        lastError: lastError ?? message?.properties.get(PropertyName.LAST_ERROR),
+        consumer: state === 'running' ? holder?.remoteAddress : undefined,
+      });
+    }
+    return jobs;
+  }
+
+  #shorten(): void {
+    this.#first = this.#first.sort((a, b) => (a.rank < b.rank ? -1 : 1)).slice(0, this.#size);
+  }
+}

@@ -1,0 +1,252 @@
+// Goes through the selected jobs of a group, in an order that a further request can resume: by queue, by the kind of their
+// place, and by offset. One request covers what fits into its time, so that a large backlog needs no long request.
+//
+// A job that is hastened may fail again while the scan goes on. Its message is then a new record, and the scan takes only
+// the records that the log had when it began. So no job is changed twice by one command.
+
+import { attempt, endsWithin, TimeSlice } from '../../../common/index.ts';
+import { normalTopicOf, type StoredMessage } from '../../../message/index.ts';
+import { compareText, isRetryTopic, type JobSelection, TIMER_TOPIC } from '../../../protocol/index.ts';
+import { ResponseCode } from '../../../remoting/index.ts';
+import { refuse } from '../../base/requests/handler-registry.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import type { Unfinished } from '../../consume/popped/keeper.ts';
+import { keyName, shownKeyOf } from '../../consume/popped/key-names.ts';
+import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
+import type { WaitingCopy } from '../../consume/unordered/job.ts';
+import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+
+export type ScanContext = Pick<BrokerContext, 'clock' | 'consumers' | 'peerClock' | 'pop' | 'store'>;
+
+interface Found {
+  readonly queue: GroupQueue;
+  /** For a copy, this is its offset in the queue of the timer or of its delay level. */
+  readonly offset: number;
+  /** `held` is a running job of a consumer that can't report a failure. */
+  readonly state: 'running' | 'held' | 'waiting';
+  readonly dueMs: number;
+  readonly lastError: string | undefined;
+}
+
+/** `head` is the first unfinished message of an ordered key or queue. */
+export type PoppedJob = Found & {
+  readonly kind: 'popped' | 'head';
+  readonly job: Unfinished;
+  readonly popTime: number;
+};
+export type CopiedJob = Found & { readonly kind: 'copy'; readonly copy: WaitingCopy };
+export type FoundJob = PoppedJob | CopiedJob;
+
+const KINDS = ['popped', 'head', 'copy'] as const;
+
+/** The next job to look at. */
+interface Position {
+  readonly logEnd: number;
+  topic: string;
+  queueId: number;
+  kind: number;
+  offset: number;
+}
+
+/** A request takes no further batch after this time, or after so many jobs if the clock stands still. */
+const MAX_REQUEST_MS = 2000;
+const MAX_REQUEST_JOBS = 50_000;
+const BATCH_JOBS = 128;
+/** A queue's offsets are sorted once for this many jobs. */
+const WINDOW_JOBS = 8192;
+const MAX_DISPATCH_MS = 1500;
+
+export class JobScan {
+  readonly group: string;
+  readonly #context: ScanContext;
+  readonly #selection: JobSelection;
+  readonly #position: Position;
+  readonly #slice: TimeSlice;
+  #isOver = false;
+
+  /** `resume` is that of an earlier scan. */
+  constructor(context: ScanContext, group: string, selection: JobSelection, resume?: string) {
+    this.group = group;
+    this.#context = context;
+    this.#selection = { ...selection, error: selection.error?.toLowerCase() };
+    this.#slice = new TimeSlice(context.clock);
+    const first = { logEnd: context.store.watermarks.wrote, topic: '', queueId: 0, kind: 0, offset: 0 };
+    this.#position = resume === undefined ? first : positionIn(resume);
+  }
+
+  /** It is undefined once all jobs have been seen. */
+  get resume(): string | undefined {
+    return this.#isOver ? undefined : JSON.stringify(this.#position);
+  }
+
+  /** Returns the group's queues in the selected topics and their retry topics, in the order of the scan. */
+  queues(): GroupQueue[] {
+    const { topic } = this.#selection;
+    const all = this.#context.pop.account.interventions.queuesOf(this.group);
+    const byName = new Map(all.map((queue) => [`${queue.topic} ${queue.queueId}`, queue]));
+    const selected = [...byName.values()].filter((queue) => topic === undefined || originOf(queue) === topic);
+    return selected.sort(compareQueues);
+  }
+
+  /** A batch has jobs of one kind and one queue. They may have changed since they were found. */
+  async *batches(): AsyncGenerator<FoundJob[]> {
+    const { peerClock, store } = this.#context;
+    const at = this.#position;
+    if (
+      !(await endsWithin(peerClock, MAX_DISPATCH_MS, store.whenDispatched(Math.min(at.logEnd, store.watermarks.wrote))))
+    ) {
+      refuse(ResponseCode.SYSTEM_BUSY, 'the newest records are not confirmed or dispatched yet; try again');
+    }
+    const endMs = peerClock.monotonic() + MAX_REQUEST_MS;
+    let seen = 0;
+    for (const queue of this.queues().filter((one) => compareQueues(one, at) >= 0)) {
+      if (compareQueues(queue, at) > 0)
+        Object.assign(at, { topic: queue.topic, queueId: queue.queueId, kind: 0, offset: 0 });
+      for (; at.kind < KINDS.length; at.kind++, at.offset = 0) {
+        for await (const batch of this.#batchesOf(queue, KINDS[at.kind]!)) {
+          yield await this.#selected(batch);
+          at.offset = batch.at(-1)!.offset + 1;
+          seen += batch.length;
+          if (seen >= MAX_REQUEST_JOBS || peerClock.monotonic() >= endMs) return;
+        }
+      }
+    }
+    this.#isOver = true;
+  }
+
+  async *#batchesOf(queue: GroupQueue, kind: FoundJob['kind']): AsyncGenerator<FoundJob[]> {
+    for (;;) {
+      if (this.#slice.step()) await this.#slice.next();
+      const window = await this.#window(queue, kind);
+      if (window.length === 0) return;
+      for (let from = 0, to = 0; from < window.length; from = to) {
+        // Copies at different delay levels can have the same offset, and the position can't stand between them.
+        to = Math.min(window.length, from + BATCH_JOBS);
+        while (window[to]?.offset === window[to - 1]!.offset) to++;
+        if (this.#slice.step(to - from)) await this.#slice.next();
+        yield window.slice(from, to);
+      }
+    }
+  }
+
+  /** Returns the next jobs of a queue, by ascending offset. */
+  async #window(queue: GroupQueue, kind: FoundJob['kind']): Promise<FoundJob[]> {
+    const { pop, store } = this.#context;
+    const { interventions } = pop.account;
+    const { logEnd, offset: from } = this.#position;
+    const endOf = (topic: string, queueId: number): number => store.offsetAtPosition(topic, queueId, logEnd);
+    if (kind === 'copy') {
+      if (!isRetryTopic(queue.topic)) return [];
+      const timerEnd = endOf(TIMER_TOPIC, 0);
+      const copies = () => mapped(interventions.copiesIn(queue), ([, copy]) => copy);
+      const offsetOf = ({ level, queueOffset }: WaitingCopy): number =>
+        level > 0 || queueOffset < timerEnd ? queueOffset : -1;
+      return (await this.#lowest(copies, offsetOf, from)).map((copy) => foundCopy(queue, copy));
+    }
+    if (kind === 'head') {
+      const account = pop.account.of(queue);
+      const heads = account === undefined || account.order === 'none' ? [] : account.unfinished;
+      const delivered = heads.filter(({ offset, popTime }) => popTime > 0 && offset >= from);
+      return delivered.map((job) => this.describe(queue, 'head', job.offset, job)).sort((a, b) => a.offset - b.offset);
+    }
+    const end = pop.account.hasPopped(queue) ? endOf(queue.topic, queue.queueId) : 0;
+    const offsets = await this.#lowest(
+      () => interventions.offsetsIn(queue),
+      (one) => (one < end ? one : -1),
+      from,
+    );
+    return offsets.flatMap((offset) => {
+      // A message that was popped again runs, while its earlier retry still waits.
+      const all = interventions.jobsAt(queue, offset).map((job) => this.describe(queue, 'popped', offset, job));
+      const waiting = all.find(({ state }) => state === 'waiting');
+      return (this.#selection.state === 'running' ? all[0] : (waiting ?? all[0])) ?? [];
+    });
+  }
+
+  /** Returns the items with the lowest offsets from `from` on. It makes two passes, in order not to hold all the others. */
+  async #lowest<T>(items: () => Iterable<T>, offsetOf: (item: T) => number, from: number): Promise<T[]> {
+    const offsets: number[] = [];
+    let seen = 0;
+    for (const item of items()) {
+      if (offsetOf(item) >= from) offsets.push(offsetOf(item));
+      if (++seen % WINDOW_JOBS === 0) await this.#slice.next();
+    }
+    const last = Float64Array.from(offsets).sort()[Math.min(offsets.length, WINDOW_JOBS) - 1] ?? -1;
+    const lowest: T[] = [];
+    if (offsets.length > WINDOW_JOBS) await this.#slice.next();
+    for (const item of last < 0 ? [] : items()) if (offsetOf(item) >= from && offsetOf(item) <= last) lowest.push(item);
+    return lowest.sort((a, b) => offsetOf(a) - offsetOf(b));
+  }
+
+  describe(queue: GroupQueue, kind: PoppedJob['kind'], offset: number, job: Unfinished): PoppedJob {
+    const { clock, consumers, pop } = this.#context;
+    const { dueMs, isLeased, lastError, popTime } = job;
+    const reportsFailures = isLeased || consumers.find(this.group)?.behaviour.consumeType === 'CONSUME_PASSIVELY';
+    const isRunning = pop.account.interventions.isRunning(job, clock.now());
+    const state = !isRunning ? 'waiting' : reportsFailures ? 'running' : 'held';
+    return { kind, queue, offset, state, dueMs, lastError, job, popTime };
+  }
+
+  async #selected(batch: readonly FoundJob[]): Promise<FoundJob[]> {
+    const { key, msgId } = this.#selection;
+    const likely = batch.filter((job) => this.matchesStatus(job));
+    if (key === undefined && msgId === undefined) return likely;
+    const selected: FoundJob[] = [];
+    for (const job of likely) {
+      if (this.#matchesNames(job.kind === 'copy' ? job.copy : namesOf(await this.messageOf(job)))) selected.push(job);
+    }
+    return selected;
+  }
+
+  matchesStatus({ lastError, state }: FoundJob): boolean {
+    const { error, state: wanted } = this.#selection;
+    if (wanted !== undefined && (wanted === 'waiting') !== (state === 'waiting')) return false;
+    return error === undefined || (lastError?.toLowerCase().includes(error) ?? false);
+  }
+
+  #matchesNames(names: Pick<WaitingCopy, 'key' | 'msgId'>): boolean {
+    const { key, msgId } = this.#selection;
+    if (msgId !== undefined && names.msgId !== msgId) return false;
+    return key === undefined || names.key === keyName(key) || (names.key?.split(' ').includes(key) ?? false);
+  }
+
+  /** Whether a copy that was found by other means is one of the selected. */
+  selectsCopy(queue: GroupQueue, copy: WaitingCopy): boolean {
+    const { topic = originOf(queue) } = this.#selection;
+    const isOwn = queue.group === this.group && originOf(queue) === topic;
+    return isOwn && this.matchesStatus(foundCopy(queue, copy)) && this.#matchesNames(copy);
+  }
+
+  /** Returns undefined if the message is gone or corrupt. @throws if it can't be read now */
+  messageOf({ offset, queue }: PoppedJob): Promise<StoredMessage | undefined> {
+    return messageInQueue(this.#context.store, queue, offset);
+  }
+}
+
+export function originOf({ group, topic }: GroupQueue): string {
+  return normalTopicOf(topic, group);
+}
+
+export function namesOf(message: StoredMessage | undefined): Pick<WaitingCopy, 'key' | 'msgId'> {
+  return { msgId: message?.messageId, key: message && shownKeyOf(message.properties) };
+}
+
+function foundCopy(queue: GroupQueue, copy: WaitingCopy): CopiedJob {
+  const { dueMs, lastError, queueOffset: offset } = copy;
+  return { kind: 'copy', queue, offset, state: 'waiting', dueMs, lastError, copy };
+}
+
+function compareQueues(a: Omit<GroupQueue, 'group'>, b: Omit<GroupQueue, 'group'>): number {
+  return compareText(a.topic, b.topic) || a.queueId - b.queueId;
+}
+
+function* mapped<T, U>(items: Iterable<T>, map: (item: T) => U): Generator<U> {
+  for (const item of items) yield map(item);
+}
+
+function positionIn(text: string): Position {
+  const { kind, logEnd, offset, queueId, topic } = attempt(() => JSON.parse(text)) ?? {};
+  const isValid = [kind, logEnd, offset, queueId].every((one) => Number.isSafeInteger(one) && one >= 0);
+  if (!isValid || typeof topic !== 'string') refuse(ResponseCode.INVALID_PARAMETER, 'resume is not from an answer');
+  return { logEnd, topic, queueId, kind, offset };
+}

@@ -1,0 +1,153 @@
+// `gantry jobs` finds the popped messages of a group that run or wait for a retry, and changes the waiting ones.
+
+import { type Command, Option } from 'commander';
+import type { JobScope } from '../../client/index.ts';
+import { countOf, countText, sumBy, timeText } from '../../common/index.ts';
+import type { JobAction, JobCounts, JobSelection } from '../../protocol/index.ts';
+import { CommandFailure, Progress, print, printJson, safeText, table } from '../../server/terminal/index.ts';
+import { warn } from '../client-side.ts';
+import { type Cluster, clusterCommand, figure, loadOperations, onCluster } from './cluster-command.ts';
+import { command, wholeNumber, yesOption } from './frame.ts';
+
+type Selecting = Omit<JobSelection, 'msgId'> & { id?: string };
+
+const ACTIONS: Readonly<Record<JobAction, { description: string; example: string; would: string; done: string }>> = {
+  retry: {
+    description: 'Run waiting jobs now.',
+    example: '--error ECONNREFUSED',
+    would: 'would run now',
+    done: 'made to run now',
+  },
+  drop: {
+    description: 'Give waiting jobs up, without a dead letter.',
+    example: '--key order-17',
+    would: 'would be dropped',
+    done: 'dropped',
+  },
+  'dead-letter': {
+    description: 'Move waiting jobs to the dead letters.',
+    example: '--topic mails --error "no such user"',
+    would: 'would go to the dead letters',
+    done: 'moved to the dead letters',
+  },
+};
+
+export function addJobs(program: Command): void {
+  const jobs = command(program, 'jobs', 'List, retry and drop the unfinished jobs of a group that pops.');
+  const list = clusterCommand(jobs, 'list <group>', 'List the jobs that run or wait for a retry, by their due time.', {
+    failsIf: 'the group is unknown or only pulls, or a master is missing or still counts its jobs',
+    examples: ['gantry jobs list mailer', 'gantry jobs list mailer --state waiting --error ECONNREFUSED'],
+  });
+  withSelection(list)
+    .option('--count <n>', 'how many jobs a page has, at most 1000', wholeNumber, 50)
+    .option('--after <end>', 'begin after this end of the page before')
+    .action(onCluster(listJobs));
+  for (const [action, { description, example }] of Object.entries(ACTIONS) as Array<
+    [JobAction, (typeof ACTIONS)['drop']]
+  >) {
+    const change = clusterCommand(jobs, `${action} <group>`, `${description} Without --yes it is a preview.`, {
+      notes: 'A running job is left alone. An ordered job keeps its order.',
+      failsIf:
+        'the group is unknown or only pulls, a master is missing or still counts its jobs, or a waiting job stays',
+      examples: [`gantry jobs ${action} mailer ${example} --yes`],
+    });
+    withSelection(change)
+      .option('--with-held', 'also the jobs that a simple consumer has received, which cannot report a failure')
+      .addOption(yesOption())
+      .action(
+        onCluster((cluster, group: string, options: ChangeOptions) => changeJobs(cluster, action, group, options)),
+      );
+  }
+}
+
+function withSelection(of: Command): Command {
+  return of
+    .option('--topic <topic>', 'only the jobs of this topic')
+    .addOption(new Option('--state <state>', 'only the jobs in this state').choices(['running', 'waiting']))
+    .option('--id <msgId>', 'only the job with this id')
+    .option('--key <key>', 'only the jobs with this sharding key, or without one with this key')
+    .option('--error <text>', 'only the jobs whose last error contains this text');
+}
+
+async function scopeOf(cluster: Cluster, group: string, topic: string | undefined): Promise<JobScope> {
+  const { withoutMaster } = await loadOperations();
+  if (topic) await cluster.queues(topic);
+  const [missing] = cluster.onlyAddress === undefined ? withoutMaster(await cluster.routes()) : [];
+  if (missing !== undefined) {
+    throw new CommandFailure(`${missing} has no master now, and may have jobs: wait for one, or name one broker`);
+  }
+  return { requests: cluster, masters: await cluster.mastersOf(group), group };
+}
+
+async function listJobs(
+  cluster: Cluster,
+  group: string,
+  options: Selecting & { count: number; after?: string },
+): Promise<void> {
+  const operations = await loadOperations();
+  const scope = await scopeOf(cluster, group, options.topic);
+  const list = await operations.listJobs(scope, { ...options, msgId: options.id });
+  for (const note of list.notes) warn(note);
+  if (cluster.options.json) return printJson(list);
+  print(`${countOf(list.running, 'running job')}, ${countText(list.waiting)} waiting.`);
+  if (list.ready > 0) print(operations.readyRemark(list.ready));
+  printErrors(list);
+  if (list.jobs.length === 0) return;
+  print(
+    `\n${table(list.jobs, [
+      { title: 'TOPIC', text: (job) => job.topic },
+      { title: 'ID', text: (job) => job.msgId ?? '-' },
+      { title: 'KEY', text: (job) => job.key ?? '-' },
+      { title: 'STATE', text: (job) => job.state },
+      figure('ATTEMPT', (job) => job.attempt),
+      { title: 'DUE', text: (job) => timeText(job.dueMs) },
+      { title: 'LAST ERROR', text: (job) => job.lastError ?? '-' },
+    ])}`,
+  );
+  if (list.next !== undefined) print(safeText(`\nFor the next page, add: --after '${list.next}'`));
+}
+
+function printErrors({ errors, waiting }: JobCounts): void {
+  if (errors.length === 0) return;
+  const others = waiting - sumBy(errors, ({ count }) => count);
+  const rows = others > 0 ? [...errors, { error: '(other errors)', count: others }] : errors;
+  print(
+    `\n${table(rows, [
+      figure('WAITING', (row) => row.count),
+      { title: 'LAST ERROR', text: (row) => row.error ?? '(none reported)' },
+    ])}`,
+  );
+}
+
+type ChangeOptions = Selecting & { withHeld?: boolean; yes?: boolean };
+
+async function changeJobs(cluster: Cluster, action: JobAction, group: string, options: ChangeOptions): Promise<void> {
+  const operations = await loadOperations();
+  const scope = await scopeOf(cluster, group, options.topic);
+  const selection = { ...options, msgId: options.id };
+  // The preview also shows that every master can answer, before the first of them changes anything.
+  let change = await operations.changeJobs(scope, action, { ...selection, dryRun: true });
+  if (options.yes) {
+    const { changed: total } = change;
+    const progress = new Progress(`jobs ${action}`);
+    const onProgress = (changed: number): void => progress.update(changed, total);
+    change = await operations.changeJobs(scope, action, { ...selection, onProgress }).finally(() => progress.end());
+  }
+  for (const note of change.notes) warn(note);
+  if (cluster.options.json) printJson(change);
+  else {
+    const count = countOf(change.changed, 'job');
+    print(change.written ? `Done: ${count} ${ACTIONS[action].done}.` : `${count} ${ACTIONS[action].would}.`);
+    for (const remark of operations.jobRemarks(change, options.withHeld ? undefined : '--with-held'))
+      print(safeText(remark));
+    printErrors(change);
+    if (!change.written) print('\nNothing was changed. Add --yes to do it.');
+  }
+  // A job that is due needs no hastening.
+  const staying = change.left.filter(({ isDue }) => !(isDue && action === 'retry'));
+  if (change.written && staying.length > 0) {
+    throw new CommandFailure(
+      `not all waiting jobs were changed: ${countText(sumBy(staying, ({ count }) => count))} stay`,
+    );
+  }
+}

@@ -1,0 +1,42 @@
+// Checks what a program passes to select jobs.
+
+import { checkArgument, checkFields, GantryError, is, type Rules } from '../../common/index.ts';
+import type { JobSelection } from '../../protocol/index.ts';
+import type { JobActionOptions, JobListOptions } from '../operations/jobs.ts';
+
+const SELECTION: Rules<JobSelection> = {
+  topic: is.text,
+  state: is.oneOf('running', 'waiting'),
+  msgId: is.text,
+  key: is.text,
+  error: is.text,
+};
+const LIST_RULES: Rules<JobListOptions> = { ...SELECTION, count: is.whole(0), after: is.text };
+const ACTION_RULES: Rules<JobActionOptions> = {
+  ...SELECTION,
+  dryRun: is.boolean,
+  withHeld: is.boolean,
+  onProgress: is.function,
+};
+
+export function checkJobList(group: string, given: JobListOptions): JobListOptions {
+  return checked(group, given, LIST_RULES);
+}
+
+export function checkJobAction(group: string, given: JobActionOptions): JobActionOptions {
+  return checked(group, given, ACTION_RULES);
+}
+
+/** Elsewhere an unknown field gives a warning. Here it is refused, because ignoring it would select more jobs. */
+function checked<T extends object>(group: string, given: T, rules: Rules<T>): T {
+  checkArgument('group', group, is.text);
+  const what = 'the selection of jobs';
+  const warn = (text: string): never => {
+    throw new GantryError('CONFIG_VALUE', text.replace(' is ignored', ' is refused'));
+  };
+  const fields = checkFields(given, rules, { what, warn });
+  // A value that is missing by mistake, as in `{ msgId: job.id }`, must not select every job either.
+  const missing = ['msgId', 'key', 'error'].find((name) => name in given && !(name in fields));
+  if (missing !== undefined) throw new GantryError('CONFIG_VALUE', `${missing} in ${what} has no value; leave it out`);
+  return fields;
+}

@@ -1,0 +1,115 @@
+// Defines the requests about a group's jobs: the popped messages that run or wait for a retry. Times are in ms since 1970.
+
+/** Chooses among the jobs of a group. A job must match every field that is given. */
+export interface JobSelection {
+  /** The topic that the job was sent to. */
+  topic?: string | undefined;
+  /** Whether a consumer has the job now, or it waits for its retry. */
+  state?: 'running' | 'waiting' | undefined;
+  /** The id that its producer gave it. */
+  msgId?: string | undefined;
+  /** Its sharding key. For a job without one, this is one of its keys. */
+  key?: string | undefined;
+  /** A part of the text of its last error, in either case. */
+  error?: string | undefined;
+}
+
+/** One job that runs or waits. */
+export interface JobInfo {
+  /** The topic that it was sent to. */
+  topic: string;
+  /** The broker that has it. */
+  brokerName: string;
+  /** Whether a consumer has it now, or it waits for its retry. */
+  state: 'running' | 'waiting';
+  /** The id that its producer gave it. It is missing if the message can't be read. */
+  msgId?: string | undefined;
+  /** Its sharding key, or else its keys. */
+  key?: string | undefined;
+  /** The number of the attempt that runs or comes next. The first is 1. */
+  attempt?: number | undefined;
+  /** When a waiting job runs again, or when a running one comes back unless its consumer asks for more time. */
+  dueMs: number;
+  /** What its handler threw at the last failure, if the client has told the broker. */
+  lastError?: string | undefined;
+  /** The address of the consumer that runs it. A broker forgets that when it restarts. */
+  consumer?: string | undefined;
+}
+
+/** How many jobs share an error. */
+export interface JobErrorCount {
+  /** It is missing for the jobs whose consumers have reported none. */
+  error?: string | undefined;
+  /** The number of waiting jobs that have last failed with it. */
+  count: number;
+}
+
+/** Jobs that an action can't change, and why. */
+export interface JobsLeft {
+  /** The reason in English. The wording may change. */
+  reason: string;
+  /** Whether the reason is that they are about to run. */
+  isDue: boolean;
+  /** The number of such jobs. */
+  count: number;
+  /** The ids of the first few. */
+  msgIds: string[];
+}
+
+/** What a selection has found. */
+export interface JobCounts {
+  /** The number of selected jobs that a consumer has now. */
+  running: number;
+  /** Of those, a simple consumer has this many. It can't report a failure, so they may in fact be waiting. */
+  held: number;
+  /** The number of selected jobs that wait for their retry. */
+  waiting: number;
+  /** These retries of the selected topics are due, and lie in a retry topic for the next consumer. They are not listed. */
+  ready: number;
+  /** The waiting jobs by their last error, the most frequent first. Only the 20 most frequent errors are listed. */
+  errors: JobErrorCount[];
+  /** The selected jobs that no action can change, apart from the running ones. */
+  left: JobsLeft[];
+  /** What was left out, such as a topic that the group pulls. */
+  notes: string[];
+}
+
+/** One page of a group's jobs. The counts cover all pages. */
+export interface JobList extends JobCounts {
+  /** The jobs, in the order of `dueMs`. */
+  jobs: JobInfo[];
+  /** Give this as `after` to get the next page. It is missing on the last one. */
+  next?: string | undefined;
+}
+
+/** What an action has done, or would do. */
+export interface JobChange extends JobCounts {
+  /** It is false for a dry run. */
+  written: boolean;
+  /** The number of jobs that were changed, or would be. */
+  changed: number;
+}
+
+export const JOB_ACTIONS = ['retry', 'drop', 'dead-letter'] as const;
+export type JobAction = (typeof JOB_ACTIONS)[number];
+
+/** A page has at most this many jobs. */
+export const MAX_JOB_PAGE = 1000;
+export const MAX_JOB_ERRORS = 20;
+/** A request counts at most this many different errors. */
+export const MAX_COUNTED_ERRORS = 10_000;
+export const MAX_NAMED_JOBS = 10;
+
+/**
+ * A broker's answer to GANTRY_LIST_JOBS and GANTRY_CHANGE_JOBS. It covers as many jobs as fit into about two seconds. If
+ * `resume` is set, the client repeats the request with it, and adds up the answers.
+ */
+export interface BrokerJobs extends Omit<JobCounts, 'notes'> {
+  changed: number;
+  /** The first jobs after the request's `after`, each with the text that orders it among those of all brokers. */
+  jobs: Array<JobInfo & { rank: string }>;
+  /** The selected topics that the group pulls, and whether it pops any. */
+  pulled: string[];
+  pops: boolean;
+  resume?: string | undefined;
+}

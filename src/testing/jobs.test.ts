@@ -1,0 +1,285 @@
+// An operator finds waiting jobs, and hastens, drops or dead-letters them, wherever they wait.
+
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { AdminClient, PushConsumer, SimpleConsumer } from '../client/index.ts';
+import { HOUR_MS, silentLogger } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
+import { type ReceivedMessage, RetryLaterError, Worker, type WorkerOptions } from '../entry/client.ts';
+import { MemoryFileSystem } from '../io/index.ts';
+import { type StartBrokerOptions, startBroker } from './index.ts';
+
+const topic = 'mails';
+const AS_CHECK_POINT = HOUR_MS / 2;
+const AS_COPY = 2 * HOUR_MS;
+
+async function start(t: TestContext, options: StartBrokerOptions = {}) {
+  const mq = await startBroker({ topics: [topic], ...options });
+  const base = { namesrvAddr: mq.namesrvAddress, logger: silentLogger };
+  const open: Array<{ close(): Promise<unknown> }> = [];
+  const started = async <C extends { start(): Promise<void>; close(): Promise<unknown> }>(client: C): Promise<C> => {
+    open.push(client);
+    await client.start();
+    return client;
+  };
+  t.after(async () => {
+    await Promise.all(open.map((client) => client.close()));
+    await mq.stop();
+  });
+  return {
+    mq,
+    base,
+    started,
+    admin: await started(new AdminClient({ ...base, requestTimeoutMs: 60_000 })),
+    /** The first word of a body is its key. */
+    async send(...bodies: string[]): Promise<string[]> {
+      const ids: string[] = [];
+      for (const body of bodies) ids.push((await mq.publish(topic, { body, shardingKey: body.split(' ')[0]! })).msgId);
+      return ids;
+    },
+    /** A job whose body has "bad" fails so many times. Returns the runs, in which a retry has its number, as in `a#1`. */
+    async work(group: string, delayMs: number, more: Partial<WorkerOptions> = {}, failures = 1): Promise<string[]> {
+      const runs: string[] = [];
+      const handler = (message: ReceivedMessage): void => {
+        const { reconsumeTimes } = message;
+        runs.push(reconsumeTimes === 0 ? message.text() : `${message.text()}#${reconsumeTimes}`);
+        const fails = message.text().includes('bad') && reconsumeTimes < failures;
+        if (fails) throw new RetryLaterError(delayMs, `no ${message.text().at(-1)}`);
+      };
+      const worker = new Worker({ ...base, group, handler, ...more });
+      worker.subscribe(topic);
+      await started(worker);
+      return runs;
+    },
+    waiting: (group: string, count: number) =>
+      until(async () => (await mq.listJobs(group).catch(() => undefined))?.waiting === count),
+    fate: async (id: string, group: string) =>
+      (await mq.traceMessage(id, topic)).messages[0]!.groups.find((one) => one.group === group)!,
+  };
+}
+
+const ROWS = { config: { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true } };
+
+for (const [where, delayMs, order, options] of [
+  ['as check points', AS_CHECK_POINT, undefined, {}],
+  ['as rows', AS_CHECK_POINT, undefined, ROWS],
+  ['as copies', AS_COPY, undefined, {}],
+  ['as copies for several rounds of the timer', 168 * HOUR_MS, undefined, {}],
+  ["as copies in the timer's rows", AS_COPY, undefined, { storeConfig: { timerRocksDBEnable: true } }],
+  ['at the heads of their keys', AS_COPY, 'key', {}],
+] as const) {
+  test(`jobs that wait ${where} are listed and changed once, and that outlasts a kill`, async (t) => {
+    const { admin, fate, mq, send, waiting, work } = await start(t, options);
+    const runs = await work('G', delayMs, { order });
+    const [, dropped, buried] = await send('a bad 1', 'b bad 2', 'c bad 2', 'd bad 1');
+    await waiting('G', 4);
+    await mq.advance('20s');
+    const list = await admin.listJobs('G', { count: 3 });
+    const rest = await admin.listJobs('G', { after: list.next });
+    assert.deepEqual(
+      {
+        errors: list.errors.map(({ count, error }) => `${count} ${error}`).sort(),
+        jobs: [...list.jobs, ...rest.jobs].map(({ attempt, key, state }) => `${key} ${state} ${attempt}`).sort(),
+        next: rest.next,
+        lag: (await admin.consumerProgress('G', topic)).lag,
+      },
+      {
+        errors: ['2 RetryLaterError: no 1', '2 RetryLaterError: no 2'],
+        jobs: ['a waiting 2', 'b waiting 2', 'c waiting 2', 'd waiting 2'],
+        next: undefined,
+        lag: 4,
+      },
+    );
+
+    assert.equal((await admin.retryJobs('G', { error: 'NO 1', dryRun: true })).changed, 2);
+    assert.equal((await admin.dropJobs('G', { msgId: dropped! })).changed, 1);
+    assert.equal((await admin.deadLetterJobs('G', { key: 'c' })).changed, 1);
+    assert.equal((await admin.retryJobs('G', { error: 'NO 1' })).changed, 2);
+    await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+    await mq.advance('20s');
+    await mq.restart('kill');
+    assert.equal((await mq.listJobs('G')).waiting, 0);
+    await mq.advance(delayMs + HOUR_MS);
+    await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+
+    const letters = await mq.messages('%DLQ%G');
+    assert.deepEqual(
+      {
+        retries: runs.filter((run) => run.includes('#')).sort(),
+        letters: letters.map((one) => `${one.text()}#${one.reconsumeTimes} ${one.lastError}`),
+        dropped: (await fate(dropped!, 'G')).droppedBy,
+        buried: (await fate(buried!, 'G')).state,
+      },
+      {
+        retries: ['a bad 1#1', 'd bad 1#1'],
+        letters: ['c bad 2#1 RetryLaterError: no 2'],
+        dropped: '127.0.0.1',
+        buried: 'dead-letter',
+      },
+    );
+    const events = mq.broker.internals.history.all().filter(({ text }) => text.includes('waiting job'));
+    assert.deepEqual(events.map(({ count, kind }) => `${kind} ${count}`).sort(), [
+      'cancelled 1',
+      'change 2',
+      'dead-lettered 1',
+    ]);
+  });
+}
+
+for (const order of ['key', 'queue'] as const) {
+  test(`a hastened head keeps its order by ${order}, and a dropped one lets its successors go on`, async (t) => {
+    const { mq, send, waiting, work } = await start(t);
+    const runs = await work('G', AS_COPY, { order });
+    await send('a bad 1', 'a bad 2', 'a 3');
+    await waiting('G', 1);
+    await mq.retryJobs('G');
+    await until(async () => (await mq.listJobs('G', { error: 'no 2' })).waiting === 1);
+    await mq.dropJobs('G');
+    await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+    assert.deepEqual(runs, ['a bad 1', 'a bad 1#1', 'a bad 2', 'a 3']);
+  });
+}
+
+test("dropping a copy leaves another group's copy of the same message in the same slot", async (t) => {
+  const { mq, send, waiting, work } = await start(t);
+  const dueMs = (Math.floor(mq.now() / 1000) + 3 * 3600) * 1000 + 500;
+  const runs: Record<string, number> = { A: 0, B: 0, C: 0 };
+  const failUntilDue = (group: string) =>
+    work(group, 0, {
+      consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+      handler({ reconsumeTimes }: ReceivedMessage) {
+        if (reconsumeTimes === 0) throw new RetryLaterError(dueMs - mq.now(), 'later');
+        runs[group]!++;
+      },
+    });
+  await send('a');
+  for (const group of ['A', 'B']) await failUntilDue(group).then(() => waiting(group, 1));
+  assert.equal((await mq.dropJobs('A')).changed, 1);
+  // A failure that comes after the order, and after a restart, must avoid its slot.
+  await mq.restart();
+  await failUntilDue('C').then(() => waiting('C', 1));
+  assert.equal((await mq.listJobs('B')).waiting, 1);
+  await mq.advance('4h');
+  for (const group of ['B', 'C']) await mq.waitUntilConsumed(group, { timeoutMs: 30_000 });
+  assert.deepEqual(runs, { A: 0, B: 1, C: 1 });
+});
+
+for (const delayMs of [AS_CHECK_POINT, AS_COPY]) {
+  test(`a job that fails again for ${delayMs} ms while others are hastened is not hastened again`, async (t) => {
+    const { mq, send, waiting, work } = await start(t);
+    const runs = await work('G', delayMs, {}, 9);
+    await send(...Array.from({ length: 300 }, (_, i) => `k${i} bad`));
+    await waiting('G', 300);
+    // The retry topic exists from the second round on, and the scan comes to it.
+    for (const round of [1, 2]) {
+      assert.equal((await mq.retryJobs('G')).changed, 300);
+      await until(() => runs.length >= 300 * (round + 1));
+      await waiting('G', 300);
+    }
+    assert.equal(runs.length, 900);
+  });
+}
+
+test('a running job is left alone, and that of a simple consumer unless it is asked for', async (t) => {
+  const { base, mq, send, started, work } = await start(t);
+  let release = (): void => {};
+  await work('G', 0, { handler: () => new Promise<void>((resolve) => (release = resolve)) });
+  const simple = await started(
+    new SimpleConsumer({ ...base, group: 'S', consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' }),
+  );
+  await simple.subscribe(topic);
+  await send('a');
+  const [held] = await until(() => simple.receive(1, HOUR_MS).then((got) => got.length > 0 && got));
+  await simple.changeInvisibleDuration(held!, 2 * HOUR_MS);
+  await until(async () => (await mq.listJobs('G', { state: 'running' }).catch(() => undefined))?.jobs.length === 1);
+  const countsOf = async (group: string, withHeld: boolean) => {
+    const { changed, held, running } = await mq.retryJobs(group, { withHeld });
+    return { changed, held, running };
+  };
+  assert.deepEqual(await countsOf('G', true), { changed: 0, held: 0, running: 1 });
+  assert.deepEqual(await countsOf('S', false), { changed: 0, held: 1, running: 1 });
+  assert.deepEqual(await countsOf('S', true), { changed: 1, held: 1, running: 1 });
+  const [again] = await until(() => simple.receive(1, HOUR_MS).then((got) => got.length > 0 && got));
+  assert.equal(again!.reconsumeTimes, 1);
+  release();
+});
+
+test('copies at a delay level, and those that no index can find, stay and are named', async (t) => {
+  for (const [reason, options] of [
+    [/delay level/, {}],
+    [/without the index/, { storeConfig: { messageIndexEnable: false } }],
+  ] as const) {
+    const { mq, send, waiting, work } = await start(t, options);
+    const { timer } = mq.broker.internals;
+    // The timer refuses the copy, which then waits where an earlier release has put it.
+    const isRefused = (slotMs: number): boolean => !('storeConfig' in options) && slotMs > mq.now() + HOUR_MS;
+    t.mock.method(timer, 'pendingAt', (slotMs: number) => (isRefused(slotMs) ? 2 ** 40 : 0));
+    const runs = await work('G', AS_COPY);
+    const ids = await send('a bad');
+    await waiting('G', 1);
+    const { changed, left } = await mq.retryJobs('G');
+    assert.deepEqual({ changed, ids: left[0]!.msgIds }, { changed: 0, ids });
+    assert.match(left[0]!.reason, reason);
+    await mq.advance('3h');
+    await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+    assert.deepEqual(runs, ['a bad', 'a bad#1']);
+  }
+});
+
+test('an action is refused for a group that pulls, a mistaken selection, an unknown account and a failed record', async (t) => {
+  const { admin, base, mq, send, started, waiting, work } = await start(t);
+  const puller = new PushConsumer({ ...base, group: 'P', fs: new MemoryFileSystem(), handler: () => {} });
+  puller.subscribe(topic);
+  await started(puller);
+  await work('G', AS_CHECK_POINT);
+  await send('a bad');
+  await waiting('G', 1);
+  await mq.waitUntilConsumed('P', { timeoutMs: 30_000 });
+  await assert.rejects(admin.dropJobs('P'), /P pulls mails.*Worker/);
+  await assert.rejects(admin.dropJobs('nobody'), /there is no group nobody/);
+  for (const selection of [{ eror: 'x' }, { key: '' }, { msgId: undefined }, { state: 'failed' }]) {
+    await assert.rejects(admin.dropJobs('G', selection as object), { code: 'CONFIG_VALUE' });
+  }
+  const { pop } = mq.broker.internals;
+  const unknown = t.mock.getter(pop.rebuild, 'isKnown', () => false);
+  await assert.rejects(admin.dropJobs('G'), /still counting/);
+  assert.equal((await admin.consumerProgress('G', topic)).lag, undefined);
+  unknown.mock.restore();
+  const refusing = t.mock.method(pop.revive, 'ack', () => false);
+  await assert.rejects(admin.dropJobs('G'), /not stored safely/);
+  refusing.mock.restore();
+  await waiting('G', 1);
+});
+
+test('a reset says which retries stay or run twice, and drops them on request', async (t) => {
+  const { base, mq, send, started, waiting, work } = await start(t);
+  const warnings: string[] = [];
+  const admin = await started(
+    new AdminClient({ ...base, logger: { ...silentLogger, warn: (text) => void warnings.push(text) } }),
+  );
+  const handler = (message: ReceivedMessage): never => {
+    throw new RetryLaterError(Number(message.text()), 'no');
+  };
+  const worker = new Worker({ ...base, group: 'G', handler });
+  worker.subscribe(topic);
+  await started(worker);
+  await send(`${AS_CHECK_POINT}`, `${AS_COPY}`, `${60_000}`);
+  await waiting('G', 3);
+  await worker.close();
+  await mq.advance('2m');
+  assert.equal((await admin.listJobs('G')).ready, 1);
+
+  await admin.resetOffset('G', topic, 0);
+  assert.match(
+    warnings.pop()!,
+    /^3 retries stay, and will still run\. The reset delivers the messages of 3 of them again/,
+  );
+  await admin.resetOffset('G', topic, -1);
+  assert.match(warnings.pop()!, /^3 retries stay, and will still run\. The argument dropsRetries drops them\.$/);
+  await admin.resetOffset('G', topic, -1, true, false, true);
+  const runs = await work('G', 0);
+  await send('new');
+  await mq.advance('3h');
+  await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+  assert.deepEqual({ runs, warnings }, { runs: ['new'], warnings: [] });
+});
