@@ -20,7 +20,7 @@ import { copyEntryOf } from '../../consume/unordered/waiting-copies.ts';
 import { withoutEarlierWait } from '../../produce/send/retry-delay.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { deadLetterOf, makeDeadLetterTopic } from '../one-message/dead-letter-copy.ts';
-import { dropNotes } from './drop-notes.ts';
+import { dropNotes } from '../trace/drop-notes.ts';
 import { type CopiedJob, type FoundJob, type JobScan, originOf, type PoppedJob, type ScanContext } from './job-scan.ts';
 import { type JobTally, Left, obstacleOf } from './job-tally.ts';
 import { deleteOrder, inLaterSlot, recalledRecords, recallOf, type TimerContext } from './timer-copies.ts';

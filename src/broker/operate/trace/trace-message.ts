@@ -24,7 +24,7 @@ import { answerLater, type HandlerRegistry } from '../../base/requests/handler-r
 import type { BrokerContext } from '../../broker-context.ts';
 import { checkTimesOf } from '../../produce/transaction/half-message.ts';
 import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
-import { type Drop, lastDrop } from '../jobs/drop-notes.ts';
+import { type Drop, lastDrop } from './drop-notes.ts';
 import { awaitsItsTime, type Copy, isRecall, Search } from './copies.ts';
 import { hasEndRecord } from './ended-transaction.ts';
 import { type GroupContext, groupVerdict, unknown } from './group-fate.ts';
