@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { orderedReceipt } from '../broker/consume/account/interventions.ts';
 import { AdminClient, PushConsumer, SimpleConsumer } from '../client/index.ts';
 import { HOUR_MS, silentLogger } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
@@ -140,6 +142,85 @@ for (const order of ['key', 'queue'] as const) {
   });
 }
 
+test('an ordered head that was given back unseen is no job, and one of a killed consumer must be named', async (t) => {
+  const { base, mq, send, started } = await start(t);
+  const simple = await started(new SimpleConsumer({ ...base, group: 'G', fifo: true }));
+  await simple.subscribe(topic);
+  await send('a', 'b');
+  const received: ReceivedMessage[] = [];
+  while (received.length < 2) received.push(...(await simple.receive(2, 60_000)));
+  const { account } = mq.broker.internals.pop;
+  const {
+    queue: { queueId },
+    queueOffset: offset,
+  } = received.find((one) => one.text() === 'a')!;
+  const queue = { group: 'G', topic, queueId };
+  const receipt = orderedReceipt(
+    queue,
+    offset,
+    account.of(queue)!.unfinished.find((one) => one.offset === offset)!.popTime,
+  );
+  account.changeInOrder({ ...receipt, offset, reason: { kind: 'unseen' }, invisibleTimeMs: 0, isLease: false });
+  await simple.close();
+  await mq.advance('2m');
+  const { changed, left, waiting } = await mq.dropJobs('G');
+  assert.deepEqual({ changed, waiting }, { changed: 0, waiting: 1 });
+  assert.match(left[0]!.reason, /select such a job by its id or key/);
+  assert.equal((await mq.dropJobs('G', { key: 'a' })).changed, 0);
+  assert.equal((await mq.dropJobs('G', { key: 'b' })).changed, 1);
+});
+
+test('one command drops only the head of a key, however soon its successors fail', async (t) => {
+  const { mq, send, waiting, work } = await start(t);
+  await work('G', AS_COPY, { order: 'key' });
+  await send('a bad 1', 'a bad 2', 'a bad 3');
+  await waiting('G', 1);
+  const { account } = mq.broker.internals.pop;
+  const finish = account.finish.bind(account);
+  t.mock.method(account, 'finish', async (...args: Parameters<typeof finish>) => {
+    await delay(5);
+    const isDone = await finish(...args);
+    await waiting('G', 1);
+    return isDone;
+  });
+  assert.equal((await mq.dropJobs('G')).changed, 1);
+});
+
+test('a job whose retry the store refuses is named, and holds up no other', async (t) => {
+  const { mq, send, waiting, work } = await start(t, { config: { defaultTopicQueueNums: 1 } });
+  await work('G', AS_CHECK_POINT);
+  const { msgId } = await mq.publish(topic, { body: 'a bad', shardingKey: 'a', properties: { p: 'x'.repeat(32_600) } });
+  await send('a bad');
+  await waiting('G', 2);
+  const { changed, left } = await mq.deadLetterJobs('G');
+  assert.deepEqual({ changed, left: left.map(({ msgIds }) => msgIds) }, { changed: 1, left: [[msgId]] });
+});
+
+test('a job in the merge buffer stays, since its end would not outlast a kill', async (t) => {
+  const { base, mq, send, started } = await start(t, { config: { enablePopBufferMerge: true } });
+  const simple = await started(new SimpleConsumer({ ...base, group: 'S' }));
+  await simple.subscribe(topic);
+  await send('a');
+  await until(async () => (await simple.receive(1, HOUR_MS)).length > 0);
+  assert.match((await mq.dropJobs('S', { withHeld: true })).left[0]!.reason, /merge buffer/);
+  await mq.advance('1m');
+  assert.equal((await mq.dropJobs('S', { withHeld: true })).changed, 1);
+});
+
+test('a long failure is not copied before the delete orders in the timer are known', async (t) => {
+  const { mq, send, work } = await start(t);
+  const { pop } = mq.broker.internals;
+  t.mock.getter(pop.rebuild, 'isKnown', () => false);
+  await work('G', AS_COPY);
+  await send('a bad');
+  const queues = () => pop.account.interventions.queuesOf('G').map((queue) => pop.account.outstanding(queue, 1));
+  await until(() => queues().some(({ retrying }) => retrying > 0));
+  assert.deepEqual(
+    queues().flatMap(({ copies }) => copies),
+    [],
+  );
+});
+
 test("dropping a copy leaves another group's copy of the same message in the same slot", async (t) => {
   const { mq, send, waiting, work } = await start(t);
   const dueMs = (Math.floor(mq.now() / 1000) + 3 * 3600) * 1000 + 500;
@@ -274,7 +355,7 @@ test('a reset says which retries stay or run twice, and drops them on request', 
     warnings.pop()!,
     /^3 retries stay, and will still run\. The reset delivers the messages of 3 of them again/,
   );
-  await admin.resetOffset('G', topic, -1);
+  await admin.resetOffset('G', topic, -1, true, true);
   assert.match(warnings.pop()!, /^3 retries stay, and will still run\. The argument dropsRetries drops them\.$/);
   await admin.resetOffset('G', topic, -1, true, false, true);
   const runs = await work('G', 0);
@@ -282,4 +363,21 @@ test('a reset says which retries stay or run twice, and drops them on request', 
   await mq.advance('3h');
   await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
   assert.deepEqual({ runs, warnings }, { runs: ['new'], warnings: [] });
+});
+
+test('a reset drops a retry that falls due while it runs', async (t) => {
+  const { admin, base, mq, send, started, waiting, work } = await start(t);
+  const worker = new Worker({ ...base, group: 'G', handler: () => Promise.reject(new RetryLaterError(60_000, 'no')) });
+  worker.subscribe(topic);
+  await started(worker);
+  await send('a');
+  await waiting('G', 1);
+  await worker.close();
+  const { account } = mq.broker.internals.pop;
+  t.mock.method(account, 'rebuilt', () => mq.advance('2m'), { times: 1 });
+  await admin.resetOffset('G', topic, -1, true, false, true);
+  const runs = await work('G', 0);
+  await send('new');
+  await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+  assert.deepEqual(runs, ['new']);
 });

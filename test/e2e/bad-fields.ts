@@ -373,6 +373,8 @@ export const UNKNOWN_TO_JAVA: typeof SOUND = {
   GANTRY_SUPER_USERS: namesrv(),
   GANTRY_DEAD_LETTER_MESSAGE: broker({ group: ['t', 'BadGone'], msgId: ['t', 'k'] }),
   GANTRY_CANCEL_MESSAGE: broker({ topic: TOPIC, msgId: ['t', 'k'] }),
+  GANTRY_LIST_JOBS: broker({ group: ['t', 'BadGone'] }),
+  GANTRY_CHANGE_JOBS: broker({ group: ['t', 'BadGone'], action: ['t', 'drop'] }),
   GANTRY_PREVIEW_RESET: broker({ group: ['t', 'BadGone'], topic: TOPIC }),
   GANTRY_GET_REPLAY_TARGET: broker({ group: ['t', 'BadGone'], origin: TOPIC }),
   GANTRY_REPLAY_DEAD_LETTER: broker({ group: ['t', 'BadGone'], offset: ['l', '0'] }),

@@ -18,6 +18,7 @@ import {
   type JobChange,
   type JobList,
   type MessageTrace,
+  type QueueReset,
   type QuotaChange,
   retryTopic,
 } from '../../protocol/index.ts';
@@ -387,14 +388,17 @@ export class AdminClient extends Closable {
       this.client.warn(`${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`);
     }
     const masters = await this.#finder.masters(topic);
+    const warnOfRetries = (steps: readonly QueueReset[]): void =>
+      this.#warnOf([retriesText(retryTotals(steps), 'The argument dropsRetries') ?? []].flat());
     if (isDryRun) {
       const steps = await Promise.all(masters.map((address) => previewReset(this.#requests, address, spec)));
+      if (dropsRetries !== true) warnOfRetries(steps.flat());
       return steps.flat().map(({ brokerName, queueId, to }) => [{ topic, brokerName, queueId }, to]);
     }
     const plan = await planReset(this.#requests, masters, spec, { isLenient: true });
     this.#warnOf([...plan.risks, ...broadcastRisks(plan)]);
     if (dropsRetries === true) this.#warnOf((await dropRetries(this.#requests, plan)).remarks);
-    else this.#warnOf([retriesText(retryTotals(plan.moves), 'The argument dropsRetries') ?? []].flat());
+    else warnOfRetries(plan.moves);
     return [...(await resetMasters(this.#requests, plan, isForce)).values()].flat();
   }
 

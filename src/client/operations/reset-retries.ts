@@ -5,7 +5,7 @@ import { countText, GantryError, sumBy } from '../../common/index.ts';
 import type { QueueReset, StayingRetries } from '../../protocol/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
 import { changeJobs, jobRemarks } from './jobs.ts';
-import { QUEUE_END, type ResetPlan, resetAt } from './reset.ts';
+import { previewReset, QUEUE_END, type ResetPlan, resetAt } from './reset.ts';
 
 export type RetryTotals = Omit<StayingRetries, 'retryTopics'>;
 
@@ -57,13 +57,16 @@ export async function dropRetries(
   requests: AdminRequests,
   plan: ResetPlan,
 ): Promise<{ dropped: number; remarks: string[] }> {
-  const { masters, moves, spec } = plan;
+  const { masters, spec } = plan;
   const { group, topic } = spec;
   expectDroppable(plan);
   const change = await changeJobs({ requests, masters, group }, 'drop', { topic });
-  for (const { address, retries } of moves) {
-    for (const name of retries?.retryTopics ?? [])
+  // The plan is too old to say which retry topics have something: retries have fallen due since.
+  for (const address of new Set(plan.moves.map((move) => move.address))) {
+    const steps = await previewReset(requests, address, spec);
+    for (const name of steps.flatMap(({ retries }) => retries?.retryTopics ?? [])) {
       await resetAt(requests, address, { group, topic: name, to: QUEUE_END }, true);
+    }
   }
   const remarks = jobRemarks({ ...change, ready: 0 }, '"gantry jobs drop --with-held"');
   return { dropped: change.changed + change.ready, remarks };

@@ -121,6 +121,7 @@ export class PopState {
       ...deps,
       buffer: this.buffer,
       late,
+      leases,
       queues,
       rebuild: this.rebuild,
       revive,

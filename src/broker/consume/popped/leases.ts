@@ -55,6 +55,11 @@ export class Leases {
     return this.#timer !== undefined && !this.#knowsAllPops;
   }
 
+  /** Whether a pop is from before this broker began to lead. */
+  isInherited(popTime: number): boolean {
+    return popTime <= this.#leadMs;
+  }
+
   /** Returns whether the lease of a pop holds now, even if it is overdue. */
   protects(popTime: number): boolean {
     return this.#timer !== undefined && popTime <= this.#leadMs;

@@ -25,6 +25,7 @@ import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
 import type { Change, Changed, Keeper, Receipt, Unfinished } from '../popped/keeper.ts';
+import type { Leases } from '../popped/leases.ts';
 import { type Handout, MessageState } from '../popped/open-message.ts';
 import type { AccountRebuild } from './account-rebuild.ts';
 import { appendDelayed, copiesOfFailure, type FailureDependencies, mayBeCopied } from './failure-copies.ts';
@@ -56,6 +57,7 @@ export interface JobKeeperDependencies extends BaseDependencies, ConsumptionTabl
   readonly traffic: TrafficStats;
   readonly buffer: PopBufferMerge;
   readonly late: LateResults;
+  readonly leases: Leases;
   readonly queues: PopQueues;
   readonly rebuild: AccountRebuild;
   readonly revive: RevivePut;
@@ -287,16 +289,20 @@ export class JobKeeper implements Keeper<Taken> {
     return this.change(change);
   }
 
-  /** Returns undefined if no copy can wait for that long. @throws if one can't be stored */
+  /** Returns undefined if the job has to wait as a check point. @throws if one can't be stored */
   #waitAsCopies(change: Change, copies: readonly InternalMessage[]): Changed | undefined {
-    const { failing, queues, rebuild, store } = this.#deps;
+    const { clock, config, failing, leases, queues, rebuild, store } = this.#deps;
     const { group, invisibleTimeMs, offset, queueId, topic } = change;
     const handle = this.latestHandle(change);
     const popTime = this.#nextPopTime(handle, invisibleTimeMs);
-    if (rebuild.isKnown && this.#find(change)?.jobs.find(offset, handle) === undefined) {
+    // A former master may have kept the pop in a place that is not replicated, such as kvStore.
+    const mayBeElsewhere = leases.isInherited(handle.popTime) && clock.now() < handle.popTime + handle.invisibleTimeMs;
+    if (rebuild.isKnown && !mayBeElsewhere && this.#find(change)?.jobs.find(offset, handle) === undefined) {
       // The consumer repeats a failure whose answer it has missed, or the job has come back already.
       return { outcome: 'repeated', popTime, invisibleTimeMs, logEnd: store.watermarks.wrote };
     }
+    // Only the rebuild finds the delete orders that wait in the timer, and one of them could take the copy along.
+    if (!rebuild.isKnown && invisibleTimeMs < config.timerMaxDelaySec * 1000) return undefined;
     const entries = appendDelayed(this.#deps, copies, invisibleTimeMs);
     if (entries === undefined) return undefined;
     for (const { copy, id, queue } of entries) {

@@ -178,3 +178,14 @@ test('an acknowledgement is stored if its pop is about to expire', async () => {
   await w.ack(popped[0]!);
   assert.notDeepEqual(await w.waiting(), []);
 });
+
+test('a job is popped again if a failed write has taken the check point that replaced it', async () => {
+  const w = await open();
+  const { popped } = await w.pop({ maxMsgNums: 2 });
+  const times = Number.POSITIVE_INFINITY;
+  const fault = w.fs.fail({ operation: 'write', path: /commitlog/, code: 'DISK_FULL', times });
+  assert.notEqual((await w.settle(w.change(popped[0]!, 30_000))).code, 0);
+  fault.clear();
+  await w.settle(w.ack(popped[1]!));
+  assert.equal(w.context.offsets.query('G', 'T', 0), 0);
+});

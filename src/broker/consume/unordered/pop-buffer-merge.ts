@@ -37,8 +37,6 @@ export class BufferedJob extends Job {
   readonly ck: PopCheckPoint;
   readonly queue: PopQueue;
   readonly range: PoppedRange;
-  /** The records that have taken over some of the jobs end here in the log. The group's offset must wait for them. */
-  successorsEnd = 0;
   /** These acknowledgements have yet to follow the stored check point. */
   unstoredAcks: number[] | undefined = undefined;
   isOver = false;
@@ -101,7 +99,7 @@ export class PopBufferMerge {
   /** Must be called after jobs have left their table. `logEnd` is the end of the record that has taken over, or 0. */
   ended(job: BufferedJob, offsets: readonly number[], logEnd: number): void {
     if (this.#deps.config.enablePopLog) this.#log(job, `acknowledged ${offsets.join()}`);
-    job.successorsEnd = Math.max(job.successorsEnd, logEnd);
+    job.range.successorsEnd = Math.max(job.range.successorsEnd, logEnd);
     if (job.openOffsets.length === 0) this.#finish(job);
   }
 
@@ -130,7 +128,7 @@ export class PopBufferMerge {
   #finish(job: BufferedJob): void {
     if (this.#deps.config.enablePopLog) this.#log(job, 'over, and never stored');
     this.#release(job);
-    this.#deps.revive.commit(job.queue, job.range, job.successorsEnd);
+    this.#deps.revive.commit(job.queue, job.range, job.range.successorsEnd);
   }
 
   #forget(job: BufferedJob): void {

@@ -27,6 +27,8 @@ export interface PoppedRange {
   readonly next: number;
   /** The end of the check point in the log; 0 if none is needed, -1 if it isn't stored yet. */
   logEnd: number;
+  /** For a pop in the merge buffer: the end of the records that have taken over some of its jobs, or 0. */
+  successorsEnd: number;
 }
 
 export class PopQueue extends ReadLock {
@@ -131,7 +133,8 @@ export class PopQueue extends ReadLock {
   add(start: number, next: number, logEnd: number): PoppedRange {
     const offsets = this.#groupOffsets;
     const before = this.latest;
-    const range = { start: before < 0 ? (offsets.committed.get(this.queueId) ?? start) : before, next, logEnd };
+    const from = before < 0 ? (offsets.committed.get(this.queueId) ?? start) : before;
+    const range = { start: from, next, logEnd, successorsEnd: 0 };
     if (this.uncommitted % MANY_WAITING === MANY_WAITING - 1) this.#joinFinished();
     this.#ranges.push(range);
     this.advance();
@@ -178,11 +181,11 @@ export class PopQueue extends ReadLock {
     this.#committed -= done;
   }
 
-  /** The log was truncated at `end`. Pops whose check points were cut off are undone. */
+  /** The log was truncated at `end`. Pops whose check points or successors were cut off are undone. */
   cut(end: number): void {
     const offsets = this.#groupOffsets;
     const ranges = this.#ranges;
-    const at = ranges.findIndex((range) => range.logEnd > end);
+    const at = ranges.findIndex((range) => Math.max(range.logEnd, range.successorsEnd) > end);
     if (at < 0) return;
     const { start } = ranges[at]!;
     ranges.splice(at);

@@ -144,9 +144,10 @@ export class RebuildAttempt {
     if (topic === revive.topic) return this.#match(record.queueId, record);
     const realTopic = properties.get(PropertyName.REAL_TOPIC) ?? topic;
     if (realTopic === revive.topic) return this.#match(Number(properties.get(PropertyName.REAL_QID)), record);
-    if (!isRetryTopic(realTopic) || physicalOffset < store.deletedBelow(realTopic)) return;
+    if (!isRetryTopic(realTopic)) return;
     const recalled = properties.get(PropertyName.TIMER_DEL_UNIQKEY);
     if (recalled !== undefined) return timer.recalled(Number(properties.get(PropertyName.TIMER_OUT_MS)), recalled);
+    if (physicalOffset < store.deletedBelow(realTopic)) return;
     const entry = copyEntryOf(this.#deps, record);
     if (entry === undefined) return;
     const { jobs } = queues.of(realTopic, entry.queue.group, entry.queue.queueId);

@@ -43,6 +43,8 @@ const EVENTS = {
   'dead-letter': { kind: 'dead-lettered', verb: 'become dead letters' },
 } as const;
 
+const TOO_LARGE = [PutMessageStatus.MESSAGE_ILLEGAL, PutMessageStatus.PROPERTIES_SIZE_EXCEEDED];
+
 export class JobActionRun {
   readonly #context: ActionContext;
   readonly #scan: JobScan;
@@ -68,7 +70,7 @@ export class JobActionRun {
   async change(batch: readonly FoundJob[]): Promise<void> {
     const { clock } = this.#context;
     const jobs = batch.filter((job) => {
-      const obstacle = this.#isMeant(job) ? obstacleOf(job, clock.now()) : undefined;
+      const obstacle = this.#isMeant(job) ? obstacleOf(job, this.#scan, clock.now()) : undefined;
       if (obstacle !== undefined) this.#tally.leave(obstacle, job.kind === 'copy' ? job.copy.msgId : undefined);
       return this.#isMeant(job) && obstacle === undefined;
     });
@@ -126,7 +128,7 @@ export class JobActionRun {
     });
     if (meant.length === 0)
       return this.#tally.leave(job.dueMs > clock.now() ? Left.TAKEN : Left.DUE, message?.messageId);
-    for (const successor of successors) this.#append(successor);
+    if (!this.#appendSuccessors(successors)) return this.#tally.leave(Left.TOO_LARGE, message?.messageId);
     for (const one of meant) {
       const { synced } = interventions.end(queue, offset, one, this.#fail);
       if (synced !== undefined) this.#pending.push(synced.catch((error: unknown) => this.#fail(errorText(error))));
@@ -174,8 +176,10 @@ export class JobActionRun {
     if (timer.isRecalled(recall.slotMs, recall.key)) return;
     if (!timer.mayRecall(recall.slotMs)) return this.#tally.leave(Left.DUE, job.copy.msgId);
 
+    if (!this.#appendSuccessors(steps.flatMap(({ successors }) => successors || []))) {
+      return this.#tally.leave(Left.TOO_LARGE, job.copy.msgId);
+    }
     const moved = steps.map(({ record, successors }) => {
-      for (const successor of successors || []) this.#append(successor);
       if (successors) return undefined;
       const later = inLaterSlot(context, record, recall);
       const { queueOffset } = this.#append(later);
@@ -202,10 +206,8 @@ export class JobActionRun {
       const letters = action === 'retry' ? [] : await this.#successorsOf(head.queue, message, attempts, lastError);
       if (letters === undefined) this.#tally.leave(Left.UNREADABLE, message?.messageId);
       else if (!this.#isUnchanged(head, head.job)) this.#tally.leave(Left.TAKEN, message?.messageId);
-      else {
-        for (const letter of letters) this.#append(letter);
-        ready.push({ head, msgId: message?.messageId });
-      }
+      else if (!this.#appendSuccessors(letters)) this.#tally.leave(Left.TOO_LARGE, message?.messageId);
+      else ready.push({ head, msgId: message?.messageId });
     }
     if (action === 'dead-letter') await this.whenDurable();
     for (const { head, msgId } of ready) {
@@ -252,14 +254,19 @@ export class JobActionRun {
     });
   }
 
-  #append(message: InternalMessage): PutResult {
+  /** Returns false if the store will never take one of them, which must not hold up the other jobs. */
+  #appendSuccessors(successors: readonly InternalMessage[]): boolean {
+    return successors.every((one) => this.#append(one, TOO_LARGE).status === PutMessageStatus.PUT_OK);
+  }
+
+  #append(message: InternalMessage, tolerated: readonly PutMessageStatus[] = []): PutResult {
     const { pop, store, storeHost } = this.#context;
     // A change of role or a failed write has come during a wait.
     if (!pop.account.isKnown) refuse(ResponseCode.SYSTEM_BUSY, 'this broker has to count its jobs again; try again');
     const result = putInternal(store, { ...message, waitStoreMsgOK: false }, storeHost, (status, _, reason) => {
-      if (status !== PutMessageStatus.PUT_OK) this.#fail(reason);
+      if (status !== PutMessageStatus.PUT_OK && !tolerated.includes(status)) this.#fail(reason);
     });
-    if (result.status === PutMessageStatus.PUT_OK) return result;
+    if (result.status === PutMessageStatus.PUT_OK || tolerated.includes(result.status)) return result;
     return refuse(ResponseCode.SYSTEM_ERROR, `${message.topic} does not take the job, so it stays: ${result.reason}`);
   }
 

@@ -37,11 +37,12 @@ function listJobs(context: Context, request: Request): void {
     refuse(ResponseCode.INVALID_PARAMETER, `count may be at most ${MAX_JOB_PAGE}`);
   const page = new JobPage(context.config.brokerName, size, header.get('after') ?? '');
   answer(context, request, async (scan, tally) => {
+    if (scan.isFirst) tally.ready = readyIn(context, scan);
     for await (const batch of scan.batches()) {
       for (const job of batch) {
         tally.count(job);
         page.offer(job);
-        const obstacle = job.state === 'waiting' ? obstacleOf(job, context.clock.now()) : undefined;
+        const obstacle = job.state === 'waiting' ? obstacleOf(job, scan, context.clock.now()) : undefined;
         if (obstacle !== undefined) tally.leave(obstacle, job.kind === 'copy' ? job.copy.msgId : undefined);
       }
     }
@@ -56,6 +57,8 @@ function changeJobs(context: Context, request: Request): void {
   const asked = { action, by: senderOf(request), withHeld: header.bool('withHeld', false) };
   answer(context, request, async (scan, tally) => {
     const run = new JobActionRun(context, scan, tally, asked);
+    // Hastened jobs are ready afterwards, and are not counted again. Another action misses those that fall due meanwhile.
+    if (action === 'retry' && scan.isFirst) tally.ready = readyIn(context, scan);
     try {
       for await (const batch of scan.batches()) {
         for (const job of batch) tally.count(job);
@@ -68,8 +71,13 @@ function changeJobs(context: Context, request: Request): void {
     } finally {
       run.recordEvent();
     }
+    if (action !== 'retry' && scan.resume === undefined) tally.ready = readyIn(context, scan);
     return [];
   });
+}
+
+function readyIn(context: Context, scan: JobScan): number {
+  return sumBy(scan.queues(), (queue) => readyRetries(context, queue));
 }
 
 function answer(
@@ -90,16 +98,14 @@ function answer(
     await pop.account.rebuilt(peerClock, MAX_REBUILD_WAIT_MS);
     expectKnown();
     const scan = new JobScan(context, group, selection, resume);
-    const queues = scan.queues();
     const modeOf = (topic: string) => subscriptions.find(group, topic)?.mode;
-    const topics = [...new Set(queues.map(originOf))].filter((topic) => !isRetryTopic(topic));
-    const ready = resume === undefined ? sumBy(queues, (queue) => readyRetries(context, queue)) : 0;
+    const topics = [...new Set(scan.queues().map(originOf))].filter((topic) => !isRetryTopic(topic));
     const tally = new JobTally();
     const jobs = await work(scan, tally);
     expectKnown();
     const pulled = topics.filter((topic) => modeOf(topic) === 'pull' || modeOf(topic) === 'broadcast');
     const pops = pulled.length < topics.length;
-    const body: BrokerJobs = { ...tally.counts, ready, jobs, pulled, pops, resume: scan.resume };
+    const body: BrokerJobs = { ...tally.counts, jobs, pulled, pops, resume: scan.resume };
     responder.respond(ResponseCode.SUCCESS, null, null, Buffer.from(JSON.stringify(body)));
   });
 }

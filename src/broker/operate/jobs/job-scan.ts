@@ -2,7 +2,8 @@
 // place, and by offset. One request covers what fits into its time, so that a large backlog needs no long request.
 //
 // A job that is hastened may fail again while the scan goes on. Its message is then a new record, and the scan takes only
-// the records that the log had when it began. So no job is changed twice by one command.
+// the records that the log had when it began. So no job is changed twice by one command. For the same reason it takes no
+// ordered head that was delivered since: dropping one head lets its successor run, which may fail too.
 
 import { attempt, endsWithin, TimeSlice } from '../../../common/index.ts';
 import { normalTopicOf, type StoredMessage } from '../../../message/index.ts';
@@ -14,6 +15,7 @@ import type { Unfinished } from '../../consume/popped/keeper.ts';
 import { keyName, shownKeyOf } from '../../consume/popped/key-names.ts';
 import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
 import type { WaitingCopy } from '../../consume/unordered/job.ts';
+import { MAX_AHEAD_MS } from '../../consume/unordered/revive-put.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 
 export type ScanContext = Pick<BrokerContext, 'clock' | 'consumers' | 'peerClock' | 'pop' | 'store'>;
@@ -42,6 +44,7 @@ const KINDS = ['popped', 'head', 'copy'] as const;
 /** The next job to look at. */
 interface Position {
   readonly logEnd: number;
+  readonly startMs: number;
   topic: string;
   queueId: number;
   kind: number;
@@ -58,6 +61,8 @@ const MAX_DISPATCH_MS = 1500;
 
 export class JobScan {
   readonly group: string;
+  /** It is false if this resumes an earlier scan. */
+  readonly isFirst: boolean;
   readonly #context: ScanContext;
   readonly #selection: JobSelection;
   readonly #position: Position;
@@ -67,16 +72,23 @@ export class JobScan {
   /** `resume` is that of an earlier scan. */
   constructor(context: ScanContext, group: string, selection: JobSelection, resume?: string) {
     this.group = group;
+    this.isFirst = resume === undefined;
     this.#context = context;
     this.#selection = { ...selection, error: selection.error?.toLowerCase() };
     this.#slice = new TimeSlice(context.clock);
-    const first = { logEnd: context.store.watermarks.wrote, topic: '', queueId: 0, kind: 0, offset: 0 };
+    const start = { logEnd: context.store.watermarks.wrote, startMs: context.clock.now() };
+    const first = { ...start, topic: '', queueId: 0, kind: 0, offset: 0 };
     this.#position = resume === undefined ? first : positionIn(resume);
   }
 
   /** It is undefined once all jobs have been seen. */
   get resume(): string | undefined {
     return this.#isOver ? undefined : JSON.stringify(this.#position);
+  }
+
+  /** Whether the selection names its jobs by id or key. */
+  get isByName(): boolean {
+    return this.#selection.key !== undefined || this.#selection.msgId !== undefined;
   }
 
   /** Returns the group's queues in the selected topics and their retry topics, in the order of the scan. */
@@ -131,9 +143,9 @@ export class JobScan {
 
   /** Returns the next jobs of a queue, by ascending offset. */
   async #window(queue: GroupQueue, kind: FoundJob['kind']): Promise<FoundJob[]> {
-    const { pop, store } = this.#context;
+    const { clock, pop, store } = this.#context;
     const { interventions } = pop.account;
-    const { logEnd, offset: from } = this.#position;
+    const { logEnd, offset: from, startMs } = this.#position;
     const endOf = (topic: string, queueId: number): number => store.offsetAtPosition(topic, queueId, logEnd);
     if (kind === 'copy') {
       if (!isRetryTopic(queue.topic)) return [];
@@ -146,7 +158,9 @@ export class JobScan {
     if (kind === 'head') {
       const account = pop.account.of(queue);
       const heads = account === undefined || account.order === 'none' ? [] : account.unfinished;
-      const delivered = heads.filter(({ offset, popTime }) => popTime > 0 && offset >= from);
+      // A pop time in the future is from before the clock was set back.
+      const isNew = (popTime: number): boolean => popTime > startMs && popTime < clock.now() + MAX_AHEAD_MS;
+      const delivered = heads.filter((head) => hasRun(head) && !isNew(head.popTime) && head.offset >= from);
       return delivered.map((job) => this.describe(queue, 'head', job.offset, job)).sort((a, b) => a.offset - b.offset);
     }
     const end = pop.account.hasPopped(queue) ? endOf(queue.topic, queue.queueId) : 0;
@@ -188,9 +202,8 @@ export class JobScan {
   }
 
   async #selected(batch: readonly FoundJob[]): Promise<FoundJob[]> {
-    const { key, msgId } = this.#selection;
     const likely = batch.filter((job) => this.matchesStatus(job));
-    if (key === undefined && msgId === undefined) return likely;
+    if (!this.isByName) return likely;
     const selected: FoundJob[] = [];
     for (const job of likely) {
       if (this.#matchesNames(job.kind === 'copy' ? job.copy : namesOf(await this.messageOf(job)))) selected.push(job);
@@ -223,6 +236,11 @@ export class JobScan {
   }
 }
 
+/** An ordered message that was given back unseen keeps the time of that pop, but has had no attempt. */
+export function hasRun({ attempts, popTime }: Unfinished): boolean {
+  return popTime > 0 && attempts > 0;
+}
+
 export function originOf({ group, topic }: GroupQueue): string {
   return normalTopicOf(topic, group);
 }
@@ -245,8 +263,8 @@ function* mapped<T, U>(items: Iterable<T>, map: (item: T) => U): Generator<U> {
 }
 
 function positionIn(text: string): Position {
-  const { kind, logEnd, offset, queueId, topic } = attempt(() => JSON.parse(text)) ?? {};
-  const isValid = [kind, logEnd, offset, queueId].every((one) => Number.isSafeInteger(one) && one >= 0);
+  const { kind, logEnd, offset, queueId, startMs, topic } = attempt(() => JSON.parse(text)) ?? {};
+  const isValid = [kind, logEnd, offset, queueId, startMs].every((one) => Number.isSafeInteger(one) && one >= 0);
   if (!isValid || typeof topic !== 'string') refuse(ResponseCode.INVALID_PARAMETER, 'resume is not from an answer');
-  return { logEnd, topic, queueId, kind, offset };
+  return { logEnd, startMs, topic, queueId, kind, offset };
 }

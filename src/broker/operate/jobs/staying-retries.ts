@@ -8,6 +8,7 @@ import type { BrokerContext } from '../../broker-context.ts';
 import { retryTopicsToRead } from '../../consume/popped/retry-topics.ts';
 import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import { type GroupSource, groupSnapshots } from '../diagnosis/group-snapshots.ts';
+import { hasRun } from './job-scan.ts';
 
 export type RetryContext = Pick<BrokerContext, 'owed' | 'pop' | 'store'>;
 
@@ -19,7 +20,7 @@ export function readyRetries({ owed, pop, store }: RetryContext, queue: GroupQue
   const from = Math.max(pop.nextOffset(topic, group, queueId), store.minOffsetInQueue(topic, queueId));
   const unread = owed.between(queue, from, store.maxOffsetInQueue(topic, queueId)).count;
   // In order, the offset stays before the jobs that have been delivered.
-  const delivered = account?.order === 'key' ? account.unfinished.filter(({ popTime }) => popTime > 0).length : 0;
+  const delivered = account?.order === 'key' ? account.unfinished.filter(hasRun).length : 0;
   return Math.max(0, unread - delivered);
 }
 
@@ -50,7 +51,7 @@ export async function stayingRetries(
   );
   const ofPops = sumBy(retryQueues, (queue) => {
     const account = pop.account.of(queue);
-    const heads = account?.order === 'key' ? account.unfinished.filter(({ popTime }) => popTime > 0).length : 0;
+    const heads = account?.order === 'key' ? account.unfinished.filter(hasRun).length : 0;
     const copies = pop.account.outstanding(queue, 0).copies.length;
     return waitingIn(queue).length + heads + copies + readyRetries(context, queue);
   });

@@ -4,7 +4,7 @@
 // second, and must keep its retry. So all records with that id and slot are looked up, and those that are not meant move
 // to the next slot first. From the look-up on, the timer takes no further retry with that id into the slot.
 
-import { PropertyName, type StoredMessage } from '../../../message/index.ts';
+import { CRC_PROPERTY_NAME, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { copyOf, type InternalMessage } from '../../base/internal-put.ts';
 import { messageAt } from '../../base/store-reads.ts';
@@ -18,6 +18,15 @@ export type TimerContext = Pick<BrokerContext, 'clock' | 'config' | 'store' | 's
 
 /** A producer that fills one object many times gives all its messages one id. */
 const MAX_RECORDS = 2000;
+
+/** The records of one message's rounds through the timer differ in these properties. */
+const OF_A_ROUND: ReadonlySet<string> = new Set([
+  PropertyName.TIMER_ENQUEUE_MS,
+  PropertyName.TIMER_DEQUEUE_MS,
+  PropertyName.TIMER_ROLL_TIMES,
+  PropertyName.WAIT,
+  CRC_PROPERTY_NAME,
+]);
 
 /** What a delete order names. */
 export interface Recall {
@@ -56,9 +65,8 @@ export async function recalledRecords(context: TimerContext, job: CopiedJob): Pr
 }
 
 function identityOf({ bodyCrc, bornTimestamp, properties, reconsumeTimes }: StoredMessage): string {
-  const { ORIGIN_GROUP, REAL_QID, REAL_TOPIC, TIMER_DELIVER_MS } = PropertyName;
-  const named = [REAL_TOPIC, REAL_QID, ORIGIN_GROUP, TIMER_DELIVER_MS].map((name) => properties.get(name));
-  return JSON.stringify([bornTimestamp, bodyCrc, reconsumeTimes, ...named]);
+  const lasting = [...properties].filter(([name]) => !OF_A_ROUND.has(name)).map((pair) => pair.join('='));
+  return JSON.stringify([bornTimestamp, bodyCrc, reconsumeTimes, ...lasting.sort()]);
 }
 
 /** Returns a record of the timer again, for the next slot in which its id is not recalled. */

@@ -38,14 +38,11 @@ const NOT_SEEN =
   'The group is past it, but may not have got it. A client has either skipped it, or fetched it from a slave or before a restart or a failover.';
 
 const NO_ID = 'The message has no id, so it is uncertain whether this overdue retry has been stored already.';
-/** A new master usually has its account within this time. */
-const MAX_REBUILD_WAIT_MS = 2000;
 
 export const unknown = (reason: string): { state: 'unknown'; reason: string } => ({ state: 'unknown', reason });
 
 /** `copy` is in its own topic, or is a retry or dead letter of the group. */
-export async function groupVerdict(context: GroupContext, copy: Copy, group: string): Promise<Verdict> {
-  await context.pop.account.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
+export function groupVerdict(context: GroupContext, copy: Copy, group: string): Verdict {
   const verdict = verdictOfCopy(context, copy, group);
   if (verdict.state !== 'passed' && verdict.state !== 'in-flight') return verdict;
   // A reset that has delivered the copy again makes it newer than the retries and dead letters of earlier deliveries.

@@ -24,8 +24,8 @@ import { answerLater, type HandlerRegistry } from '../../base/requests/handler-r
 import type { BrokerContext } from '../../broker-context.ts';
 import { checkTimesOf } from '../../produce/transaction/half-message.ts';
 import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
-import { type Drop, lastDrop } from './drop-notes.ts';
 import { awaitsItsTime, type Copy, isRecall, Search } from './copies.ts';
+import { type Drop, lastDrop } from './drop-notes.ts';
 import { hasEndRecord } from './ended-transaction.ts';
 import { type GroupContext, groupVerdict, unknown } from './group-fate.ts';
 
@@ -40,6 +40,8 @@ const READ = ['Sub', 'Get'] as const;
 /** A broker works on at most this many traces at a time. */
 const MAX_RUNNING = 8;
 const MAX_REPEATS = 3;
+/** A new master usually has its account within this time. */
+const MAX_REBUILD_WAIT_MS = 2000;
 
 export function registerTraceMessage(registry: HandlerRegistry, context: Context): void {
   const { access } = context;
@@ -72,6 +74,7 @@ export async function traceOnBroker(
   if (topic !== undefined && !allows(topicNeed(topic, READ))) {
     return { brokerName, messages: [], notes: [`The user needs the permission Sub or Get on Topic:${topic}.`] };
   }
+  await context.pop.account.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
   const search = new Search(context);
   if (context.role.isSlave) search.notes.add('A slave has answered, which may lack the latest changes.');
   const find = async (): Promise<MessageFinding[]> => {
@@ -142,7 +145,7 @@ async function findingOf(
         search.notes.add('Groups on which the user has neither Sub nor Get are left out.');
         continue;
       }
-      let verdict = await search.attempt(() => groupVerdict(context, copy, group));
+      let verdict = await search.attempt(async () => groupVerdict(context, copy, group));
       if (verdict?.state === 'passed') verdict = droppedVerdict(lastDrop(notes, group), copy, verdict) ?? verdict;
       // A retry can be ruled out only if all copies were found. An offset id finds just one.
       const isSure = search.isComplete && copy.offsetMessageId !== key.toUpperCase();

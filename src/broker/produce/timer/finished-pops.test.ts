@@ -3,6 +3,8 @@ import { test } from 'node:test';
 import { sumBy } from '../../../common/index.ts';
 import { numbered } from '../../clock-world.test.support.ts';
 import { PopWorld } from '../../consume/pop/pop-world.test.support.ts';
+import type { DueUnits } from './due-units.ts';
+import { FinishedPops } from './finished-pops.ts';
 
 const INVISIBLE_MS = 20_000;
 
@@ -110,3 +112,12 @@ for (let atMs = INVISIBLE_MS - 1500; atMs <= INVISIBLE_MS + 2500; atMs += 500) {
     assert.deepEqual((await outcome(w)).revived, []);
   });
 }
+
+test('a pop that ends while its slot waits to be repeated is not dropped', () => {
+  const finished = new FinishedPops();
+  const due = { count: 1, offsets: [100], sizes: [50] } as unknown as DueUnits;
+  finished.begin(5000, due, 1000);
+  finished.add(5000, 5000, 150, [300]);
+  finished.begin(5000, due, 1000);
+  assert.equal(finished.begin(6000, due, 1000), undefined);
+});

@@ -26,10 +26,12 @@ export class FinishedPops {
   #numbers = 0;
   /** A truncation may have taken acknowledgements of the check points up to here. */
   #intactFrom = 0;
+  /** A slot that fails is open again, but may have forwarded some of its check points. */
+  #begunMs = 0;
 
   /** `ackEnds` is ascending. The slot must not have begun, and `openFromMs` is the first such slot. */
   add(slotMs: number, openFromMs: number, checkPointEnd: number, ackEnds: readonly number[]): void {
-    if (slotMs < openFromMs || slotMs > openFromMs + MAX_WAIT_MS) return;
+    if (slotMs < openFromMs || slotMs <= this.#begunMs || slotMs > openFromMs + MAX_WAIT_MS) return;
     if (checkPointEnd <= this.#intactFrom || this.#numbers >= MAX_NUMBERS) return;
     const numbers = innerList(this.#waiting, slotMs);
     numbers.push(checkPointEnd, ackEnds.length);
@@ -39,6 +41,7 @@ export class FinishedPops {
 
   /** Decides about the pops of a slot that begins. Returns the ends of its records that are to be dropped. */
   begin(slotMs: number, due: DueUnits, safeEnd: number): ReadonlySet<number> | undefined {
+    this.#begunMs = slotMs;
     for (const earlierMs of this.#dropped.keys()) if (earlierMs < slotMs) this.#dropped.delete(earlierMs);
     const numbers = this.#take(slotMs);
     if (numbers === undefined) return this.#dropped.get(slotMs);

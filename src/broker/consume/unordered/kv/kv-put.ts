@@ -11,6 +11,7 @@ import { isDatabase } from '../../../../io/rocksdb/index.ts';
 import { type AckMsg, type BatchAckMsg, type PopCheckPoint, retryFlagOf } from '../../../../message/index.ts';
 import { type AckTarget, type MessageStore, PutMessageStatus } from '../../../../store/index.ts';
 import { OwnLog } from '../../../base/own-log.ts';
+import { lacksOnlyReplicas } from '../../../base/requests/connection-answers.ts';
 import type { Receipt } from '../../popped/keeper.ts';
 import { Place } from '../job.ts';
 import { messagesOf } from '../matcher.ts';
@@ -146,18 +147,22 @@ export class KvPut extends RevivePut {
         ? old.popTime <= Math.max(this.#loggedMs, this.exportedMs)
         : this.isMaster && old.popTime + old.invisibleTimeMs <= this.rows.latestMs;
     if (!mayLieElsewhere) return super.replace(old, end, isCopy);
-    const syncBoth = async (): Promise<void> => {
-      await Promise.all([this.syncLog(), this.rows.written()]);
+    const syncBoth = async (waitsForReplicas: boolean): Promise<void> => {
+      await Promise.all([this.syncLog(waitsForReplicas), this.rows.written()]);
     };
-    return syncBoth().then(end).then(syncBoth);
+    return syncBoth(false)
+      .then(end)
+      .then(() => syncBoth(true));
   }
 
-  /** Syncs all records so far, including those of this loop turn. */
-  async syncLog(): Promise<void> {
+  /** Syncs all records so far, including those of this loop turn. Like any answer to a consumer, it does without a replica that is late. */
+  async syncLog(waitsForReplicas = false): Promise<void> {
     const { store } = this.#deps;
     await new Promise<void>((resolve, reject) =>
-      store.whenDurable(store.watermarks.wrote, false, (status, reason) =>
-        status === PutMessageStatus.PUT_OK ? resolve() : reject(new Error(reason)),
+      store.whenDurable(store.watermarks.wrote, waitsForReplicas, (status, reason) =>
+        status === PutMessageStatus.PUT_OK || (waitsForReplicas && lacksOnlyReplicas(status))
+          ? resolve()
+          : reject(new Error(reason)),
       ),
     );
     await store.flushLog();
