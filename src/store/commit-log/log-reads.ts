@@ -13,11 +13,7 @@ import {
   segmentAt,
 } from '../segment/index.ts';
 import { BlockLoads } from './block-loads.ts';
-
-/** Records are dense if their mean gap is below this or twelve times their length, or if they are longer than this. */
-const DENSE_GAP_BYTES = 32 * 1024;
-/** Verifying the blocks of hot records from this length on would double the cost of their read. */
-const LONG_RECORD_BYTES = 2048;
+import { planRead, type ReadFacts, type ReadPlan } from './read-plan.ts';
 
 export interface ReadLog {
   readonly committed: number;
@@ -100,34 +96,39 @@ export class LogReads {
   }
 
   /**
-   * @internal Works like `RangeReader.read`, for a consumer's records. If they are dense, their blocks are loaded and
-   * verified first. With `needsSums`, so are those of scattered records that may come from the disk: nothing else covers
-   * the properties by which a filter drops a message for good. Returns whether any bytes may have come from the disk.
+   * @internal Works like `RangeReader.read`, for a consumer's records, and follows read-plan.ts. `needsSums` is for a
+   * filter: only the sums of blocks cover the properties by which it drops a message for good. Returns whether any bytes
+   * may have come from the disk.
    */
   *records(read: RangeRead, needsSums = false): Steps<boolean> {
-    const reader = this.#reader;
-    const loads = this.#blocks;
-    if (reader.isTurnSpent) yield* reader.nextTurn();
-    const { meanSize, meanGap } = spacingOf(read);
-    let isDense = meanGap < Math.max(DENSE_GAP_BYTES, 12 * meanSize) || meanSize > DENSE_GAP_BYTES;
-    const verifies = needsSums && this.guard !== undefined;
-    const { hotFrom } = this;
-    let blocks = isDense || (verifies && read.ranges.positions[0]! < hotFrom) ? loads.blocksOf(read) : [];
-    if (blocks.length === 0 || loads.areReady(blocks, hotFrom, isDense && meanSize < LONG_RECORD_BYTES)) {
-      if (reader.readCached(this, read)) return false;
-      const isOnDisk = reader.seesPageCache || read.ranges.positions[read.next]! < hotFrom;
-      isDense ||= isOnDisk && loads.noteMisses(read);
-      if (isOnDisk && (isDense || verifies)) blocks = loads.blocksOf(read);
-      if (reader.seesPageCache) for (const block of blocks) loads.forget(block);
-    }
-    const isLoaded = blocks.length > 0 && (yield* this.#load(blocks, isDense && blocks.length > 2));
-    // Loaded blocks have been charged to the disk's budget already.
-    yield* reader.read(this, read, isLoaded ? this.#paced.unpaced : this.#paced);
+    if (this.#reader.isTurnSpent) yield* this.#reader.nextTurn();
+    const facts = factsOf(read, this.hotFrom, needsSums && this.guard !== undefined);
+    if (this.#readCached(read, planRead(facts))) return false;
+    yield* this.#readFromDisk(read, facts);
     return true;
   }
 
+  /** Does the part of `read` that needs no wait. Returns whether that was all. */
+  #readCached(read: RangeRead, { verifies }: ReadPlan): boolean {
+    const loads = this.#blocks;
+    if (verifies !== 'none' && !loads.areReady(loads.blocksOf(read), this.hotFrom, verifies === 'all')) return false;
+    if (this.#reader.readCached(this, read)) return true;
+    if (this.#reader.seesPageCache) for (const block of loads.blocksOf(read)) loads.forget(block);
+    return false;
+  }
+
+  *#readFromDisk(read: RangeRead, facts: ReadFacts): Steps {
+    // Misses are counted only where they can change the plan.
+    const isCrowded = planRead(facts).loads !== 'stretches' && this.#blocks.noteMisses(read);
+    const { loads } = planRead({ ...facts, isCrowded });
+    const isLoaded = loads !== 'records' && (yield* this.#load(this.#blocks.blocksOf(read), loads));
+    // Loaded blocks have been charged to the disk's budget already.
+    yield* this.#reader.read(this, read, isLoaded ? this.#paced.unpaced : this.#paced);
+  }
+
   /** Returns false if a block can't be read. The records may still be readable, since the fault can lie beside them. */
-  *#load(blocks: readonly number[], readsAhead: boolean): Steps<boolean> {
+  *#load(blocks: readonly number[], loads: 'blocks' | 'stretches'): Steps<boolean> {
+    const readsAhead = loads === 'stretches' && blocks.length > 2;
     try {
       for (const block of blocks) yield* this.#blocks.load(block, readsAhead);
       return true;
@@ -174,12 +175,22 @@ export function removed(position: number): GantryError {
   return new GantryError('REMOVED', `the message at ${position} was removed while it was read; pull again`);
 }
 
-function spacingOf({ ranges: { positions, sizes }, next, end }: RangeRead): { meanSize: number; meanGap: number } {
+function factsOf(
+  { ranges: { positions, sizes }, next, end }: RangeRead,
+  hotFrom: number,
+  needsSums: boolean,
+): ReadFacts {
   let bytes = 0;
   let gaps = 0;
   for (let i = next; i < end; i++) {
     bytes += sizes[i]!;
     if (i > next) gaps += Math.abs(positions[i]! - positions[i - 1]! - sizes[i - 1]!);
   }
-  return { meanSize: bytes / (end - next), meanGap: gaps / Math.max(1, end - next - 1) };
+  return {
+    meanBytes: bytes / (end - next),
+    meanGapBytes: gaps / Math.max(1, end - next - 1),
+    isHot: positions[next]! >= hotFrom,
+    needsSums,
+    isCrowded: false,
+  };
 }

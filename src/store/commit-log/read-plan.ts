@@ -1,0 +1,32 @@
+// Decides how a consumer's records are read from the log. log-reads.ts gathers the facts, and carries out the plan.
+
+/** Records are dense if their mean gap is below this, or if they are longer than this. */
+const DENSE_GAP_BYTES = 32 * 1024;
+/** Verifying the blocks of hot records from this length on would double the cost of their read. */
+const LONG_RECORD_BYTES = 2048;
+
+export interface ReadFacts {
+  readonly meanBytes: number;
+  readonly meanGapBytes: number;
+  /** Whether this process has written the records recently, so that they are expected in the page cache. */
+  readonly isHot: boolean;
+  /** Whether the reader acts on bytes that no CRC covers, as a filter does on properties. */
+  readonly needsSums: boolean;
+  /** Whether many reads have missed the page cache near these records. That is known only once this one has missed. */
+  readonly isCrowded: boolean;
+}
+
+export interface ReadPlan {
+  /** The blocks that must be verified before the page cache may serve the records. */
+  readonly verifies: 'none' | 'old' | 'all';
+  /** What the disk is asked for: only the records, the block around each, or stretches of several blocks. */
+  readonly loads: 'records' | 'blocks' | 'stretches';
+}
+
+export function planRead({ meanBytes, meanGapBytes, isHot, needsSums, isCrowded }: ReadFacts): ReadPlan {
+  const isDense = meanGapBytes < DENSE_GAP_BYTES || meanBytes > DENSE_GAP_BYTES;
+  if (isDense) return { verifies: meanBytes < LONG_RECORD_BYTES ? 'all' : 'old', loads: 'stretches' };
+  const verifies = needsSums && !isHot ? 'old' : 'none';
+  if (isCrowded) return { verifies, loads: 'stretches' };
+  return { verifies, loads: needsSums ? 'blocks' : 'records' };
+}
