@@ -56,6 +56,7 @@ export type { KeyQuery, OlderMessages, OlderRecord, OlderRun } from './read/olde
 export type { TopicLimit } from './read/older-reads.ts';
 export { QueueUnits } from './read/queue-units.ts';
 export type { RawRead } from './read/raw-reader.ts';
+export { MAX_SCAN_MS } from './read/scan-limit.ts';
 export { checkAhead } from './recovery/check-ahead.ts';
 export { type Placeholder, placeholderBytes, placeholdersFor } from './recovery/placeholders.ts';
 export { GapFinder, type LostUnit } from './recovery/queue-gaps.ts';

@@ -93,6 +93,11 @@ export class BlockLoads {
     this.#verified.delete(block);
   }
 
+  /** Begins the load of one block without waiting for it, so that the disk can work on several in parallel. */
+  request(block: number): void {
+    if (!this.#isKnown(block)) this.#begin(block, BLOCK_BYTES);
+  }
+
   /** Waits until a block is loaded. `isOneOfMany` says that the reader wants the next ones too. @throws GantryError IO */
   *load(block: number, isOneOfMany: boolean): Steps {
     this.#expire();
@@ -108,8 +113,8 @@ export class BlockLoads {
       // One more load keeps the disk busy while this one is consumed.
       const isInOrder = this.#verified.has(start - BLOCK_BYTES);
       if (isInOrder && end < log.committed && !this.#isKnown(end)) this.#begin(end, LOAD_BYTES);
-    } else if (!this.#loading.has(block)) {
-      this.#begin(block, BLOCK_BYTES);
+    } else {
+      this.request(block);
     }
     yield (ready) => void this.#loading.get(block)!.push(ready);
   }

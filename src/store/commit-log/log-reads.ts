@@ -3,6 +3,7 @@
 import { assert, type Clock, GantryError, type Logger, RateLimitedWarning } from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
 import {
+  BLOCK_BYTES,
   type Chunk,
   type RangeRead,
   RangeReader,
@@ -14,6 +15,9 @@ import {
 } from '../segment/index.ts';
 import { BlockLoads } from './block-loads.ts';
 import { planRead, type ReadFacts, type ReadPlan } from './read-plan.ts';
+
+/** A filter waits for the candidates of this many blocks at a time. */
+const CANDIDATE_BLOCKS = 8;
 
 export interface ReadLog {
   readonly committed: number;
@@ -96,16 +100,32 @@ export class LogReads {
   }
 
   /**
-   * @internal Works like `RangeReader.read`, for a consumer's records, and follows read-plan.ts. `needsSums` is for a
-   * filter: only the sums of blocks cover the properties by which it drops a message for good. Returns whether any bytes
-   * may have come from the disk.
+   * @internal Works like `RangeReader.read`, for a consumer's records, and follows read-plan.ts. Returns whether any
+   * bytes may have come from the disk.
    */
-  *records(read: RangeRead, needsSums = false): Steps<boolean> {
+  *records(read: RangeRead): Steps<boolean> {
     if (this.#reader.isTurnSpent) yield* this.#reader.nextTurn();
-    const facts = factsOf(read, this.hotFrom, needsSums && this.guard !== undefined);
+    const facts = factsOf(read, this.hotFrom, false);
     if (this.#readCached(read, planRead(facts))) return false;
     yield* this.#readFromDisk(read, facts);
     return true;
+  }
+
+  /**
+   * @internal Works like `records`, for the candidates of a filter. Only the sums of blocks cover the properties by which
+   * it drops a message for good. The disk is asked for a few candidates at a time, and the read ends early once the limit
+   * is reached. `read.next` then says how far it has come, which is at least one range.
+   */
+  *candidates(read: RangeRead, limit: { readonly isReached: boolean }): Steps {
+    const { end } = read;
+    do {
+      if (this.#reader.isTurnSpent) yield* this.#reader.nextTurn();
+      const facts = factsOf(read, this.hotFrom, this.guard !== undefined);
+      if (this.#readCached(read, planRead(facts))) return;
+      read.end = endOfBlocks(read, CANDIDATE_BLOCKS);
+      yield* this.#readFromDisk(read, facts);
+      read.end = end;
+    } while (read.next < end && !limit.isReached);
   }
 
   /** Does the part of `read` that needs no wait. Returns whether that was all. */
@@ -130,6 +150,7 @@ export class LogReads {
   *#load(blocks: readonly number[], loads: 'blocks' | 'stretches'): Steps<boolean> {
     const readsAhead = loads === 'stretches' && blocks.length > 2;
     try {
+      if (loads === 'blocks') for (const block of blocks) this.#blocks.request(block);
       for (const block of blocks) yield* this.#blocks.load(block, readsAhead);
       return true;
     } catch (error) {
@@ -173,6 +194,16 @@ export class LogReads {
 /** Returns the error for a record that retention or a truncation has removed since it was selected. */
 export function removed(position: number): GantryError {
   return new GantryError('REMOVED', `the message at ${position} was removed while it was read; pull again`);
+}
+
+/** Returns the index after the next ranges of a read that begin in `count` blocks. */
+function endOfBlocks({ ranges: { positions }, next, end }: RangeRead, count: number): number {
+  let blocks = 1;
+  for (let i = next + 1; i < end; i++) {
+    if (Math.floor(positions[i]! / BLOCK_BYTES) !== Math.floor(positions[i - 1]! / BLOCK_BYTES)) blocks++;
+    if (blocks > count) return i;
+  }
+  return end;
 }
 
 function factsOf(

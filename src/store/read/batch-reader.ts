@@ -8,8 +8,9 @@ import { BATCH_UNIT_BYTES, type BatchQueue, BatchUnit, isBeforeByVote } from '..
 import { ReadWindow, type Steps } from '../segment/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
 import type { QueueScanOptions } from './queue-scan.ts';
-import { canBeRecord, isRecordAt, rejectedBy } from './record-look.ts';
+import { canBeRecord, isRecordAt, judge } from './record-look.ts';
 import { addRecord } from './result-records.ts';
+import { ScanLimit } from './scan-limit.ts';
 import { firstReaching } from './search.ts';
 import { answer, isFull, MAX_SLACK } from './select-rules.ts';
 
@@ -38,6 +39,7 @@ export class BatchReader {
   *scan({ offset, maxMessages, maxBytes, filter }: GetRequest, result: GetResult): Steps {
     const { config, kinds, log, notes } = this.#options;
     const queue = this.#queue;
+    const limit = new ScanLimit(this.#options);
     const first = yield* this.#find(offset);
     const perFile = kinds.batch.unitsPerFile;
     const { maxOffset } = queue;
@@ -77,7 +79,8 @@ export class BatchReader {
       if (isFull(config, result, size, count, maxMessages, maxBytes, inMemory)) break;
       let passes = filter.all || filter.codes.has(unit.tag);
       if (passes && !isDamaged && filter.record !== undefined && canBeRecord(log, physicalOffset, size)) {
-        passes = (yield* rejectedBy(filter.record, log, [physicalOffset], [size])).length === 0;
+        if (begun && limit.isReached) break;
+        passes = (yield* judge(filter.record, log, [physicalOffset], [size], limit)).rejected.length === 0;
       }
       if (!begun) end = Math.min(end, (Math.floor(index / perFile) + 1) * perFile);
       next = base + count;

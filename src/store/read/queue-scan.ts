@@ -21,14 +21,13 @@ import type { Steps } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { DamageNotes } from './damage-notes.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordFilter, type TagFilter } from './get.ts';
-import { canBeRecord, isRecordAt, MAX_WHOLE_BYTES, rejectedBy } from './record-look.ts';
+import { canBeRecord, isRecordAt, judge } from './record-look.ts';
 import { addRecord } from './result-records.ts';
+import { ScanLimit } from './scan-limit.ts';
 import { answer, isFull, MAX_SLACK } from './select-rules.ts';
 
 /** At most this many units are read in one step. */
 const STEP_UNITS = 400;
-/** A scan that has found messages ends once its filter has fetched this much, so that they are not held up. */
-const FILTER_BYTES = 256 * 1024;
 
 const Verdict = { MATCHES: 0, REJECTED: 1, CORRUPT: 2 } as const;
 
@@ -41,6 +40,7 @@ export interface QueueScanOptions extends LogParts {
 
 /** An object runs one scan at a time. */
 export class QueueScan {
+  readonly #options: QueueScanOptions;
   readonly #failStop: FailStop;
   readonly #log: CommitLog;
   readonly #queues: QueueStore;
@@ -66,11 +66,10 @@ export class QueueScan {
   /** The physical offset of the last unit. */
   #newest = 0;
   #coldBelow = -1;
-  /** The bytes of records that the filter has fetched from files. */
-  #filteredBytes = 0;
   #status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;
 
   constructor(options: QueueScanOptions) {
+    this.#options = options;
     this.#failStop = options.failStop;
     this.#log = options.log;
     this.#queues = options.kinds.queues;
@@ -86,6 +85,7 @@ export class QueueScan {
     this.#begin(queue, request, coldBelow);
     // Steps begin small and double, so a scan reads at most about twice what it needs. Tags cost too little for that.
     const isByTag = !filter.all && filter.record === undefined;
+    const limit = new ScanLimit(this.#options);
     try {
       for (let step = isByTag ? STEP_UNITS : Math.ceil(maxMessages); this.#hasUnits(queue, result); step *= 2) {
         const wanted = Math.min(Math.max(1, step), STEP_UNITS, this.#end - this.#next);
@@ -95,8 +95,8 @@ export class QueueScan {
           return answer(result, GetMessageStatus.OFFSET_FOUND_NULL, Math.min(this.#fileEnd, queue.maxOffset));
         }
         if (!this.#judgeUnits(filter, count)) yield* this.#judgeSpecialUnits(queue, filter, count);
-        if (filter.record !== undefined) count = yield* this.#judgeRecords(filter.record, count, result.count > 0);
-        if (count === 0 || !this.#takeMatches(queue, request, result, count)) break;
+        if (filter.record !== undefined) count = yield* this.#judgeRecords(filter.record, count, limit);
+        if (count === 0 || !this.#takeMatches(queue, request, result, count) || limit.isReached) break;
       }
     } catch (error) {
       // What precedes an unreadable place is answered. The next pull gets the error.
@@ -122,7 +122,6 @@ export class QueueScan {
     this.#skipBelow = 0;
     this.#newest = 0;
     this.#coldBelow = coldBelow;
-    this.#filteredBytes = 0;
     this.#status = GetMessageStatus.NO_MATCHED_MESSAGE;
   }
 
@@ -181,26 +180,24 @@ export class QueueScan {
   }
 
   /** Judges the remaining candidates by their properties. Returns how many of the units are judged. */
-  *#judgeRecords(filter: RecordFilter, count: number, hasFound: boolean): Steps<number> {
+  *#judgeRecords(filter: RecordFilter, count: number, limit: ScanLimit): Steps<number> {
     const log = this.#log;
     const view = this.#unitView;
     const candidates: number[] = [];
     const positions: number[] = [];
     const sizes: number[] = [];
-    let unit = 0;
-    for (; unit < count && !(hasFound && this.#filteredBytes >= FILTER_BYTES); unit++) {
+    for (let unit = 0; unit < count; unit++) {
       const position = unitOffset(view, unit * CQ_UNIT_BYTES);
       const size = unitSize(view, unit * CQ_UNIT_BYTES);
       if (this.#verdicts[unit] !== Verdict.MATCHES || !canBeRecord(log, position, size)) continue;
       candidates.push(unit);
       positions.push(position);
       sizes.push(size);
-      if (log.chunkAt(position) === undefined) this.#filteredBytes += Math.min(size, MAX_WHOLE_BYTES);
     }
-    for (const index of yield* rejectedBy(filter, log, positions, sizes)) {
-      this.#verdicts[candidates[index]!] = Verdict.REJECTED;
-    }
-    return unit;
+    if (candidates.length === 0) return count;
+    const judged = yield* judge(filter, log, positions, sizes, limit);
+    for (const index of judged.rejected) this.#verdicts[candidates[index]!] = Verdict.REJECTED;
+    return candidates[judged.count] ?? count;
   }
 
   /** Passes `count` judged units, and takes those that match. Returns false if the result is full. */

@@ -6,6 +6,7 @@ import { bornHostBytes, MAGIC_V1, MAGIC_V2, SYS_FLAG_AT, storeHostBytes } from '
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { RangeRead, type RangeVisitor, type Steps } from '../segment/index.ts';
 import type { RecordFilter } from './get.ts';
+import type { ScanLimit } from './scan-limit.ts';
 
 const QUEUE_OFFSET_AT = 20;
 const BORN_HOST_AT = 48;
@@ -16,7 +17,7 @@ const MIN_BYTES = BORN_HOST_AT + 8 + 8 + 8 + 16;
 /** At most this many bytes follow the body: topic and properties with their lengths. */
 const END_BYTES = 2 + 32_767 + 2 + 32_767;
 /** Of a longer record, a filter reads the head and then the end, but not the body. */
-export const MAX_WHOLE_BYTES = 4096;
+const MAX_WHOLE_BYTES = 4096;
 
 /** Returns whether the log has a range that could be a record. */
 export function canBeRecord(log: CommitLog, position: number, size: number): boolean {
@@ -33,22 +34,25 @@ export function* isRecordAt(log: CommitLog, position: number, size: number, queu
   return view.getInt32(0) === size && (queueOffset === undefined || peekI64(view, QUEUE_OFFSET_AT) === queueOffset);
 }
 
-/**
- * Returns the indexes of the records that a filter rejects. `canBeRecord` must hold for each. A corrupt record passes,
- * and its copy then reports it.
- */
-export function* rejectedBy(
+export interface Judgement {
+  /** The first `count` records are judged: all, or at least one if the limit was reached. */
+  readonly count: number;
+  /** The indexes of the records that the filter rejects. */
+  readonly rejected: readonly number[];
+}
+
+/** Applies a filter to records. `canBeRecord` must hold for each. A corrupt one passes, and its copy then reports it. */
+export function* judge(
   filter: RecordFilter,
   log: CommitLog,
   positions: readonly number[],
   sizes: readonly number[],
-): Steps<number[]> {
+  limit: ScanLimit,
+): Steps<Judgement> {
   const rejected: number[] = [];
   const ends: Array<{ index: number; magic: number; position: number; size: number }> = [];
-  const visit = (starts: readonly number[], lengths: readonly number[], visitor: RangeVisitor) =>
-    log.reads.records(new RangeRead({ count: starts.length, positions: starts, sizes: lengths }, visitor), true);
   const firstSizes = sizes.map((size) => (size > MAX_WHOLE_BYTES ? HEAD_BYTES : size));
-  yield* visit(positions, firstSizes, (index, bytes, view, at) => {
+  const heads = readOf(positions, firstSizes, (index, bytes, view, at) => {
     const size = sizes[index]!;
     const bodyEnd = bodyEndOf(view, at, size);
     if (bodyEnd < 0 || size - bodyEnd > END_BYTES) return;
@@ -59,14 +63,20 @@ export function* rejectedBy(
       rejected.push(index);
     }
   });
-  if (ends.length === 0) return rejected;
+  yield* log.reads.candidates(heads, limit);
+  if (ends.length === 0) return { count: heads.next, rejected };
   const endPositions = ends.map(({ position }) => position);
   const endSizes = ends.map(({ size }) => size);
-  yield* visit(endPositions, endSizes, (i, bytes, view, at) => {
+  const tails = readOf(endPositions, endSizes, (i, bytes, view, at) => {
     const { index, magic, size } = ends[i]!;
     if (!passes(filter, bytes, view, at, at + size, magic)) rejected.push(index);
   });
-  return rejected;
+  yield* log.reads.candidates(tails, limit);
+  return { count: ends[tails.next]?.index ?? heads.next, rejected };
+}
+
+function readOf(positions: readonly number[], sizes: readonly number[], visitor: RangeVisitor): RangeRead {
+  return new RangeRead({ count: positions.length, positions, sizes }, visitor);
 }
 
 /** Returns the end of the body of the record at `at`, relative to its start, or -1 if there is no record. */
