@@ -7,6 +7,9 @@ export const RWF_NOWAIT = 8;
 /** On these architectures, a `struct iovec` is an address and a length of 64 bits each, with the low word first. */
 const ARCHITECTURES = ['x64', 'arm64'];
 const TWO_32 = 2 ** 32;
+/** No store file is this long, so a read here needs no disk. */
+const PROBE_POSITION = 2 ** 40;
+const PROBE = new Uint8Array(new ArrayBuffer(1));
 
 type Preadv2 = (fd: number, vector: number, count: number, position: number, flags: number) => number;
 
@@ -27,12 +30,13 @@ export class CachedReader {
     return (this.#addresses.get(target) ?? this.#startOf(target)) + at;
   }
 
+  /** Returns -1 after a miss or a failure. */
   read(fd: number, address: number, length: number, position: number): number {
-    if (address > Number.MAX_SAFE_INTEGER) return 0;
+    if (address > Number.MAX_SAFE_INTEGER) return -1;
     this.#vector[0] = address;
     this.#vector[1] = address / TWO_32;
     this.#vector[2] = length;
-    return Math.max(0, this.#preadv2(fd, this.#vectorAddress, 1, position, RWF_NOWAIT));
+    return this.#preadv2(fd, this.#vectorAddress, 1, position, RWF_NOWAIT);
   }
 
   #startOf(array: ArrayBufferView): number {
@@ -51,5 +55,11 @@ export const cachedReader: () => CachedReader | undefined = lazy(() => {
 /** Implements `FileHandle.readCached`. */
 export function readCached(fd: number, target: Uint8Array, at: number, length: number, position: number): number {
   const reader = cachedReader();
-  return reader?.read(fd, reader.addressOf(target, at, length), length, position) ?? 0;
+  return Math.max(0, reader?.read(fd, reader.addressOf(target, at, length), length, position) ?? 0);
+}
+
+/** Implements `FileHandle.refusesCachedReads`. A read behind the end of a file cannot miss, so only a refusal fails it. */
+export function refusesCachedReads(fd: number): boolean {
+  const reader = cachedReader();
+  return reader === undefined || reader.read(fd, reader.addressOf(PROBE, 0, 1), 1, PROBE_POSITION) < 0;
 }

@@ -27,6 +27,8 @@ export interface FileHandle {
    * the first one is not in memory, if this system has no such reads, or if anything fails.
    */
   readCached?(target: Uint8Array, targetStart: number, length: number, position: number): number;
+  /** @internal Whether `readCached` can never succeed for this file, so that a miss says nothing about its bytes. */
+  refusesCachedReads?(): boolean;
   /**
    * Returns one byte for each page of a range, whose lowest bit says whether the page cache has it. Returns undefined if
    * the system can't tell. `position` is a multiple of the page size.
@@ -162,6 +164,8 @@ export interface FileSystem {
   openSyncLane(logger: Logger): SyncLane;
   /** @internal Returns undefined if this process has no second core. A lane costs nothing until it takes a job. */
   openCopyLane?(logger: Logger): CopyLane | undefined;
+  /** @internal Works like `FileHandle.refusesCachedReads`. It is false for a file that can't be opened. */
+  refusesCachedReads?(path: string): boolean;
   /** @internal The thread costs nothing until it is offered a job. */
   openReadThread?(logger: Logger): ReadThread | undefined;
   /**

@@ -11,6 +11,11 @@ export function gatheredBytes(ranges: readonly number[]): number {
   return bytes;
 }
 
+/** Returns whether a read of this file can ask for only what the page cache has. */
+export function hasCachedReads(file: FileHandle): boolean {
+  return file.readCached !== undefined && file.refusesCachedReads?.() !== true;
+}
+
 /** A batch takes two system calls, so fewer ranges are read singly. */
 const MIN_BATCH = 4;
 

@@ -4,7 +4,7 @@
 import * as fs from 'node:fs';
 import { attempt, coreLimit, openFileLimit } from '../common/index.ts';
 import { blockBytes } from './block-size.ts';
-import { readCached } from './cached-read.ts';
+import { readCached, refusesCachedReads } from './cached-read.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode } from './file-system.ts';
 import { ioError } from './io-error.ts';
@@ -25,6 +25,7 @@ class NodeFileHandle implements FileHandle {
   readonly path: string;
   readonly fd: number;
   #readsNoMore = false;
+  #refusesCachedReads: boolean | undefined;
 
   constructor(path: string, fd: number) {
     this.path = path;
@@ -54,6 +55,11 @@ class NodeFileHandle implements FileHandle {
       fs.read(this.fd, target, targetStart + total, length - total, position + total, step);
     };
     fs.read(this.fd, target, targetStart, length, position, step);
+  }
+
+  refusesCachedReads(): boolean {
+    this.#refusesCachedReads ??= refusesCachedReads(this.fd);
+    return this.#refusesCachedReads;
   }
 
   readCached(target: Uint8Array, targetStart: number, length: number, position: number): number {
@@ -253,6 +259,14 @@ export const nodeFileSystem: FileSystem = {
 
   openCopyLane(logger) {
     return process.platform === 'linux' && coreLimit() >= 2 ? new NodeCopyLane(logger) : undefined;
+  },
+
+  refusesCachedReads(path) {
+    const fd = attempt(() => fs.openSync(path, FLAGS.read));
+    if (fd === undefined) return false;
+    const refuses = refusesCachedReads(fd);
+    fs.closeSync(fd);
+    return refuses;
   },
 
   openReadThread(logger) {

@@ -216,6 +216,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
       }),
   });
   if (index === undefined) await cutIdleIndex(indexOptionsOf(saved, clean), report.end);
+  logReadPath(start, files);
   return {
     config,
     fs,
@@ -243,6 +244,20 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
       if (index === undefined) await cutIdleIndex(indexOptionsOf(saved, true), offset);
     },
   };
+}
+
+/** Names each folder of the log whose reads cannot ask what the page cache has (segment/known-pages.ts). */
+function logReadPath({ config, fs, logger }: StartDependencies, files: readonly SegmentFile[]): void {
+  const root = config.storePathRootDir;
+  const samples = new Map(files.map(({ folder, path }) => [folder, path]));
+  if (samples.size === 0) samples.set(root, `${root}/abort`);
+  for (const [folder, path] of samples) {
+    if (!fs.refusesCachedReads?.(path)) continue;
+    logger.info(
+      `reads in ${folder} cannot use RWF_NOWAIT, which needs Linux, the optional package koffi and a file system ` +
+        'such as ext4 or XFS; so old messages are read in threads, even if the page cache has them',
+    );
+  }
 }
 
 function newReadLane({ clock, config, failStop, fs, logger }: StartDependencies): ReadLane {

@@ -148,12 +148,12 @@ export class BlockLoads {
     const read = new RangeRead({ count: 1, positions: [block], sizes: [size] }, (_index, bytes, _view, at) => {
       if (guard.loaded?.(block, bytes.subarray(at, at + size)) === undefined) this.#verified.add(block);
     });
-    return reader.readCached({ fileAt: () => file }, read) && this.#verified.has(block);
+    return reader.readCached({ fileAt: () => file, hotFrom: block }, read) && this.#verified.has(block);
   }
 
   /** Begins a load of at most `maxBytes`. */
   #begin(start: number, maxBytes: number): void {
-    const { lane, log, reads } = this.#deps;
+    const { lane, log, reader, reads } = this.#deps;
     const { cuts } = log;
     const file = reads.fileAt(start);
     const limit = Math.min(start + maxBytes, file.end, log.committed);
@@ -168,7 +168,9 @@ export class BlockLoads {
       }
       for (const ready of waiters) ready(error);
     };
-    lane.gather(file, [start - file.base, end - start], undefined, (error, bytes, length) => {
+    const range = [start - file.base, end - start];
+    lane.gather(file, range, undefined, (error, bytes, length) => {
+      if (error === undefined) reader.noteRead(file, range);
       // After a truncation or an expiry, the checksums no longer describe these bytes.
       const isCurrent = log.cuts === cuts && log.files.includes(file);
       const repair = isCurrent ? reads.guard?.loaded?.(start, bytes.subarray(0, length)) : undefined;

@@ -106,7 +106,8 @@ export class LogReads {
   *records(read: RangeRead): Steps<boolean> {
     if (this.#reader.isTurnSpent) yield* this.#reader.nextTurn();
     const facts = factsOf(read, this.hotFrom, false);
-    if (this.#readCached(read, planRead(facts))) return false;
+    const { blockingReads } = this.#reader;
+    if (this.#readCached(read, planRead(facts))) return this.#reader.blockingReads > blockingReads;
     yield* this.#readFromDisk(read, facts);
     return true;
   }
@@ -171,7 +172,7 @@ export class LogReads {
       return target.set(chunk.bytes.subarray(from, from + length));
     }
     const file = this.fileAt(offset);
-    yield* this.#reader.readOne(file, offset - file.base, length, target);
+    yield* this.#reader.readOne(file, offset - file.base, length, target, offset >= this.hotFrom);
   }
 
   /**

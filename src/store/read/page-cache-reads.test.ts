@@ -22,6 +22,7 @@ async function open(t: TestContext, limit: (length: number) => number) {
   const fs: FileSystem = Object.create(nodeFileSystem);
   fs.open = (path, mode): FileHandle => {
     const handle = nodeFileSystem.open(path, mode);
+    handle.refusesCachedReads = () => false;
     handle.readCached = (target, at, length, position) => {
       reads.push(length);
       return handle.readSync(target, at, limit(length), position);

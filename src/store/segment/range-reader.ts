@@ -5,12 +5,14 @@
 //             from the page cache, on the loop ─► from the first miss on: one trip to a thread (read-lane.ts)
 //
 // A span is one read of a file. It covers ranges that are so near that copying their gaps costs less than more reads.
+// Where the system cannot be asked what its page cache has, known-pages.ts decides what is read on the loop.
 //
-// Reads of the index have no rate limit. Any other read from disk counts as at least a page of 4 KiB. Without `koffi`
-// the store can't see what the page cache has, so every read of scattered records counts.
+// Reads of the index have no rate limit. Any other read from disk counts as at least a page of 4 KiB. Without RWF_NOWAIT
+// every read in a thread counts, even if the page cache has its bytes.
 
 import { type Clock, setBytes, viewOf } from '../../common/index.ts';
-import { gatherCached } from '../../io/index.ts';
+import { type FileHandle, gatherCached, hasCachedReads } from '../../io/index.ts';
+import { KnownPages } from './known-pages.ts';
 import type { Gathered, ReadLane } from './read-lane.ts';
 import type { SegmentFile } from './segment-directory.ts';
 import type { Chunk } from './segment-memory.ts';
@@ -36,6 +38,8 @@ export interface RangeSource {
   /** @throws GantryError REMOVED if no file has the position any more. */
   fileAt(position: number): SegmentFile;
   chunkAt?(position: number): Chunk | undefined;
+  /** The bytes from this position on were written recently. */
+  readonly hotFrom?: number;
 }
 
 /** Gets a range, which lies at `at` in `bytes` and `view`. They are valid only during the call. */
@@ -108,8 +112,9 @@ interface Batch {
 }
 
 export class RangeReader {
-  /** Whether a read from the page cache has ever succeeded. If not, a miss says nothing about the bytes. */
-  seesPageCache = false;
+  /** Counts the reads on the loop that may have gone to the disk unnoticed (known-pages.ts). */
+  blockingReads = 0;
+  readonly #known: KnownPages;
   readonly #lane: ReadLane;
   readonly #clock: Clock;
   /** It never holds bytes across a wait, so all reads share it. */
@@ -119,6 +124,17 @@ export class RangeReader {
   constructor(lane: ReadLane, clock: Clock) {
     this.#lane = lane;
     this.#clock = clock;
+    this.#known = new KnownPages(clock);
+  }
+
+  /** Whether a miss suggests that the page cache lacks the bytes. If not, nothing is read on the loop for now. */
+  get seesPageCache(): boolean {
+    return !this.#known.isSuspended;
+  }
+
+  /** Notes that a thread has just read ranges of a file, which the page cache therefore has. */
+  noteRead({ openHandle: handle }: SegmentFile, ranges: readonly number[]): void {
+    if (handle !== undefined && !hasCachedReads(handle)) this.#known.note(handle, ranges);
   }
 
   /** Reads all that is left of `read`. @throws GantryError IO, REMOVED: `read.next` is the first range that is missing. */
@@ -138,16 +154,29 @@ export class RangeReader {
       if (batch.direct !== undefined) read.advance(length);
       else read.takeSpans(batch, bytes, viewOf(bytes), length);
       if (error !== undefined) throw error;
+      this.noteRead(batch.file, batch.spans);
     }
   }
 
   /** Works like `read`, for a single range. `position` counts from the start of the file. */
-  *readOne(file: SegmentFile, position: number, length: number, target: Uint8Array): Steps {
+  *readOne(file: SegmentFile, position: number, length: number, target: Uint8Array, isHot = false): Steps {
     if (this.isTurnSpent) yield* this.nextTurn();
+    if (this.readOneCached(file.openHandle, position, length, target, isHot)) return;
+    yield (ready) => this.#lane.gather(file, [position, length], target, ready);
+    this.noteRead(file, [position, length]);
+  }
+
+  /** Reads a single range if that needs no wait. Returns whether it has. */
+  readOneCached(
+    handle: FileHandle | undefined,
+    position: number,
+    length: number,
+    target: Uint8Array,
+    isHot = false,
+  ): boolean {
     // A closed lane closes the file again, which the caller may just have opened.
-    const got = this.#lane.isClosed ? 0 : (file.openHandle?.readCached?.(target, 0, length, position) ?? 0);
-    this.#spend(got, 1);
-    if (got < length) yield (ready) => this.#lane.gather(file, [position, length], target, ready);
+    if (handle === undefined || this.#lane.isClosed) return false;
+    return this.#gather(handle, [position, length], target, 0, isHot ? 0 : Number.POSITIVE_INFINITY) === length;
   }
 
   /** Does the part of `read` that needs no wait. Returns whether that was all. */
@@ -156,7 +185,7 @@ export class RangeReader {
       const first = read.next;
       const chunk = source.chunkAt?.(read.ranges.positions[first]!);
       if (chunk !== undefined) read.take(chunk.start, chunk.start + chunk.used, chunk.bytes, chunk.view, 0);
-      if (read.next === first && !this.#readBatch(nextBatch(source, read, MERGE_BYTES.cached), read)) return false;
+      if (read.next === first && !this.#readBatch(source, read)) return false;
     }
     return true;
   }
@@ -170,26 +199,39 @@ export class RangeReader {
     yield (ready) => this.#clock.soon(ready);
   }
 
-  #readBatch(batch: Batch, read: RangeRead): boolean {
+  #readBatch(source: RangeSource, read: RangeRead): boolean {
+    const batch = nextBatch(source, read, MERGE_BYTES.cached);
     const handle = batch.file.openHandle;
-    if (handle?.readCached === undefined) return false;
+    if (handle === undefined) return false;
+    const hotFrom = (source.hotFrom ?? Number.POSITIVE_INFINITY) - batch.file.base;
     let got: number;
     if (batch.direct !== undefined) {
-      got = gatherCached(handle, batch.spans, batch.direct, read.at);
+      got = this.#gather(handle, batch.spans, batch.direct, read.at, hotFrom);
       read.advance(got);
     } else {
       this.#scratch ??= withView(new Uint8Array(BATCH_BYTES));
-      got = gatherCached(handle, batch.spans, this.#scratch.bytes, 0);
+      got = this.#gather(handle, batch.spans, this.#scratch.bytes, 0, hotFrom);
       read.takeSpans(batch, this.#scratch.bytes, this.#scratch.view, got);
     }
-    this.#spend(got, batch.spans.length / 2);
     return got === batch.bytes;
+  }
+
+  /** Reads spans on the loop, up to the first miss. `hotFrom` counts from the start of the file. */
+  #gather(handle: FileHandle, spans: readonly number[], target: Uint8Array, at: number, hotFrom: number): number {
+    let got: number;
+    if (hasCachedReads(handle)) {
+      got = gatherCached(handle, spans, target, at);
+    } else {
+      got = this.#known.gather(handle, spans, target, at, hotFrom);
+      if (got > 0) this.blockingReads++;
+    }
+    this.#spend(got, spans.length / 2);
+    return got;
   }
 
   /** The count is reset only once it is half of the limit, so that most turns schedule nothing. */
   #spend(bytes: number, calls: number): void {
     if (bytes === 0) return;
-    this.seesPageCache = true;
     const before = this.#turnBytes;
     this.#turnBytes += bytes + calls * CALL_BYTES;
     if (before >= TURN_BYTES / 2 || this.#turnBytes < TURN_BYTES / 2) return;
