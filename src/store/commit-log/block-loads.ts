@@ -12,6 +12,11 @@ const TRUSTED_MS = 10_000;
 const MAX_VERIFIED = 16_384;
 /** After this many reads of single records in the stretch of one load, the disk is better off with that load. */
 const MAX_SINGLE_READS = 6;
+/**
+ * Readers that crowd one stretch go on together. If each stretch had to prove that again, its first records would always
+ * be read singly. So the result holds for a region of this length.
+ */
+const REGION_BYTES = 128 * LOAD_BYTES;
 
 export interface BlockLoadsDependencies {
   readonly clock: Clock;
@@ -30,6 +35,8 @@ export class BlockLoads {
   readonly #loading = new Map<number, Ready[]>();
   /** The offsets of scattered records that have missed the page cache, by their offset divided by LOAD_BYTES. */
   readonly #singleReads = new Map<number, number[]>();
+  /** The regions in which a read was crowded, by their offset divided by REGION_BYTES. */
+  readonly #crowdedRegions = new Set<number>();
   #trustedUntil = 0;
   #cuts = 0;
 
@@ -71,8 +78,15 @@ export class BlockLoads {
     return true;
   }
 
-  /** Notes that scattered records need the disk. Returns whether most of them are dense together with other readers'. */
-  noteMisses({ ranges, next, end }: RangeRead): boolean {
+  /** Returns whether scattered records near this position have lately been dense together with other readers'. */
+  isCrowded(position: number): boolean {
+    if (this.#crowdedRegions.size === 0) return false;
+    this.#expire();
+    return this.#crowdedRegions.has(Math.floor(position / REGION_BYTES));
+  }
+
+  /** Notes that scattered records need the disk. If most of them are among many that do, their region is crowded. */
+  noteMisses({ ranges, next, end }: RangeRead): void {
     this.#expire();
     let crowded = 0;
     for (let i = next; i < end; i++) {
@@ -85,7 +99,7 @@ export class BlockLoads {
       else if (missed.length < MAX_SINGLE_READS) missed.push(position);
       else crowded++;
     }
-    return 2 * crowded > end - next;
+    if (2 * crowded > end - next) this.#crowdedRegions.add(Math.floor(ranges.positions[next]! / REGION_BYTES));
   }
 
   /** Notes that the page cache has lost a block. */
@@ -135,6 +149,7 @@ export class BlockLoads {
     }
     this.#verified.clear();
     this.#singleReads.clear();
+    this.#crowdedRegions.clear();
     this.#trustedUntil = now + TRUSTED_MS;
     this.#cuts = log.cuts;
   }

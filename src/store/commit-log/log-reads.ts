@@ -105,7 +105,7 @@ export class LogReads {
    */
   *records(read: RangeRead): Steps<boolean> {
     if (this.#reader.isTurnSpent) yield* this.#reader.nextTurn();
-    const facts = factsOf(read, this.hotFrom, false);
+    const facts = this.#factsOf(read, false);
     const { blockingReads } = this.#reader;
     if (this.#readCached(read, planRead(facts))) return this.#reader.blockingReads > blockingReads;
     yield* this.#readFromDisk(read, facts);
@@ -121,12 +121,19 @@ export class LogReads {
     const { end } = read;
     do {
       if (this.#reader.isTurnSpent) yield* this.#reader.nextTurn();
-      const facts = factsOf(read, this.hotFrom, this.guard !== undefined);
+      const facts = this.#factsOf(read, this.guard !== undefined);
       if (this.#readCached(read, planRead(facts))) return;
       read.end = endOfBlocks(read, CANDIDATE_BLOCKS);
       yield* this.#readFromDisk(read, facts);
       read.end = end;
     } while (read.next < end && !limit.isReached);
+  }
+
+  #factsOf(read: RangeRead, needsSums: boolean): ReadFacts {
+    const { meanBytes, meanGapBytes } = spacingOf(read);
+    const position = read.ranges.positions[read.next]!;
+    const isHot = position >= this.hotFrom;
+    return { meanBytes, meanGapBytes, isHot, needsSums, isCrowded: this.#blocks.isCrowded(position) };
   }
 
   /** Does the part of `read` that needs no wait. Returns whether that was all. */
@@ -140,7 +147,8 @@ export class LogReads {
 
   *#readFromDisk(read: RangeRead, facts: ReadFacts): Steps {
     // Misses are counted only where they can change the plan.
-    const isCrowded = planRead(facts).loads !== 'stretches' && this.#blocks.noteMisses(read);
+    if (planRead(facts).loads !== 'stretches') this.#blocks.noteMisses(read);
+    const isCrowded = this.#blocks.isCrowded(read.ranges.positions[read.next]!);
     const { loads } = planRead({ ...facts, isCrowded });
     const isLoaded = loads !== 'records' && (yield* this.#load(this.#blocks.blocksOf(read), loads));
     // Loaded blocks have been charged to the disk's budget already.
@@ -207,22 +215,15 @@ function endOfBlocks({ ranges: { positions }, next, end }: RangeRead, count: num
   return end;
 }
 
-function factsOf(
-  { ranges: { positions, sizes }, next, end }: RangeRead,
-  hotFrom: number,
-  needsSums: boolean,
-): ReadFacts {
+function spacingOf({ ranges: { positions, sizes }, next, end }: RangeRead): {
+  meanBytes: number;
+  meanGapBytes: number;
+} {
   let bytes = 0;
   let gaps = 0;
   for (let i = next; i < end; i++) {
     bytes += sizes[i]!;
     if (i > next) gaps += Math.abs(positions[i]! - positions[i - 1]! - sizes[i - 1]!);
   }
-  return {
-    meanBytes: bytes / (end - next),
-    meanGapBytes: gaps / Math.max(1, end - next - 1),
-    isHot: positions[next]! >= hotFrom,
-    needsSums,
-    isCrowded: false,
-  };
+  return { meanBytes: bytes / (end - next), meanGapBytes: gaps / Math.max(1, end - next - 1) };
 }

@@ -11,7 +11,7 @@ const EXAMPLES: Record<string, Partial<ReadFacts> & ReadPlan> = {
   'long messages that are far apart': { meanBytes: 1e6, meanGapBytes: 1e8, verifies: 'old', loads: 'stretches' },
   'a quiet topic': { verifies: 'none', loads: 'records' },
   'a twelfth of the log': { meanBytes: 16_000, meanGapBytes: 176_000, verifies: 'none', loads: 'records' },
-  'one of many quiet queues that are read together': { isCrowded: true, verifies: 'none', loads: 'stretches' },
+  'one of many quiet queues that are read together': { isCrowded: true, verifies: 'old', loads: 'stretches' },
   'old candidates of a filter': { needsSums: true, verifies: 'old', loads: 'blocks' },
   'hot candidates of a filter': { needsSums: true, isHot: true, verifies: 'none', loads: 'blocks' },
   'the candidates of many filters': { needsSums: true, isCrowded: true, verifies: 'old', loads: 'stretches' },

@@ -12,7 +12,7 @@ export interface ReadFacts {
   readonly isHot: boolean;
   /** Whether the reader acts on bytes that no CRC covers, as a filter does on properties. */
   readonly needsSums: boolean;
-  /** Whether many reads have missed the page cache near these records. That is known only once this one has missed. */
+  /** Whether many reads have missed the page cache near these records. */
   readonly isCrowded: boolean;
 }
 
@@ -26,7 +26,8 @@ export interface ReadPlan {
 export function planRead({ meanBytes, meanGapBytes, isHot, needsSums, isCrowded }: ReadFacts): ReadPlan {
   const isDense = meanGapBytes < DENSE_GAP_BYTES || meanBytes > DENSE_GAP_BYTES;
   if (isDense) return { verifies: meanBytes < LONG_RECORD_BYTES ? 'all' : 'old', loads: 'stretches' };
-  const verifies = needsSums && !isHot ? 'old' : 'none';
-  if (isCrowded) return { verifies, loads: 'stretches' };
-  return { verifies, loads: needsSums ? 'blocks' : 'records' };
+  // A look into the page cache would make the system fetch the missing records singly.
+  if (isCrowded) return { verifies: 'old', loads: 'stretches' };
+  if (needsSums) return { verifies: isHot ? 'none' : 'old', loads: 'blocks' };
+  return { verifies: 'none', loads: 'records' };
 }
