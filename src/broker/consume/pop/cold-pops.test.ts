@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { interceptReads } from '../../../store/read/cursor.test.support.ts';
 import { FakeChannel, messageWith } from '../../broker-fixture.test.support.ts';
 import { numbered } from '../../clock-world.test.support.ts';
 import { PopWorld } from './pop-world.test.support.ts';
@@ -71,6 +72,26 @@ test('the records of pops are nobody’s sends: only beside sends pops of old me
     if (isSending) assert.ok(got < 10, `${got} were popped at once`);
     else assert.equal(got, 10);
   }
+});
+
+test('a pop that has waited a second for the disk answers with what it has, and reads no further queue', async () => {
+  const w = await PopWorld.open({ queues: 8 });
+  for (let queueId = 0; queueId < 8; queueId++) await w.send([`m${queueId}`], { queueId, tag: 'a' });
+  let selections = 0;
+  interceptReads(w.context.store, {
+    async select(request, select) {
+      if (request.topic === 'T') selections++;
+      await Promise.resolve();
+      if (request.topic === 'T') w.clock.advance(400);
+      await select(request);
+    },
+  });
+  const { ext, popped } = await w.pop();
+  assert.deepEqual({ selections, got: popped.length, rest: ext['restNum'] }, { selections: 3, got: 3, rest: '5' });
+  selections = 0;
+  const filtered = await w.pop({ exp: 'b' });
+  assert.deepEqual({ selections, code: filtered.code }, { selections: 3, code: 210 });
+  assert.equal((await w.pop()).popped.length, 2);
 });
 
 test('a client that has gone while its pop waited takes nothing', async () => {

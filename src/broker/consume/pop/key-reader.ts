@@ -19,7 +19,7 @@ import {
 } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import type { TagFilter } from '../../../store/index.ts';
-import { GetMessageStatus, type GetResult } from '../../../store/index.ts';
+import { GetMessageStatus, type GetResult, MAX_SCAN_MS } from '../../../store/index.ts';
 import type { KeyQueue } from '../by-key/key-queue.ts';
 import { HELD_QUEUE_PROPERTY } from '../by-key/key-queue.ts';
 import { GO_KEY_PROPERTY } from '../popped/key-names.ts';
@@ -30,7 +30,7 @@ export type KeySteps<T = void> = Generator<Promise<void> | undefined, T>;
 
 export const SCAN_MESSAGES = 32;
 const SCAN_BYTES = 256 * 1024;
-/** After this many reads or bytes, other work gets a turn. A waiting pop then goes on by itself. */
+/** After this many reads or bytes, or `MAX_SCAN_MS`, other work gets a turn. A waiting pop then goes on by itself. */
 const MAX_READS = 1024;
 const MAX_BYTES = 2 * 1024 * 1024;
 /** A read whose filter rejects everything may have looked at thousands of messages. */
@@ -49,6 +49,7 @@ export class KeyReader {
   readonly #context: VisitContext;
   readonly #pop: Pop;
   readonly #result: GetResult;
+  readonly #endsAtMs: number;
   #reads = 0;
   #bytes = 0;
   /** The memory that the pop has taken for these reads. */
@@ -59,10 +60,11 @@ export class KeyReader {
     this.#context = context;
     this.#pop = pop;
     this.#result = result;
+    this.#endsAtMs = context.clock.monotonic() + MAX_SCAN_MS;
   }
 
   get isSpent(): boolean {
-    return this.#reads >= MAX_READS || this.#bytes >= MAX_BYTES;
+    return this.#reads >= MAX_READS || this.#bytes >= MAX_BYTES || this.#context.clock.monotonic() >= this.#endsAtMs;
   }
 
   *verify(queue: KeyQueue): KeySteps {

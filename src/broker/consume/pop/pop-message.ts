@@ -376,7 +376,9 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       this.resume(pop);
       return;
     }
+    pop.hasMore ||= pop.isOutOfTime;
     pop.emptyRuns = 0;
+    pop.diskWaitMs = 0;
     const mayWait = pop.wants.maxMessages > 0 && !this.#isDismissed(pop);
     const polling = mayWait ? pops.waiting.polling(pop, pop.pollTimeMs) : Polling.NOT_POLLING;
     if (this.context.config.enablePopLog) this.#log(pop, WAITS[polling]);

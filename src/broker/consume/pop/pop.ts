@@ -4,7 +4,7 @@
 import type { Clock } from '../../../common/index.ts';
 import type { GroupOrderKind } from '../../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import type { TagFilter } from '../../../store/index.ts';
+import { MAX_SCAN_MS, type TagFilter } from '../../../store/index.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
 import type { ReadWay } from '../delivery/read-permissions.ts';
 import { ReadRequest } from '../delivery/read-request.ts';
@@ -109,6 +109,8 @@ export class Pop extends ReadRequest implements WaitingPop {
   areKeysBlocked = false;
   /** Consecutive runs that waited and found nothing. */
   emptyRuns = 0;
+  /** The time for which those runs and this one have waited for the disk. */
+  diskWaitMs = 0;
   /** These three become the answer's fields startOffsetInfo, msgOffsetInfo and orderCountInfo. */
   starts = '';
   offsets = '';
@@ -156,7 +158,11 @@ export class Pop extends ReadRequest implements WaitingPop {
     return this.allowedMessages - this.count;
   }
   get isFull(): boolean {
-    return this.room <= 0 || this.lackedBytes > 0 || this.hasLastAttempt;
+    return this.room <= 0 || this.lackedBytes > 0 || this.hasLastAttempt || this.isOutOfTime;
+  }
+  /** A pop reads many queues one after the other, so the limit of one scan also holds for their sum. */
+  get isOutOfTime(): boolean {
+    return this.diskWaitMs >= MAX_SCAN_MS;
   }
 
   get handout(): Handout {

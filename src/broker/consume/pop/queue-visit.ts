@@ -181,7 +181,12 @@ export class QueueVisit implements PoppedMessages {
   #continueAfter(call: Promise<void> | undefined, step: () => boolean): boolean {
     this.#step = step;
     if (call === undefined) return this.#step();
-    const ready = guarded(this.#deps.context.failStop, this.#ready);
+    const { clock, failStop } = this.#deps.context;
+    const beganMs = clock.monotonic();
+    const ready = guarded(failStop, (error?: GantryError) => {
+      this.#pop.diskWaitMs += clock.monotonic() - beganMs;
+      this.#ready(error);
+    });
     call.then(() => ready(), ready);
     return false;
   }
