@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -23,4 +23,25 @@ test('bytes in the page cache are read to their place, and nothing beside them i
   assert.equal(file.readCached!(target, 5, 3, 8), 2, 'the file ends');
   assert.equal(whole.toString(), '...345689...');
   assert.throws(() => file.readCached!(target, 5, 4, 0), /runs over its target/);
+});
+
+test('a refusal of RWF_NOWAIT is told from a miss', (t) => {
+  // Linux has a tmpfs here, and the temporary folder is usually on a disk.
+  for (const parent of [tmpdir(), '/dev/shm'].filter((path) => existsSync(path))) {
+    const folder = mkdtempSync(join(parent, 'gantry-cached-read-'));
+    const path = join(folder, 'file');
+    writeFileSync(path, '0123456789');
+    const file = nodeFileSystem.open(path, 'write');
+    t.after(() => {
+      file.close();
+      rmSync(folder, { recursive: true, force: true });
+    });
+    const refuses = file.readCached!(Buffer.alloc(1), 0, 1, 0) === 0;
+    file.syncSync();
+    file.dropCached!(0, 0);
+    assert.deepEqual(
+      { byHandle: file.refusesCachedReads!(), byPath: nodeFileSystem.refusesCachedReads!(path) },
+      { byHandle: refuses, byPath: refuses },
+    );
+  }
 });

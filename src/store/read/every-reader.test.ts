@@ -5,11 +5,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { FakeClock, GantryError, javaHashUtf8, SeededRandom, silentLogger } from '../../common/index.ts';
+import { until } from '../../common/until.test.support.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { RecordView } from '../../message/index.ts';
 import {
   GetMessageStatus,
   GetResult,
+  MAX_SCAN_MS,
   MessageStore,
   PutResult,
   QueueUnits,
@@ -51,6 +53,12 @@ class World {
   missPercent = 100;
   faultPercent = 0;
   hasSums = true;
+  /** Whether the system refuses RWF_NOWAIT, so that the store can only guess what the page cache has. */
+  refusesFlag = false;
+  /** A read in a thread takes this long, and so does a blocking read of the log on the loop. */
+  tripMs = 0;
+  blockingMs = 0;
+  blockingReads = 0;
   readBytes = 0;
   peakBytes = 0;
   trips = 0;
@@ -66,23 +74,31 @@ class World {
     const open = this.fs.open.bind(this.fs);
     this.fs.open = (path, mode) => {
       const handle = open(path, mode);
+      const readSync = handle.readSync.bind(handle);
+      handle.refusesCachedReads = () => this.refusesFlag;
+      handle.readSync = (target, at, length, position) => {
+        if (path.includes('/commitlog/')) this.#block();
+        return readSync(target, at, length, position);
+      };
       handle.readCached = (target, at, length, position) => {
-        if (position === this.#cachedAt) return handle.readSync(target, at, length, position);
+        assert.ok(!this.refusesFlag, 'a flag is used that the system refuses');
+        if (position === this.#cachedAt) return readSync(target, at, length, position);
         const part = this.missPercent === 100 ? 0 : this.random.int(length);
-        const got = handle.readSync(target, at, this.#chance(this.missPercent) ? part : length, position);
+        const got = readSync(target, at, this.#chance(this.missPercent) ? part : length, position);
         this.readBytes += got;
         return got;
       };
       handle.read = (target, at, length, position, done) => {
         // The index only logs that a file is unreadable.
         const fails = !path.includes('/index/') && this.#chance(this.faultPercent);
-        const got = handle.readSync(target, at, fails ? this.random.int(length) : length, position);
+        const got = readSync(target, at, fails ? this.random.int(length) : length, position);
         const error = fails && this.#chance(50) ? new GantryError('IO', 'a bad sector') : undefined;
         this.trips++;
         this.readBytes += got;
         this.#bytesInFlight += length;
         this.peakBytes = Math.max(this.peakBytes, this.#bytesInFlight);
         const end = (): void => {
+          if (this.tripMs > 0) this.clock.advance(this.tripMs);
           this.#bytesInFlight -= length;
           done(error, got);
         };
@@ -91,6 +107,11 @@ class World {
       };
       return handle;
     };
+  }
+
+  #block(): void {
+    this.blockingReads++;
+    if (this.blockingMs > 0) this.clock.advance(this.blockingMs);
   }
 
   #chance(percent: number): boolean {
@@ -153,10 +174,19 @@ class World {
     await this.store.whenDispatched(put.wroteOffset + put.wroteBytes);
   }
 
+  /** Replaces one byte of a stored record in its file. */
+  corrupt({ position }: Stored, at: number): void {
+    const inFile = position % (512 * KIB);
+    const file = this.fs.open(`/store/commitlog/${segmentName(position - inFile)}`, 'write');
+    file.writeSync(Buffer.from('b'), 0, 1, inFile + at);
+    file.close();
+  }
+
   /** The messages that are in the log now. */
   kept(topic?: string): Stored[] {
-    const { minimum } = this.store.watermarks;
-    return this.stored.filter((one) => one.topic === (topic ?? one.topic) && one.position >= minimum);
+    const { minimum, wrote } = this.store.watermarks;
+    const inLog = this.stored.filter(({ position }) => position >= minimum && position < wrote);
+    return inLog.filter((one) => one.topic === (topic ?? one.topic));
   }
 
   /** Truncates and refills the log, or lets its oldest file expire, while all readers wait. */
@@ -171,9 +201,10 @@ class World {
       for (const end of held.splice(0)) end();
     };
     if (this.#chance(60)) {
-      const [first] = this.stored.splice(this.stored.indexOf(firstTruncated));
-      this.#cachedAt = first!.position % (512 * KIB);
-      assert.ok(await store.truncateTo(first!.position));
+      this.#cachedAt = firstTruncated.position % (512 * KIB);
+      // A reader that is not held may end before the truncation has begun, and rightly finds its message then.
+      assert.ok(await store.truncateTo(firstTruncated.position));
+      this.stored.splice(this.stored.indexOf(firstTruncated));
       await this.fill(100);
     } else {
       const { minimum } = store.watermarks;
@@ -242,10 +273,12 @@ const READERS: ReadonlyArray<(world: World, message: Stored) => Promise<unknown>
   },
 ];
 
-for (let seed = 1; seed <= 12; seed++) {
-  test(`every reader gets the model's bytes, or an error that has a cause (seed ${seed})`, async () => {
+for (let seed = 1; seed <= 18; seed++) {
+  const refusesFlag = seed > 12;
+  const name = `seed ${seed}${refusesFlag ? ', RWF_NOWAIT refused' : ''}`;
+  test(`every reader gets the model's bytes, or an error that has a cause (${name})`, async () => {
     const hasExt = seed % 2 === 0;
-    const world = await new World(seed).restart(hasExt);
+    const world = await Object.assign(new World(seed), { refusesFlag }).restart(hasExt);
     const { random } = world;
     await world.fill(900);
     let succeeded = 0;
@@ -284,6 +317,45 @@ async function coldWorld(hasSums = true): Promise<World> {
   return world;
 }
 
+/** Its messages were written by the running store, and have left that store's own memory. */
+async function hotWorld(refusesFlag: boolean): Promise<World> {
+  const world = await Object.assign(new World(1), { refusesFlag }).restart();
+  await world.fill(900);
+  const put = new PutResult();
+  for (let i = 0; i < 100; i++) world.store.put(putRequest('Other', new Uint8Array(200 * KIB)), put);
+  await world.store.whenDispatched(put.wroteOffset + put.wroteBytes);
+  await world.store.flushLog();
+  assert.equal(world.store.recordInMemory(world.stored.at(-1)!.position, new RecordView()), undefined);
+  Object.assign(world, { blockingReads: 0, trips: 0 });
+  return world;
+}
+
+/** Stores `count` records in each of the topics in turn, and starts the store again. */
+async function interleavedWorld(count: number, sizes: Record<string, number>): Promise<World> {
+  const world = await new World(1).restart();
+  const put = new PutResult();
+  for (let i = 0; i < count; i++) {
+    for (const [topic, size] of Object.entries(sizes)) world.store.put(putRequest(topic, new Uint8Array(size)), put);
+    await world.store.whenDispatched(put.wroteOffset + put.wroteBytes);
+  }
+  await world.restart();
+  Object.assign(world, { readBytes: 0, trips: 0 });
+  return world;
+}
+
+/** Reads a topic to its end, and returns its bytes. */
+async function catchUp({ store }: World, topic: string): Promise<number> {
+  const cursor = store.cursor();
+  const { result } = cursor;
+  let bytes = 0;
+  for (let offset = 0; offset < store.maxOffsetInQueue(topic, 0); offset = result.nextBeginOffset) {
+    await cursor.select({ topic, queueId: 0, offset, maxMessages: 4, maxBytes: 1 << 20, filter: ALL });
+    await cursor.copy(new Uint8Array(result.totalBytes), 0);
+    bytes += result.totalBytes;
+  }
+  return bytes;
+}
+
 test('scattered records cost their own bytes, and many readers together keep to the budget', async () => {
   const world = await coldWorld();
   const starts = world.kept('Sparse').slice(0, 20);
@@ -296,10 +368,8 @@ test('scattered records cost their own bytes, and many readers together keep to 
 
 test('a filter has the blocks of scattered records verified, since no CRC covers their properties', async () => {
   const world = await coldWorld();
-  const { position, bytes } = world.kept('Sparse').find(({ isRed }) => isRed)!;
-  const inFile = position % (512 * KIB);
-  const file = world.fs.open(`/store/commitlog/${segmentName(position - inFile)}`, 'write');
-  file.writeSync(Buffer.from('b'), 0, 1, inFile + bytes.indexOf('red'));
+  const red = world.kept('Sparse').find(({ isRed }) => isRed)!;
+  world.corrupt(red, red.bytes.indexOf('red'));
   await world.store
     .cursor()
     .select({ topic: 'Sparse', queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1 << 20, filter: BY_PROPERTY });
@@ -324,6 +394,117 @@ test('dense readers of a cold log share few large reads', async () => {
   for (let i = 0; i < dense.length; i += 32) await Promise.all([1, 2, 3].map(() => pull(world, dense[i]!, ALL)));
   const loads = Math.ceil(world.store.watermarks.committed / (256 * KIB));
   assert.ok(world.trips >= loads && world.trips <= 1.5 * loads, `${world.trips} reads for ${loads} loads`);
+  await world.store.close();
+});
+
+test('a queue with a tenth of the log costs its own bytes', async () => {
+  const world = await interleavedWorld(40, { Tenth: 16_000, Other: 144_000 });
+  const bytes = await catchUp(world, 'Tenth');
+  assert.ok(world.readBytes < 1.1 * bytes, `${world.readBytes} bytes were read for ${bytes}`);
+  await world.store.close();
+});
+
+test('scattered readers that miss in the same stretches share their loads', async () => {
+  const topics = Array.from({ length: 8 }, (_, i) => `Eighth${i}`);
+  const world = await interleavedWorld(96, Object.fromEntries(topics.map((topic) => [topic, 16_000])));
+  // The page cache has a log file's bytes only once they have been read.
+  world.refusesFlag = true;
+  await Promise.all(topics.map((topic) => catchUp(world, topic)));
+  const loads = Math.ceil(world.store.watermarks.committed / (256 * KIB));
+  assert.ok(world.trips <= 2 * loads, `${world.trips} reads for ${loads} loads`);
+  await world.store.close();
+});
+
+for (const topic of ['Sparse', 'Batch']) {
+  test(`on a slow disk a filter answers after about a second, and no message is passed over (${topic})`, async () => {
+    const world = await coldWorld();
+    world.tripMs = 50;
+    const cursor = world.store.cursor();
+    const { result } = cursor;
+    const kept = world.kept(topic);
+    const found: number[] = [];
+    let pulls = 0;
+    for (let offset = 0; offset < kept.length; offset = result.nextBeginOffset, pulls++) {
+      const beganMs = world.clock.monotonic();
+      await cursor.select({ topic, queueId: 0, offset, maxMessages: 256, maxBytes: 1 << 20, filter: BY_PROPERTY });
+      const tookMs = world.clock.monotonic() - beganMs;
+      assert.ok(tookMs <= 2 * MAX_SCAN_MS, `the pull at ${offset} took ${tookMs} ms`);
+      assert.ok(result.nextBeginOffset > offset, `the pull at ${offset} has not advanced`);
+      found.push(...result.queueOffsets.subarray(0, result.count));
+    }
+    assert.deepEqual(
+      found,
+      kept.filter(({ isRed }) => isRed).map(({ offset }) => offset),
+    );
+    assert.ok(pulls > 1, 'the disk was not slow enough to end a scan');
+    await world.store.close();
+  });
+}
+
+test('a scan ends when its store has closed', async () => {
+  const world = await coldWorld();
+  const held: Array<() => void> = [];
+  const cursor = world.store.cursor();
+  const request = { topic: 'Sparse', queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1 << 20, filter: BY_PROPERTY };
+  const selecting = cursor.select(request);
+  await until(() => world.trips > 1);
+  world.held = held;
+  await until(() => held.length > 0);
+  await world.store.close();
+  world.held = undefined;
+  for (const end of held) end();
+  await selecting;
+  assert.ok(cursor.result.nextBeginOffset <= 16, `the scan went on to ${cursor.result.nextBeginOffset}`);
+});
+
+for (const refusesFlag of [false, true]) {
+  const way = refusesFlag ? 'by a blocking read' : 'after a miss';
+  test(`a hot record that may have come from the disk ${way} must pass its CRC`, async () => {
+    const world = await hotWorld(refusesFlag);
+    const sparse = world.kept('Sparse').slice(0, 8);
+    const corrupt = sparse[3]!;
+    world.corrupt(corrupt, corrupt.bytes.indexOf(corrupt.key[0]!, 88));
+    const cursor = world.store.cursor();
+    const { result } = cursor;
+    await cursor.select({ topic: 'Sparse', queueId: 0, offset: 0, maxMessages: 8, maxBytes: 1 << 20, filter: ALL });
+    await cursor.copy(new Uint8Array(result.totalBytes), 0);
+    assert.deepEqual([...result.queueOffsets.subarray(0, result.count)], [0, 1, 2, 4, 5, 6, 7]);
+    await world.store.close();
+  });
+}
+
+test('with RWF_NOWAIT refused, hot records are read on the loop until that proves slow', async () => {
+  const world = await hotWorld(true);
+  const [first] = world.kept('Sparse');
+  const costOfPull = async (): Promise<{ blocks: number; hasTrips: boolean }> => {
+    Object.assign(world, { blockingReads: 0, trips: 0 });
+    await pull(world, first!, ALL);
+    return { blocks: world.blockingReads, hasTrips: world.trips > 0 };
+  };
+  await costOfPull();
+  assert.deepEqual(await costOfPull(), { blocks: 32, hasTrips: false });
+  world.blockingMs = 5;
+  assert.deepEqual(await costOfPull(), { blocks: 4, hasTrips: true });
+  assert.deepEqual(await costOfPull(), { blocks: 0, hasTrips: true });
+  world.blockingMs = 0;
+  world.clock.advance(10_000);
+  assert.equal((await costOfPull()).blocks, 32);
+  await world.store.close();
+});
+
+test('with RWF_NOWAIT refused, old bytes are read on the loop only just after a thread has read them', async () => {
+  const world = await coldWorld();
+  world.refusesFlag = true;
+  const message = world.kept('Sparse')[5]!;
+  const readAll = async (): Promise<{ blocks: boolean; hasTrips: boolean }> => {
+    Object.assign(world, { blockingReads: 0, trips: 0 });
+    await pull(world, message, ALL);
+    return { blocks: world.blockingReads > 0, hasTrips: world.trips > 0 };
+  };
+  assert.deepEqual(await readAll(), { blocks: false, hasTrips: true });
+  assert.deepEqual(await readAll(), { blocks: true, hasTrips: false });
+  world.clock.advance(10_000);
+  assert.deepEqual(await readAll(), { blocks: false, hasTrips: true });
   await world.store.close();
 });
 

@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { assert as assertInvariant, promised } from '../../common/index.ts';
-import { type FileHandle, type FileSystem, nodeFileSystem } from '../../io/index.ts';
+import { assert as assertInvariant, CollectingLogger, promised } from '../../common/index.ts';
+import { type FileHandle, type FileSystem, MemoryFileSystem, nodeFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { GetResult, MessageStore, PutResult } from '../index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
@@ -72,8 +72,10 @@ test('units come from the page cache, or else from the disk', async (t) => {
     await store.whenDispatched(put.wroteOffset + put.wroteBytes);
     await promised((done) => store.flushDerived(done));
     for (const topic of topics.slice(1)) assert.equal((await pull(store, topic))[31], `${topic} 31`);
-    const isAtOnce = store.select({ ...REQUEST, topic: 'Many0' }, new GetResult(), () => {});
-    assert.deepEqual([isAtOnce, (await pull(store, 'Many0'))[31]], [isCached, 'Many0 31']);
+    const selecting = store.cursor().select({ ...REQUEST, topic: 'Many0' });
+    assert.equal(selecting === undefined, isCached);
+    await selecting;
+    assert.equal((await pull(store, 'Many0'))[31], 'Many0 31');
   }
 });
 
@@ -122,4 +124,16 @@ test('an invariant that breaks when bytes arrive from the disk fails the store, 
   const ready = (): void => assertInvariant(false, 'two and two are five');
   assert.equal(store.copyRecords(result, new Uint8Array(result.totalBytes), 0, ready), false);
   assert.match((await store.failed).message, /two and two/);
+});
+
+test('the start says so if the log cannot be read with RWF_NOWAIT', async () => {
+  for (const refuses of [true, false]) {
+    const fs = Object.assign(new MemoryFileSystem(), { refusesCachedReads: () => refuses });
+    const logger = new CollectingLogger();
+    await (await MessageStore.open({ storePathRootDir: '/store' }, { fs, logger })).close();
+    assert.equal(
+      logger.lines.some(({ text }) => text.includes('reads in /store cannot use RWF_NOWAIT')),
+      refuses,
+    );
+  }
 });
