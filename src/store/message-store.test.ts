@@ -49,20 +49,11 @@ async function drain(store: MessageStore, topic: string): Promise<string[]> {
   const result = new GetResult();
   let offset: number = store.minOffsetInQueue(topic, 0);
   for (;;) {
-    const records = await new Promise<Buffer>((resolve, reject) => {
-      const step = (error?: Error): void => {
-        if (error !== undefined) return reject(error);
-        if (
-          !store.select({ topic, queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter: ALL }, result, step)
-        ) {
-          return;
-        }
-        const bytes = Buffer.alloc(result.totalBytes);
-        if (store.copyRecords(result, bytes, 0, step)) resolve(bytes);
-      };
-      step();
-    });
+    const cursor = store.cursor(result);
+    await cursor.select({ topic, queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter: ALL });
     if (result.status !== GetMessageStatus.FOUND) return bodies;
+    const records = Buffer.alloc(result.totalBytes);
+    await cursor.copy(records, 0);
     offset = result.nextBeginOffset;
     for (const message of decodeMessages(records)) bodies.push(Buffer.from(message.body).toString());
   }
@@ -139,20 +130,9 @@ test('a truncate that is no record boundary changes nothing; one that is cuts lo
   for (let i = 0; i < 300; i++) await send(store, 'T', `m${i}`);
   await until(() => store.maxOffsetInQueue('T', 0) === 300);
   const result = new GetResult();
-  await new Promise<void>((resolve) => {
-    const step = (): void => {
-      if (
-        store.select(
-          { topic: 'T', queueId: 0, offset: 120, maxMessages: 1, maxBytes: 1 << 20, filter: ALL },
-          result,
-          step,
-        )
-      ) {
-        resolve();
-      }
-    };
-    step();
-  });
+  await store
+    .cursor(result)
+    .select({ topic: 'T', queueId: 0, offset: 120, maxMessages: 1, maxBytes: 1 << 20, filter: ALL });
   const boundary = result.positions[0]!;
   assert.equal(await store.truncateTo(boundary + 1), false);
   assert.equal(store.maxOffsetInQueue('T', 0), 300);

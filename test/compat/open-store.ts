@@ -116,21 +116,8 @@ export async function read(
   const { topic, queueId, offset, maxMsgs } = golden;
   const result = new GetResult();
   const all = { all: true, codes: new Set<number>() };
-  for (;;) {
-    const done = await new Promise<boolean>((resolve, reject) => {
-      const ready = (error?: Error): void => (error === undefined ? resolve(false) : reject(error));
-      if (
-        store.select(
-          { topic, queueId, offset, maxMessages: maxMsgs, maxBytes: 128 * 1024 * 1024, filter: all },
-          result,
-          ready,
-        )
-      ) {
-        resolve(true);
-      }
-    });
-    if (done) break;
-  }
+  const request = { topic, queueId, offset, maxMessages: maxMsgs, maxBytes: 128 * 1024 * 1024, filter: all };
+  await store.cursor(result).select(request);
   return {
     topic,
     queueId,

@@ -68,23 +68,7 @@ export interface Pull {
   bytes: Buffer;
 }
 
-/** Repeats a read until it needs no bytes from the disk any more. */
-async function whenReady(world: World, read: (ready: (error?: Error) => void) => boolean): Promise<void> {
-  for (let tries = 0; tries < 1000; tries++) {
-    let called = false;
-    let failure: Error | undefined;
-    const done = read((error) => {
-      called = true;
-      failure = error;
-    });
-    if (done) return;
-    await world.until(() => called, 'a read becomes ready');
-    if (failure !== undefined) throw failure;
-  }
-  throw new Error('a read was told a thousand times that it can be repeated, and never had its bytes');
-}
-
-/** Pulls once, through select and copyRecords. */
+/** Pulls once, through a cursor. */
 export async function pull(
   world: World,
   store: MessageStore,
@@ -95,13 +79,12 @@ export async function pull(
 ): Promise<Pull> {
   const result = new GetResult();
   const { maxMessages = 32, maxBytes = 1 << 20, filter = ALL } = options;
-  await whenReady(world, (ready) =>
-    store.select({ topic, queueId, offset, maxMessages, maxBytes, filter }, result, ready),
-  );
+  const cursor = store.cursor(result);
+  const selecting = cursor.select({ topic, queueId, offset, maxMessages, maxBytes, filter });
+  if (selecting !== undefined) await world.settle(selecting, 'a pull selects its records');
   const bytes = Buffer.alloc(result.totalBytes);
-  if (result.status === GetMessageStatus.FOUND) {
-    await whenReady(world, (ready) => store.copyRecords(result, bytes, 0, ready));
-  }
+  const copying = result.status === GetMessageStatus.FOUND ? cursor.copy(bytes, 0) : undefined;
+  if (copying !== undefined) await world.settle(copying, 'a pull copies its records');
   const records: LogRecord[] = [];
   let at = 0;
   if (result.status === GetMessageStatus.FOUND) {

@@ -112,12 +112,11 @@ export class Readers {
 
   async #pull(store: MessageStore, topic: string, queueId: number, offset: number, most: number): Promise<Buffer[]> {
     const result = new GetResult();
-    await whenReady((ready) =>
-      store.select({ topic, queueId, offset, maxMessages: most, maxBytes: 1 << 20, filter: ALL }, result, ready),
-    );
+    const cursor = store.cursor(result);
+    await cursor.select({ topic, queueId, offset, maxMessages: most, maxBytes: 1 << 20, filter: ALL });
     if (result.status !== GetMessageStatus.FOUND) return [];
     const bytes = Buffer.alloc(result.totalBytes);
-    await whenReady((ready) => store.copyRecords(result, bytes, 0, ready));
+    await cursor.copy(bytes, 0);
     const records: Buffer[] = [];
     let at = 0;
     for (let i = 0; i < result.count; i++) {
@@ -126,14 +125,4 @@ export class Readers {
     }
     return records;
   }
-}
-
-async function whenReady(read: (ready: (error?: Error) => void) => boolean): Promise<void> {
-  for (let tries = 0; tries < 1000; tries++) {
-    const done = await new Promise<boolean>((resolve, reject) => {
-      if (read((error) => (error === undefined ? resolve(false) : reject(error)))) resolve(true);
-    });
-    if (done) return;
-  }
-  throw new Error('a read was told a thousand times that it can be repeated, and never had its bytes');
 }

@@ -437,24 +437,15 @@ describe('a reader keeps an expired file alive for ever', () => {
     const first = small.store.minOffsetInQueue('T', 0);
     let answer = '';
     const bytes = Buffer.alloc(1 << 20);
-    const copy = (error?: Error): void => {
-      if (error !== undefined) answer = error.message;
-      else if (small.store.copyRecords(result, bytes, 0, copy)) answer = `${result.count} records`;
+    const cursor = small.store.cursor(result);
+    const pullOnce = async (): Promise<void> => {
+      await cursor.select({ topic: 'T', queueId: 0, offset: first, maxMessages: 2, maxBytes: 1 << 20, filter: ALL });
+      await cursor.copy(bytes, 0);
+      answer = `${result.count} records`;
     };
-    const step = (error?: Error): void => {
-      if (error !== undefined) {
-        answer = error.message;
-      } else if (
-        small.store.select(
-          { topic: 'T', queueId: 0, offset: first, maxMessages: 2, maxBytes: 1 << 20, filter: ALL },
-          result,
-          step,
-        )
-      ) {
-        copy();
-      }
-    };
-    step();
+    pullOnce().catch((error: Error) => {
+      answer = error.message;
+    });
     await idle(small);
     assert.ok(hold.waiting > 0, 'the pull waits for the disk');
     return { end: () => hold.end(), answer: () => answer };

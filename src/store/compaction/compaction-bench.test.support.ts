@@ -126,9 +126,10 @@ export class CompactionBench {
     const request = { topic: TOPIC, queueId: 0, offset, maxMessages, maxBytes: 1 << 20, filter: MATCH_ALL };
     for (;;) {
       try {
-        await repeated((ready) => this.store.select(request, result, ready));
+        const cursor = this.store.cursor(result);
+        await cursor.select(request);
         const bytes = new Uint8Array(result.totalBytes);
-        if (result.count > 0) await repeated((ready) => this.store.copyRecords(result, bytes, 0, ready));
+        if (result.count > 0) await cursor.copy(bytes, 0);
         const { status, nextBeginOffset, totalBytes } = result;
         return {
           status: getStatusName(status),
@@ -169,15 +170,6 @@ export class CompactionBench {
 }
 
 const MATCH_ALL = { all: true, codes: new Set<number>() };
-
-async function repeated(attempt: (ready: (error?: Error) => void) => boolean): Promise<void> {
-  for (;;) {
-    const done = await new Promise<boolean>((resolve, reject) => {
-      if (attempt((error) => (error === undefined ? resolve(false) : reject(error)))) resolve(true);
-    });
-    if (done) return;
-  }
-}
 
 function recordsIn(bytes: Uint8Array): Pulled[] {
   const records: Pulled[] = [];

@@ -540,19 +540,12 @@ test('a pull that selected records before their topic was deleted gets the error
   const result = new GetResult();
   const filter = { all: true, codes: new Set<number>() };
   const request = { topic: TOPIC, queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1 << 20, filter };
-  for (let chosen = false; !chosen; ) {
-    chosen = await new Promise<boolean>((resolve, reject) => {
-      const ready = (error?: Error): void => (error === undefined ? resolve(false) : reject(error));
-      if (b.store.select(request, result, ready)) resolve(true);
-    });
-  }
+  const cursor = b.store.cursor(result);
+  await cursor.select(request);
   assert.equal(result.count, FILE_RECORDS);
   await b.settle(b.store.deleteTopics([TOPIC]));
   await b.settle(b.store.compaction!.flush());
-  const error = await new Promise<Error | undefined>((resolve) =>
-    b.store.copyRecords(result, new Uint8Array(result.totalBytes), 0, resolve),
-  );
-  assert.ok(error instanceof GantryError && error.code === 'REMOVED', String(error));
+  await assert.rejects(async () => cursor.copy(new Uint8Array(result.totalBytes), 0), { code: 'REMOVED' });
   assert.ok(b.fs.openHandles <= open, `${b.fs.openHandles} of ${open}`);
   await b.store.close();
   assert.equal(b.fs.openHandles, 0);

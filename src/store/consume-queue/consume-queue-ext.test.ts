@@ -73,18 +73,10 @@ async function tagged(store: MessageStore, tag: string): Promise<{ found: number
   let found = 0;
   let waits = 0;
   for (let offset = 0; offset < store.maxOffsetInQueue('T', 0); offset = result.nextBeginOffset) {
-    for (;;) {
-      const done = await new Promise<boolean>((resolve, reject) => {
-        const ready = (error?: Error): void => (error === undefined ? resolve(false) : reject(error));
-        if (
-          store.select({ topic: 'T', queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter }, result, ready)
-        ) {
-          resolve(true);
-        }
-      });
-      if (done) break;
-      waits++;
-    }
+    const request = { topic: 'T', queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter };
+    const selecting = store.cursor(result).select(request);
+    if (selecting !== undefined) waits++;
+    await selecting;
     if (result.status === GetMessageStatus.FOUND) found += result.count;
   }
   return { found, waits };

@@ -111,15 +111,7 @@ export class Bench {
   ): Promise<{ status: string; next: number; sizes: number[]; messages: number }> {
     const result = new GetResult();
     const all = { all: true, codes: new Set<number>() };
-    for (;;) {
-      const done = await new Promise<boolean>((resolve, reject) => {
-        const ready = (error?: Error): void => (error === undefined ? resolve(false) : reject(error));
-        if (this.store.select({ topic, queueId, offset, maxMessages, maxBytes: 1 << 20, filter: all }, result, ready)) {
-          resolve(true);
-        }
-      });
-      if (done) break;
-    }
+    await this.store.cursor(result).select({ topic, queueId, offset, maxMessages, maxBytes: 1 << 20, filter: all });
     return {
       status: getStatusName(result.status),
       next: result.nextBeginOffset,

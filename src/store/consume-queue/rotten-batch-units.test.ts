@@ -15,14 +15,6 @@ const START = 1_700_000_000_000;
 /** Records hold 1, 2, 3, 1, 2, ... messages. */
 const BASES = Array.from({ length: RECORDS }, (_, i) => 6 * Math.floor(i / 3) + [0, 1, 3][i % 3]!);
 
-async function settle(step: (ready: (error?: Error) => void) => boolean): Promise<void> {
-  for (let done = false; !done; ) {
-    done = await new Promise<boolean>((resolve, reject) => {
-      if (step((error) => (error === undefined ? resolve(false) : reject(error)))) resolve(true);
-    });
-  }
-}
-
 /** A closed store, ten units a file. */
 async function closed(): Promise<Bench> {
   const b = new Bench(START, {}, ['B']);
@@ -54,11 +46,11 @@ async function drain(b: Bench, offset: number): Promise<number[]> {
   for (let pulls = 0; offset < b.store.maxOffsetInQueue('B', 0); pulls++) {
     assert.ok(pulls < 20, `stands still at ${offset}: ${getStatusName(result.status)}`);
     const request = { topic: 'B', queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter };
-    await settle((ready) => b.store.select(request, result, ready));
+    await b.store.cursor(result).select(request);
     if (getStatusName(result.status) === 'FOUND') {
       assert.ok(result.totalBytes > 0 && result.totalBytes < 100_000, `${result.totalBytes} bytes`);
       const bytes = new Uint8Array(result.totalBytes);
-      await settle((ready) => b.store.copyRecords(result, bytes, 0, ready));
+      await b.store.cursor(result).copy(bytes, 0);
       const view = new DataView(bytes.buffer);
       for (let i = 0, at = 0; i < result.count; i++, at += view.getInt32(at)) got.push(view.getInt32(at + 24));
     }
@@ -142,7 +134,7 @@ test('a unit that is a copy of an earlier one does not send the reader back', as
   const result = new GetResult();
   const filter = { all: true, codes: new Set<number>() };
   const request = { topic: 'B', queueId: 0, offset: BASES[5]!, maxMessages: 1, maxBytes: 1 << 20, filter };
-  await settle((ready) => b.store.select(request, result, ready));
+  await b.store.cursor(result).select(request);
   assert.deepEqual([result.count, result.nextBeginOffset], [1, BASES[6]]);
   await b.store.close();
 });

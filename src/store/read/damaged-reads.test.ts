@@ -49,23 +49,14 @@ async function open(): Promise<Rig> {
 /** Bodies that one pull returns, or the code of its error. */
 async function pull(store: MessageStore, offset: number): Promise<string[] | string> {
   const result = new GetResult();
-  const repeat = async (step: (ready: (error?: GantryError) => void) => boolean): Promise<GantryError | undefined> => {
-    let outcome: GantryError | 'again' | undefined = 'again';
-    while (outcome === 'again') {
-      outcome = await new Promise<GantryError | 'again' | undefined>((resolve) => {
-        if (step((error) => resolve(error ?? 'again'))) resolve(undefined);
-      });
-    }
-    return outcome;
-  };
-  const all = { all: true, codes: new Set<number>() };
-  const failed = await repeat((ready) =>
-    store.select({ topic: 'T', queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter: all }, result, ready),
-  );
+  const cursor = store.cursor(result);
+  const filter = { all: true, codes: new Set<number>() };
+  const request = { topic: 'T', queueId: 0, offset, maxMessages: 32, maxBytes: 1 << 20, filter };
+  const failed = await cursor.select(request)?.catch((error: GantryError) => error);
   if (failed !== undefined) return failed.code;
   assert.equal(result.status, GetMessageStatus.FOUND);
   const bytes = new Uint8Array(result.totalBytes);
-  const error = await repeat((ready) => store.copyRecords(result, bytes, 0, ready));
+  const error = await cursor.copy(bytes, 0)?.catch((failure: GantryError) => failure);
   if (error !== undefined) return `${error.code} after ${result.copied}`;
   const messages = decodeMessages(bytes.subarray(0, result.totalBytes));
   assert.equal(messages.length, result.count);

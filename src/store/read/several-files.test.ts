@@ -27,15 +27,7 @@ async function nextOf(offset: number, config: object): Promise<number> {
   while (store.maxOffsetInQueue('T', 0) < 35) await turn();
   const result = new GetResult();
   const request = { topic: 'T', queueId: 0, offset, maxMessages: 4, maxBytes: 1 << 20, filter: NONE };
-  const selected = (): Promise<void> =>
-    new Promise((resolve, reject) => {
-      const again = (error?: Error): void => {
-        if (error !== undefined) reject(error);
-        else if (store.select(request, result, again)) resolve();
-      };
-      again();
-    });
-  await selected();
+  await store.cursor(result).select(request);
   assert.equal(result.status, GetMessageStatus.NO_MATCHED_MESSAGE);
   await store.close();
   return result.nextBeginOffset;

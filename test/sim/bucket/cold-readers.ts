@@ -35,7 +35,7 @@ export class Reader {
     const result = new GetResult();
     await run(older.selectSteps(request, result));
     const bytes = Buffer.alloc(result.totalBytes);
-    result.elsewhere?.copyRecords(result, bytes, 0, () => {});
+    if (result.elsewhere !== undefined) await run(result.elsewhere.copySteps(result, bytes, 0));
     let at = 0;
     const records = Array.from(result.sizes.subarray(0, result.count), (size) => {
       at += size;

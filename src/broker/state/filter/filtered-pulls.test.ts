@@ -395,7 +395,7 @@ test('with filter bits a message that matched nobody is passed over by its ext u
   };
   const result = new GetResult();
   const request = { topic: 'T', queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1e6, filter: counting };
-  assert.ok(broker.fixture.context.store.select(request, result, () => {}));
+  assert.equal(broker.fixture.context.store.cursor(result).select(request), undefined);
   assert.deepEqual([result.count, asked], [2, 2]);
   // With m = 112 bits, units have 20 and 34 bytes.
   await broker.close();
