@@ -87,7 +87,8 @@ export class QueueScan {
     const isByTag = !filter.all && filter.record === undefined;
     const limit = new ScanLimit(this.#options);
     try {
-      for (let step = isByTag ? STEP_UNITS : Math.ceil(maxMessages); this.#hasUnits(queue, result); step *= 2) {
+      let step = isByTag ? STEP_UNITS : Math.ceil(maxMessages);
+      while (this.#hasUnits(queue, result)) {
         const wanted = Math.min(Math.max(1, step), STEP_UNITS, this.#end - this.#next);
         this.#makeRoom(wanted);
         let count = yield* this.#queues.fetchUnits(queue, this.#next, wanted, this.#units);
@@ -97,6 +98,8 @@ export class QueueScan {
         if (!this.#judgeUnits(filter, count)) yield* this.#judgeSpecialUnits(queue, filter, count);
         if (filter.record !== undefined) count = yield* this.#judgeRecords(filter.record, count, limit);
         if (count === 0 || !this.#takeMatches(queue, request, result, count) || limit.isReached) break;
+        step *= 2;
+        if (filter.record !== undefined) step = Math.min(step, unitsToFill(request, result, this.#next));
       }
     } catch (error) {
       // What precedes an unreadable place is answered. The next pull gets the error.
@@ -240,4 +243,9 @@ export class QueueScan {
     this.#skipBelow = isGone ? Math.floor(position / fileSize + 1) * fileSize : 0;
     if (!isGone && !isFiller) this.#notes.unit(queue, this.#next - 1, position);
   }
+}
+
+/** Estimates from the matches so far how many more units fill the result, since a filter reads each one's record. */
+function unitsToFill({ maxMessages, offset }: GetRequest, { count }: GetResult, next: number): number {
+  return count === 0 ? STEP_UNITS : Math.ceil(((maxMessages - count) * (next - offset)) / count);
 }
