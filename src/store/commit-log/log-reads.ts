@@ -183,6 +183,13 @@ export class LogReads {
     yield* this.#reader.readOne(file, offset - file.base, length, target, offset >= this.hotFrom);
   }
 
+  /** @internal Works like `range`, if the page cache has the bytes. Returns whether it has. */
+  rangeAtOnce(offset: number, length: number, target: Uint8Array): boolean {
+    if (this.#reader.isTurnSpent || this.#log.chunkAt(offset) !== undefined) return false;
+    const file = this.fileAt(offset);
+    return this.#reader.readOneCached(file.openHandle, offset - file.base, length, target, offset >= this.hotFrom);
+  }
+
   /**
    * Reads from the file without the rate limit of old messages, for readers such as dispatch, which must keep up with
    * the senders.

@@ -60,16 +60,26 @@ export class TimeProbe {
   }
 
   *#placeAt(queue: ConsumeQueue, offset: number): Steps<number> {
-    if (offset < this.#first || offset >= this.#end) {
-      const { queues } = this.#parts.kinds;
-      this.#first = Math.max(queue.minOffset, offset - NEAR_UNITS / 2);
-      this.#end = this.#first + (yield* queues.fetchUnits(queue, this.#first, NEAR_UNITS, this.#units));
-      // A read ends where a file ends, or where the tail begins.
-      if (offset >= this.#end) {
-        this.#first = offset;
-        this.#end = offset + (yield* queues.fetchUnits(queue, offset, NEAR_UNITS, this.#units));
-      }
+    if (!this.#has(offset)) yield* this.#fetchAround(queue, offset);
+    return this.#positionOf(offset);
+  }
+
+  #has(offset: number): boolean {
+    return offset >= this.#first && offset < this.#end;
+  }
+
+  *#fetchAround(queue: ConsumeQueue, offset: number): Steps {
+    const { queues } = this.#parts.kinds;
+    this.#first = Math.max(queue.minOffset, offset - NEAR_UNITS / 2);
+    this.#end = this.#first + (yield* queues.fetchUnits(queue, this.#first, NEAR_UNITS, this.#units));
+    // A read ends where a file ends, or where the tail begins.
+    if (offset >= this.#end) {
+      this.#first = offset;
+      this.#end = offset + (yield* queues.fetchUnits(queue, offset, NEAR_UNITS, this.#units));
     }
+  }
+
+  #positionOf(offset: number): number {
     const at = (offset - this.#first) * CQ_UNIT_BYTES;
     const size = offset < this.#end ? unitSize(this.#unitView, at) : 0;
     return size <= 0 || size === FILLER_SIZE ? -1 : unitOffset(this.#unitView, at);
@@ -77,9 +87,13 @@ export class TimeProbe {
 
   *#timeAt(queue: ConsumeQueue, offset: number): Steps<number> {
     const { log } = this.#parts;
-    const position = yield* this.#placeAt(queue, offset);
+    if (!this.#has(offset)) yield* this.#fetchAround(queue, offset);
+    const position = this.#positionOf(offset);
     if (!canBeRecord(log, position, MIN_RECORD_BYTES)) return -1;
-    yield* log.reads.range(position, STORE_TIME_HEAD_BYTES, this.#head);
+    // A search makes about ten probes, so it pays to spare each the generators of a read that may wait.
+    if (!log.reads.rangeAtOnce(position, STORE_TIME_HEAD_BYTES, this.#head)) {
+      yield* log.reads.range(position, STORE_TIME_HEAD_BYTES, this.#head);
+    }
     return storeTimeIn(this.#headView, 0);
   }
 }
