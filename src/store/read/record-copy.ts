@@ -56,7 +56,9 @@ export class RecordCopy {
       const position = positions[i]!;
       const size = sizes[i]!;
       const isHot = position >= hotFrom;
-      if ((isHot && isRecordOf(view, to, size, position, queueId)) || (yield* this.#isIntact(result, i, target, to))) {
+      const verdict =
+        (isHot && isRecordOf(view, to, size, position, queueId)) || this.#check(result, i, target, view, to);
+      if (typeof verdict === 'boolean' ? verdict : yield* this.#isRepaired(result, i, target, to, verdict)) {
         to += size;
         i++;
       } else {
@@ -85,22 +87,27 @@ export class RecordCopy {
     }
   }
 
-  /** Checks a copied record in full. If it is corrupt, this waits for a repair, and reads it once more. */
-  *#isIntact(result: GetResult, index: number, target: Uint8Array, at: number): Steps<boolean> {
+  /** Checks a copied record in full. Returns its fault if it is corrupt, and otherwise whether it belongs to the queue. */
+  #check(result: GetResult, index: number, target: Uint8Array, view: DataView, at: number): boolean | string {
+    const position = result.positions[index]!;
+    const size = result.sizes[index]!;
+    if (this.#log.reads.chunkAt(position) !== undefined) return view.getInt32(at) === size || NOT_NAMED;
+    return this.#faultOf(target, view, at, size, position) ?? this.#isOfQueue(result, index, target);
+  }
+
+  /** Waits for the repair of a corrupt record, and reads it once more. Returns whether it may be delivered then. */
+  *#isRepaired(result: GetResult, index: number, target: Uint8Array, at: number, firstFault: string): Steps<boolean> {
     const { reads } = this.#log;
     const { guard } = reads;
     const position = result.positions[index]!;
     const size = result.sizes[index]!;
-    const view = this.#viewOf(target);
-    const isInTail = reads.chunkAt(position) !== undefined;
-    if (isInTail && view.getInt32(at) === size) return true;
-    let fault = isInTail ? NOT_NAMED : this.#faultOf(target, view, at, size, position);
-    if (fault !== undefined && guard !== undefined && !isInTail) {
+    let fault: string | undefined = firstFault;
+    if (guard !== undefined && reads.chunkAt(position) === undefined) {
       yield (ready) => {
         if (!guard.holds(position, size, ready)) this.#clock.soon(ready);
       };
       yield* reads.range(position, size, target.subarray(at));
-      fault = this.#faultOf(target, view, at, size, position);
+      fault = this.#faultOf(target, this.#viewOf(target), at, size, position);
     }
     if (fault === undefined) return this.#isOfQueue(result, index, target);
     this.#notes.record(position, fault);
