@@ -92,7 +92,7 @@ export {
 } from './json/pretty.ts';
 export { toJson, toJsonBytes } from './json/write.ts';
 export { loadKoffi } from './koffi.ts';
-export { GROUP_STATES, type GroupState, type Lag, NOT_READ_MS, totalLag, worstState } from './lag.ts';
+export { GROUP_STATES, type GroupState, type Lag, NOT_READ_MS, oldestMs, totalLag, worstState } from './lag.ts';
 export { isFarSlower, Latencies } from './latencies.ts';
 export { everyLive } from './live-interval.ts';
 export { CollectingLogger, guardedLogger, type Logger, loggerOf, silentLogger, warningLogger } from './logger.ts';

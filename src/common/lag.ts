@@ -43,6 +43,14 @@ export function totalLag(parts: readonly Lag[]): Lag {
   return { lag: ready + inFlight, ready, inFlight, ...(retrying > 0 && { retrying }), ...ages };
 }
 
+type Ages = Pick<Lag, 'lagMs' | 'retrying'> & { readonly retryingMs?: number | undefined };
+
+/** Returns the age of the oldest unfinished message. `lagMs` leaves out retries, since they don't make a group late. */
+export function oldestMs({ lagMs, retrying = 0, retryingMs }: Ages): number | undefined {
+  if (retrying === 0 || lagMs === undefined) return lagMs;
+  return lagMs === 0 ? retryingMs : Math.max(lagMs, retryingMs ?? 0);
+}
+
 /** Returns the highest age. If all known ages are 0 and some age is unknown, the result is unknown rather than 0. */
 function oldest(parts: readonly Lag[], age: 'lagMs' | 'readyMs' | 'retryingMs'): number | undefined {
   const max = parts.reduce((ms, part) => Math.max(ms, part[age] ?? 0), 0);

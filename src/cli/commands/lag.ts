@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { GroupSnapshot } from '../../broker/index.ts';
-import { durationText, sumBy } from '../../common/index.ts';
+import { durationText, oldestMs, sumBy } from '../../common/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
 import type { Column } from '../../server/terminal/index.ts';
 import { CommandFailure, failureLine } from '../../server/terminal/index.ts';
@@ -158,12 +158,6 @@ function total(rows: [LagRow, ...LagRow[]]): LagRow {
     ...(retryAges.length > 0 && { retryingMs: Math.max(...retryAges) }),
     ...(quota && { quota }),
   };
-}
-
-/** Returns the age of the oldest unfinished message. `lagMs` leaves out retries, since they don't make a group late. */
-function oldestMs({ lagMs, retrying, retryingMs }: LagRow): number | undefined {
-  if (retrying === 0 || lagMs === undefined) return lagMs;
-  return lagMs === 0 ? retryingMs : Math.max(lagMs, retryingMs ?? 0);
 }
 
 export function lagColumns(byQueue: boolean, rows: readonly LagRow[] = []): Column<LagRow>[] {

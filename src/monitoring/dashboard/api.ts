@@ -2,12 +2,24 @@
 // left out. "This broker" is the one in the dashboard's process. A dashboard that runs by itself for a whole cluster
 // has no such broker.
 
-import type { CancelledMessage, ClusterQuota, MessageTrace, MovedMessage } from '../../protocol/index.ts';
+import type {
+  CancelledMessage,
+  ClusterQuota,
+  JobChange,
+  JobList,
+  MessageTrace,
+  MovedMessage,
+} from '../../protocol/index.ts';
 
 export type {
   ClusterQuota,
   FateEvent,
   GroupFate,
+  JobAction,
+  JobChange,
+  JobCounts,
+  JobInfo,
+  JobList,
   MessageFate,
   MessageTrace,
   QuotaLimit,
@@ -24,10 +36,11 @@ export interface Reads {
   topic: TopicDetail;
   groups: Listing<GroupRow>;
   group: GroupDetail;
+  jobs: JobPage;
   messages: MessageList;
   message: MessageDetail;
   body: { base64: string };
-  waiting: Waiting;
+  waiting: WaitingPage;
   deadLetters: DeadLetterList;
   quotas: QuotaList;
   events: Listing<EventRow>;
@@ -43,8 +56,17 @@ export interface Writes {
   move: MovedMessage;
   cancel: CancelledMessage;
   reset: Reset;
+  changeJobs: JobChange;
   setQuota: object;
   setOrder: { risks: string[] };
+}
+
+/**
+ * A POST that accepts `application/x-ndjson` may get such lines while it runs. The status is 200 then, and the last line
+ * is the answer or `{ error }`. A line without `changed` only shows that the work goes on.
+ */
+export interface ProgressLine {
+  progress: { changed?: number };
 }
 
 export interface Session {
@@ -210,6 +232,8 @@ export interface GroupRow {
   state: 'stuck' | 'failing' | 'falling-behind' | 'suspended' | 'unknown' | 'keeping-up' | 'offline';
   silenced: boolean;
   lag: number;
+  /** The failed messages that wait for their next attempt. Those of a group that pulls are not part of `lag`. */
+  retrying: number;
   /** Whether the figures may lack jobs that run or wait for a retry. */
   uncounted?: Maybe<boolean>;
   /** The age of the oldest message that is not finished. Absent if there is none, or if it is unknown. */
@@ -290,6 +314,12 @@ export interface GroupDetail extends Listing<GroupQueue> {
   /** What `gantry doctor` says about the group. */
   problems: Problem[];
   clients: Array<{ id: string; address: string; language: string }>;
+}
+
+/** It has either a list, or the reason why the brokers can give none. */
+export interface JobPage extends Joined {
+  list?: JobList;
+  unlisted?: 'pulls' | 'unsupported' | 'uncounted' | 'hidden-topics';
 }
 
 /** Where a message is stored. `broker` is absent for this broker. */
@@ -384,6 +414,14 @@ export interface Waiting extends Joined {
   parked: WaitingList;
 }
 
+export interface WaitingPage extends Waiting {
+  /**
+   * The failed messages that wait for their next attempt, and the groups that have the most. Those that wait at a delay
+   * level or in the timer are counted in `delayed` or `timed` too.
+   */
+  retries: { count: number; uncounted: boolean; groups: GroupRow[] };
+}
+
 export type QuotaList = Listing<ClusterQuota>;
 
 export interface Sent {
@@ -401,6 +439,20 @@ export interface Reset {
   skipped: number;
   repeated: number;
   risks: readonly string[];
+  /** The retries that the reset leaves in place. Absent if no broker tells of them, or if they were dropped. */
+  retries?: Maybe<{
+    count: number;
+    /** The reset delivers the messages of this many again, and perhaps those of some more. */
+    twice: number;
+    perhapsTwice: number;
+    /** It is false if there may be more. */
+    isKnown: boolean;
+    isPulled: boolean;
+    /** Whether the request may have `dropRetries`. */
+    isDroppable: boolean;
+  }>;
+  /** With `dropRetries`, the number of retries that were dropped or would be, and English sentences on those that stay. */
+  dropped?: { count: number; remarks: string[] };
   /**
    * If the group broadcasts, `from` is the offset of its slowest member, and this says for each broker which members are
    * moved. `unmoved` has the client ids of those that are known not to hear of the reset.

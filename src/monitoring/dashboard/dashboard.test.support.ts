@@ -9,7 +9,7 @@ import { FakeClock, onlyLogging, SeededRandom, silentLogger, systemClock } from 
 import { MemoryFileSystem } from '../../io/index.ts';
 import { RemotingClient, RequestCode, Tls } from '../../remoting/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from '../../testing/index.ts';
-import type { Reads, Writes } from './api.ts';
+import type { ProgressLine, Reads, Writes } from './api.ts';
 import { type ClusterReach, Dashboard, type PortOptions } from './server/dashboard.ts';
 
 export const PASSWORD = 'open sesame';
@@ -38,6 +38,16 @@ export class ApiClient {
 
   async post<Name extends keyof Writes>(name: Name, values: Values = {}): Promise<Writes[Name]> {
     return JSON.parse(await this.raw({ path: `/api/${name}`, method: 'POST' }, JSON.stringify(values)));
+  }
+
+  /** Posts as the page does, and returns the lines of progress with the answer. */
+  async follow<Name extends keyof Writes>(
+    name: Name,
+    values: Values,
+  ): Promise<{ progress: Array<ProgressLine['progress']>; answer: Writes[Name] & { error?: string } }> {
+    const options = { path: `/api/${name}`, method: 'POST', headers: { accept: 'application/x-ndjson' } };
+    const lines = (await this.raw(options, JSON.stringify(values))).split('\n').map((line) => JSON.parse(line));
+    return { answer: lines.pop(), progress: lines.map(({ progress }) => progress) };
   }
 
   async raw(options: RequestOptions, body?: string): Promise<string> {
@@ -98,7 +108,7 @@ export function position({ internals: context }: Broker, group: string, topic: s
 /** A broker with ACL, and the topics "orders" and "secret". "root" may do all, "reader" only look at "orders". */
 export async function guardedWorld(
   t: Ends,
-): Promise<{ api: ApiClient; admin(code: number, body: object): Promise<void> }> {
+): Promise<{ api: ApiClient; broker: Broker; admin(code: number, body: object): Promise<void> }> {
   const root = JSON.stringify({ username: 'root', password: PASSWORD });
   const conf = { authenticationEnabled: 'true', authorizationEnabled: 'true', initAuthenticationUser: root };
   const broker = await Broker.start({
@@ -140,5 +150,5 @@ export async function guardedWorld(
     for (const delay of [0, 3600]) await api.post('send', { topic, body: topic, queue: 0, delay });
     for (const group of ['billing', 'secret-group']) position(broker, group, topic, 0);
   }
-  return { api, admin };
+  return { api, broker, admin };
 }

@@ -11,6 +11,7 @@ import { pathToFileURL } from 'node:url';
 import type { BrowserContextOptions, Locator, Page } from 'playwright-core';
 import { AdminClient, Producer, PushConsumer, TransactionProducer, Worker } from '../../../src/client/index.ts';
 import { silentLogger, systemClock } from '../../../src/common/index.ts';
+import { RetryLaterError } from '../../../src/entry/client.ts';
 import {
   type ApiClient,
   guardedWorld,
@@ -344,6 +345,93 @@ async function freeKey(visit: Visit): Promise<void> {
   assert.deepEqual(runs, ['poison', 'next']);
 }
 
+/** A dependency was down, and 5,000 jobs wait. A tenth of them wait for so long that they are copies in the timer. */
+async function afterAnOutage(visit: Visit): Promise<void> {
+  const { mq, api } = await world(visit, {}, { clock: systemClock });
+  const html = '<img/src=x/onerror=alert(1)>';
+  const errorOf = (id: number): string => {
+    if (id === 17) return `no such user ${html}`;
+    return id % 10 === 0 ? 'the mail server answers HTTP 503' : 'connect ECONNREFUSED 10.0.0.7:25';
+  };
+  const retried: number[] = [];
+  const worker = new Worker({
+    namesrvAddr: mq.namesrvAddress,
+    group: 'mailer',
+    logger: silentLogger,
+    concurrency: 64,
+    handler(message) {
+      const { id } = message.json<{ id: number }>();
+      if (message.reconsumeTimes === 0) throw new RetryLaterError(id % 10 === 0 ? 7_200_000 : 1_800_000, errorOf(id));
+      retried.push(id);
+    },
+  });
+  visit.after(() => worker.close());
+  worker.subscribe(topic);
+  for (let id = 0; id < 5000; id++) await mq.publish(topic, { json: { id }, keys: id === 17 ? html : `mail-${id}` });
+  await worker.start();
+  await until('all jobs wait', async () => (await mq.listJobs('mailer').catch(() => undefined))?.waiting === 5000);
+  await mq.advance('5m');
+  for (const [look, options] of Object.entries(LOOKS)) {
+    const page = await visit.open(api.url, options);
+    await page.locator('.notice').getByText('ECONNREFUSED').waitFor();
+    assert.equal(await page.getByText("consumer's log").count(), 0);
+    await checkLayout(page, `outage-${look}-overview`);
+    await page.goto(`${api.url}/#/waiting`);
+    await page.locator('.figure').getByText('5,000').waitFor();
+    await checkLayout(page, `outage-${look}-waiting`);
+    await page.getByRole('link', { name: 'mailer', exact: true }).click();
+    await see(page, html);
+    await checkLayout(page, `outage-${look}-group`);
+    await page.close();
+  }
+
+  const page = await visit.open(`${api.url}/#/group?name=mailer`);
+  const firstKey = () =>
+    page
+      .getByRole('link', { name: /^mail-/ })
+      .first()
+      .textContent();
+  const key = await firstKey();
+  await button(page, 'Next').click();
+  await until('the second page shows', async () => (await firstKey()) !== key);
+  await button(page, 'Previous').click();
+  await until('the first page shows', async () => (await firstKey()) === key);
+  await page.getByRole('button', { name: html }).click();
+  await see(page, 'Running: 0. Waiting: 1.');
+  await button(page, 'Make dead letters').click();
+  await logIn(page);
+  await see(page, 'Jobs to move to the dead letters: 1.');
+  assert.equal(await page.locator('body img').count(), 0);
+  await checkLayout(page, 'outage-dead-letter');
+  await button(page, 'Apply').click();
+  await see(page, 'Jobs moved to the dead letters: 1.');
+  await button(page, 'Close').click();
+  await button(page, 'Clear the filter').click();
+  await page.getByLabel('Error contains').fill('econnrefused');
+  await page.keyboard.press('Enter');
+  await see(page, 'Waiting: 4,499.');
+
+  await button(page, '中文').click();
+  await button(page, '立即重试').click();
+  await see(page, '将立即运行 4,499 个任务');
+  await checkLayout(page, 'outage-retry-zh');
+  await button(page, '执行').click();
+  await see(page, '已安排 4,499 个任务立即运行');
+  await until('the jobs have run', () => new Set(retried).size === 4499);
+  await button(page, '关闭').click();
+  await button(page, '重置消费位点').click();
+  await button(page, '预览').click();
+  await see(page, /500 个重试会保留.*500 个会运行两次/);
+  await checkLayout(page, 'outage-reset-zh');
+  await page.getByLabel('重置到').selectOption('end');
+  await button(page, '预览').click();
+  await page.getByLabel('同时丢弃 500 个重试').check();
+  await button(page, '执行').click();
+  await see(page, '已丢弃 500 个重试');
+  await checkLayout(page, 'outage-dropped-zh');
+  await until('no job is left', () => mq.lag('mailer', topic) === 0);
+}
+
 async function repairConsumer(visit: Visit): Promise<void> {
   const { mq, api } = await world(visit, {
     topics: { orders: { readQueueNums: 1, writeQueueNums: 1 }, '%RETRY%billing': {} },
@@ -612,6 +700,7 @@ export const dashboard: Suite = {
     inBrowser('from the packed tarball: log in, send and find by keyboard', packedByKeyboard),
     inBrowser('skip a message with a preview, and send a dead letter again', repairConsumer),
     inBrowser('a row is one job, and a blocked key is freed without a reset', freeKey),
+    inBrowser('after an outage: find, retry and drop among 5,000 waiting jobs', afterAnOutage),
     inBrowser('replay dead letters by their error, and cancel a delayed message', workOffFailures),
     inBrowser('a stalled disk turns its mark amber and says why', stalledDisk),
     inBrowser('HTML, terminal codes and formulas stay text', textStaysText),

@@ -3,10 +3,10 @@
 
 import { AdminRequests, ANSWER_MS, TIMEOUT_MS } from '../../../client/index.ts';
 import { errorText, GantryError } from '../../../common/index.ts';
-import { RemotingClient, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { type Invoke, RemotingClient, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerGroup, Copy, Missing } from '../api.ts';
 import type { SiteCall } from './call.ts';
-import { type Deployment, MAX_ANSWER_BYTES } from './deployment.ts';
+import { type Deployment, MAX_ANSWER_BYTES, withLoopback } from './deployment.ts';
 import { type Input, Refusal } from './input.ts';
 import { javaPart } from './java-parts.ts';
 import type { Part, PartName, Parts } from './parts.ts';
@@ -117,6 +117,23 @@ export class Brokers {
     if (code === ResponseCode.NO_PERMISSION) throw new Refusal(403, remark);
     if (/^[45]\d\d$/.test(ext['status'] ?? '')) throw new Refusal(Number(ext['status']), remark);
     throw new NoAnswer(code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED ? NO_PARTS : remark);
+  }
+
+  /**
+   * Sends requests in the visitor's name. Brokers in other processes decide for themselves what they allow, but for the
+   * one in this process the caller must check the permissions. `onAnswer` is called after each answer.
+   */
+  requestsOf(visitor: Visitor, onAnswer?: () => void): AdminRequests {
+    const { broker } = this.#deployment;
+    const remote: Invoke = (...request) => this.#clientOf(visitor).invoke(...request);
+    const invoke = broker === undefined ? remote : withLoopback(broker, remote, visitor);
+    return new AdminRequests(async (address, code, ext, ...rest) => {
+      // A request inside this process is not signed, but the broker's events take the user from this field.
+      const fields = this.#isOwn(address) ? { ...ext, AccessKey: visitor.credentials?.accessKey } : ext;
+      const response = await invoke(address, code, fields, ...rest);
+      onAnswer?.();
+      return response;
+    });
   }
 
   async close(): Promise<void> {

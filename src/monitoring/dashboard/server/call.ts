@@ -1,6 +1,7 @@
 // Defines the arguments of the dashboard's two kinds of functions: those that work on one broker, and those of the API.
 
 import type { Broker, BrokerContext } from '../../../broker/index.ts';
+import type { ProgressLine } from '../api.ts';
 import type { Brokers } from './brokers.ts';
 import type { ClusterView } from './cluster-view.ts';
 import type { Deployment } from './deployment.ts';
@@ -29,4 +30,6 @@ export interface SiteCall {
   readonly cluster: ClusterView;
   /** These belong to the broker in the dashboard's process, if there is one. */
   readonly snapshots: Snapshots | undefined;
+  /** Tells the page that a long change goes on, so that it keeps waiting. */
+  readonly report: (progress: ProgressLine['progress']) => void;
 }

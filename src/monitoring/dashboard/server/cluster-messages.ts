@@ -1,11 +1,13 @@
 // Finds, shows and sends messages on all brokers. The work on a single broker is done by the functions in parts.ts.
 
 import { traceWith } from '../../../client/index.ts';
-import type { MessageDetail, MessageList, MessageRow, Sent, Waiting, WaitingList } from '../api.ts';
+import { sumBy } from '../../../common/index.ts';
+import type { MessageDetail, MessageList, MessageRow, Sent, WaitingList, WaitingPage } from '../api.ts';
 import { type Answer, named } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import { Refusal } from './input.ts';
 import { MAX_MATCHES, type MessagePart, PAGE_MESSAGES } from './message-search.ts';
+import { groupRow, visibleGroups } from './views.ts';
 import { MAX_ROWS } from './waiting.ts';
 
 /** A search with this as its `broker` asks all brokers, even if it names a queue. */
@@ -109,7 +111,7 @@ export async function body(call: SiteCall): Promise<{ base64: string }> {
   return (await call.brokers.one(call, 'body')).value;
 }
 
-export async function waiting(call: SiteCall): Promise<Waiting> {
+export async function waiting(call: SiteCall): Promise<WaitingPage> {
   call.visitor.requireVisible('Cluster', call.deployment.clusterName);
   const { answers, missing } = await call.brokers.all(call, 'waiting');
   const joined = (kind: 'delayed' | 'timed' | 'half' | 'parked'): WaitingList => ({
@@ -120,7 +122,15 @@ export async function waiting(call: SiteCall): Promise<Waiting> {
       .slice(0, MAX_ROWS),
   });
   const lists = { delayed: joined('delayed'), timed: joined('timed'), half: joined('half'), parked: joined('parked') };
-  return { now: answers[0]!.value.now, ...lists, missing: named(missing) };
+  // Most retries of pops wait as check points, which are in none of these lists. So they are counted as by `gantry lag`.
+  const groups = await visibleGroups(call, await call.cluster.get());
+  const rows = groups.all.map(groupRow).sort((a, b) => b.retrying - a.retrying);
+  const retries = {
+    count: sumBy(rows, ({ retrying }) => retrying),
+    uncounted: groups.all.some(({ hasUncountedRetries }) => hasUncountedRetries),
+    groups: rows.filter(({ retrying }) => retrying > 0).slice(0, MAX_ROWS),
+  };
+  return { now: answers[0]!.value.now, ...lists, retries, missing: named(missing, groups.missing) };
 }
 
 /**

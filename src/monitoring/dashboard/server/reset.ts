@@ -4,23 +4,25 @@
 // themselves what they allow.
 
 import {
-  AdminRequests,
+  type AdminRequests,
   applyReset,
   ClusterView,
   chosenRoutes,
+  dropRetries,
+  expectDroppable,
   expectMasters,
   planReset,
+  type ResetPlan,
   type ResetSpec,
   resetTotals,
+  retryTotals,
   scopeOf,
 } from '../../../client/index.ts';
-import { errorText, GantryError } from '../../../common/index.ts';
-import { type Invoke, RemotingClient } from '../../../remoting/index.ts';
+import { countOf, errorText, GantryError } from '../../../common/index.ts';
 import type { Reset } from '../api.ts';
 import { silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import { logChange } from './changes.ts';
-import { withLoopback } from './deployment.ts';
 import { MAX_QUEUE_ID, missing, Refusal } from './input.ts';
 import { STOPPED } from './roster.ts';
 
@@ -29,8 +31,7 @@ import { STOPPED } from './roster.ts';
  * `queue` without `broker` means a queue of the broker in this process, or else of the only broker that there is.
  */
 export async function reset(call: SiteCall): Promise<Reset> {
-  const { input, roll, deployment, visitor } = call;
-  const { broker, logger, findings, failStop, peerClock: clock, tls } = deployment;
+  const { brokers, input, roll, deployment, visitor } = call;
   const group = input.required('group');
   const topic = input.required('topic');
   visitor.requireChange('Update', 'Group', group);
@@ -40,7 +41,7 @@ export async function reset(call: SiteCall): Promise<Reset> {
   if (offset !== undefined && queue === undefined) missing('queue');
   // A reset to the end uses the time of the preview, so that messages which arrive after it are not skipped.
   const time = input.whole('time') ?? deployment.now() + 1;
-  const own = broker?.internals.config.brokerName;
+  const own = deployment.broker?.internals.config.brokerName;
   const only = input.text('broker') ?? (queue === undefined ? undefined : own);
   if (only === undefined && queue !== undefined && roll.groups.length > 1) missing('broker');
   const [silent] = silentGroups(roll).filter((one) => one.broker === (only ?? one.broker) && one.reason !== STOPPED);
@@ -52,15 +53,11 @@ export async function reset(call: SiteCall): Promise<Reset> {
       `There is no answer from ${silent.broker}: ${silent.reason}. Wait for it, or name one broker.`,
     );
   }
-  const client = new RemotingClient({ clock, logger, findings, failStop, tls, credentials: visitor.credentials });
+  const requests = brokers.requestsOf(visitor, () => call.report({}));
   try {
-    const invoke: Invoke = (...request) => client.invoke(...request);
-    const requests = new AdminRequests(broker === undefined ? invoke : withLoopback(broker, invoke, visitor));
     return { time, ...(await moveAll(call, requests, { group, topic, to: time, queue, offset }, only)) };
   } catch (error) {
     throw error instanceof GantryError ? new Refusal(409, `${errorText(error)}.`) : error;
-  } finally {
-    await client.close();
   }
 }
 
@@ -75,14 +72,51 @@ async function moveAll(
   const plan = await planReset(requests, masters, spec, { home: deployment.broker?.address });
   if (plan.moves.length === 0) throw new Refusal(404, `There is no such ${spec.queue ? 'queue' : 'topic'}.`);
   if (plan.settings === undefined) throw new Refusal(404, 'There is no such group.');
-  const made = input.flag('apply') ? await applyReset(requests, plan) : undefined;
+  const retries = await handleRetries(call, requests, plan);
+  const made = input.flag('apply')
+    ? await applyReset(requests, plan).catch((error) => {
+        if (retries.dropped === undefined || !(error instanceof GantryError)) throw error;
+        const done = `The retries are dropped (${countOf(retries.dropped.count, 'job')})`;
+        throw new Refusal(409, `${done}, but the reset has failed: ${errorText(error)}.`);
+      })
+    : undefined;
   if (made) logChange(deployment.logger, visitor, `reset the offsets of ${spec.group} in ${spec.topic}`);
   const moves = (made ?? plan.moves).map(({ brokerName, from, hasOffset, queueId: queue, to }) => {
     const broker = brokers.labelOf(brokerName);
     return broker === undefined ? { queue, from: hasOffset ? from : undefined, to } : { broker, queue, from, to };
   });
   const broadcasts = plan.broadcasts.map(({ brokerName: broker, moved, unmoved }) => ({ broker, moved, unmoved }));
-  return { moves, ...resetTotals(made ?? plan.moves), risks: plan.risks, ...(broadcasts.length > 0 && { broadcasts }) };
+  return {
+    moves,
+    ...resetTotals(made ?? plan.moves),
+    ...retries,
+    risks: plan.risks,
+    ...(broadcasts.length > 0 && { broadcasts }),
+  };
+}
+
+/** Counts the retries that stay, or with `dropRetries` drops them. */
+async function handleRetries(
+  { deployment, input, visitor }: SiteCall,
+  requests: AdminRequests,
+  plan: ResetPlan,
+): Promise<Pick<Reset, 'dropped' | 'retries'>> {
+  const totals = retryTotals(plan.moves);
+  if (!input.flag('dropRetries')) return { retries: totals && { ...totals, isDroppable: isDroppable(plan) } };
+  expectDroppable(plan);
+  if (!input.flag('apply')) return { dropped: { count: totals!.count, remarks: [] } };
+  logChange(deployment.logger, visitor, `asked to drop the retries of ${plan.spec.group} in ${plan.spec.topic}`);
+  const { dropped: count, remarks } = await dropRetries(requests, plan);
+  return { dropped: { count, remarks } };
+}
+
+function isDroppable(plan: ResetPlan): boolean {
+  try {
+    expectDroppable(plan);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /**

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Socket } from 'node:net';
 import { errorText } from '../../../common/index.ts';
 import { plainIp } from '../../../remoting/index.ts';
-import type { Reads, Writes } from '../api.ts';
+import type { ProgressLine, Reads, Writes } from '../api.ts';
 import { Brokers } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import { deadLetters } from './cluster-dead-letters.ts';
@@ -16,6 +16,7 @@ import { events } from './events.ts';
 import { setOrder } from './group-order.ts';
 import { checkHost, checkOrigin, readJson, SAFE_HEADERS } from './http-rules.ts';
 import { Input, Refusal } from './input.ts';
+import { changeGroupJobs, jobs } from './jobs.ts';
 import { Logins } from './logins.ts';
 import { cluster, overview, session } from './overview.ts';
 import { PageFiles } from './page-files.ts';
@@ -36,6 +37,7 @@ const READS: Handlers<Omit<Reads, 'session'>> = {
   topic,
   groups,
   group,
+  jobs,
   messages,
   message,
   body,
@@ -47,6 +49,7 @@ const READS: Handlers<Omit<Reads, 'session'>> = {
 const CHANGES: Handlers<Omit<Writes, 'login' | 'logout'>> = {
   send,
   reset,
+  changeJobs: changeGroupJobs,
   setOrder,
   setQuota,
   resend: atOneBroker('resend'),
@@ -58,6 +61,7 @@ const MAX_LOGIN_BYTES = 4096;
 const MAX_CHANGE_BYTES = 1024 * 1024;
 const MAX_RUNNING_REQUESTS = 32;
 const TIMEOUT_MS = 30_000;
+const JSON_LINES = 'application/x-ndjson';
 
 export class Site {
   readonly #options: DashboardOptions;
@@ -104,7 +108,11 @@ export class Site {
       const path = request.url!.split('?', 1)[0]!;
       if (!path.startsWith('/api/')) return await this.#files.send(path, request, response);
       checkOrigin(request.headers);
-      sendJson(response, 200, await this.#api(path.slice('/api/'.length), request.url!.slice(path.length), request));
+      const report: SiteCall['report'] = (progress) => {
+        if (request.headers.accept === JSON_LINES) sendProgress(response, { progress });
+      };
+      const query = request.url!.slice(path.length);
+      sendJson(response, 200, await this.#api(path.slice('/api/'.length), query, request, report));
     } catch (error) {
       if (error instanceof Refusal) return sendJson(response, error.status, { error: error.message });
       this.#options.logger.error(`the dashboard could not answer: ${errorText(error)}`);
@@ -112,7 +120,7 @@ export class Site {
     }
   }
 
-  async #api(name: string, query: string, request: IncomingMessage): Promise<unknown> {
+  async #api(name: string, query: string, request: IncomingMessage, report: SiteCall['report']): Promise<unknown> {
     const { deployment } = this.#shared;
     const token = String(request.headers['x-gantry-token'] ?? '');
     const { remoteAddress = '0.0.0.0', remotePort: port = 0 } = request.socket;
@@ -123,14 +131,18 @@ export class Site {
     if (request.method !== 'POST') {
       if (name === 'session') return session({ deployment, visitor });
       if (!visitor.mayRead) throw new Refusal(401, 'Please log in.');
-      return this.#run(READS, name, visitor, new Input(new URLSearchParams(query)));
+      return this.#run(READS, name, { visitor, report, input: new Input(new URLSearchParams(query)) });
     }
     if (name === 'login') {
       return { token: await this.#logins.logIn(await readJson(request, MAX_LOGIN_BYTES), visitor.ip) };
     }
     if (visitor.user === undefined) throw new Refusal(401, 'Please log in.');
     if (name === 'logout') return this.#logins.logOut(token);
-    const answer = await this.#run(CHANGES, name, visitor, await readJson(request, MAX_CHANGE_BYTES));
+    const answer = await this.#run(CHANGES, name, {
+      visitor,
+      report,
+      input: await readJson(request, MAX_CHANGE_BYTES),
+    });
     this.#shared.snapshots?.forget();
     this.#shared.cluster.forget();
     return answer;
@@ -139,14 +151,13 @@ export class Site {
   async #run(
     handlers: Record<string, (call: SiteCall) => unknown>,
     name: string,
-    visitor: Visitor,
-    input: Input,
+    own: Pick<SiteCall, 'input' | 'report' | 'visitor'>,
   ): Promise<unknown> {
     if (!Object.hasOwn(handlers, name)) throw new Refusal(404, 'The API has no such request.');
     if (this.#running >= MAX_RUNNING_REQUESTS) throw new Refusal(503, 'The dashboard is busy. Try again.');
     this.#running++;
     try {
-      return await handlers[name]!({ ...this.#shared, roll: await this.#roster.get(), visitor, input });
+      return await handlers[name]!({ ...this.#shared, ...own, roll: await this.#roster.get() });
     } finally {
       this.#running--;
     }
@@ -157,9 +168,18 @@ function atOneBroker<Name extends PartName>(part: Name): (call: SiteCall) => Pro
   return async (call): Promise<Part<Name>> => (await call.brokers.one(call, part)).value;
 }
 
+function sendProgress(response: ServerResponse, line: ProgressLine): void {
+  if (!response.headersSent) {
+    // Without the last header, nginx would hold the lines back until the end.
+    response.writeHead(200, { 'content-type': JSON_LINES, 'cache-control': 'no-store', 'x-accel-buffering': 'no' });
+  }
+  response.write(`${JSON.stringify(line)}\n`);
+}
+
 function sendJson(response: ServerResponse, status: number, value: unknown): void {
   const text = JSON.stringify(value ?? {});
-  response
-    .writeHead(status, { 'content-type': 'application/json; charset=utf-8', 'cache-control': 'no-store' })
-    .end(text);
+  if (!response.headersSent) {
+    response.writeHead(status, { 'content-type': 'application/json; charset=utf-8', 'cache-control': 'no-store' });
+  }
+  response.end(text);
 }

@@ -2,7 +2,7 @@
 
 import { type GroupSnapshot, groupSnapshots } from '../../../broker/index.ts';
 import { ANSWER_MS } from '../../../client/index.ts';
-import { errorText, GROUP_STATES, sumBy } from '../../../common/index.ts';
+import { errorText, GROUP_STATES, oldestMs, sumBy } from '../../../common/index.ts';
 import { retryTopic } from '../../../protocol/index.ts';
 import { type BrokerGroups, byKey, clusterLag, mergeGroups } from '../../survey/index.ts';
 import type { GroupDetail, GroupQueue, GroupRow, Listing, Missing, Problem, TopicDetail, TopicRow } from '../api.ts';
@@ -101,7 +101,7 @@ export async function group(call: SiteCall): Promise<GroupDetail> {
   };
 }
 
-async function groupByBroker({ roll, deployment }: SiteCall, name: string): Promise<BrokerGroups[]> {
+export async function groupByBroker({ roll, deployment }: SiteCall, name: string): Promise<BrokerGroups[]> {
   const serving = roll.groups.flatMap((one) =>
     answering(one)
       .slice(0, 1)
@@ -163,7 +163,15 @@ export async function visibleGroups(
 }
 
 export function groupRow(group: GroupSnapshot): GroupRow {
-  const { clients, consumeEnable, deadLetters, deadLettersWaiting = deadLetters, lag, lagByMinute, lagMs } = group;
+  const {
+    clients,
+    consumeEnable,
+    deadLetters,
+    deadLettersWaiting = deadLetters,
+    lag,
+    lagByMinute,
+    retrying = 0,
+  } = group;
   return {
     name: group.group,
     system: group.isSystem,
@@ -173,7 +181,8 @@ export function groupRow(group: GroupSnapshot): GroupRow {
     silenced: group.isSilenced ?? false,
     lag,
     uncounted: group.hasUncountedJobs,
-    ageMs: lag > 0 ? lagMs : undefined,
+    retrying,
+    ageMs: lag + retrying > 0 ? oldestMs(group) : undefined,
     lagByMinute,
     deadLetters,
     deadLettersWaiting,

@@ -135,6 +135,68 @@ export const CHINESE = {
   'No job is running.': '没有运行中的任务。',
   'runs since {0} at {1}': '自 {0} 起在 {1} 运行',
   'is retried at {0}': '将于 {0} 重试',
+  Jobs: '任务',
+  running: '运行中',
+  'runs at {0}': '正在 {0} 运行',
+  Filter: '筛选',
+  'Clear the filter': '清除筛选',
+  'Error contains': '错误包含',
+  'No job found.': '未找到任务。',
+  'Running: {0}. Waiting: {1}.': '运行中 {0} 个，等待重试 {1} 个',
+  'Errors of the waiting jobs': '等待中任务的错误',
+  'With other errors: {0}': '其他错误：{0} 个',
+  'Most frequent error:': '最常见的错误：',
+  'This group pulls, so the broker does not know its single jobs, and their retries come at their time. To control single jobs, consume with a Worker or another consumer that pops.':
+    '此消费组使用 Pull 模式，Broker 不掌握其单个任务，重试只能按原定时间进行。要管理单个任务，请使用 Worker 或其他 Pop 模式的消费者。',
+  'A broker runs RocketMQ or an older Gantry, which can neither search nor change single jobs.':
+    '有 Broker 运行的是 RocketMQ 或旧版 Gantry，无法查找或更改单个任务。',
+  'A broker is still counting its unfinished jobs. They appear here when it has finished.':
+    '有 Broker 仍在统计未完成的任务，统计完成后会显示在这里。',
+  'You may not see all topics of this group. Choose one.': '你无权查看此消费组的全部主题，请选择一个主题。',
+  'No master answers, and only a master knows the jobs.': '没有主节点响应，而只有主节点掌握任务。',
+  'Retries that are due and go to the next consumer are not included: {0}.':
+    '另有 {0} 个重试已到期，将直接交给下一个消费者，不包含在内。',
+  'Retry now': '立即重试',
+  'Make dead letters': '转为死信',
+  Drop: '丢弃',
+  'Jobs to run now: {0}.': '将立即运行 {0} 个任务。',
+  'Jobs made to run now: {0}.': '已安排 {0} 个任务立即运行。',
+  'Jobs to move to the dead letters: {0}.': '将把 {0} 个任务转为死信。',
+  'Jobs moved to the dead letters: {0}.': '已把 {0} 个任务转为死信。',
+  'Jobs to drop: {0}. They leave no dead letter, and this cannot be undone.':
+    '将丢弃 {0} 个任务，不产生死信，且无法撤销。',
+  'Jobs dropped: {0}.': '已丢弃 {0} 个任务。',
+  'Also change the jobs that a simple consumer holds. One that it still works on may run twice.':
+    '同时更改 SimpleConsumer 持有的任务。仍在处理中的任务可能运行两次。',
+  'Jobs that fail before you apply this are included.': '执行前新失败的任务也包含在内。',
+  'Changed so far: {0} of {1}. It goes on if you close this.': '已更改 {0} / {1} 个。关闭此窗口后操作仍会继续。',
+  'No filter is set, so this is for all jobs of the group.': '未设置筛选条件，此操作针对该消费组的全部任务。',
+  'Running jobs stay as they are: {0}.': '{0} 个运行中的任务保持不变。',
+  'Jobs that a simple consumer holds stay as they are: {0}. It cannot report a failure.':
+    'SimpleConsumer 持有的 {0} 个任务保持不变，因为它无法报告失败。',
+  'Jobs that stay because {1}: {0}.': '{0} 个任务保持不变：{1}。',
+  'they are due, and their retries are being stored': '它们已到期，其重试消息正在写入',
+  'they wait at a delay level, from which nothing can be recalled': '它们在延迟级别中等待，无法撤回',
+  'the timer recalls a message by its id, and they have none or share it with too many others':
+    '定时消息按 ID 撤回，而它们没有 ID，或与过多消息共用 ID',
+  'their copies in the timer cannot be looked up without the index (messageIndexEnable)':
+    '未启用索引（messageIndexEnable），无法查找它们的定时副本',
+  'their messages are gone, corrupt or in a light queue': '其消息已删除、已损坏或位于轻量队列中',
+  'a consumer has got them meanwhile': '它们在此期间已被消费者取走',
+  'The answer has broken off. A change may still go on, so check the figures before you repeat it.':
+    '响应已中断。更改可能仍在进行，请先核对数字再重试。',
+  'Some of them may also be counted as delayed or timed.': '其中一部分可能同时计入延时消息或定时消息。',
+  'Working…': '正在执行…',
+  'Also drop the retries: {0}. This cannot be undone.': '同时丢弃 {0} 个重试。此操作无法撤销。',
+  'Retries dropped: {0}.': '已丢弃 {0} 个重试。',
+  'Retries that stay and will still run: {0}.': '{0} 个重试会保留，并且仍会运行。',
+  'There may be more, because a broker has not counted them.': '有 Broker 尚未统计，实际数量可能更多。',
+  'Up to {0} of them run twice, because the reset delivers their messages again.':
+    '其中最多 {0} 个会运行两次，因为重置会再次投递其消息。',
+  'Of those, {0} run twice, because the reset delivers their messages again.':
+    '其中 {0} 个会运行两次，因为重置会再次投递其消息。',
+  'The retries of a group that pulls cannot be dropped.': 'Pull 模式消费组的重试无法丢弃。',
+  'Only a reset of all queues can drop them.': '只有重置全部队列时才能丢弃它们。',
   'Oldest blocked keys': '阻塞最久的 Key',
   'No key is blocked.': '没有被阻塞的 Key。',
   'Failed attempts': '失败次数',
@@ -429,7 +491,7 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
   ],
   'message-keeps-failing': [
     '{group} 消费 {topic} 的消息 {msgId} 已失败 {times} 次。',
-    '请在消费者日志中查找该消息 ID。',
+    '可用 gantry trace 查看它是否仍在重试。请在消费者日志中查找该消息 ID。',
   ],
   'queues-not-read': [
     '{group} 没有读取 {topic} 的部分队列，{lag} 条消息已等待 {ms}。',

@@ -2,7 +2,7 @@
 
 import { createContext } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
-import type { Reads, Writes } from '../api.ts';
+import type { ProgressLine, Reads, Writes } from '../api.ts';
 import { type Values, withQuery } from './route.ts';
 import { saved } from './saved.ts';
 
@@ -10,6 +10,7 @@ const TIMEOUT_MS = 15_000;
 const MAX_INTERVAL_MS = 10_000;
 const CHANGED = 'gantry-changed';
 export const NO_ANSWER = 'The broker does not answer.';
+const INTERRUPTED = 'The answer has broken off. A change may still go on, so check the figures before you repeat it.';
 
 /**
  * Every page can use this state. `brokers` names the groups of brokers, and `home` is the group that is meant by a row
@@ -22,24 +23,57 @@ export const Shared = createContext({
   asUser: (action: () => void) => action(),
 });
 
-async function request<T>(path: string, init: RequestInit = {}): Promise<T> {
-  const headers = { 'content-type': 'application/json', 'x-gantry-token': saved('token') };
-  const unanswered = (): never => {
-    throw new Error(NO_ANSWER);
+type OnProgress = (progress: ProgressLine['progress']) => void;
+
+/** The time limit begins anew whenever a part of the answer arrives, so a long change may take as long as it needs. */
+async function request<T>(path: string, init: RequestInit = {}, onProgress?: OnProgress): Promise<T> {
+  const isChange = init.method === 'POST';
+  const headers = {
+    accept: isChange ? 'application/x-ndjson' : 'application/json',
+    'content-type': 'application/json',
+    'x-gantry-token': saved('token'),
   };
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
-  const response = await fetch(`api/${path}`, { ...init, headers, signal }).catch(unanswered);
-  const json = await response.json().catch(unanswered);
-  if (!response.ok) throw new Error(json.error, { cause: response.status });
-  if (init.method === 'POST') document.dispatchEvent(new Event(CHANGED));
+  const limit = new AbortController();
+  let timer = setTimeout(() => limit.abort(), TIMEOUT_MS);
+  let hasBegun = false;
+  let response: Response;
+  let json: T & { error?: string };
+  try {
+    response = await fetch(`api/${path}`, { ...init, headers, signal: limit.signal });
+    const last = await lastLine(response, (line) => {
+      hasBegun = true;
+      clearTimeout(timer);
+      timer = setTimeout(() => limit.abort(), TIMEOUT_MS);
+      onProgress?.((JSON.parse(line) as ProgressLine).progress);
+    });
+    json = JSON.parse(last);
+  } catch {
+    throw new Error(hasBegun ? INTERRUPTED : NO_ANSWER);
+  } finally {
+    clearTimeout(timer);
+  }
+  if (!response.ok || json.error !== undefined) throw new Error(json.error, { cause: response.status });
+  if (isChange) document.dispatchEvent(new Event(CHANGED));
   return json;
+}
+
+/** Returns the text after the last line break of an answer, and passes on each line before it as it arrives. */
+async function lastLine(response: Response, onLine: (line: string) => void): Promise<string> {
+  const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    const lines = (rest + part.value).split('\n');
+    rest = lines.pop()!;
+    for (const line of lines) onLine(line);
+  }
+  return rest;
 }
 
 export const get = <Name extends keyof Reads>(name: Name, values: Values) =>
   request<Reads[Name]>(withQuery(name, values));
 
-export const post = <Name extends keyof Writes>(name: Name, values: object) =>
-  request<Writes[Name]>(name, { method: 'POST', body: JSON.stringify(values) });
+export const post = <Name extends keyof Writes>(name: Name, values: object, onProgress?: OnProgress) =>
+  request<Writes[Name]>(name, { method: 'POST', body: JSON.stringify(values) }, onProgress);
 
 export interface Loaded<T> {
   data?: T | undefined;

@@ -82,7 +82,7 @@ function Presence({ group }: { group: GroupRow }) {
 }
 
 export function GroupPage({ query }: { query: Query }) {
-  const loaded = useRead('group', query);
+  const loaded = useRead('group', { name: query.name, page: query.page });
   const { data } = loaded;
   if (data === undefined) return <Progress of={loaded} />;
   const { group, topics } = data;
@@ -138,7 +138,7 @@ export function GroupPage({ query }: { query: Query }) {
         </Card>
       </div>
       <BlockedKeys detail={data} />
-      <Jobs detail={data} />
+      <Jobs detail={data} query={query} />
       <Queues detail={data} />
     </>
   );

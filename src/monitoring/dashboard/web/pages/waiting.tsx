@@ -48,13 +48,28 @@ export function WaitingPage() {
     <>
       <Heading title={t('Waiting')} note={t('Messages that are stored, but that consumers cannot see yet.')} />
       <Progress of={loaded} />
-      <div class="figures">
+      <div class="figures five">
+        <Figure label={t('Waiting retries')}>
+          {data.retries.uncounted ? t('unknown') : count(data.retries.count)}
+        </Figure>
         {lists.map(([title, list]) => (
           <Figure key={title} label={t(title)}>
             {count(list.count)}
           </Figure>
         ))}
       </div>
+      {data.retries.count > 0 && (
+        <Card title={t('Waiting retries')} note={t('Some of them may also be counted as delayed or timed.')}>
+          <Table
+            rows={data.retries.groups}
+            id={(row) => row.name}
+            columns={[
+              { title: 'Group', cell: (row) => <Name of="group" name={row.name} /> },
+              { title: 'Waiting retries', class: 'number', cell: (row) => count(row.retrying) },
+            ]}
+          />
+        </Card>
+      )}
       {lists.map(
         ([title, list, columns, note]) =>
           list.count > 0 && (

@@ -1,6 +1,9 @@
+import { useContext } from 'preact/hooks';
 import type { Problem } from '../../api.ts';
 import { CHINESE_PROBLEMS } from '../chinese.ts';
 import { CHINESE_FINDINGS } from '../chinese-events.ts';
+import { get, Shared, usePolling } from '../requests.ts';
+import { link, type Values } from '../route.ts';
 import { bytes, count, duration, isChinese, t, visible } from '../text.ts';
 import { Name } from './basics.tsx';
 
@@ -16,6 +19,9 @@ const ABOUT_GROUPS = [
   'dead-letters-waiting',
   'dead-letters-growing',
 ];
+const ABOUT_FAILURES = ['messages-failing', 'messages-not-acknowledged', 'message-keeps-failing', 'keys-blocked'];
+const TO_THE_LOG = /(Read|Look for [^.]* in) the consumer's log\.|请在消费者日志中[^。]*。/;
+const ERRORS_INTERVAL_MS = 10_000;
 const TONES = { error: 'bad', warning: 'warn', note: '' };
 const percent = (fraction: number) => `${count(100 * fraction)}%`;
 const UNITS: Record<string, (value: number) => string> = {
@@ -45,7 +51,9 @@ export function Problems({ problems }: { problems: Problem[] }) {
   const rest = problems.slice(worst.length);
   return (
     <>
-      {worst.map(Notice)}
+      {worst.map((problem) => (
+        <OpenNotice key={JSON.stringify([problem.id, problem.place, failuresOf(problem)])} problem={problem} />
+      ))}
       {rest.length > 0 && (
         <details>
           <summary>{t('More findings: {0}', rest.length)}</summary>
@@ -56,11 +64,36 @@ export function Problems({ problems }: { problems: Problem[] }) {
   );
 }
 
-export function Notice(problem: Problem) {
-  const [text, advice] = wordsOf(problem);
+/** Selects the jobs whose failures a finding is about, if it is such a finding. */
+function failuresOf({ figures, id }: Problem): Values | undefined {
+  if (!ABOUT_FAILURES.includes(id)) return undefined;
+  const [topic, name] = `${figures.subject}`.split('@');
+  return figures.group === undefined ? { name, topic } : { name: figures.group, msgId: figures.msgId };
+}
+
+/** Only the open findings ask for the errors, because each answer takes a scan of the group's jobs. */
+function OpenNotice({ problem }: { problem: Problem }) {
+  const { paused } = useContext(Shared);
+  const selection = failuresOf(problem);
+  const load = async () => selection && (await get('jobs', selection)).list;
+  const { data } = usePolling('', load, selection && !paused ? ERRORS_INTERVAL_MS : 0);
+  const error = data?.errors.find((one) => one.error)?.error;
+  if (error === undefined) return Notice(problem);
+  return Notice({ ...problem, known: { error, href: link('group', selection) } });
+}
+
+/** A `known` error replaces the advice to look for it in the consumer's log. */
+export function Notice({ known, ...problem }: Problem & { known?: { error: string; href: string } }) {
+  const [text, whole] = wordsOf(problem);
+  const advice = known === undefined ? whole : whole!.replace(TO_THE_LOG, '');
   return (
     <div class={`notice ${TONES[problem.severity]}`}>
       <b>{text}</b>
+      {known && (
+        <p>
+          {t('Most frequent error:')} <a href={known.href}>{visible(known.error)}</a>
+        </p>
+      )}
       <p>
         {advice} {ABOUT_GROUPS.includes(problem.id) && <Name of="group" name={`${problem.figures.group}`} />}
       </p>

@@ -4,7 +4,7 @@ import { useContext, useRef, useState } from 'preact/hooks';
 import type { GroupQueue, Reset } from '../../api.ts';
 import { post, Shared } from '../requests.ts';
 import type { Query } from '../route.ts';
-import { count, localTime, t, timeLabel } from '../text.ts';
+import { count, localTime, t, timeLabel, visible } from '../text.ts';
 import { BrokerField, Field, Form, InputField, QueueField } from './forms.tsx';
 import { Table } from './table.tsx';
 
@@ -14,6 +14,7 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
   const [anHourAgo] = useState(localTime(Date.now() - 3_600_000));
   const [preview, setPreview] = useState<{ spec: object; reset: Reset }>();
   const [done, setDone] = useState<Reset>();
+  const [isApplying, setApplying] = useState(false);
   const { brokers, home } = useContext(Shared);
   const edits = useRef(0);
   const edited = () => {
@@ -27,7 +28,11 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
     const reset = await post('reset', spec);
     if (edits.current === editsBefore) setPreview({ spec, reset });
   };
-  const apply = async () => setDone(await post('reset', { ...preview!.spec, time: preview!.reset.time, apply: true }));
+  const apply = async ({ dropRetries }: Query) => {
+    setApplying(true);
+    const applied = post('reset', { ...preview!.spec, time: preview!.reset.time, dropRetries, apply: true });
+    setDone(await applied.finally(() => setApplying(false)));
+  };
   if (done) {
     return (
       <>
@@ -36,6 +41,7 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
         </p>
         <Moves reset={done} />
         <Broadcasts reset={done} />
+        <Retries reset={done} />
       </>
     );
   }
@@ -87,6 +93,7 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
       {preview && (
         <Form action={t('Apply')} onSubmit={apply}>
           <Preview reset={preview.reset} />
+          {isApplying && <p role="status">{t('Working…')}</p>}
         </Form>
       )}
     </>
@@ -94,10 +101,26 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
 }
 
 function Preview({ reset }: { reset: Reset }) {
+  const [drops, setDrops] = useState(false);
+  const { count: retries = 0, isDroppable } = reset.retries ?? {};
+  const mayDrop = isDroppable && retries > 0;
   return (
     <>
       <Moves reset={reset} />
       <Broadcasts reset={reset} />
+      {mayDrop && (
+        <label>
+          <input
+            type="checkbox"
+            name="dropRetries"
+            value="true"
+            checked={drops}
+            onChange={(event) => setDrops(event.currentTarget.checked)}
+          />{' '}
+          {t('Also drop the retries: {0}. This cannot be undone.', count(retries))}
+        </label>
+      )}
+      {!(mayDrop && drops) && <Retries reset={reset} />}
       {reset.risks.length > 0 && <p class="notice warn">{reset.risks.join(' ')}</p>}
       {(reset.time ?? 0) > Date.now() + 60_000 && <p class="notice warn">{t('That time is in the future.')}</p>}
       <p class="notice warn" role="status">
@@ -108,6 +131,31 @@ function Preview({ reset }: { reset: Reset }) {
         )}
       </p>
     </>
+  );
+}
+
+function Retries({ reset: { dropped, retries } }: { reset: Reset }) {
+  if (dropped !== undefined) {
+    return (
+      <p class={`notice ${dropped.remarks.length > 0 ? 'warn' : 'good'}`}>
+        {t('Retries dropped: {0}.', count(dropped.count))} {visible(dropped.remarks.join(' '))}
+      </p>
+    );
+  }
+  if (retries === undefined || (retries.count === 0 && retries.isKnown)) return null;
+  const { isDroppable, isKnown, isPulled, perhapsTwice, twice } = retries;
+  const ofTwice =
+    perhapsTwice > 0
+      ? 'Up to {0} of them run twice, because the reset delivers their messages again.'
+      : 'Of those, {0} run twice, because the reset delivers their messages again.';
+  return (
+    <p class="notice warn">
+      {t('Retries that stay and will still run: {0}.', count(retries.count))}{' '}
+      {!isKnown && t('There may be more, because a broker has not counted them.')}{' '}
+      {twice + perhapsTwice > 0 && t(ofTwice, count(twice + perhapsTwice))}{' '}
+      {isPulled && t('The retries of a group that pulls cannot be dropped.')}
+      {!isDroppable && !isPulled && isKnown && t('Only a reset of all queues can drop them.')}
+    </p>
   );
 }
 

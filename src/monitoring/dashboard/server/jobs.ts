@@ -1,0 +1,99 @@
+// Lists and changes the jobs of a group on all masters, as `gantry jobs` does.
+
+import { changeJobs, type JobScope, listJobs } from '../../../client/index.ts';
+import { errorText, GantryError } from '../../../common/index.ts';
+import { JOB_ACTIONS, type JobChange, type JobSelection } from '../../../protocol/index.ts';
+import { ResponseCode } from '../../../remoting/index.ts';
+import type { JobPage, Missing } from '../api.ts';
+import { answering, named, silentGroups } from './brokers.ts';
+import type { SiteCall } from './call.ts';
+import { logChange } from './changes.ts';
+import { type Input, PAGE_ROWS, Refusal } from './input.ts';
+import { type Roll, STOPPED } from './roster.ts';
+import { groupByBroker } from './views.ts';
+
+export async function jobs(call: SiteCall): Promise<JobPage> {
+  const { brokers, input, roll, visitor } = call;
+  const group = input.required('name');
+  visitor.requireVisible('Group', group);
+  const selection = selectionIn(input);
+  if (await selectsHiddenTopics(call, group, selection)) return { unlisted: 'hidden-topics' };
+  const { masters, missing } = mastersOf(roll);
+  if (masters.length === 0) throw new Refusal(503, 'No master answers, and only a master knows the jobs.');
+  const scope = { requests: brokers.requestsOf(visitor), masters, group };
+  try {
+    const list = await listJobs(scope, { ...selection, count: PAGE_ROWS, after: input.text('after') });
+    return { list, missing: named(missing) };
+  } catch (error) {
+    const unlisted = whyUnlisted(error);
+    return unlisted === undefined ? refuse(error) : { unlisted };
+  }
+}
+
+/** Changes the jobs if `apply` is true, and otherwise returns a preview. */
+export async function changeGroupJobs(call: SiteCall): Promise<JobChange> {
+  const { brokers, deployment, input, report, roll, visitor } = call;
+  const group = input.required('group');
+  visitor.requireChange('Update', 'Group', group);
+  input.required('action');
+  const action = input.oneOf('action', JOB_ACTIONS);
+  const isApplied = input.flag('apply');
+  const options = { ...selectionIn(input), withHeld: input.flag('withHeld') };
+  if (await selectsHiddenTopics(call, group, options)) {
+    throw new Refusal(403, 'You may not see all topics of this group. Choose one.');
+  }
+  const { masters, missing } = mastersOf(roll);
+  // As for a reset, a broker that was shut down gracefully is no obstacle, because it may have been retired.
+  const away = missing.find(({ reason }) => reason !== STOPPED);
+  if (away !== undefined) throw new Refusal(409, `The jobs of ${away.broker} cannot be changed: ${away.reason}.`);
+  const scope: JobScope = { requests: brokers.requestsOf(visitor, () => report({})), masters, group };
+  // The preview also shows that every master can answer, before the first of them changes anything.
+  const preview = await changeJobs(scope, action, { ...options, dryRun: true }).catch(refuse);
+  if (!isApplied) return preview;
+  // The log comes first, because an action that fails may still have changed some jobs.
+  logChange(deployment.logger, visitor, `asked to ${action} jobs of ${group}`);
+  return changeJobs(scope, action, { ...options, onProgress: (changed) => report({ changed }) }).catch(refuse);
+}
+
+function selectionIn(input: Input): JobSelection {
+  // Elsewhere an empty value counts as missing, but here that would select every job. The operations refuse it.
+  const text = (name: string): string | undefined => (input.toJSON()[name] === '' ? '' : input.text(name));
+  const state = text('state');
+  if (state !== undefined && state !== 'running' && state !== 'waiting') {
+    throw new Refusal(400, 'state must be running or waiting.');
+  }
+  return { topic: text('topic'), state, msgId: text('msgId'), key: text('key'), error: text('error') };
+}
+
+/** The brokers' counts cover all selected topics, so a hidden one can't be taken out of them afterwards. */
+async function selectsHiddenTopics(call: SiteCall, group: string, { topic }: JobSelection): Promise<boolean> {
+  const { visitor } = call;
+  if (topic !== undefined) visitor.requireVisible('Topic', topic);
+  if (topic !== undefined || !visitor.isUnderAcl) return false;
+  const parts = (await groupByBroker(call, group)).flatMap(({ groups }) => groups[0]?.topics ?? []);
+  return parts.some((part) => !visitor.sees('Topic', part.retryOf ?? part.topic));
+}
+
+function mastersOf(roll: Roll): { masters: string[]; missing: Missing[] } {
+  const masters: string[] = [];
+  const missing = silentGroups(roll);
+  for (const group of roll.groups) {
+    const [first] = answering(group);
+    if (first?.role === 'master') masters.push(first.address);
+    else if (first !== undefined) missing.push({ broker: group.name, reason: 'it has no master now' });
+  }
+  return { masters, missing };
+}
+
+/** The page has sentences of its own for these cases, in both languages. */
+function whyUnlisted(error: unknown): JobPage['unlisted'] {
+  if (!(error instanceof GantryError) || error.code !== 'RESPONSE') return undefined;
+  if (error.responseCode === ResponseCode.SYSTEM_BUSY && error.message.includes('still counting')) return 'uncounted';
+  if (error.message.includes('runs RocketMQ or an older Gantry')) return 'unsupported';
+  return error.message.includes('does not know its single jobs') ? 'pulls' : undefined;
+}
+
+function refuse(error: unknown): never {
+  if (!(error instanceof GantryError)) throw error;
+  throw new Refusal(error.code === 'CONFIG_VALUE' ? 400 : 409, `${errorText(error)}.`);
+}
