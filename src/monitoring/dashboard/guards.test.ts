@@ -113,6 +113,8 @@ test('odd values are answered or refused, but never fail inside', async (t) => {
         api.get('messages', values),
         api.get(pick(['topic', 'group', 'message'] as const), values),
         api.post(pick(['send', 'resend', 'reset'] as const), values),
+        api.get('jobs', values),
+        api.post('changeJobs', { ...values, action: 'retry', apply: true }),
       ];
       for (const answer of await Promise.allSettled(answers)) {
         if (answer.status === 'rejected') assert.match(answer.reason.message, /^4\d\d /, JSON.stringify(values));

@@ -59,14 +59,14 @@ async function outage(t: TestContext, count: number) {
 }
 
 test('jobs are counted by error, filtered, and listed in pages', async (t) => {
-  const { api } = await outage(t, 60);
+  const { api } = await outage(t, 30);
   const first = (await api.get('jobs', { name })).list!;
   const second = (await api.get('jobs', { name, after: first.next })).list!;
   assert.deepEqual(first.errors, [
-    { error: 'RetryLaterError: timeout', count: 59 },
+    { error: 'RetryLaterError: timeout', count: 29 },
     { error: 'RetryLaterError: no address', count: 1 },
   ]);
-  assert.equal(new Set([...first.jobs, ...second.jobs].map(({ key }) => key)).size, 60);
+  assert.equal(new Set([...first.jobs, ...second.jobs].map(({ key }) => key)).size, 30);
   assert.equal(second.next, undefined);
   const keysOf = async (filter: object) =>
     (await api.get('jobs', { name, ...filter })).list!.jobs.map(({ key }) => key);
@@ -174,7 +174,7 @@ test('the answer says why there is no list: the broker does not know the request
 });
 
 test('under ACL a user needs the rights on group and topics, and the event names the user', async (t) => {
-  const { api, broker } = await guardedWorld(t);
+  const { admin, api, broker } = await guardedWorld(t);
   await api.post('reset', { group, topic, apply: true });
   const events = broker.internals.history.all().filter((event) => event.group === group);
   assert.deepEqual([...new Set(events.map(({ by }) => by))], ['root@127.0.0.1']);
@@ -184,6 +184,10 @@ test('under ACL a user needs the rights on group and topics, and the event names
   await assert.rejects(api.get('jobs', { name, topic: 'secret' }), /403 .* Get on Topic:secret/);
   await assert.rejects(api.get('jobs', { name: 'secret-group', topic }), /403 .* Get on Group/);
   await assert.rejects(api.post('changeJobs', { group, topic, action: 'drop' }), /403 .* Update on Group/);
+  const entries = [{ resource: `Group:${group}`, actions: ['Get', 'Update'], decision: 'Allow' }];
+  await admin(RequestCode.AUTH_UPDATE_ACL, { policies: [{ entries }] });
+  await assert.rejects(api.post('changeJobs', { group, action: 'drop' }), /403 You may not see all topics/);
+  assert.equal((await api.post('changeJobs', { group, topic, action: 'drop', apply: true })).written, true);
 });
 
 test('in front of a cluster, the jobs of all masters are listed and changed, and a silent one prevents a change', async (t) => {

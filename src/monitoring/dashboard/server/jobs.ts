@@ -8,9 +8,12 @@ import type { JobPage, Missing } from '../api.ts';
 import { answering, named, silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import { logChange } from './changes.ts';
-import { type Input, PAGE_ROWS, Refusal } from './input.ts';
+import { type Input, Refusal } from './input.ts';
 import { type Roll, STOPPED } from './roster.ts';
 import { groupByBroker } from './views.ts';
+
+/** The list is short, because the group's queues follow below it. */
+const PAGE_JOBS = 20;
 
 export async function jobs(call: SiteCall): Promise<JobPage> {
   const { brokers, input, roll, visitor } = call;
@@ -22,7 +25,7 @@ export async function jobs(call: SiteCall): Promise<JobPage> {
   if (masters.length === 0) throw new Refusal(503, 'No master answers, and only a master knows the jobs.');
   const scope = { requests: brokers.requestsOf(visitor), masters, group };
   try {
-    const list = await listJobs(scope, { ...selection, count: PAGE_ROWS, after: input.text('after') });
+    const list = await listJobs(scope, { ...selection, count: PAGE_JOBS, after: input.text('after') });
     return { list, missing: named(missing) };
   } catch (error) {
     const unlisted = whyUnlisted(error);
@@ -44,7 +47,7 @@ export async function changeGroupJobs(call: SiteCall): Promise<JobChange> {
   }
   const { masters, missing } = mastersOf(roll);
   // As for a reset, a broker that was shut down gracefully is no obstacle, because it may have been retired.
-  const away = missing.find(({ reason }) => reason !== STOPPED);
+  const away = missing.find(({ reason }) => reason !== STOPPED || masters.length === 0);
   if (away !== undefined) throw new Refusal(409, `The jobs of ${away.broker} cannot be changed: ${away.reason}.`);
   const scope: JobScope = { requests: brokers.requestsOf(visitor, () => report({})), masters, group };
   // The preview also shows that every master can answer, before the first of them changes anything.

@@ -168,7 +168,7 @@ export const CHINESE = {
   'Jobs dropped: {0}.': '已丢弃 {0} 个任务。',
   'Also change the jobs that a simple consumer holds. One that it still works on may run twice.':
     '同时更改 SimpleConsumer 持有的任务。仍在处理中的任务可能运行两次。',
-  'Jobs that fail before you apply this are included.': '执行前新失败的任务也包含在内。',
+  'Matching jobs that fail meanwhile are changed too.': '在此期间新失败且符合条件的任务也会一并处理。',
   'Changed so far: {0} of {1}. It goes on if you close this.': '已更改 {0} / {1} 个。关闭此窗口后操作仍会继续。',
   'No filter is set, so this is for all jobs of the group.': '未设置筛选条件，此操作针对该消费组的全部任务。',
   'Running jobs stay as they are: {0}.': '{0} 个运行中的任务保持不变。',

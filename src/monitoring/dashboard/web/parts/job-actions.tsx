@@ -108,7 +108,7 @@ function ActionForm({ action, group, selection }: Selected & { action: JobAction
       )}
       <p class="notice warn" role="status">
         {changed === undefined
-          ? `${t(ACTIONS[action].would, count(total))} ${t('Jobs that fail before you apply this are included.')}`
+          ? `${t(ACTIONS[action].would, count(total))} ${t('Matching jobs that fail meanwhile are changed too.')}`
           : t('Changed so far: {0} of {1}. It goes on if you close this.', count(changed), count(total))}
       </p>
     </Form>

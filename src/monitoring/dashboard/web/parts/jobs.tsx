@@ -143,7 +143,7 @@ function JobTable({ list, after }: { list: JobList; after: string | undefined })
         columns={[
           { title: 'Key', class: 'clipped', cell: nameOf },
           { title: 'Topic', class: 'clipped extra', cell: (job) => <Name of="topic" name={job.topic} /> },
-          { title: 'Attempt', class: 'number', cell: (job) => count(job.attempt) },
+          { title: 'Attempt', class: 'number extra', cell: (job) => count(job.attempt) },
           { title: 'State', cell: stateOf },
           { title: 'Last error', class: 'sentence', cell: (job) => job.lastError ?? '–' },
         ]}
