@@ -374,7 +374,8 @@ test('a reset drops a retry that falls due while it runs', async (t) => {
   await waiting('G', 1);
   await worker.close();
   const { account } = mq.broker.internals.pop;
-  t.mock.method(account, 'rebuilt', () => mq.advance('2m'), { times: 1 });
+  // The first call is that of the plan, and the second that of the drop.
+  t.mock.method(account, 'rebuilt').mock.mockImplementationOnce(() => mq.advance('2m'), 1);
   await admin.resetOffset('G', topic, -1, true, false, true);
   const runs = await work('G', 0);
   await send('new');

@@ -284,7 +284,7 @@ const NONE_ACKNOWLEDGED = 'messages-not-acknowledged';
 const LISTENER_ADVICE = "Look for the listener's errors in the consumer's log.";
 const CAUSES: Readonly<Record<Failure, readonly [cause: string, advice: string]>> = {
   'sent-back': ['its listener fails, and sends them back for a retry or as dead letters', LISTENER_ADVICE],
-  reported: ['its listener reports failures', LISTENER_ADVICE],
+  reported: ['its listener reports failures', `${LISTENER_ADVICE} "gantry jobs list" shows the jobs that wait.`],
   expired: [
     'their invisible time runs out',
     'Acknowledge each message when it is handled, or receive it with a longer invisible time.',
