@@ -239,6 +239,12 @@ export class ConsumerOffsetManager extends ConfigManager {
     return this.find(group, topic)?.pulled.get(queueId) ?? this.query(group, topic, queueId);
   }
 
+  /** Reports the last commit as an administrative change. The journal leaves out ordinary commits. @internal */
+  reportAsChange(group: string, topic: string): void {
+    const offsets = this.find(group, topic);
+    if (offsets !== undefined) this.#changedEntry(offsets);
+  }
+
   /** Stores a reset for the next pull. The committed offset changes immediately. */
   assignReset(group: string, topic: string, queueId: number, offset: number): void {
     if (queueId < 0 || offset < 0) return;
