@@ -106,6 +106,8 @@ export class KeyKeeper implements Keeper<QueueKey> {
     const key = this.#find(change)?.deliveredAt(change.offset);
     if (key?.popTime !== change.handle.popTime) return changedInOrder(change, 'stale', dueMs);
     const outcome = key.queue.change(key, change.reason, dueMs);
+    // As without order, a consumer that sets the time by itself no longer renews a lease.
+    if (key.isLeased && !change.isLease) key.state = MessageState.DELIVERED;
     this.changed(key.queue);
     return changedInOrder(change, outcome, dueMs);
   }
