@@ -1,0 +1,216 @@
+// `gantry jobs` and `gantry reset --drop-retries`, as an operator runs them against two masters.
+
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { AdminClient, Producer, PushConsumer, SimpleConsumer, Worker } from '../../src/client/index.ts';
+import { HOUR_MS, silentLogger } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import type { JobList } from '../../src/protocol/index.ts';
+import { ResponseCode } from '../../src/remoting/index.ts';
+import { ACL_CONF, ADMIN, createShop, createTopic, grant, SHOP, World } from '../security/world.ts';
+import { Gantry } from './gantry.ts';
+
+const topic = 'orders';
+const group = 'shop-mail';
+const FIRST = { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const;
+
+/** Each broker has three waiting jobs, with keys such as `a0`. Those that end in 0 have another error than the rest. */
+async function withWaitingJobs(t: TestContext, names: readonly string[], conf: Record<string, string> = {}) {
+  const world = new World(t);
+  const credentials = 'authenticationEnabled' in conf ? ADMIN : undefined;
+  const brokers = [];
+  for (const brokerName of names) {
+    const broker = await world.broker({ ...conf, brokerName }, `/store-${brokerName}`);
+    await createTopic(world.asker(broker.address, credentials), topic);
+    brokers.push(broker);
+  }
+  const base = { namesrvAddr: world.namesrvAddr, credentials, logger: silentLogger, requestTimeoutMs: 60_000 };
+  const started = async <C extends { start(): Promise<void>; close(): Promise<unknown> }>(client: C): Promise<C> => {
+    world.atEnd.push(() => client.close());
+    await client.start();
+    return client;
+  };
+  const admin = await started(new AdminClient(base));
+  await until(async () => (await admin.topicRoute(topic))?.queueDatas.length === names.length);
+  await admin.createSubscriptionGroup(group);
+  const producer = await started(new Producer({ ...base, group: 'shop', sendTimeoutMs: 60_000 }));
+  const ids: Record<string, string> = {};
+  for (const brokerName of names) {
+    for (const key of [0, 1, 2].map((at) => `${brokerName}${at}`)) {
+      const queue = { topic, brokerName, queueId: 0 };
+      ids[key] = (await producer.send({ topic, body: key, keys: key }, { queue })).msgId;
+    }
+  }
+  const retried: string[] = [];
+  const worker = new Worker({
+    ...base,
+    ...FIRST,
+    group,
+    retryDelayMs: HOUR_MS / 2,
+    handler(message) {
+      if (message.reconsumeTimes > 0) return void retried.push(message.text());
+      throw new Error(message.text().endsWith('0') ? 'no such user' : 'ECONNREFUSED');
+    },
+  });
+  worker.subscribe(topic);
+  await started(worker);
+  await until(async () => (await admin.listJobs(group).catch(() => undefined))?.waiting === 3 * names.length);
+  const waitingKeys = async () => (await admin.listJobs(group, { state: 'waiting' })).jobs.map(({ key }) => key).sort();
+  const gantry = new Gantry(world.namesrvAddr);
+  return { admin, base, brokers, gantry, ids, retried, started, waitingKeys, worker, world };
+}
+
+test('jobs list counts by error, selects, and pages over two brokers', async (t) => {
+  const { gantry, ids } = await withWaitingJobs(t, ['a', 'b']);
+  const text = await gantry.run(`jobs list ${group}`);
+  assert.match(
+    text,
+    /^0 running jobs, 6 waiting\.\n\nWAITING +LAST ERROR\n +4 +Error: ECONNREFUSED\n +2 +Error: no such/,
+  );
+  assert.match(text, new RegExp(`^orders +${ids['b0']} +b0 +waiting +2 .* Error: no such user$`, 'm'));
+  assert.doesNotMatch(text, /next page/);
+
+  const keysOf = async (words: string) =>
+    ((await gantry.json(`jobs list ${group} ${words}`)) as JobList).jobs.map(({ key }) => key).sort();
+  assert.deepEqual(
+    {
+      error: await keysOf('--error USER'),
+      key: await keysOf('--key a1'),
+      id: await keysOf(`--id ${ids['b2']}`),
+      running: await keysOf('--state running'),
+      both: await keysOf(`--topic ${topic} --key a1 --error user`),
+    },
+    { error: ['a0', 'b0'], key: ['a1'], id: ['b2'], running: [], both: [] },
+  );
+
+  const pages: JobList[] = [await gantry.json(`jobs list ${group} --count 2`)];
+  while (pages.at(-1)!.next)
+    pages.push(await gantry.json(`jobs list ${group} --count 2 --after ${pages.at(-1)!.next}`));
+  const jobs = pages.flatMap((page) => page.jobs);
+  assert.deepEqual(
+    { waiting: pages.map(({ waiting }) => waiting), jobs: jobs.map((job) => `${job.brokerName} ${job.key}`).sort() },
+    { waiting: [6, 6, 6], jobs: Object.keys(ids).map((key) => `${key[0]} ${key}`) },
+  );
+  assert.ok(jobs.every(({ dueMs }, at) => at === 0 || jobs[at - 1]!.dueMs <= dueMs));
+  assert.ok((await gantry.run(`jobs list ${group} --count 2`)).endsWith(`add: --after '${pages[0]!.next}'\n`));
+});
+
+test('an action is a preview without --yes, and with it changes the selected jobs of both brokers', async (t) => {
+  const { gantry, retried, waitingKeys } = await withWaitingJobs(t, ['a', 'b']);
+  for (const [action, would] of Object.entries({ retry: 'run now', drop: 'be dropped', 'dead-letter': 'go to the' })) {
+    const preview = await gantry.run(`jobs ${action} ${group} --error user`);
+    assert.match(preview, new RegExp(`^2 jobs would ${would}[^]*Nothing was changed. Add --yes`));
+    const { changed, written } = await gantry.json(`jobs ${action} ${group}`);
+    assert.deepEqual({ changed, written }, { changed: 6, written: false });
+  }
+  assert.equal((await waitingKeys()).length, 6);
+
+  assert.match(await gantry.run(`jobs dead-letter ${group} --error user --yes`), /^Done: 2 jobs moved to the dead/);
+  assert.match(await gantry.run(`jobs drop ${group} --key b1 --yes`), /^Done: 1 job dropped\./);
+  assert.deepEqual(await waitingKeys(), ['a1', 'a2', 'b2']);
+  const { changed, written } = await gantry.json(`jobs retry ${group} --yes`);
+  assert.deepEqual({ changed, written }, { changed: 3, written: true });
+  await until(() => retried.length >= 3);
+  assert.deepEqual(
+    { retried: retried.sort(), waiting: await waitingKeys() },
+    { retried: ['a1', 'a2', 'b2'], waiting: [] },
+  );
+  await until(async () => /^shop-mail +2\b/m.test(await gantry.run('dead-letters')));
+  assert.match(await gantry.run(`jobs retry ${group} --yes`), /^Done: 0 jobs/);
+});
+
+test('jobs exits with 2 for a mistaken call, and with 1 for what it cannot do', async (t) => {
+  const { base, gantry, started, waitingKeys } = await withWaitingJobs(t, ['a']);
+  for (const words of ['drop', `drop ${group} --state failed --yes`, `list ${group} --count many`]) {
+    await gantry.run(`jobs ${words}`, 2);
+  }
+  assert.match(await gantry.run('jobs list nobody', 1), /no group nobody/);
+  assert.match(await gantry.run(`jobs drop ${group} --topic nothing --yes`, 1), /nothing/);
+
+  let pulled = 0;
+  const puller = new PushConsumer({ ...base, ...FIRST, group: 'puller', handler: () => void pulled++ });
+  puller.subscribe(topic);
+  await started(puller);
+  await until(() => pulled === 3);
+  await puller.close();
+  assert.match(await gantry.run('jobs retry puller --yes', 1), /puller pulls orders.*Worker/);
+  assert.match(await gantry.run(`reset puller ${topic} --to end --drop-retries --yes`, 1), /it pulls/);
+  assert.deepEqual(await waitingKeys(), ['a0', 'a1', 'a2']);
+});
+
+test('jobs exits with 1 and names a job that stays', async (t) => {
+  const { admin, base, gantry, ids, started } = await withWaitingJobs(t, ['a'], { messageIndexEnable: 'false' });
+  const handler = () => Promise.reject(new Error('later'));
+  const worker = new Worker({ ...base, ...FIRST, group: 'slow', retryDelayMs: 2 * HOUR_MS, handler });
+  worker.subscribe(topic);
+  await started(worker);
+  await until(async () => (await admin.listJobs('slow').catch(() => undefined))?.waiting === 3);
+  const text = await gantry.run('jobs drop slow --key a1 --yes', 1);
+  assert.match(text, new RegExp(`Unchanged: 1 job, because .*without the index.*${ids['a1']}`));
+  assert.match(gantry.stderr, /not all waiting jobs were changed/);
+});
+
+test("a simple consumer's jobs change only with --with-held", async (t) => {
+  const { base, gantry, started } = await withWaitingJobs(t, ['a']);
+  const simple = await started(new SimpleConsumer({ ...base, ...FIRST, group: 'simple' }));
+  await simple.subscribe(topic);
+  await until(async () => (await simple.receive(1, HOUR_MS)).length > 0);
+  assert.match(await gantry.run('jobs drop simple --yes'), /^Done: 0 jobs dropped\.\nUnchanged: 1 job .* --with-held/);
+  assert.match(await gantry.run('jobs drop simple --with-held --yes'), /^Done: 1 job dropped\.\n$/);
+});
+
+test('a reset names the retries that stay, and drops them only with --drop-retries and --yes', async (t) => {
+  const { gantry, waitingKeys, worker } = await withWaitingJobs(t, ['a', 'b']);
+  await worker.close();
+  const reset = `reset ${group} ${topic}`;
+  assert.match(await gantry.run(`${reset} --to start`), /6 retries stay.* 6 of them again, so those run twice/);
+  assert.match(await gantry.run(`${reset} --to end --yes`), /6 retries stay, and will still run.*--drop-retries/);
+  assert.match(await gantry.run(`${reset} --to end --drop-retries`), /It drops 6 retries\.\nNothing was changed/);
+  const { dropped, retries, written } = await gantry.json(`${reset} --to end`);
+  assert.deepEqual({ count: retries.count, dropped, written }, { count: 6, dropped: undefined, written: false });
+  assert.match(await gantry.run(`${reset} --to end --queue 0 --drop-retries --yes`, 1), /reset all queues/);
+  assert.equal((await waitingKeys()).length, 6);
+
+  assert.equal((await gantry.json(`${reset} --to end --drop-retries --yes`)).dropped, 6);
+  assert.deepEqual(await waitingKeys(), []);
+  assert.doesNotMatch(await gantry.run(`${reset} --to end`), /retr/);
+});
+
+test('Get on a group lists its jobs, only Update changes them, and the event and the trace name the user', async (t) => {
+  const { admin, brokers, ids, waitingKeys, world } = await withWaitingJobs(t, ['a'], ACL_CONF);
+  const { address } = brokers[0]!;
+  const root = world.asker(address, ADMIN);
+  await createShop(root);
+  const as = ({ accessKey, secretKey }: typeof SHOP) =>
+    new Gantry(world.namesrvAddr, { ROCKETMQ_ACCESS_KEY: accessKey, ROCKETMQ_SECRET_KEY: secretKey });
+  const shop = as(SHOP);
+  const expectNoChange = async (): Promise<void> => {
+    for (const action of ['retry', 'drop', 'dead-letter']) {
+      assert.match(await shop.run(`jobs ${action} ${group} --yes`, 1), /permission|right/i);
+      const { code } = await world.asker(address, SHOP)('GANTRY_CHANGE_JOBS', { group, action });
+      assert.equal(code, ResponseCode.NO_PERMISSION);
+    }
+    assert.deepEqual(await waitingKeys(), ['a0', 'a1', 'a2']);
+  };
+  // The user may consume, which is not enough.
+  assert.match(await shop.run(`jobs list ${group}`, 1), /permission|right/i);
+  await expectNoChange();
+  await grant(root, 'Group:shop*', 'Get');
+  assert.equal((await shop.json(`jobs list ${group}`)).waiting, 3);
+  assert.match(await shop.run(`jobs drop ${group}`), /^3 jobs would be dropped/);
+  await expectNoChange();
+  await grant(root, 'Group:other', 'Update');
+  await grant(root, 'Topic:orders*', 'Pub,Sub,Get,Update');
+  await expectNoChange();
+
+  await grant(root, 'Group:shop*', 'Update');
+  assert.match(await shop.run(`jobs drop ${group} --key a1 --yes`), /^Done: 1 job dropped/);
+  assert.match(await as(ADMIN).run(`events --group ${group}`), /cancelled .* by .*\bshop\b.*\n.*1 waiting job/);
+  const fate = await until(async () => {
+    const { messages } = await admin.traceMessage(ids['a1']!, topic);
+    return messages[0]?.groups.find((one) => one.group === group && one.droppedBy !== undefined);
+  });
+  assert.equal(fate.state, 'skipped-by-reset');
+  assert.match(fate.droppedBy!, /\bshop\b/);
+  assert.match(await as(ADMIN).run(`trace a1 --topic ${topic}`), /dropped by .*\bshop\b/);
+});
