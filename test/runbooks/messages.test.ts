@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { base } from '../../src/cli/run.test.support.ts';
-import { PushConsumer, SimpleConsumer, TransactionProducer } from '../../src/client/index.ts';
+import { PushConsumer, SimpleConsumer, TransactionProducer, Worker } from '../../src/client/index.ts';
 import { NameServer } from '../../src/cluster/namesrv/index.ts';
 import { onlyLogging, silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
@@ -86,6 +86,41 @@ for (const kind of ['orderlyHandler', 'handler'] as const) {
     );
   });
 }
+
+follow('Consumer lag', 'jobs that have failed, and a backlog with retries', async (book, t) => {
+  const { send, server } = await brokerFor(book, t);
+  const done: string[] = [];
+  const worker = new Worker({
+    ...FIRST,
+    namesrvAddr: server.namesrvAddress,
+    logger: silentLogger,
+    group: 'G',
+    retryDelayMs: 1_800_000,
+    handler(message) {
+      if (message.reconsumeTimes === 0) throw new Error('ECONNREFUSED');
+      done.push(message.text());
+    },
+  });
+  const fail = async (body: string): Promise<void> => {
+    await send(body);
+    await until(async () => (await server.listJobs('G').catch(() => undefined))?.waiting === 1);
+  };
+  worker.subscribe('T');
+  await worker.start();
+  try {
+    await fail('wanted');
+    assert.match(await book.run('gantry jobs list GROUP'), /^ +1 +Error: ECONNREFUSED$/m);
+    await book.run('gantry jobs retry GROUP --yes');
+    await until(() => done.length > 0);
+    await fail('unwanted');
+    assert.match(await book.run('gantry reset GROUP TOPIC --to end --drop-retries --yes'), /It drops 1 retry/);
+    await server.advance('1h');
+    await server.waitUntilConsumed('G', { timeoutMs: 30_000 });
+    assert.deepEqual(done, ['wanted']);
+  } finally {
+    await worker.close();
+  }
+});
 
 follow('Misconfigured consumers', 'members that differ, and a FIFO topic without order', async (book, t) => {
   const topics = { T: {}, steps: { attributes: { 'message.type': 'FIFO' } } };
