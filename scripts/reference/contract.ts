@@ -1,8 +1,17 @@
 // The page that says which consumer works with which order. It is made from the rows that the contract's suites run.
 
+import { ACTION_CLAUSE, ACTION_DELAYS_MS } from '../../test/contract/actions.ts';
 import { CLAUSES } from '../../test/contract/clauses.ts';
-import { OUR_CONSUMERS } from '../../test/contract/our-consumers.ts';
-import { FAULTS, JAVA_ROWS, ROUTES, STOCK_ROWS } from '../../test/contract/rows.ts';
+import { OUR_CONSUMERS, SIMPLE_CONSUMER, WORKER } from '../../test/contract/our-consumers.ts';
+import {
+  ACTION_FAULTS,
+  FAULTS,
+  GRPC_PUSH_ACTION_ORDERS,
+  GRPC_SIMPLE_ROW,
+  JAVA_ROWS,
+  ROUTES,
+  STOCK_ROWS,
+} from '../../test/contract/rows.ts';
 import { type ConsumerKind, ORDERS, type Order } from '../../test/contract/stage.ts';
 
 function tableOf(rows: ReadonlyArray<Omit<ConsumerKind, 'start'>>, orders: readonly Order[]): string {
@@ -20,6 +29,10 @@ function tableOf(rows: ReadonlyArray<Omit<ConsumerKind, 'start'>>, orders: reado
     ];
   });
   return [head, head.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
+}
+
+function actionRow(kind: Omit<ConsumerKind, 'start'>, orders: readonly Order[], faults: readonly string[]): string {
+  return `| ${kind.name} | ${orders.join(', ')} | \`${kind.holdsFailures ? 'held' : 'waiting'}\` | ${faults.join('; ')} |`;
 }
 
 export function contractPage(): string {
@@ -41,6 +54,18 @@ export function contractPage(): string {
     `## Our client on RocketMQ ${Object.keys(JAVA_ROWS).join(' and ')}`,
     'It connects directly. A Java broker has no order by key: a `Worker` that asks for it gets order by queue, and warns.',
     tableOf(JAVA_ROWS['5.5.0'], ['none', 'queue']),
+    '## Actions on waiting jobs',
+    `[\`gantry jobs\`](../develop/failed-jobs.md) has a clause of its own: ${ACTION_CLAUSE}`,
+    `It is tested on one broker, with retry delays of ${Object.keys(ACTION_DELAYS_MS).join(' and ')}. The fault comes once before the actions, and once right after them.`,
+    [
+      '| consumer | orders | its failed jobs count as | fault |',
+      '| --- | --- | --- | --- |',
+      actionRow(WORKER, ORDERS, ACTION_FAULTS),
+      actionRow(SIMPLE_CONSUMER, ORDERS, ACTION_FAULTS),
+      actionRow(STOCK_ROWS.grpc, GRPC_PUSH_ACTION_ORDERS, ['a restart']),
+      actionRow(GRPC_SIMPLE_ROW, ORDERS, ['a restart']),
+    ].join('\n'),
+    "A simple consumer can't report a failure, so an action changes its jobs only with `--with-held` or `withHeld`. In order by queue, a gRPC push consumer [retries inside the client](proxy.md#retries-and-dead-letters), so the clause does not apply to it.",
   ];
   return `${parts.join('\n\n')}\n`;
 }

@@ -12,6 +12,7 @@ export interface ClusterAccess extends Pick<Stage, 'clientOptions' | 'clock'> {
   readonly admin: AdminClient;
   readonly requests: AdminRequests;
   readonly nameServers: string[];
+  readonly retryDelayMs?: number | undefined;
   /** The masters that get the topics. */
   readonly brokers: ReadonlyArray<{ readonly brokerName: string; readonly address: string }>;
 }
@@ -20,33 +21,36 @@ export interface ClusterAccess extends Pick<Stage, 'clientOptions' | 'clock'> {
 const SURVEY_MS = 1000;
 
 export async function clusterStage(access: ClusterAccess): Promise<Stage> {
-  const { admin, brokers, clientOptions, clock, nameServers, requests } = access;
+  const { admin, brokers, clientOptions, clock, nameServers, requests, retryDelayMs = RETRY_DELAY_MS } = access;
   const doctor = async () =>
     diagnoseCluster(await surveyCluster({ requests, clock, start: { nameServers } })).flatMap(
       ({ findings }) => findings,
     );
   let survey = { atMs: clock.monotonic(), result: doctor() };
   const ofSetUp = (await survey.result).map(({ id }) => id);
-  const masters = Object.values((await admin.clusterInfo()).brokers).flatMap(({ brokerAddrs }) => brokerAddrs[0] ?? []);
+  const masters = async () =>
+    Object.values((await admin.clusterInfo()).brokers).flatMap(({ brokerAddrs }) => brokerAddrs[0] ?? []);
   return {
+    admin,
+    retryDelayMs,
     clock,
     clientOptions,
-    async create(name: string, order: Order, mode) {
+    async create(name: string, order: Order, mode, queues = 2) {
       const group = {
         groupName: name,
         retryMaxTimes: MAX_RETRIES,
-        groupRetryPolicy: { type: 'CUSTOMIZED', customizedRetryPolicy: { next: [RETRY_DELAY_MS] } },
+        groupRetryPolicy: { type: 'CUSTOMIZED', customizedRetryPolicy: { next: [retryDelayMs] } },
         consumeMessageOrderly: order !== 'none',
         attributes: order === 'key' ? { '+gantry.order': order } : {},
       };
-      for (const address of masters) {
+      for (const address of await masters()) {
         await requests.ask(address, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { body: JSON.stringify(group) });
       }
       for (const { address } of brokers) {
         await admin.createTopic(name, {
           brokerAddr: address,
-          readQueueNums: 2,
-          writeQueueNums: 2,
+          readQueueNums: queues,
+          writeQueueNums: queues,
           attributes: { 'message.type': order === 'none' ? 'NORMAL' : 'FIFO' },
         });
         const body = JSON.stringify({ topic: name, consumerGroup: name, mode, popShareQueueNum: 0 });
@@ -60,7 +64,9 @@ export async function clusterStage(access: ClusterAccess): Promise<Stage> {
     },
     async deadLetters(group) {
       const fields = { consumerGroup: 'TOOLS_CONSUMER', topic: dlqTopic(group), queueId: 0, maxMsgNums: 32 };
-      const answers = await Promise.allSettled(masters.map((address) => requests.ask(address, 'PEEK_MESSAGE', fields)));
+      const answers = await Promise.allSettled(
+        (await masters()).map((address) => requests.ask(address, 'PEEK_MESSAGE', fields)),
+      );
       const letters = answers.flatMap((one) => (one.status === 'fulfilled' ? decodeMessages(one.value.body) : []));
       return letters.map(({ body }) => Buffer.from(body).toString());
     },

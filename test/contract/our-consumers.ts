@@ -1,15 +1,13 @@
 // The consumers of `gantry/client`, each used as the manual says.
 
 import { PullConsumer, PushConsumer, type ReceivedMessage, SimpleConsumer, Worker } from '../../src/client/index.ts';
-import { type ConsumerKind, type Handler, LEASE_MS, MAX_RETRIES, RETRY_DELAY_MS, SLOTS, type Stage } from './stage.ts';
+import { type ConsumerKind, type Handler, LEASE_MS, MAX_RETRIES, SLOTS, type Stage } from './stage.ts';
 
 const NOT_IN_FORCE = 'order-not-in-force';
-const HANDLING = {
-  concurrency: SLOTS,
-  maxReconsumeTimes: MAX_RETRIES,
-  retryDelayMs: RETRY_DELAY_MS,
-  popInvisibleTime: LEASE_MS,
-};
+
+function handlingOf({ retryDelayMs }: Stage) {
+  return { concurrency: SLOTS, maxReconsumeTimes: MAX_RETRIES, retryDelayMs, popInvisibleTime: LEASE_MS };
+}
 
 function optionsOf(stage: Stage, group: string) {
   return { ...stage.clientOptions(), group, consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const;
@@ -29,7 +27,7 @@ async function started<T extends Worker | PushConsumer | SimpleConsumer>(consume
 export const WORKER: ConsumerKind = {
   name: '`Worker`',
   start(stage, name, order, handler) {
-    const options = { ...optionsOf(stage, name), ...HANDLING, handler: calling(handler) };
+    const options = { ...optionsOf(stage, name), ...handlingOf(stage), handler: calling(handler) };
     return started(new Worker({ ...options, order: order === 'none' ? undefined : order }), name);
   },
 };
@@ -40,7 +38,7 @@ export const PULLING_PUSH_CONSUMER: ConsumerKind = {
   reported: { key: NOT_IN_FORCE },
   start(stage, name, order, handler) {
     const calls = order === 'none' ? { handler: calling(handler) } : { orderlyHandler: calling(handler) };
-    return started(new PushConsumer({ ...optionsOf(stage, name), ...HANDLING, ...calls }), name);
+    return started(new PushConsumer({ ...optionsOf(stage, name), ...handlingOf(stage), ...calls }), name);
   },
 };
 
@@ -49,7 +47,7 @@ export const POPPING_PUSH_CONSUMER: ConsumerKind = {
   mode: 'POP',
   reported: { queue: NOT_IN_FORCE, key: NOT_IN_FORCE },
   start(stage, name, _, handler) {
-    const options = { ...optionsOf(stage, name), ...HANDLING, handler: calling(handler) };
+    const options = { ...optionsOf(stage, name), ...handlingOf(stage), handler: calling(handler) };
     return started(new PushConsumer({ ...options, clientRebalance: false }), name);
   },
 };
@@ -57,6 +55,7 @@ export const POPPING_PUSH_CONSUMER: ConsumerKind = {
 export const SIMPLE_CONSUMER: ConsumerKind = {
   name: '`SimpleConsumer`',
   lacks: 'last error',
+  holdsFailures: true,
   async start(stage, name, order, handler) {
     const options = { ...optionsOf(stage, name), fifo: order !== 'none', invisibleDurationMs: LEASE_MS };
     const consumer = await started(new SimpleConsumer(options), name);
@@ -66,7 +65,7 @@ export const SIMPLE_CONSUMER: ConsumerKind = {
           () => consumer.ack(message),
           (error) =>
             message.reconsumeTimes < MAX_RETRIES
-              ? consumer.changeInvisibleDuration(message, RETRY_DELAY_MS)
+              ? consumer.changeInvisibleDuration(message, stage.retryDelayMs)
               : consumer.deadLetter(message, error),
         );
       }

@@ -1,6 +1,6 @@
 // What the clauses of the contract need: a cluster, on simulated or real time, and a consumer of any kind.
 
-import type { ClientOptions } from '../../src/client/index.ts';
+import type { AdminClient, ClientOptions } from '../../src/client/index.ts';
 import type { Clock } from '../../src/common/index.ts';
 
 export const ORDERS = ['none', 'queue', 'key'] as const;
@@ -14,10 +14,13 @@ export const SLOTS = 4;
 
 export interface Stage {
   readonly clock: Clock;
+  readonly admin: AdminClient;
+  /** A failed job waits for this long. */
+  readonly retryDelayMs: number;
   /** Returns the options for a new client of ours, which takes the route under test. */
   clientOptions(): ClientOptions;
-  /** Creates a topic, with two queues on each of its brokers, and a group. Both have this name. */
-  create(name: string, order: Order, mode: 'POP' | undefined): Promise<void>;
+  /** Creates a topic, with two queues on each of its brokers unless `queues` is given, and a group. Both have this name. */
+  create(name: string, order: Order, mode: 'POP' | undefined, queues?: number): Promise<void>;
   /** Returns what `gantry lag` says. */
   lag(group: string): Promise<number>;
   /** Returns the bodies of a group's dead letters. */
@@ -46,6 +49,8 @@ export interface ConsumerKind {
   readonly hidesPopped?: boolean;
   /** What its interface has no means for. */
   readonly lacks?: 'retries' | 'last error';
+  /** It can't report a failure, so its failed jobs count as `held`. */
+  readonly holdsFailures?: true;
   /** The orders that it does not keep, each with the finding that says so. */
   readonly reported?: Partial<Record<Order, string>>;
   /** Starts a member of the group `name`, which reads the topic `name` from its beginning. */

@@ -1,7 +1,7 @@
 // One consumer at work on its own topic, with a record of every run of its handler.
 
 import assert from 'node:assert/strict';
-import { Producer } from '../../src/client/index.ts';
+import { type MessageQueue, Producer } from '../../src/client/index.ts';
 import { pause } from '../../src/common/index.ts';
 import type { ConsumerKind, Delivery, Order, Stage } from './stage.ts';
 
@@ -18,6 +18,7 @@ export interface Job {
   readonly body: string;
   readonly key: string;
   readonly runs: Run[];
+  msgId: string;
   queue: string;
   /** This many runs fail. */
   failures: number;
@@ -44,11 +45,11 @@ export class Trial {
     this.#producer = new Producer({ ...stage.clientOptions(), group: 'shop', sendTimeoutMs: MAX_WAIT_MS });
   }
 
-  /** The consumer finds a backlog. */
-  async start(): Promise<void> {
-    await this.stage.create(this.name, this.order, this.kind.mode);
+  /** The consumer finds a backlog, of so many jobs of each key. */
+  async start(rounds = 3, queues?: number): Promise<void> {
+    await this.stage.create(this.name, this.order, this.kind.mode, queues);
     await this.#producer.start();
-    await this.send(3);
+    await this.send(rounds);
     this.#consumer = await this.kind.start(this.stage, this.name, this.order, (delivery) => this.#handle(delivery));
   }
 
@@ -60,15 +61,21 @@ export class Trial {
   /** Sends so many jobs of each key, and returns the first, which gets the given traits. */
   async send(rounds: number, first: Partial<Job> = {}): Promise<Job> {
     const from = this.jobs.length;
-    for (let at = from; at < from + rounds * KEYS; at++) {
-      const usual = { body: `${at}`, key: `k${at % KEYS}`, queue: '', failures: 0, isHeld: false, hasSucceeded: false };
-      const job: Job = { ...usual, runs: [], ...(at === from && first) };
-      this.jobs.push(job);
-      const keyed = this.order !== 'none' && { shardingKey: job.key };
-      const { queue } = await this.#producer.send({ topic: this.name, body: job.body, ...keyed });
-      job.queue = `${queue.brokerName} ${queue.queueId}`;
-    }
+    for (let at = from; at < from + rounds * KEYS; at++) await this.add(at === from ? first : {});
     return this.jobs[from]!;
+  }
+
+  /** Sends one job, to the given queue or to the one that the producer chooses. */
+  async add(traits: Partial<Job>, to?: MessageQueue): Promise<Job> {
+    const at = this.jobs.length;
+    const usual = { body: `${at}`, key: `k${at % KEYS}`, failures: 0, isHeld: false, hasSucceeded: false };
+    const job: Job = { ...usual, msgId: '', queue: '', runs: [], ...traits };
+    this.jobs.push(job);
+    const message = { topic: this.name, body: job.body, ...(this.order !== 'none' && { shardingKey: job.key }) };
+    const { msgId, queue } = await this.#producer.send(message, to && { queue: to });
+    job.msgId = msgId;
+    job.queue = `${queue.brokerName} ${queue.queueId}`;
+    return job;
   }
 
   get unfinished(): Job[] {

@@ -31,10 +31,10 @@ interface Server {
   readonly flags: readonly string[];
 }
 
-/** Makes `Date.now` of a process differ from the real time, so that what is due later needs no waiting. */
-function shiftedClock(shiftMs: number): Record<string, string> {
+/** This option of Node makes `Date.now` differ from the real time, so that what is due later needs no waiting. */
+export function shiftingOption(shiftMs: number): string {
   const code = `const { now } = Date; Date.now = () => now() + ${shiftMs};`;
-  return { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(code)}` };
+  return `--import=data:text/javascript,${encodeURIComponent(code)}`;
 }
 
 export class Deployment {
@@ -73,7 +73,7 @@ export class Deployment {
    * all brokers but the first run that package.
    */
   async start(first: Package, shiftMs = 0, others: Package = first): Promise<void> {
-    const env = { HOME: this.folder, ...shiftedClock(shiftMs) };
+    const env = { HOME: this.folder, NODE_OPTIONS: shiftingOption(shiftMs) };
     for (const server of this.#servers) {
       const { command, flags, name, port } = server;
       const gantry = this.brokers.findIndex((broker) => broker.name === name) > 0 ? others : first;
@@ -121,8 +121,13 @@ export class Deployment {
     return errors;
   }
 
-  async close(): Promise<void> {
+  async kill(): Promise<void> {
     await Promise.all([...this.#runs.values()].map((run) => run.stop('SIGKILL')));
+    this.#runs.clear();
+  }
+
+  async close(): Promise<void> {
+    await this.kill();
     await this.#client.close();
   }
 

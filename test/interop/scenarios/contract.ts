@@ -8,12 +8,16 @@ import { join } from 'node:path';
 import { AdminClient, AdminRequests, Producer, Worker } from '../../../src/client/index.ts';
 import { silentLogger, systemClock } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
+import { ACTION_DELAYS_MS, checkActions } from '../../contract/actions.ts';
 import { checkContract } from '../../contract/clauses.ts';
 import { clusterStage } from '../../contract/cluster-stage.ts';
-import { JAVA_ROWS, STOCK_ROWS } from '../../contract/rows.ts';
+import { SIMPLE_CONSUMER, WORKER } from '../../contract/our-consumers.ts';
+import { GRPC_PUSH_ACTION_ORDERS, GRPC_SIMPLE_ROW, JAVA_ROWS, STOCK_ROWS } from '../../contract/rows.ts';
 import { type ConsumerKind, MAX_RETRIES, ORDERS, type Stage } from '../../contract/stage.ts';
+import { shiftingOption } from '../../promises/deployment.ts';
 import type { Child } from '../child.ts';
 import type { Options } from '../clients.ts';
+import { GANTRY_ENTRY, GantrySystem } from '../gantry-system.ts';
 import { JavaSystem } from '../java-system.ts';
 import type { Env, Suite } from '../runner.ts';
 import type { BrokerOptions, RunningBroker } from '../system.ts';
@@ -29,16 +33,24 @@ async function onStage(
   const conf = { messageDelayLevel: `1s${' 5s'.repeat(17)}` };
   const first = await start({ brokerName: 'broker-a', conf });
   const { namesrvAddr } = first;
-  const both = [first, await start({ brokerName: 'broker-b', conf, namesrvAddr })];
+  await onBrokers([first, await start({ brokerName: 'broker-b', conf, namesrvAddr })], (stage) => use(stage, first));
+}
+
+async function onBrokers(
+  all: readonly RunningBroker[],
+  use: (stage: Stage) => Promise<void>,
+  retryDelayMs?: number,
+): Promise<void> {
+  const { namesrvAddr } = all[0]!;
   const clientOptions = () => ({ ...PATIENT, namesrvAddr });
   const admin = new AdminClient(clientOptions());
   await admin.start();
   try {
     const requests = new AdminRequests((...request) => admin.client.invokeBroker(...request), PATIENT.requestTimeoutMs);
-    const brokers = both.map(({ brokerAddr: address, brokerName }) => ({ address, brokerName }));
+    const brokers = all.map(({ brokerAddr: address, brokerName }) => ({ address, brokerName }));
+    const nameServers = [namesrvAddr];
     await use(
-      await clusterStage({ admin, brokers, clientOptions, clock: systemClock, nameServers: [namesrvAddr], requests }),
-      first,
+      await clusterStage({ admin, brokers, clientOptions, clock: systemClock, nameServers, requests, retryDelayMs }),
     );
   } finally {
     await admin.close();
@@ -86,6 +98,37 @@ function withStockConsumers(env: Env): Promise<void> {
       await checkContract(stage, kinds, ORDERS);
     },
   );
+}
+
+/** The broker restarts with its clock put ahead, so that the jobs' old time passes without waiting for it. */
+async function withActions(env: Env, retryDelayMs: number): Promise<void> {
+  const { addr: namesrvAddr } = await env.startNamesrv('gantry');
+  // A broker refuses the pops of a proxy whose clock is behind, so the proxy runs in its process.
+  const ports = { port: await env.freePort(), grpcPort: await env.freePort() };
+  const options = { ...ports, namesrvAddr, storeDir: join(env.dir, 'store') };
+  let starts = 0;
+  const start = (shiftMs: number): Promise<RunningBroker> => {
+    const launcher = [process.execPath, shiftingOption(shiftMs)];
+    const dir = join(env.dir, `start-${++starts}`);
+    return new GantrySystem({ take: () => env.freePort() }, dir, GANTRY_ENTRY, launcher).startBroker(options);
+  };
+  let broker = await start(0);
+  const restart = async (shiftMs: number): Promise<void> => {
+    await broker.stop();
+    broker = await start(shiftMs);
+  };
+  const endpoints = broker.grpcAddr!;
+  const java = env.grpc('java');
+  const push = inChild(STOCK_ROWS.grpc, (given) => java.start('contract', { ...given, endpoints }));
+  const simple = inChild(GRPC_SIMPLE_ROW, (given) =>
+    java.start('contract-simple', { ...given, endpoints, 'retry-ms': retryDelayMs }),
+  );
+  const cells = [
+    ...GRPC_PUSH_ACTION_ORDERS.map((order) => ({ kind: push, order })),
+    ...[simple, WORKER, SIMPLE_CONSUMER].flatMap((kind) => ORDERS.map((order) => ({ kind, order }))),
+  ];
+  const course = { strike: () => restart(0), skip: restart };
+  await onBrokers([broker], (stage) => checkActions(stage, cells, course), retryDelayMs);
 }
 
 async function onJava(env: Env, version: keyof typeof JAVA_ROWS): Promise<void> {
@@ -137,6 +180,10 @@ export const contract: Suite = {
   scenarios: [
     { name: 'a Worker runs 10,000 jobs once each through a separate proxy', run: manyJobs },
     { name: 'stock consumers keep the contract', run: withStockConsumers },
+    ...Object.entries(ACTION_DELAYS_MS).map(([delay, ms]) => ({
+      name: `jobs that wait for ${delay} are retried, dropped and dead-lettered, with restarts`,
+      run: (env: Env) => withActions(env, ms),
+    })),
     { name: 'our consumers keep it on Java 5.5.0', run: (env) => onJava(env, '5.5.0') },
     { name: 'our consumers keep it on Java 5.1.0', run: (env) => onJava(env, '5.1.0') },
   ],

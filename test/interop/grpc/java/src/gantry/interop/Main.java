@@ -55,6 +55,9 @@ public final class Main {
                 case "contract":
                     contract(config);
                     break;
+                case "contract-simple":
+                    contractSimple(config);
+                    break;
                 case "traffic":
                     traffic();
                     break;
@@ -326,6 +329,35 @@ public final class Main {
             .build();
         awaitEndOfInput();
         consumer.close();
+    }
+
+    /** A failed message stays invisible for {@code --retry-ms}. */
+    private static void contractSimple(ClientConfiguration config) throws Exception {
+        SimpleConsumer consumer = PROVIDER.newSimpleConsumerBuilder()
+            .setClientConfiguration(config)
+            .setConsumerGroup(option("group", ""))
+            .setAwaitDuration(Duration.ofSeconds(5))
+            .setSubscriptionExpressions(subscription())
+            .build();
+        Thread reader = new Thread(() -> {
+            while (true) {
+                try {
+                    for (MessageView m : consumer.receive(1, Duration.ofSeconds(60))) {
+                        if (succeeds(option("handler", ""), body(m), m.getDeliveryAttempt())) {
+                            consumer.ack(m);
+                        } else {
+                            consumer.changeInvisibleDuration(m, Duration.ofMillis(number("retry-ms", 0)));
+                        }
+                    }
+                } catch (Exception e) {
+                    line("failed", e);
+                    java.util.concurrent.locks.LockSupport.parkNanos(Duration.ofMillis(500).toNanos());
+                }
+            }
+        });
+        reader.setDaemon(true);
+        reader.start();
+        awaitEndOfInput();
     }
 
     private static void push(ClientConfiguration config) throws Exception {
