@@ -27,7 +27,8 @@
 //   keep their fields, types and labels.
 // - `store …`: The release's servers store every kind of state and stop. Today's start on the same files, show the same
 //   state, deliver what was waiting, log no error, and pass `store verify`.
-// - `rollback …`: The same in the other direction, for the latest release.
+// - `rollback …`: The same in the other direction, for the latest release. It also opens a store that was killed amid
+//   pops and actions on jobs, skips no job, and runs none that an operator has ended.
 
 import { mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';

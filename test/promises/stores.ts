@@ -9,7 +9,8 @@ import { pathToFileURL } from 'node:url';
 import { withLibrary } from '../../src/io/rocksdb/rows.test.support.ts';
 import type { Break, Check, Outcome, Subject } from './check.ts';
 import { BROKER_NAME, type Deployment } from './deployment.ts';
-import { ACCESS_CONTROL, deploy, LAYOUTS, type Layout } from './layouts.ts';
+import { KILLED_JOBS_CONF, rollBackKilledJobs } from './killed-jobs.ts';
+import { ACCESS_CONTROL, deploy, FILES, LAYOUTS, type Layout } from './layouts.ts';
 import { type Package, RELEASES } from './releases.ts';
 import * as state from './state.ts';
 
@@ -201,7 +202,33 @@ export function stores(subject: Subject): Check[] {
 }
 
 export function rollbacks({ current, release, released }: Subject): Check[] {
-  return release === RELEASES.at(-1) ? checks({ release, released: current, current: released }, true) : [];
+  if (release !== RELEASES.at(-1)) return [];
+  return [...checks({ release, released: current, current: released }, true), afterKill(current, released)];
+}
+
+function afterKill(current: Package, released: Package): Check {
+  return {
+    name: 'rollback of jobs after a kill',
+    async run(folder) {
+      const deployment = await deploy(FILES, folder, KILLED_JOBS_CONF);
+      try {
+        const compared = await rollBackKilledJobs({
+          namesrvAddr: deployment.namesrvAddr,
+          storeDir: deployment.brokers[0]!.store,
+          knowsKeys: true,
+          dueInMs: -HOUR_MS,
+          repeatsLastMs: 0,
+          start: (shiftMs) => deployment.start(current, shiftMs),
+          kill: () => deployment.kill(),
+          startOlder: () => deployment.start(released),
+        });
+        const errors = await deployment.stop();
+        return { compared, breaks: errors.map((detail) => ({ id: 'store has caused an error', detail })) };
+      } finally {
+        await deployment.close();
+      }
+    },
+  };
 }
 
 function checks(subject: Subject, isRollback: boolean): Check[] {

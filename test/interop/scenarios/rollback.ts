@@ -8,9 +8,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { AdminClient, Producer, PullConsumer, Worker, type WorkerOptions } from '../../../src/client/index.ts';
 import { silentLogger } from '../../../src/common/index.ts';
 import { Gantry } from '../../monitoring/gantry.ts';
+import { shiftingOption } from '../../promises/deployment.ts';
+import { KILLED_JOBS_CONF, rollBackKilledJobs } from '../../promises/killed-jobs.ts';
 import { build, RELEASES } from '../../promises/releases.ts';
 import { ACL_CONF, ADMIN, SHOP } from '../../security/world.ts';
-import { GantrySystem } from '../gantry-system.ts';
+import { GANTRY_ENTRY, GantrySystem } from '../gantry-system.ts';
 import { portOf } from '../ports.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';
 import type { BrokerOptions, RunningBroker } from '../system.ts';
@@ -331,6 +333,32 @@ async function withLongRetries(env: Env, shop: Shop, namesrvAddr: string, to: 'r
   await stopWithoutErrors(older);
 }
 
+async function afterKill(env: Env, _: Shop, namesrvAddr: string, to: 'release' | 'java'): Promise<void> {
+  const storeDir = join(env.dir, 'store');
+  const options: BrokerOptions = { namesrvAddr, storeDir, port: await env.freePort(), conf: KILLED_JOBS_CONF };
+  let broker: RunningBroker | undefined;
+  await rollBackKilledJobs({
+    namesrvAddr,
+    storeDir,
+    knowsKeys: to === 'release',
+    // Java's timer forwards at once what it reads after its time. A delete order is then lost, and an acknowledgement
+    // can overtake its check point. So Java starts before the long retries are due, and may repeat the last short pops,
+    // as far as the guarantees allow after a crash. The promises start the release after that time.
+    dueInMs: 75_000,
+    repeatsLastMs: to === 'java' ? 5000 : 0,
+    async start(shiftMs) {
+      const launcher = [process.execPath, shiftingOption(shiftMs)];
+      const system = new GantrySystem({ take: () => env.freePort() }, join(env.dir, 'today'), GANTRY_ENTRY, launcher);
+      broker = await system.startBroker(options);
+    },
+    kill: () => broker!.kill(),
+    async startOlder() {
+      broker = await (to === 'java' ? env.startBroker('java', options) : startRelease(env, options));
+    },
+  });
+  await stopWithoutErrors(broker!);
+}
+
 async function startRelease(env: Env, options: BrokerOptions): Promise<RunningBroker> {
   const { bin } = await buildRelease();
   return await new GantrySystem({ take: () => env.freePort() }, join(env.dir, 'release'), bin).startBroker(options);
@@ -355,5 +383,6 @@ export const rollback: Suite = {
   scenarios: (['release', 'java'] as const).flatMap((to) => [
     scenario('in which the new features were used, and gives it back', to, thereAndBack),
     scenario('with long retries and keys in several queues, and skips nothing', to, withLongRetries),
+    scenario('that was killed amid pops and actions on jobs', to, afterKill),
   ]),
 };
