@@ -153,8 +153,8 @@ export class Account {
   /** Ends an ordered message on the broker's own behalf. Resolves to false if it is no longer delivered and unfinished. */
   finish(queue: GroupQueue, offset: number, isMeant?: (head: Unfinished) => boolean): Promise<boolean> {
     return this.#withHead(queue, offset, (head, receipt) => {
-      if (isMeant?.(head) === false || this.#keeperOf(receipt).acknowledge(receipt, [offset]) !== undefined)
-        return false;
+      if (isMeant?.(head) === false) return false;
+      if (this.#keeperOf(receipt).acknowledge(receipt, [offset]) !== undefined) return false;
       // Without the offset, a new master would deliver the message again.
       this.#deps.offsets.reportAsChange(queue.group, queue.topic);
       return true;
