@@ -73,7 +73,7 @@ export interface RequestRow {
   readonly sequence?: Sequence;
   /**
    * It is sent again if its connection is replaced. The original may still arrive, even after later requests, and its
-   * answer is dropped; docs/design/wire.md says why that is harmless for each such request. One that may be long is
+   * answer is dropped; peer-link.ts says why that is harmless for each such request. One that may be long is
    * repeated only once, since on a slow link each repetition would be replaced in its turn.
    */
   readonly repeats?: 'always' | 'once';

@@ -179,7 +179,7 @@ export const POP = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Keep the notes of new pops in kvStore instead of a topic. Replicas do not get them. Turning it on at run time needs popConsumerKVServiceInit.',
+    text: 'Keep the notes of new pops in kvStore instead of a topic. Only a Gantry replica with popConsumerKVServiceInit gets them. Turning it on at run time needs popConsumerKVServiceInit.',
   },
   popReviveMaxReturnSizePerRead: {
     type: 'int',

@@ -295,7 +295,7 @@ export class JobKeeper implements Keeper<Taken> {
     const { group, invisibleTimeMs, offset, queueId, topic } = change;
     const handle = this.latestHandle(change);
     const popTime = this.#nextPopTime(handle, invisibleTimeMs);
-    // A former master may have kept the pop in a place that is not replicated, such as kvStore.
+    // A former master may have kept the pop where this one can't see it, such as in the kvStore of a Java broker.
     const mayBeElsewhere = leases.isInherited(handle.popTime) && clock.now() < handle.popTime + handle.invisibleTimeMs;
     if (rebuild.isKnown && !mayBeElsewhere && this.#find(change)?.jobs.find(offset, handle) === undefined) {
       // The consumer repeats a failure whose answer it has missed, or the job has come back already.

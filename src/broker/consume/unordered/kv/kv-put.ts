@@ -155,7 +155,7 @@ export class KvPut extends RevivePut {
       .then(() => syncBoth(true));
   }
 
-  /** Syncs all records so far, including those of this loop turn. Like any answer to a consumer, it does without a replica that is late. */
+  /** Syncs all records so far, including those of this loop turn. A replica that is late does not make it fail. */
   async syncLog(waitsForReplicas = false): Promise<void> {
     const { store } = this.#deps;
     await new Promise<void>((resolve, reject) =>
