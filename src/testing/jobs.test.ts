@@ -382,3 +382,34 @@ test('a reset drops a retry that falls due while it runs', async (t) => {
   await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
   assert.deepEqual(runs, ['new']);
 });
+
+test('a second action on a group is refused while one runs, so no ordered job gets two dead letters', async (t) => {
+  const { admin, mq, send, waiting, work } = await start(t);
+  await work('G', AS_COPY, { order: 'key' });
+  await send('a bad', 'b bad');
+  await waiting('G', 2);
+  const { store } = mq.broker.internals;
+  const flushLog = store.flushLog.bind(store);
+  let second: unknown;
+  t.mock.method(store, 'flushLog').mock.mockImplementationOnce(async () => {
+    second = await admin.deadLetterJobs('G').catch((error: unknown) => error);
+    await flushLog();
+  });
+  await admin.deadLetterJobs('G');
+  assert.match(String(second), /another action/);
+  assert.equal((await mq.messages('%DLQ%G')).length, 2);
+});
+
+test('the lag counts the jobs of a group whose first offsets a kill has taken', async (t) => {
+  const { admin, base, mq, send, started, waiting } = await start(t);
+  const handler = () => Promise.reject(new RetryLaterError(AS_CHECK_POINT, 'no'));
+  const worker = new Worker({ ...base, group: 'G', handler });
+  worker.subscribe(topic);
+  await started(worker);
+  await send('a', 'b');
+  await waiting('G', 2);
+  await worker.close();
+  await mq.restart('kill');
+  await waiting('G', 2);
+  assert.equal((await admin.consumerProgress('G')).lag, 2);
+});

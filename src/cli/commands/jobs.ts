@@ -104,7 +104,7 @@ async function listJobs(
       { title: 'LAST ERROR', text: (job) => job.lastError ?? '-' },
     ])}`,
   );
-  if (list.next !== undefined) print(safeText(`\nFor the next page, add: --after '${list.next}'`));
+  if (list.next !== undefined) print(`\nFor the next page, add: --after '${safeText(list.next)}'`);
 }
 
 function printErrors({ errors, waiting }: JobCounts): void {

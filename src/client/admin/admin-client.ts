@@ -301,10 +301,10 @@ export class AdminClient extends Closable {
 
   /**
    * Returns one page of the jobs of a group that pops: the messages that run or wait for a retry. Only Gantry's brokers
-   * can tell.
+   * can tell. A broker that is not running may have been retired, so it is left out, and `notes` names it.
    * @example const { waiting, errors, jobs } = await admin.listJobs('mailer', { error: 'ECONNREFUSED' });
    * @throws GantryError CONFIG_VALUE (an unknown or empty field), RESPONSE (no such group, or it only pulls), NO_ROUTE
-   * (a master is missing); BrokerError (it is still counting its jobs); as `clusterInfo`
+   * (a broker has only slaves); BrokerError (it is still counting its jobs, or another action runs); as `clusterInfo`
    */
   async listJobs(group: string, options: JobListOptions = {}): Promise<JobList> {
     const checked = checkJobList(group, options);
@@ -338,11 +338,11 @@ export class AdminClient extends Closable {
 
   /** A group whose master is being elected may have jobs. One that is down may have been retired, and gives a warning. */
   async #jobScope(group: string): Promise<JobScope> {
-    const { masters } = await this.#finder.scope({});
+    const { leftOut, masters } = await this.#finder.scope({});
     const [leaderless] = withoutMaster({ ...NO_ROUTES, brokers: (await this.#view.routes()).brokers });
     if (leaderless !== undefined)
       throw new GantryError('NO_ROUTE', `${leaderless} has no master now, and may have jobs`);
-    return { requests: this.#requests, masters: masters.map(({ address }) => address), group };
+    return { requests: this.#requests, masters: masters.map(({ address }) => address), group, leftOut };
   }
 
   /**

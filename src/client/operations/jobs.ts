@@ -24,6 +24,8 @@ export interface JobScope {
   readonly requests: AdminRequests;
   readonly masters: readonly string[];
   readonly group: string;
+  /** The broker groups that are not running. The result names them. */
+  readonly leftOut?: readonly string[];
 }
 
 /** The options of a list of jobs. */
@@ -56,7 +58,7 @@ export async function listJobs(scope: JobScope, options: JobListOptions = {}): P
   const parts = await partsOf(scope, 'GANTRY_LIST_JOBS', fields);
   const ranked = parts.flatMap(({ jobs }) => jobs).sort((a, b) => (a.rank < b.rank ? -1 : 1));
   const jobs = ranked.slice(0, count).map(({ rank, ...job }) => job);
-  return { ...countsOf(scope.group, parts), jobs, ...(ranked.length > count && { next: ranked[count - 1]!.rank }) };
+  return { ...countsOf(scope, parts), jobs, ...(ranked.length > count && { next: ranked[count - 1]!.rank }) };
 }
 
 /** If a broker fails, the error says how many jobs are changed already. Repeating the action changes the rest. */
@@ -78,7 +80,7 @@ export async function changeJobs(
   };
   try {
     const parts = await partsOf(scope, 'GANTRY_CHANGE_JOBS', { ...selectionOf(options), action, withHeld }, note);
-    return { written: true, changed, ...countsOf(scope.group, parts) };
+    return { written: true, changed, ...countsOf(scope, parts) };
   } catch (error) {
     // The error keeps its class and its codes, which programs match on.
     if (changed > 0 && error instanceof GantryError) {
@@ -125,13 +127,14 @@ async function partsOf(
 }
 
 /** @throws GantryError RESPONSE if the group only pulls. */
-function countsOf(group: string, parts: readonly BrokerJobs[]): JobCounts {
+function countsOf({ group, leftOut = [] }: JobScope, parts: readonly BrokerJobs[]): JobCounts {
   const sum = (name: 'held' | 'ready' | 'running' | 'waiting'): number => sumBy(parts, (part) => part[name]);
   const counts = { running: sum('running'), held: sum('held'), waiting: sum('waiting'), ready: sum('ready') };
   const pulled = [...new Set(parts.flatMap((part) => part.pulled))];
   const notes = pulled.length === 0 ? [] : [whyNotForPulls(group, pulled)];
   const hasJobs = parts.some(({ pops }) => pops) || counts.running + counts.waiting > 0;
   if (notes.length > 0 && !hasJobs) throw new GantryError('RESPONSE', notes[0]!);
+  for (const name of leftOut) notes.push(`${name} is not running, so its jobs are left out`);
 
   const byError = new Map<string | undefined, number>();
   for (const { count, error } of parts.flatMap((part) => part.errors))

@@ -1,7 +1,7 @@
 // A reset moves offsets, but a retry has a record of its own and comes at its time. This says which retries stay, and
 // drops them on request.
 
-import { countText, GantryError, sumBy } from '../../common/index.ts';
+import { countOf, countText, GantryError, sumBy } from '../../common/index.ts';
 import type { QueueReset, StayingRetries } from '../../protocol/index.ts';
 import type { AdminRequests } from './admin-requests.ts';
 import { changeJobs, jobRemarks } from './jobs.ts';
@@ -68,6 +68,8 @@ export async function dropRetries(
       await resetAt(requests, address, { group, topic: name, to: QUEUE_END }, true);
     }
   }
-  const remarks = jobRemarks({ ...change, ready: 0 }, '"gantry jobs drop --with-held"');
+  const remarks = jobRemarks({ ...change, ready: 0, running: change.held }, '"gantry jobs drop --with-held"');
+  const running = change.running - change.held;
+  if (running > 0) remarks.push(`Still running: ${countOf(running, 'job')}. One without order is retried if it fails.`);
   return { dropped: change.changed + change.ready, remarks };
 }

@@ -34,6 +34,11 @@ export class Interventions {
     return [...withOffsets, ...queues.ofGroup(group)].map(({ queueId, topic }) => ({ group, topic, queueId }));
   }
 
+  /** Yields the queues of all groups that have jobs without order. */
+  *queuesWithJobs(): Generator<GroupQueue> {
+    for (const queue of this.#deps.queues.all()) if (!queue.jobs.isEmpty) yield queue;
+  }
+
   /** A new master protects an overdue lease, since its consumer could not renew it. */
   isRunning(job: Unfinished, nowMs: number): boolean {
     return job.isHeld(nowMs) || (job.isLeased && this.#deps.leases.protects(job.popTime));

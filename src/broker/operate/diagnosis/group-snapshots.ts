@@ -96,7 +96,17 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
 }
 
 async function topicsByGroup(
-  { clock, config: { useStaticSubscription }, consumers, groups, offsets, store, subscriptions, topics }: GroupSource,
+  {
+    clock,
+    config: { useStaticSubscription },
+    consumers,
+    groups,
+    offsets,
+    pop,
+    store,
+    subscriptions,
+    topics,
+  }: GroupSource,
   configs: readonly SubscriptionGroupConfig[],
 ): Promise<Map<string, Set<string>>> {
   const byGroup = new Map(configs.map(({ groupName }) => [groupName, new Set<string>()]));
@@ -111,6 +121,10 @@ async function topicsByGroup(
     if (!subscriptions.isOwed(group, topic)) return;
     found.add(topic);
     for (const retry of popRetriesOf({ groups, topics }, group, topic)) found.add(retry);
+  });
+  // After a crash, a new group may have check points, but no saved offset.
+  await forEachInTurns(clock, pop.account.interventions.queuesWithJobs(), ({ group, topic }) => {
+    if (topics.has(topic) && subscriptions.isOwed(group, topic)) byGroup.get(group)?.add(topic);
   });
   await forEachInTurns(clock, configs, (config) => {
     for (const { topic } of (useStaticSubscription && config.subscriptionDataSet) || []) {

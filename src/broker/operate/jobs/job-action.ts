@@ -38,9 +38,9 @@ export interface AskedAction {
 }
 
 const EVENTS = {
-  retry: { kind: 'change', verb: 'run now' },
-  drop: { kind: 'cancelled', verb: 'be dropped' },
-  'dead-letter': { kind: 'dead-lettered', verb: 'become dead letters' },
+  retry: { kind: 'change', verb: 'hastened' },
+  drop: { kind: 'cancelled', verb: 'dropped' },
+  'dead-letter': { kind: 'dead-lettered', verb: 'dead-lettered' },
 } as const;
 
 const TOO_LARGE = [PutMessageStatus.MESSAGE_ILLEGAL, PutMessageStatus.PROPERTIES_SIZE_EXCEEDED];
@@ -101,7 +101,7 @@ export class JobActionRun {
     if (count === 0) return;
     const { group } = this.#scan;
     const { kind, verb } = EVENTS[action];
-    const text = `An operator has made ${countOf(count, 'waiting job')} of ${group} ${verb}.`;
+    const text = `An operator has ${verb} ${countOf(count, 'waiting job')} of ${group}.`;
     const topic = this.#topics.size === 1 ? [...this.#topics][0] : undefined;
     logger.warn(`${text} ${by} has asked for it`);
     recordEvent({ kind, text, topic, group, by, count, msgIds: this.#firstIds });

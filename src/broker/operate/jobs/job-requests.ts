@@ -25,8 +25,10 @@ type Context = ActionContext & RetryContext & Pick<BrokerContext, 'groups' | 'su
 const MAX_REBUILD_WAIT_MS = 1000;
 
 export function registerJobs(registry: HandlerRegistry, context: Context): void {
+  // Two actions would both store what takes over from an ordered job, before either has ended it.
+  const changing = new Set<string>();
   registry.register(RequestCode.GANTRY_LIST_JOBS, (request) => listJobs(context, request));
-  registry.register(RequestCode.GANTRY_CHANGE_JOBS, (request) => changeJobs(context, request));
+  registry.register(RequestCode.GANTRY_CHANGE_JOBS, (request) => changeJobs(context, request, changing));
 }
 
 function listJobs(context: Context, request: Request): void {
@@ -50,12 +52,20 @@ function listJobs(context: Context, request: Request): void {
   });
 }
 
-function changeJobs(context: Context, request: Request): void {
+/** `changing` has the groups whose jobs a request is changing. */
+function changeJobs(context: Context, request: Request, changing: Set<string>): void {
   const { header } = request;
   const action = JOB_ACTIONS.find((one) => one === header.get('action'));
   if (action === undefined) refuse(ResponseCode.INVALID_PARAMETER, `action must be one of ${JOB_ACTIONS.join(', ')}`);
   const asked = { action, by: senderOf(request), withHeld: header.bool('withHeld', false) };
   answer(context, request, async (scan, tally) => {
+    if (changing.has(scan.group)) {
+      refuse(
+        ResponseCode.SYSTEM_BUSY,
+        'another action on the jobs of this group is running; try again when it has ended',
+      );
+    }
+    changing.add(scan.group);
     const run = new JobActionRun(context, scan, tally, asked);
     // Hastened jobs are ready afterwards, and are not counted again. Another action misses those that fall due meanwhile.
     if (action === 'retry' && scan.isFirst) tally.ready = readyIn(context, scan);
@@ -69,6 +79,7 @@ function changeJobs(context: Context, request: Request): void {
       if (tally.changed === 0) throw error;
       refuse(ResponseCode.SYSTEM_ERROR, `up to ${tally.changed} jobs may have changed, but ${errorText(error)}`);
     } finally {
+      changing.delete(scan.group);
       run.recordEvent();
     }
     if (action !== 'retry' && scan.resume === undefined) tally.ready = readyIn(context, scan);

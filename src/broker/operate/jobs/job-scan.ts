@@ -219,7 +219,7 @@ export class JobScan {
 
   #matchesNames(names: Pick<WaitingCopy, 'key' | 'msgId'>): boolean {
     const { key, msgId } = this.#selection;
-    if (msgId !== undefined && names.msgId !== msgId) return false;
+    if (msgId !== undefined && names.msgId?.toUpperCase() !== msgId.toUpperCase()) return false;
     return key === undefined || names.key === keyName(key) || (names.key?.split(' ').includes(key) ?? false);
   }
 
