@@ -7,6 +7,7 @@ import { errorText } from '../src/common/index.ts';
 import { GantrySystem } from '../test/interop/gantry-system.ts';
 import { Ports } from '../test/interop/ports.ts';
 import { build, RELEASES } from '../test/promises/releases.ts';
+import { DAY_COST, DAY_SETUPS, DAY_TAIL, dayRounds } from './day/rounds.ts';
 import { spread } from './report.ts';
 import { type SharedBroker, startShared } from './shared-brokers.ts';
 import { type Effort, type Figures, type Workload, workloads } from './workloads.ts';
@@ -38,15 +39,15 @@ export async function compareWith(
   ];
   let failed = 0;
   for (const name of names) {
-    const workload = workloads.find((one) => one.name === name)!;
+    const workload = workloads.find((one) => one.name === name);
     const brokers: SharedBroker[] = [];
     let line: string;
     try {
       for (const [i, system] of systems.entries()) {
-        brokers.push(await startShared(system, workload.setup, join(base, `store-${i}`)));
+        brokers.push(await startShared(system, workload?.setup ?? DAY_SETUPS[name]!, join(base, `store-${i}`)));
       }
-      const rounds = await measure(workload, brokers, effort);
-      line = costsOf(rounds[0]![0]!)
+      const rounds = await (workload === undefined ? dayRounds(brokers, effort) : measure(workload, brokers, effort));
+      line = (workload === undefined ? [DAY_COST, DAY_TAIL] : costsOf(rounds[0]![0]!))
         .map((cost) => verdictOn(cost, rounds, commit, later))
         .join('\n  ');
     } catch (error) {
@@ -65,7 +66,8 @@ function verdictOn(cost: string, rounds: readonly Figures[][], commit: string, l
   const { median, mostRounds } = costRatio(before, after);
   const [old, now] = [before, after].map((costs) => spread(costs)!.median.toPrecision(3));
   const line = `${cost}: ${old} in ${commit}, ${now} ${later ? `in ${later}` : 'now'}; by round ${median.toFixed(2)} times as much`;
-  return mostRounds > MAX_RATIO ? `${line}: FAILED, the limit is ${MAX_RATIO}` : line;
+  // The p99 of two runs of one build differs by a third, so it is only reported.
+  return mostRounds > MAX_RATIO && cost !== DAY_TAIL ? `${line}: FAILED, the limit is ${MAX_RATIO}` : line;
 }
 
 /** Returns the figures of each broker in each round. */

@@ -13,6 +13,7 @@ import { Ports } from '../test/interop/ports.ts';
 import type { System } from '../test/interop/system.ts';
 import { hasCommand, prepareJava, ROOT, withJavaProxy } from '../test/interop/toolchain.ts';
 import { AGAINST_ROWS, compareWith } from './against.ts';
+import { DAY_SETUPS } from './day/rounds.ts';
 import { writePage } from './page.ts';
 import { addRow, type RowRecord, readRecord } from './record.ts';
 import { linesOf, table } from './report.ts';
@@ -89,7 +90,7 @@ else if (isScale) {
 } else if (values.page) writePage(readRecord(recordFile!), join(ROOT, 'docs/internals'));
 else if (values.against !== undefined) {
   const names = positionals.length > 0 ? positionals : AGAINST_ROWS;
-  const other = names.find((name) => !workloads.some((workload) => workload.name === name));
+  const other = names.find((name) => !(name in DAY_SETUPS) && !workloads.some((workload) => workload.name === name));
   if (other !== undefined) refuse(`the row ${other} cannot be compared with a commit`);
   process.stdout.write(`${machine}\n`);
   process.exit((await compareWith(values.against, names, temporaryFolder(), effortOf(), say)) ? 0 : 1);

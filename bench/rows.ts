@@ -10,6 +10,7 @@ import { hasCommand } from '../test/interop/toolchain.ts';
 import { measureBacklog } from './backlog.ts';
 import { measureColdReads } from './cold-reads.ts';
 import { measureDay } from './day/main.ts';
+import { DAY_SETUPS } from './day/rounds.ts';
 import { measureDLedger } from './dledger.ts';
 import { measureFailover } from './failover.ts';
 import { FEATURES, measureFeature } from './features.ts';
@@ -65,8 +66,8 @@ function workloadRow(workload: Workload): Row {
   return { name: workload.name, setup: workload.setup, run: (deps) => measureWorkload(workload, deps) };
 }
 
-function dayRow(name: string, setup: Setup): Row {
-  return { name, setup, run: (deps) => measureDay(name, deps) };
+function dayRow(name: string): Row {
+  return { name, setup: DAY_SETUPS[name]!, run: (deps) => measureDay(name, deps) };
 }
 
 function clientRow(protocol: 'remoting' | 'grpc', setup: Setup): Row {
@@ -92,12 +93,12 @@ export const TABLE: Readonly<Record<string, number>> = {
 };
 
 export const ROWS: readonly Row[] = [
-  dayRow('day', 'async'),
+  dayRow('day'),
   ...workloads.map(workloadRow),
   clientRow('remoting', 'async'),
   { name: 'neighbour', setup: 'async', run: measureNeighbour },
-  dayRow('day-sync', 'sync'),
-  dayRow('day-replica', 'replica'),
+  dayRow('day-sync'),
+  dayRow('day-replica'),
   { name: 'shared-log', run: (d) => measureSharedLog(sharedLogWorkloads(d.isQuick ? 40_000 : 400_000), d) },
   { name: 'due-timers', run: (d) => measureSharedLog([dueTimers(d.isQuick ? 1000 : 10_000)], d) },
   { name: 'backlog', run: measureBacklog },

@@ -10,13 +10,13 @@ import { QUEUES, TOPICS } from './traffic.ts';
 import { BEHIND_SECONDS, takeTurn } from './turn.ts';
 
 export const MAX_P99_MS = 50;
-const FIXED_RATE = 1000;
+export const FIXED_RATE = 1000;
 /** Rates are tried on a scale with this factor, on which FIXED_RATE has the rank 0. */
 const RATE_FACTOR = 1.15;
 const LOWEST_RANK = -10;
 const MIN_SHARE_OF_RATE = 0.98;
 /** After this long, delayed messages, retries and the records of pops fall due at their full rate. */
-const LEAD_SECONDS = 6;
+export const LEAD_SECONDS = 6;
 
 const rateAt = (rank: number): number => Number((FIXED_RATE * RATE_FACTOR ** rank).toPrecision(3));
 
