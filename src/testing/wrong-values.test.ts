@@ -144,6 +144,14 @@ const ofEveryClient = {
   off: ['connected', () => {}],
   readiness: [{ timeoutMs: 1, waitMs: 0 }],
 };
+const selection = { topic: 'T', state: 'waiting', msgId: 'id', key: 'k', error: 'e' };
+const jobAction = ['G', { ...selection, dryRun: false, withHeld: false, onProgress: () => {} }];
+const ofJobs = {
+  listJobs: ['G', { ...selection, count: 1, after: undefined }],
+  retryJobs: jobAction,
+  dropJobs: jobAction,
+  deadLetterJobs: jobAction,
+};
 const schema = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
 
 test('every export is tried here', () => {
@@ -317,7 +325,7 @@ test('the admin client outlives wrong values', async () => {
     offsetByTime: [queue, 0, 'UPPER'],
     consumerProgress: ['G', 'T'],
     consumerConnection: ['G'],
-    resetOffset: ['G', 'T', 0, true, true],
+    resetOffset: ['G', 'T', 0, true, true, false],
     updateConsumerOffset: ['G', queue, 0],
     viewMessage: [offsetMsgId, 'T'],
     queryMessage: ['T', 'k', query],
@@ -327,6 +335,7 @@ test('the admin client outlives wrong values', async () => {
     listQuotas: [{ cluster: 'DefaultCluster' }],
     queryMessageByUniqueKey: ['T', msgId, query],
     brokerRuntimeInfo: [broker.address],
+    ...ofJobs,
     ...ofEveryClient,
   };
   await tryAll(methods(admin, good, ['clusterInfo', 'topicList']), WRONG, 10);
@@ -437,6 +446,7 @@ test('the test broker outlives wrong values', async (t) => {
     setQuota: ['Topic:other', { sendMessages: 100_000 }],
     deleteQuota: ['Topic:other'],
     advance: [1],
+    ...ofJobs,
   };
   const clocks = [new testing.FakeClock(), new testing.TestClock()];
   const timers = { after: [1e9, () => {}], every: [1e9, () => {}], soon: [() => {}], nextMs: [0], advance: [0] };
@@ -510,6 +520,7 @@ test('the test cluster outlives wrong values', async () => {
     methods(cluster, good, [
       ...'publish messages lag traceMessage waitUntilConsumed now advance heal stop'.split(' '),
       ...'setQuota deleteQuota listQuotas'.split(' '),
+      ...Object.keys(ofJobs),
     ]),
   );
   assert.equal((await cluster.publish('T', 'good')).status, 'SEND_OK');

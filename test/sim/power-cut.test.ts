@@ -4,7 +4,7 @@ import { STRIDE, seedCount } from '../../src/common/seeds.test.support.ts';
 import type { HistoryOptions, HistoryReport } from './history-options.ts';
 import { runHistory } from './power-cut.ts';
 
-const SEEDS = { SYNC_FLUSH: seedCount(300), ASYNC_FLUSH: seedCount(200) };
+const SEEDS = { SYNC_FLUSH: seedCount(500), ASYNC_FLUSH: seedCount(200) };
 const DAMAGE_SEEDS = seedCount(60);
 const CHUNK = seedCount(50);
 

@@ -233,7 +233,7 @@ test('the tools find the folders by the note, and name one that is missing', asy
 
 test('seeded power cuts on three folders lose nothing, with cuts, retention and folders that become read-only', async () => {
   const total = { logCuts: 0, removedFiles: 0 };
-  for (let seed = 0; seed < 54; seed++) {
+  for (let seed = 0; seed < 81; seed++) {
     const options = { severalFolders: true, retention: seed % 3 > 0 };
     const report = await runHistory(seed, options).catch((cause) => {
       throw new Error(`seed ${seed} fails`, { cause });
