@@ -6,13 +6,11 @@ import type { Steps } from '../segment/index.ts';
 /** After this many probes the values are too uneven for it, and the search only bisects. */
 const MAX_INTERPOLATED = 12;
 
-/** Estimates of the values just outside the range. While one is NaN, the search bisects. */
+/** Estimates of the values just outside the range. Bad ones cost a probe or two. */
 export interface Estimates {
   readonly before: number;
   readonly after: number;
 }
-
-export const UNKNOWN_ENDS: Estimates = { before: Number.NaN, after: Number.NaN };
 
 /**
  * Returns the first index in [from, to) whose value is at least `wanted`, or else `to`. An index whose value is -1 takes
@@ -29,28 +27,28 @@ export function* firstReaching(
   const boundary = wanted - 0.5;
   let low = from;
   let high = to;
-  let below = boundary - (estimates ?? UNKNOWN_ENDS).before;
-  let above = (estimates ?? UNKNOWN_ENDS).after - boundary;
-  let wasBelow: boolean | undefined;
+  // The next probe is where the line through these two points meets the boundary (the secant method).
+  let earlierIndex = from - 1;
+  let earlierValue = estimates?.before ?? Number.NaN;
+  let latestIndex = to;
+  let latestValue = estimates?.after ?? Number.NaN;
   for (let probes = 0; low < high; probes++) {
-    const guess = Math.round(low - 1 + ((high - low + 1) * below) / (below + above));
-    const interpolates = estimates !== undefined && probes < MAX_INTERPOLATED && Number.isFinite(guess);
+    const slope = (latestIndex - earlierIndex) / (latestValue - earlierValue);
+    const guess = Math.round(latestIndex + (boundary - latestValue) * slope);
+    const interpolates = estimates !== undefined && probes < MAX_INTERPOLATED && guess >= low - 1 && guess <= high;
     const middle = interpolates ? Math.min(high - 1, Math.max(low, guess)) : Math.floor((low + high) / 2);
     let value = -1;
     for (let index = middle; value < 0 && index < high; index++) value = yield* valueAt(index);
-    const isBelow = value >= 0 && value < wanted;
-    // An end that stays twice in a row loses half its weight (the Illinois method), so both ends close in.
-    const weight = interpolates && isBelow === wasBelow ? 0.5 : 1;
-    if (isBelow) {
-      low = middle + 1;
-      below = boundary - value;
-      above *= weight;
-    } else {
-      high = middle;
-      if (value >= 0) above = value - boundary;
-      below *= weight;
+    if (value >= 0 && value < wanted) low = middle + 1;
+    else high = middle;
+    if (value < 0) continue;
+    // The first probe replaces the estimate on its own side. Two equal values would give no slope.
+    if (probes === 0 ? value < wanted : value !== latestValue) {
+      earlierIndex = latestIndex;
+      earlierValue = latestValue;
     }
-    wasBelow = isBelow;
+    latestIndex = middle;
+    latestValue = value;
   }
   return low;
 }

@@ -15,7 +15,7 @@ import type { LogParts } from '../dispatch/log-parts.ts';
 import type { Steps } from '../segment/index.ts';
 import type { Stretch } from '../time-order/index.ts';
 import { canBeRecord } from './record-look.ts';
-import { type Estimates, firstReaching, UNKNOWN_ENDS } from './search.ts';
+import { type Estimates, firstReaching } from './search.ts';
 
 /**
  * Where times are slightly out of order (a stretch with slack), at most this many messages are compared one by one.
@@ -134,6 +134,6 @@ function* offsetsOf(queue: TimedQueue, stretches: readonly Stretch[], i: number)
 }
 
 /** In a part of the log whose order is not known yet, the search is RocketMQ's binary one. */
-function estimatesIn({ newest }: Stretch): Estimates | undefined {
-  return Number.isFinite(newest) ? UNKNOWN_ENDS : undefined;
+function estimatesIn({ oldest, newest }: Stretch): Estimates | undefined {
+  return Number.isFinite(newest) ? { before: oldest - 1, after: newest + 1 } : undefined;
 }
