@@ -179,6 +179,26 @@ test('a notification whose bytes must be fetched each time it looks waits in the
   assert.equal(waits.notifications.size, 1);
 });
 
+for (const [waitMs, expected] of [
+  [200, { answer: 'false false', looks: 4 }],
+  [600, { answer: 'true false', looks: 2 }],
+] as const) {
+  test(`a notification filters its queues for at most a second (${waitMs} ms for each)`, async () => {
+    const { broker, context, has, put } = await world();
+    for (let queueId = 0; queueId < 4; queueId++) await put('a', queueId);
+    let looks = 0;
+    interceptReads(context.store, {
+      async select(request, select) {
+        looks++;
+        await setImmediate();
+        broker.clock.advance(waitMs);
+        await select(request);
+      },
+    });
+    assert.deepEqual({ answer: await has({ expType: 'TAG', exp: 'b' }), looks }, expected);
+  });
+}
+
 test('a notification for any queue below 0 is woken by a message', async () => {
   const { put, wait } = await world();
   const waiting = wait({ queueId: -7 });

@@ -8,7 +8,7 @@
 import type { Clock, GantryError } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { type ExtFields, type Request, RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { GetResult, type TagFilter } from '../../../store/index.ts';
+import { GetResult, MAX_SCAN_MS, type TagFilter } from '../../../store/index.ts';
 import { reportFailure } from '../../base/longpolling/failed-request.ts';
 import { Polling, sentAt } from '../../base/longpolling/waiting-request.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../../base/requests/handler-registry.ts';
@@ -122,6 +122,7 @@ export class NotificationProcessor {
     notification.places = this.#places(notification);
     notification.at = 0;
     notification.hasWaited = false;
+    notification.scanEndsAtMs = this.#context.clock.monotonic() + MAX_SCAN_MS;
     this.#continueCheck(notification);
   }
 
@@ -196,7 +197,7 @@ export class NotificationProcessor {
   /** Returns whether a queue has something to pop. Returns undefined if the check continues after a disk read. */
   #hasMessage(notification: Notification, place: Place): boolean | undefined {
     const { topic, queueId, filter } = place;
-    const { config, delivery, pop, store } = this.#context;
+    const { clock, config, delivery, pop, store } = this.#context;
     const { group, isOrder, attemptId } = notification;
     place.seenEnd = this.#endOf(place);
     const { handouts } = pop.account;
@@ -213,6 +214,8 @@ export class NotificationProcessor {
     place.selectedFrom = offset;
     // One selection looks at a limited number of units.
     for (let from = Math.max(offset, place.scannedTo ?? 0); from < place.seenEnd; from = place.scannedTo) {
+      // As with too many messages, the filter is left to the pop, which keeps its progress.
+      if (place.selected === undefined && clock.monotonic() >= notification.scanEndsAtMs) return true;
       const result = place.selected ?? new GetResult(1);
       const wants = { topic, queueId, offset: from, maxMessages: 1, maxBytes: 1, filter };
       const selecting = place.selected === undefined ? store.cursor(result).select(wants) : undefined;
@@ -264,6 +267,7 @@ class Notification extends ReadRequest implements WaitingPop {
   places: readonly Place[] = [];
   at = 0;
   hasWaited = false;
+  scanEndsAtMs = 0;
   readonly #processor: NotificationProcessor;
 
   constructor(processor: NotificationProcessor, request: Request, wants: Wants) {
