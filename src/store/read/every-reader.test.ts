@@ -489,6 +489,9 @@ test('with RWF_NOWAIT refused, hot records are read on the loop until that prove
   world.blockingMs = 0;
   world.clock.advance(10_000);
   assert.equal((await costOfPull()).blocks, 32);
+  // The system's read-ahead makes the reads after a slow one quick, so a single long wait must be enough.
+  world.blockingMs = 100;
+  assert.deepEqual(await costOfPull(), { blocks: 1, hasTrips: true });
   await world.store.close();
 });
 

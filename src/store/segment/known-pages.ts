@@ -2,7 +2,7 @@
 // without koffi. There a read cannot ask whether the page cache has its bytes. So it blocks the loop only for bytes that
 // were written recently, or that a thread has just read. This notes the pages of such reads, and keeps no bytes.
 //
-// The system may have evicted a page all the same. So each read is timed, and a few slow ones send all to the threads.
+// The system may have evicted a page all the same. So each read is timed, and slow ones send all to the threads.
 
 import { type Clock, GantryError } from '../../common/index.ts';
 import type { FileHandle } from '../../io/index.ts';
@@ -14,15 +14,11 @@ const PAGES_PER_MASK = 16;
 const KNOWN_MS = 10_000;
 const MAX_PAGES = 32_768;
 
-/** A read is slow if it takes this much longer than a copy of its bytes. */
-const SLOW_MS = 0.1;
+/** On average a read may take this much longer than a copy of its bytes, which is about ten times the usual. */
+const ALLOWED_MS = 0.05;
 const COPIED_BYTES_PER_MS = 250_000;
-/**
- * A slow read adds to a score, and a quick one takes 1 off. So four slow reads in a row reach the limit, and the rare
- * ones that the scheduler has interrupted do not.
- */
-const SLOW_SCORE = 16;
-const MAX_SCORE = 4 * SLOW_SCORE;
+/** Quick reads pay off what slow ones have taken. The limit lets a read pass that the scheduler has interrupted. */
+const MAX_DEBT_MS = 16;
 const SUSPENDED_MS = 10_000;
 
 export class KnownPages {
@@ -31,7 +27,7 @@ export class KnownPages {
   readonly #files = new Map<string, Map<number, number>>();
   #pages = 0;
   #knownUntilMs = 0;
-  #score = 0;
+  #debtMs = 0;
   #suspendedUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
@@ -76,7 +72,7 @@ export class KnownPages {
       const got = readOrNothing(file, target, at + total, length, position);
       const beganMs = now;
       now = this.#clock.monotonic();
-      this.#judge(now - beganMs > SLOW_MS + length / COPIED_BYTES_PER_MS, now);
+      this.#charge(now - beganMs - ALLOWED_MS - length / COPIED_BYTES_PER_MS, now);
       total += got;
       if (got < length) break;
     }
@@ -93,10 +89,10 @@ export class KnownPages {
     return true;
   }
 
-  #judge(isSlow: boolean, now: number): void {
-    this.#score = isSlow ? this.#score + SLOW_SCORE : Math.max(0, this.#score - 1);
-    if (this.#score < MAX_SCORE) return;
-    this.#score = 0;
+  #charge(excessMs: number, now: number): void {
+    this.#debtMs = Math.max(0, this.#debtMs + excessMs);
+    if (this.#debtMs < MAX_DEBT_MS) return;
+    this.#debtMs = 0;
     this.#suspendedUntilMs = now + SUSPENDED_MS;
   }
 }
