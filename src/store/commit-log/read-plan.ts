@@ -1,7 +1,14 @@
 // Decides how a consumer's records are read from the log. log-reads.ts gathers the facts, and carries out the plan.
 
+import { BLOCK_BYTES } from '../segment/index.ts';
+
 /** Records are dense if their mean gap is below this, or if they are longer than this. */
 const DENSE_GAP_BYTES = 32 * 1024;
+/**
+ * Records less than a block apart are loaded in stretches too if their gaps are shorter than this many records. A disk that is limited
+ * by its IOPS then gets a quarter of the reads or fewer, and any other loses little by the added bytes.
+ */
+const DENSE_GAP_RECORDS = 5;
 /** Verifying the blocks of hot records from this length on would double the cost of their read. */
 const LONG_RECORD_BYTES = 2048;
 
@@ -24,10 +31,12 @@ export interface ReadPlan {
 }
 
 export function planRead({ meanBytes, meanGapBytes, isHot, needsSums, isCrowded }: ReadFacts): ReadPlan {
+  // For the sums, such records would have every block loaded anyway.
+  const isNear = meanGapBytes < BLOCK_BYTES && (needsSums || meanGapBytes < DENSE_GAP_RECORDS * meanBytes);
   const isDense = meanGapBytes < DENSE_GAP_BYTES || meanBytes > DENSE_GAP_BYTES;
   if (isDense) return { verifies: meanBytes < LONG_RECORD_BYTES ? 'all' : 'old', loads: 'stretches' };
   // A look into the page cache would make the system fetch the missing records singly.
   if (isCrowded) return { verifies: 'old', loads: 'stretches' };
-  if (needsSums) return { verifies: isHot ? 'none' : 'old', loads: 'blocks' };
-  return { verifies: 'none', loads: 'records' };
+  if (needsSums) return { verifies: isHot ? 'none' : 'old', loads: isNear ? 'stretches' : 'blocks' };
+  return isNear ? { verifies: 'old', loads: 'stretches' } : { verifies: 'none', loads: 'records' };
 }
