@@ -1,7 +1,7 @@
 // Lists the messages of some topics that the timer has yet to deliver, while it goes on working. Of other topics'
 // messages in the wheel, only the units are read.
 
-import { GantryError, javaStringHash, TimeSlice } from '../../../common/index.ts';
+import { GantryError, getOrCreate, javaStringHash, TimeSlice } from '../../../common/index.ts';
 import { batchDecoder, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { TimerMagic, type TimerUnit } from '../../../store/index.ts';
@@ -39,21 +39,35 @@ export async function* pendingMessages({ queue, state }: SlotDependencies, topic
  * due together can lie a day apart. Among messages with one delay, each of the three kinds is in the order of the due
  * times, so the kinds are read side by side.
  */
-function inWheel(state: TimerState, topics: ReadonlySet<string>): Batches {
-  const slots = Float64Array.from(state.wheel.from(state.readMs)).sort();
+async function* inWheel(state: TimerState, topics: ReadonlySet<string>): Batches {
   const hashes = new Set(Array.from(topics, (topic) => javaStringHash(topic)));
   const { windowMs } = state.slots;
-  const kindOf = ({ delay, magic }: TimerUnit): string => {
+  const kindOf = ({ delay, magic, topicHash }: TimerUnit): string | undefined => {
+    // A postponed unit does not name its topic.
+    if (topicHash !== 0 && !hashes.has(topicHash)) return undefined;
     if ((magic & TimerMagic.ROLL) === 0) return 'own slot';
     return delay < 0.75 * windowMs ? 'half a window' : 'a window';
   };
-  const streams = ['own slot', 'half a window', 'a window'].map((kind) => {
-    // A postponed unit does not name its topic.
-    const isWanted = (unit: TimerUnit): boolean =>
-      (unit.topicHash === 0 || hashes.has(unit.topicHash)) && kindOf(unit) === kind;
-    return messagesAt(state, unitsIn(state, slots, isWanted), topics);
+  const streams = Array.from(await slotsByKind(state, kindOf), ([kind, slots]) => {
+    const units = unitsIn(state, slots, (unit) => kindOf(unit) === kind);
+    return messagesAt(state, units, topics);
   });
-  return earliestFirst(streams);
+  yield* earliestFirst(streams);
+}
+
+/** Walks the whole wheel once, so that each kind need only visit its own slots. They come in the order of time. */
+async function slotsByKind(
+  state: TimerState,
+  kindOf: (unit: TimerUnit) => string | undefined,
+): Promise<Map<string, Set<number>>> {
+  const byKind = new Map<string, Set<number>>();
+  const note = (unit: TimerUnit): boolean => {
+    const kind = kindOf(unit);
+    if (kind !== undefined) getOrCreate(byKind, kind, () => new Set()).add(unit.slotTime);
+    return false;
+  };
+  for await (const _ of unitsIn(state, Float64Array.from(state.wheel.from(state.readMs)).sort(), note));
+  return byKind;
 }
 
 /** Merges streams by the due time of each batch's first message. No batch may be empty. */
@@ -74,7 +88,7 @@ async function* earliestFirst(streams: readonly Batches[]): Batches {
 
 async function* unitsIn(
   state: TimerState,
-  slots: Float64Array,
+  slots: Iterable<number>,
   isWanted: (unit: TimerUnit) => boolean,
 ): AsyncGenerator<DueUnits> {
   const slice = new TimeSlice(state.clock);
