@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sumBy } from '../../../common/index.ts';
+import { EventCounts } from '../../../monitoring/metrics/event-counts.ts';
 import { numbered } from '../../clock-world.test.support.ts';
 import { PopWorld } from '../../consume/pop/pop-world.test.support.ts';
 import type { DueUnits } from './due-units.ts';
@@ -37,6 +38,17 @@ for (const [where, options] of Object.entries({
     assert.equal(w.context.timer.metrics.count(w.context.pop.revive.topic), 0);
   });
 }
+
+test('the dropped records of a finished pop count as having left the wheel', async (t) => {
+  const { popped, w } = await withPop();
+  const events = new EventCounts(w.clock, 100, assert.fail);
+  w.context.stats.events = events;
+  const left = t.mock.method(events, 'timerDelivered');
+  await w.settle(w.ackTogether(popped));
+  await w.settle(w.context.store.flushLog());
+  assert.deepEqual(await outcome(w), { forwarded: 0, revived: [] });
+  assert.equal(left.mock.callCount(), 2);
+});
 
 test('a pop with one job left is forwarded with its acknowledgements, however often the others are acknowledged', async () => {
   const { popped, w } = await withPop();

@@ -112,9 +112,13 @@ export class SlotDelivery {
   }
 
   #countFinishedPops(count: number): void {
-    const { config, figures, metrics } = this.#deps.state;
+    if (count === 0) return;
+    const { config, figures, metrics, stats } = this.#deps.state;
+    const topic = reviveTopic(config.brokerClusterName);
     figures.finished += count;
-    if (count > 0) metrics.add(reviveTopic(config.brokerClusterName), -count);
+    metrics.add(topic, -count);
+    // The counters of the wheel's input and output must balance.
+    for (let i = 0; i < count; i++) stats.events?.timerDelivered(topic);
   }
 
   /** Opens the record of unit `k`. Returns the reason if its message can't be delivered. */

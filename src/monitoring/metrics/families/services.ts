@@ -67,7 +67,7 @@ export function timerMetrics({ broker, context: { timer }, events }: Reading): F
     gauge('rocketmq_timing_messages', 'Messages in the wheel', waiting),
     gauge('rocketmq_timer_message_snapshot', 'Messages due between the previous bound and this one', coming),
     counter('rocketmq_timer_enqueue_total', 'Messages put into the wheel', enqueued),
-    counter('rocketmq_timer_dequeue_total', 'Timer messages delivered', delivered),
+    counter('rocketmq_timer_dequeue_total', 'Timer messages delivered, or dropped with a finished pop', delivered),
     histogram('rocketmq_delay_message_latency', 'Delay that producers asked for', delays, 'seconds'),
   ];
 }
