@@ -34,9 +34,9 @@ export class Interventions {
     return [...withOffsets, ...queues.ofGroup(group)].map(({ queueId, topic }) => ({ group, topic, queueId }));
   }
 
-  /** Yields the queues of all groups that have jobs without order. */
-  *queuesWithJobs(): Generator<GroupQueue> {
-    for (const queue of this.#deps.queues.all()) if (!queue.jobs.isEmpty) yield queue;
+  /** Yields the queues that have jobs without order, of one group or of all. */
+  *queuesWithJobs(group?: string): Generator<GroupQueue> {
+    for (const queue of this.#deps.queues.all(group)) if (!queue.jobs.isEmpty) yield queue;
   }
 
   /** A new master protects an overdue lease, since its consumer could not renew it. */

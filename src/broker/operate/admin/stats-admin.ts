@@ -8,7 +8,7 @@ import { type Request, RequestCode, ResponseCode, toJson } from '../../../remoti
 import { answerJson, answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { messageQueue } from '../../state/client/message-queues.ts';
-import { type GroupSource, groupSnapshots } from '../diagnosis/group-snapshots.ts';
+import { type GroupSource, snapshotsWithoutJobs } from '../diagnosis/group-snapshots.ts';
 
 type Context = GroupSource & Pick<BrokerContext, 'brokerAddress' | 'limits' | 'mappings'>;
 
@@ -126,7 +126,7 @@ async function lagOf(
   topic: string | undefined,
   queues: readonly OffsetWrapper[],
 ): Promise<number | undefined> {
-  const [snapshot] = await groupSnapshots(context, group);
+  const [snapshot] = await snapshotsWithoutJobs(context, group);
   if (snapshot?.hasUncountedRetries) return undefined;
   if (topic === undefined) return snapshot?.lag ?? 0;
   const own = snapshot?.topics.filter((one) => one.topic === topic || one.retryOf === topic) ?? [];

@@ -76,6 +76,13 @@ const MIN_ABANDONED_HOURS = 72;
 
 /** Returns all groups, or only the named one. */
 export async function groupSnapshots(context: GroupSource, only?: string): Promise<GroupSnapshot[]> {
+  const snapshots = await snapshotsWithoutJobs(context, only);
+  if (only !== undefined) for (const one of snapshots) await addJobs(context, one, new TimeSlice(context.clock));
+  return snapshots;
+}
+
+/** Works like `groupSnapshots`, without the lists of a named group's jobs, which take reads of their messages. */
+export async function snapshotsWithoutJobs(context: GroupSource, only?: string): Promise<GroupSnapshot[]> {
   const { clock, groups } = context;
   await context.pop.account.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
   const configs = [...groups.all()].filter(({ groupName }) => only === undefined || groupName === only);
@@ -91,7 +98,6 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
     }
   };
   await Promise.all(configs.slice(0, GROUPS_AT_ONCE).map(lane));
-  if (only !== undefined) for (const snapshot of snapshots) await addJobs(context, snapshot, slice);
   return snapshots;
 }
 
@@ -110,9 +116,8 @@ async function topicsByGroup(
   configs: readonly SubscriptionGroupConfig[],
 ): Promise<Map<string, Set<string>>> {
   const byGroup = new Map(configs.map(({ groupName }) => [groupName, new Set<string>()]));
-  const withOffsets = new Set<string>();
-  await forEachInTurns(clock, offsets.entries(), ({ committed, group, topic }) => {
-    if (committed.size > 0 && isRetryTopic(topic)) withOffsets.add(topic);
+  const only = configs.length === 1 ? configs[0]!.groupName : undefined;
+  await forEachInTurns(clock, offsets.entries(only), ({ committed, group, topic }) => {
     const found = byGroup.get(group);
     if (found === undefined || isLightQueue(topic) || !topics.has(topic)) return;
     // Tools and broadcasting clients pull without ever committing.
@@ -123,7 +128,7 @@ async function topicsByGroup(
     for (const retry of popRetriesOf({ groups, topics }, group, topic)) found.add(retry);
   });
   // After a crash, a new group may have check points, but no saved offset.
-  await forEachInTurns(clock, pop.account.interventions.queuesWithJobs(), ({ group, topic }) => {
+  await forEachInTurns(clock, pop.account.interventions.queuesWithJobs(only), ({ group, topic }) => {
     if (topics.has(topic) && subscriptions.isOwed(group, topic)) byGroup.get(group)?.add(topic);
   });
   await forEachInTurns(clock, configs, (config) => {
@@ -132,7 +137,8 @@ async function topicsByGroup(
     }
     // A consumer may have ended before it found its retry topic. Another group's offsets show that the name is shared.
     const retry = retryTopic(config.groupName);
-    const isUnread = topics.has(retry) && !withOffsets.has(retry) && store.maxOffsetInQueue(retry, 0) > 0;
+    const isMissing = !byGroup.get(config.groupName)!.has(retry) && topics.has(retry);
+    const isUnread = isMissing && store.maxOffsetInQueue(retry, 0) > 0 && offsets.groupsOf(retry).length === 0;
     if (isUnread && subscriptions.isOwed(config.groupName, retry)) byGroup.get(config.groupName)!.add(retry);
     const online = consumers.find(config.groupName);
     if (online === undefined || online.isBroadcasting || bindTopicOf(config) !== undefined) return;

@@ -406,8 +406,9 @@ export class ConsumerOffsetManager extends ConfigManager {
     for (const offsets of this.entries()) yield offsets[which].size === 0 ? undefined : [offsets.key, offsets[which]];
   }
 
-  *entries(): Generator<GroupOffsets> {
-    for (const topics of this.#byGroup.values()) yield* topics.values();
+  *entries(group?: string): Generator<GroupOffsets> {
+    if (group !== undefined) yield* this.#byGroup.get(group)?.values() ?? [];
+    else for (const topics of this.#byGroup.values()) yield* topics.values();
   }
 
   /**
