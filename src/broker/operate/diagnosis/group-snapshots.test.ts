@@ -75,3 +75,22 @@ test('many unfinished messages are listed for one queue in each turn of the even
   const [group] = await groupSnapshots(context, 'G');
   assert.deepEqual([group!.lag, group!.inFlight, mostInOneTurn], [5000, popped, 1]);
 });
+
+test("the snapshot of one group looks at no other group's offsets or jobs", async (t) => {
+  const world = await PopWorld.open();
+  await world.send(numbered(3));
+  for (const consumerGroup of ['G', 'Other']) await world.pop({ consumerGroup });
+  const { offsets, pop } = world.context;
+  const jobs = t.mock.getter(pop.queues.of('T', 'Other', 0).jobs, 'isEmpty');
+  const other = offsets.find('Other', 'T')!;
+  const { committed } = other;
+  let looks = 0;
+  Object.defineProperty(other, 'committed', {
+    get() {
+      looks++;
+      return committed;
+    },
+  });
+  assert.equal((await groupSnapshots(world.context, 'G'))[0]!.lag, 3);
+  assert.deepEqual([looks, jobs.mock.callCount()], [0, 0]);
+});
