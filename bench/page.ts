@@ -19,17 +19,17 @@ const FIRST_SEND: Shown = { figure: 'first send ms', unit: ' ms' };
 /** A line names a result, says what it is, and which figure it shows. */
 const LINES: ReadonlyArray<readonly [name: string, what: string, Shown]> = [
   ['day', '**An ordinary day:** CPU time for a message at 1,000/s', { figure: 'broker CPU µs/msg', unit: ' µs' }],
+  ['day', '**An ordinary day:** p99 from send to consumer at 1,000/s', { figure: 'p99 ms', unit: ' ms' }],
   ['day', '**An ordinary day:** highest rate with a p99 below 50 ms', { figure: 'highest rate/s', unit: '/s' }],
   ['64x1', '64 synchronous producers, 1 KiB', RATE],
-  ['1000x1', '1,000 synchronous producers, 1 KiB', RATE],
+  ['grpc-sends', 'Sends over gRPC, 256 B', RATE],
+  ['grpc-receives', 'Receives over gRPC, with their acknowledgements', { figure: 'messages/s', unit: '/s' }],
   ['job-4k', 'A burst of 4 KiB is stored, and then read', { figure: 'whole job msg/s', unit: '/s' }],
   ['shared-log-1-of-20-256', 'A group catches up on 1 of 20 topics, 256 B', DONE],
-  ['shared-log-tag', 'Messages examined by a tag filter', DONE],
   ['shared-log-sql', 'Messages examined by an SQL filter', DONE],
   ['shared-log-key', 'Look-ups by key', DONE],
   ['shared-log-time', 'Look-ups by time', DONE],
   ['production', 'Sends with TLS, ACL, three replicas and consumers, 1 KiB', RATE],
-  ['acl-1024', 'Sends with ACL, 1 KiB', RATE],
   ['many-queues', 'Sends over 20,000 queues, 256 B', RATE],
   ['many-queues', 'The start after `kill -9` under that load', FIRST_SEND],
   ['start', 'The start of an empty broker', FIRST_SEND],
@@ -74,7 +74,9 @@ function cellsOf({ java, gantry, others = {} }: WorkloadResult, { figure, unit }
   };
   const ours = spreadOf(gantry)?.median;
   const theirs = spreadOf(java)?.median;
-  const compared = Object.entries(others).map(([label, rounds]) => `${label}: ${cell(rounds)}`);
+  const compared = Object.entries(others).flatMap(([label, rounds]) =>
+    cell(rounds) ? `${label}: ${cell(rounds)}` : [],
+  );
   return [
     cell(java),
     cell(gantry),

@@ -81,15 +81,14 @@ function restartEffort({ effort, isQuick }: RowDependencies): RestartEffort {
 
 /** The rows of docs/internals/performance.md, with the seconds of a turn. Those of one setup share a warm JVM. */
 export const TABLE: Readonly<Record<string, number>> = {
-  day: 5,
+  day: 15,
   '64x1': 3,
-  '1000x1': 3,
   'job-4k': 0,
   'shared-log': 1.5,
   production: 5,
-  acl: 3,
   start: 0,
   'many-queues': 20,
+  grpc: 5,
 };
 
 export const ROWS: readonly Row[] = [
@@ -111,7 +110,7 @@ export const ROWS: readonly Row[] = [
   { name: 'spare-core', run: measureSpareCore },
   { name: 'nats', run: measureNats },
   { name: 'bullmq', run: measureJobs },
-  { name: 'grpc', setup: 'grpc', run: (d) => measureGrpc(d.brokers, d.effort, d.say) },
+  { name: 'grpc', setup: 'grpc', run: measureGrpc },
   clientRow('grpc', 'grpc'),
   { name: 'restart', run: (d) => measureRestart(d.systems, d.base, restartEffort(d), d.say) },
   {

@@ -1,5 +1,8 @@
 // Measures a broker's ordinary day: its CPU time at a fixed rate, and the highest rate with a p99 below 50 ms.
 
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { Child } from '../../test/interop/child.ts';
 import type { WorkloadResult } from '../report.ts';
 import { createTopic } from '../requests.ts';
 import { inTurns, warmUp } from '../rounds.ts';
@@ -7,7 +10,7 @@ import type { RowDependencies } from '../rows.ts';
 import type { Figures } from '../workloads.ts';
 import { Scene } from './scene.ts';
 import { QUEUES, TOPICS } from './traffic.ts';
-import { BEHIND_SECONDS, takeTurn } from './turn.ts';
+import { BEHIND_SECONDS, COMPILER_SHARE, takeTurn } from './turn.ts';
 
 export const MAX_P99_MS = 50;
 export const FIXED_RATE = 1000;
@@ -17,6 +20,9 @@ const LOWEST_RANK = -10;
 const MIN_SHARE_OF_RATE = 0.98;
 /** After this long, delayed messages, retries and the records of pops fall due at their full rate. */
 export const LEAD_SECONDS = 6;
+/** The warm-up at the fixed rate lasts until a JVM's compiler takes less than this percentage of a core. */
+const MAX_COMPILER_SHARE = 5;
+const MAX_WARM_STEPS = 20;
 
 const rateAt = (rank: number): number => Number((FIXED_RATE * RATE_FACTOR ** rank).toPrecision(3));
 
@@ -34,7 +40,11 @@ export async function measureDay(name: string, deps: RowDependencies): Promise<W
       await takeTurn(scene, async (step) => {
         lastRate[broker.kind] = (await warmUp(`${name} ${broker.kind}`, seconds, step, deps)) / 2;
         // At a low rate the consumers wait for their messages, which is other code than under full load.
-        await step(2 * effort.seconds, FIXED_RATE);
+        for (let steps = isQuick ? 1 : MAX_WARM_STEPS; steps > 0; steps--) {
+          const share = (await step(effort.seconds, FIXED_RATE))[COMPILER_SHARE]!;
+          if (share < MAX_COMPILER_SHARE) break;
+          say(`${name} ${broker.kind}: the compiler takes ${Math.round(share)} % of a core`);
+        }
       });
     });
   }
@@ -57,7 +67,26 @@ export async function measureDay(name: string, deps: RowDependencies): Promise<W
     });
     return { ...figures, duplicates: scene.ledger.duplicates - duplicatesBefore };
   });
-  return { name, title, steps, gantry: rounds.pop()!, java: rounds.pop() ?? [] };
+  // The plain server neither syncs nor replicates.
+  const others = name === 'day' ? { 'plain server': await measurePlainServer(deps) } : {};
+  return { name, title, steps, others, gantry: rounds.pop()!, java: rounds.pop() ?? [] };
+}
+
+/** It runs only at the fixed rate, since it keeps all messages in memory. */
+async function measurePlainServer({ base, effort, isQuick }: RowDependencies): Promise<Figures[]> {
+  const words = [fileURLToPath(new URL('plain-server.js', import.meta.url)), join(base, 'plain-day')];
+  const server = Child.client('plain server', process.execPath, words, { logFile: join(base, 'plain-day.log') });
+  try {
+    const addr = await server.until('listens', (rows) => rows[0]?.['address'] as string | undefined);
+    return await takeTurn(new Scene({ addr, pid: server.pid, brokerName: 'plain' }), async (step) => {
+      await step(isQuick ? LEAD_SECONDS : BEHIND_SECONDS, FIXED_RATE);
+      const rounds: Figures[] = [];
+      while (rounds.length < effort.rounds) rounds.push(await step(effort.seconds, FIXED_RATE));
+      return rounds;
+    });
+  } finally {
+    await server.kill();
+  }
 }
 
 /** Goes up from about `guess` until a rate is missed, or down until one is met. Returns 0 if none is. */

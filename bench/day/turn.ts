@@ -2,12 +2,15 @@
 
 import { cpuMicros } from '../../src/cli/bench/index.ts';
 import { type Figures, REFUSED } from '../workloads.ts';
+import { compilerMicros } from './compiler-time.ts';
 import { LateGroup, liveGroups } from './consumers.ts';
 import { Producers } from './producers.ts';
 import type { Scene } from './scene.ts';
 import { BUSIEST_SHARE } from './traffic.ts';
 
 export const BEHIND_SECONDS = 60;
+/** A JVM that has run for days compiles next to nothing, so this time is left out of the broker's. */
+export const COMPILER_SHARE = 'JVM compiler % of a core';
 /** The late group's handlers manage this multiple of their topic's rate. */
 const CATCH_UP_FACTOR = 4;
 const HEARTBEAT_MS = 30_000;
@@ -42,6 +45,7 @@ async function runStep(
 ): Promise<Figures> {
   const { ledger, pid } = scene;
   const behind = late.rewind(BEHIND_SECONDS * BUSIEST_SHARE * (rate ?? producers.sent / seconds));
+  const compilerBefore = compilerMicros(pid);
   const brokerBefore = cpuMicros(pid);
   const generatorBefore = cpuMicros(process.pid);
   const began = performance.now();
@@ -55,10 +59,13 @@ async function runStep(
   const { sent } = producers;
   const perSecond = (1000 * sent) / (performance.now() - began);
   await scene.until(() => ledger.underWay === 0);
+  const generator = cpuMicros(process.pid) - generatorBefore;
+  const compiler = Math.max(0, compilerMicros(pid) - compilerBefore);
   return {
     'sends/s': perSecond,
-    'broker CPU µs/msg': (cpuMicros(pid) - brokerBefore) / sent,
-    'generator CPU µs/msg': (cpuMicros(process.pid) - generatorBefore) / sent,
+    'broker CPU µs/msg': (cpuMicros(pid) - brokerBefore - compiler) / sent,
+    'generator CPU µs/msg': generator / sent,
+    [COMPILER_SHARE]: compiler / (10_000 * seconds),
     'p50 ms': ledger.latency.quantile(0.5),
     'p99 ms': ledger.latency.quantile(0.99),
     'seconds behind': behind / (BUSIEST_SHARE * perSecond),
