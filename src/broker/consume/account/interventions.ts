@@ -36,7 +36,9 @@ export class Interventions {
 
   /** Yields the queues that have jobs without order, of one group or of all. */
   *queuesWithJobs(group?: string): Generator<GroupQueue> {
-    for (const queue of this.#deps.queues.all(group)) if (!queue.jobs.isEmpty) yield queue;
+    const { queues } = this.#deps;
+    for (const queue of group === undefined ? queues.all() : queues.ofGroup(group))
+      if (!queue.jobs.isEmpty) yield queue;
   }
 
   /** A new master protects an overdue lease, since its consumer could not renew it. */

@@ -133,12 +133,8 @@ export class PopQueues {
     return Array.from(this.#topics.values(), (groups) => groups.get(group) ?? []).flat();
   }
 
-  *all(group?: string): Generator<PopQueue> {
-    for (const groups of this.#topics.values()) {
-      if (group === undefined) yield* [...groups.values()].flat();
-      // The list has holes for the queues that were never popped.
-      else if (groups.has(group)) yield* groups.get(group)!.flat();
-    }
+  *all(): Generator<PopQueue> {
+    for (const groups of this.#topics.values()) yield* [...groups.values()].flat();
   }
 
   // --- Maintenance
