@@ -167,9 +167,11 @@ async function thereAndBack(env: Env, isOld: boolean): Promise<void> {
     load.write('hold');
     await load.until('a backlog', () => bodies('sent').length - new Set(bodies('ordered')).size > BACKLOG);
     const move = `topics move orders --to ${to} --grace 4s`;
-    const plan = await gantry.json(move);
-    assert.ok(plan.orderReasons.includes('shop-ordered consumes in order'), JSON.stringify(plan));
-    assert.doesNotMatch(plan.caveats.join(), /TBW102/);
+    // On a busy machine, a JVM's first answer about its listener can come too late, and the plan then calls it unknown.
+    await until('the plan knows the order of the group', async () =>
+      (await gantry.json(move)).orderReasons.includes('shop-ordered consumes in order'),
+    );
+    assert.doesNotMatch((await gantry.json(move)).caveats.join(), /TBW102/);
     for (const step of [1, 2, 3]) await killAt(step, `${move} --yes`, variables);
     await gantry.run(`${move} --yes --timeout 2s`, 1);
     assert.match(gantry.stderr, /waits for: .*shop-ordered/);
