@@ -17,6 +17,12 @@ const PROXY_CONF = {
   grpcClientConsumerMinLongPollingTimeoutMillis: 0,
 };
 
+/**
+ * The tests set these to RocketMQ's defaults, which the stand-ins don't pass on, since nothing changes. Gantry must be
+ * given them, or a retry keeps its priority.
+ */
+const PRIORITY_CONF = { popFromRetryProbabilityForPriority: 0, useSeparateRetryQueue: false };
+
 /** The tests expect the first broker to be the one with a proxy inside. */
 const FIRST_BROKER = 'TestBrokerName_1';
 
@@ -66,7 +72,7 @@ export class TestServers {
       namesrvAddr: this.#namesrvAddr,
       storeDir: settings['storePathRootDir']!,
       plain: true,
-      conf,
+      conf: { ...PRIORITY_CONF, ...conf },
       ...(before && { port: portOf(before.brokerAddr) }),
       ...(brokerName === FIRST_BROKER && { grpcPort: 0, proxyConf: PROXY_CONF }),
     });
