@@ -28,7 +28,7 @@ export interface Servers {
   readonly knowsKeys: boolean;
   /** The long retries fall due this long after the beginning. If it is negative, the older broker finds them overdue. */
   readonly dueInMs: number;
-  /** It may repeat what was acknowledged this long before the kill, also below the saved offset. */
+  /** It may repeat what was acknowledged or put into the timer this long before the kill, also below the saved offset. */
   readonly repeatsLastMs: number;
   start(shiftMs: number): Promise<unknown>;
   kill(): Promise<unknown>;
@@ -223,6 +223,10 @@ async function finishAll(servers: Servers, programs: Programs, load: Load, repea
   for (const group of runs.keys()) await untilRun(group, ['last']);
 
   const ran = (group: string): string[] => [...runs.get(group)!].sort();
+  // The actions have moved the bystander's retries just before the kill. Java's timer reads again from its last
+  // checkpoint, and keeps the units that it has behind that, so it can deliver those retries twice.
+  const isRepeat = (body: string, at: number, sorted: readonly string[]): boolean =>
+    servers.repeatsLastMs > 0 && body in ACTIONS && body === sorted[at - 1];
   const expected = ['last', 'retried', 'untouched'];
   const settled = load.finished.filter(
     ({ atMs, offset }) => offset < repeatsFrom && atMs < load.killedMs - servers.repeatsLastMs,
@@ -235,7 +239,7 @@ async function finishAll(servers: Servers, programs: Programs, load: Load, repea
     {
       checkPoints: ran('checkPoints'),
       copies: ran('copies'),
-      bystander: ran('bystander'),
+      bystander: ran('bystander').filter((...entry) => !isRepeat(...entry)),
       heads: ran('heads').filter((body) => servers.knowsKeys || !['buried', 'dropped'].includes(body)),
       letters: {
         checkPoints: await lettersOf('checkPoints'),
