@@ -163,7 +163,13 @@ function acting(slaveKind: SystemKind, othersKind: SystemKind): Scenario {
     name: `a ${NAMES[slaveKind]} slave acts for a ${NAMES[othersKind]} master, which then takes its progress back`,
     async run(env) {
       const { addr } = await env.startNamesrv('gantry', undefined, { supportActingMaster: true });
-      const conf = { enableSlaveActingMaster: true, enableRemoteEscape: true, messageDelayLevel: '1s 8s' };
+      const conf = {
+        enableSlaveActingMaster: true,
+        enableRemoteEscape: true,
+        messageDelayLevel: '1s 8s',
+        // A Java slave hands back the progress of its last flush, which in other scenarios may be 20 s old.
+        timerFlushIntervalMs: 1000,
+      };
       const other = await new Member(env, addr, 'other', conf).start(othersKind);
       const master = await new Member(env, addr, NAME, { ...MASTER, ...conf }).start(othersKind);
       for (const member of [other, master]) await createTopic(member, TOPIC);
