@@ -37,7 +37,7 @@ import type { PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
 import { MAX_AHEAD_MS, type PopOrigin, type RevivePut } from './revive-put.ts';
 import { MAX_UNACKNOWLEDGED, UnstoredPops } from './unstored-pops.ts';
-import { deliveredCopies } from './waiting-copies.ts';
+import { deliveredCopies, isAmong } from './waiting-copies.ts';
 
 /** One record names at most this many messages, because readers reject records above 64 KiB. */
 const MAX_OFFSETS = 1024;
@@ -291,13 +291,11 @@ export class JobKeeper implements Keeper<Taken> {
 
   /** Returns undefined if the job has to wait as a check point. @throws if one can't be stored */
   #waitAsCopies(change: Change, copies: readonly InternalMessage[]): Changed | undefined {
-    const { clock, config, failing, leases, queues, rebuild, store } = this.#deps;
+    const { config, failing, queues, rebuild, store } = this.#deps;
     const { group, invisibleTimeMs, offset, queueId, topic } = change;
     const handle = this.latestHandle(change);
     const popTime = this.#nextPopTime(handle, invisibleTimeMs);
-    // A former master may have kept the pop where this one can't see it, such as in the kvStore of a Java broker.
-    const mayBeElsewhere = leases.isInherited(handle.popTime) && clock.now() < handle.popTime + handle.invisibleTimeMs;
-    if (rebuild.isKnown && !mayBeElsewhere && this.#find(change)?.jobs.find(offset, handle) === undefined) {
+    if (rebuild.isKnown && this.#hasEnded(change, handle, copies)) {
       // The consumer repeats a failure whose answer it has missed, or the job has come back already.
       return { outcome: 'repeated', popTime, invisibleTimeMs, logEnd: store.watermarks.wrote };
     }
@@ -312,6 +310,19 @@ export class JobKeeper implements Keeper<Taken> {
     failing.popFailed(topic, group, handle.popTime, 'reported');
     const durability = this.endByRecord({ group, topic, queueId, handle }, offset);
     return { outcome: 'changed', popTime, invisibleTimeMs, ...durability };
+  }
+
+  /** Whether the delivery that a failure names is over, so that `copies` would repeat its job. */
+  #hasEnded(change: Change, handle: Change['handle'], copies: readonly InternalMessage[]): boolean {
+    const { clock, leases } = this.#deps;
+    const { group, offset } = change;
+    if (this.#find(change)?.jobs.find(offset, handle) !== undefined) return false;
+    // A former master may have kept the pop where this one can't see it, such as in the kvStore of a Java broker. Then
+    // only the waiting copies show that the job is safe.
+    const mayBeElsewhere = leases.isInherited(handle.popTime) && clock.now() < handle.popTime + handle.invisibleTimeMs;
+    const waits = (copy: InternalMessage): boolean =>
+      isAmong(this.#find({ group, topic: copy.topic, queueId: copy.queueId })?.jobs.copies().values() ?? [], copy);
+    return !mayBeElsewhere || copies.every(waits);
   }
 
   /** Ends a job for which the last record of the log has taken over. `onRefusal` learns if its old record stays. */

@@ -47,6 +47,19 @@ export function copyEntryOf({ schedule }: CopyServices, record: CopyRecord): Cop
   };
 }
 
+/** Whether the same attempt of a message waits already. That is unknown, and so false, for a message without an id. */
+export function isAmong(
+  waiting: Iterable<WaitingCopy>,
+  { bornTimestamp, properties, reconsumeTimes }: Pick<CopyRecord, 'bornTimestamp' | 'properties' | 'reconsumeTimes'>,
+): boolean {
+  const id = properties.get(PropertyName.UNIQ_KEY);
+  if (!id) return false;
+  for (const { bornMs, failures, msgId } of waiting) {
+    if (bornMs === bornTimestamp && failures === reconsumeTimes && msgId === id) return true;
+  }
+  return false;
+}
+
 /** Returns a test of whether the progress of a copy's service has passed it, so that it is in its retry topic. */
 export function deliveredCopies({ schedule, timer }: CopyServices): (copy: WaitingCopy) => boolean {
   const { queueOffset: readTo = 0, readMs = 0 } = timer.position ?? {};
