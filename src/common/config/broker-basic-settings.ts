@@ -339,7 +339,7 @@ export const BASICS = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Give the retry topic of pop consumers as many queues as its topic has. With false all retries share one queue.',
+    text: 'Give the retry topic of pop consumers as many queues as its topic has. With false all retries share one queue. While it is not set, those of a topic with priorities keep their queue, and so their priority.',
   },
   configManagerVersion: {
     type: 'text',

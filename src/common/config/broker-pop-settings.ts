@@ -150,7 +150,7 @@ export const POP = {
     default: 0,
     unit: '%',
     live: true,
-    text: 'How often a pop request on a topic with priorities first looks for messages to be retried, before it takes new ones.',
+    text: 'How often a pop request on a topic with priorities first looks for messages to be retried, before it takes new ones. While it is not set, a pop goes by priority, and then mostly by age.',
   },
   priorityOrderAsc: {
     type: 'bool',
