@@ -5,7 +5,7 @@ import { normalTopicOf } from '../../../message/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../../protocol/index.ts';
 import type { BrokerConfig } from '../../base/broker-config.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
-import { TopicConfig } from '../../state/topic/topic-config.ts';
+import type { TopicConfig } from '../../state/topic/topic-config.ts';
 import type { TopicConfigManager } from '../../state/topic/topic-config-manager.ts';
 
 export interface RetryTopicDependencies {
@@ -63,7 +63,5 @@ export async function makeRetryTopic(deps: RetryTopicDependencies, topic: string
   for (let queueId = 0; queueId < wanted; queueId++) {
     if (offsets.query(group, topic, queueId) < 0) offsets.commit('revive', group, topic, queueId, 0);
   }
-  if (wanted === 0) return await topics.durable(topic);
-  const made = new TopicConfig(topic, { readQueueNums: wanted, writeQueueNums: wanted });
-  await topics.update([{ topic: made, attributes: new Map() }]);
+  await (wanted === 0 ? topics.durable(topic) : topics.createForPops(topic, wanted));
 }

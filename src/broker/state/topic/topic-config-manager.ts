@@ -65,6 +65,7 @@ export class TopicConfigManager extends KeyedManager {
   readonly #changed: TopicsChanged;
   readonly #created: TopicCreated | undefined;
   readonly #deletionListeners: Array<(topic: string) => void> = [];
+  #onImplicit: ((topic: string) => void) | undefined;
   /** The new or changed topics that are not on disk yet, with the number of their last change. */
   readonly #unsaved = new Map<string, number>();
   /**
@@ -72,6 +73,8 @@ export class TopicConfigManager extends KeyedManager {
    * existing topic, no message is lost with it.
    */
   readonly #new = new Set<string>();
+  /** The topics among `#unsaved` that no administrator has asked for. */
+  readonly #implicit = new Set<string>();
   /** The callbacks of `afterSave`, by topic. */
   readonly #waiting = new Map<string, TopicSaved[]>();
   #saving = false;
@@ -90,6 +93,14 @@ export class TopicConfigManager extends KeyedManager {
   /** Calls `listener` with the name of each deleted topic. */
   whenDeleted(listener: (topic: string) => void): void {
     this.#deletionListeners.push(listener);
+  }
+
+  /**
+   * Calls `listener` for each topic that a send or the retry of a pop has created, once it is on disk and before it gets
+   * a message. @internal
+   */
+  whenCreatedImplicitly(listener: (topic: string) => void): void {
+    this.#onImplicit = listener;
   }
 
   select(topic: string): TopicConfig | undefined {
@@ -205,10 +216,20 @@ export class TopicConfigManager extends KeyedManager {
     });
     this.deps.logger.info(`topic ${topic} is created with ${queues} queues, for producer ${producerAddress}`);
     this.#put(created);
+    this.#implicit.add(topic);
     // Only a topic made from the standard template is spread to the other brokers. A producer that names another
     // template may want the topic only on the brokers that have that template.
     if (defaultTopic === names.AUTO_CREATE_TOPIC_KEY_TOPIC && !this.#belongsHere(topic)) this.#created?.(created);
     return created;
+  }
+
+  /** Creates a retry topic of pops, or gives it more queues. Resolves and throws as `update` does. @internal */
+  async createForPops(topic: string, queues: number): Promise<void> {
+    const made = new TopicConfig(topic, { readQueueNums: queues, writeQueueNums: queues });
+    this.#implicit.add(topic);
+    await this.update([{ topic: made, attributes: new Map() }]);
+    // The listener may run some turns after the save, and must precede the caller's first message.
+    await this.durable(topic);
   }
 
   /** Returns whether a topic belongs to this broker alone, not to the whole cluster. */
@@ -423,6 +444,7 @@ export class TopicConfigManager extends KeyedManager {
   #isSaved(topic: string): void {
     this.#unsaved.delete(topic);
     this.#new.delete(topic);
+    if (this.#implicit.delete(topic)) this.#onImplicit?.(topic);
   }
 
   /**

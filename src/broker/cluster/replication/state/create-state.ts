@@ -98,6 +98,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     maySeeSecrets: ({ header }: Request) =>
       access?.enabled !== true || accounts?.get(header.get('AccessKey') ?? '')?.isSuper === true,
   });
+  deps.topics.whenCreatedImplicitly((topic) => state.journalTopic(topic));
   return state;
 }
 

@@ -127,8 +127,19 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
    */
   journalLoss(key: string): void {
     // Asynchronous slaves connect only after their master has started.
-    if (!this.hasReplicas() && this.journal.end === 0) return;
-    const kind = this.kinds.find(({ name }) => name === LOSSES)!;
+    if (this.hasReplicas() || this.journal.end > 0) this.#journalEntry(LOSSES, key);
+  }
+
+  /**
+   * Appends a topic that this master has created by itself, ahead of its first message. A message that waits in the timer,
+   * at a delay level or for its commit leaves no queue, from which a new master could recover the topic.
+   */
+  journalTopic(topic: string): void {
+    if (this.hasReplicas()) this.#journalEntry('topics', topic);
+  }
+
+  #journalEntry(kindName: string, key: string): void {
+    const kind = this.kinds.find(({ name }) => name === kindName)!;
     const changes = new Changes([kind], 'changes');
     changes.note(kind, key, false);
     // Nobody waits for the replicas. A note that can't be saved is a finding of its own.

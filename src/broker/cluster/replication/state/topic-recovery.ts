@@ -1,5 +1,5 @@
 // Reconciles the table of topics with the queues, where neither the change feed nor the journal has the facts: for
-// topics that a send has created just before a failover, and for deletions by a master that doesn't tell them.
+// topics that a send has created just before a failover, and for deletions, by a master that journals neither.
 //
 // A new master creates a topic that its log has and its table lacks, since a send may have created it just before the
 // failover. But a delayed message or a commit can also reach a topic after its deletion. So the master searches the
