@@ -110,7 +110,7 @@ export const DELAY_AND_TIMER = {
     unit: 'messages',
     config: 'broker',
     live: true,
-    text: 'How many timer messages may be due in the same timer step (timerPrecisionMs). Beyond it, more and more of them are refused.',
+    text: 'How many timer messages may be due in the same timer step (timerPrecisionMs). Beyond it, more and more of them are refused, but no acknowledgement of a pop.',
   },
   timerStopEnqueue: {
     type: 'bool',

@@ -170,8 +170,7 @@ class World {
     const delayMs = this.#pick([1, 2, 2, 3])! * HOUR_MS;
     // A copy that the timer refuses waits at a delay level.
     const isRefused = (slotMs: number): boolean => Math.abs(slotMs - this.#s.time.now - delayMs) < 1500;
-    const mayUseLevel = delayMs <= 2 * HOUR_MS && !isRefused(job.dueMs - 500) && !isRefused(job.dueMs + 500);
-    const usesLevel = mayUseLevel && this.#random.int(3) > 0;
+    const usesLevel = delayMs <= 2 * HOUR_MS && this.#random.int(3) > 0;
     const pendingAt = mock.method(timer, 'pendingAt', (slotMs: number) =>
       usesLevel && isRefused(slotMs) ? 2 ** 40 : 0,
     );

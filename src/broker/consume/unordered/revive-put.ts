@@ -26,7 +26,7 @@ import { PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../..
 import type { BrokerStats } from '../../base/broker-stats.ts';
 import { OwnLog } from '../../base/own-log.ts';
 import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
-import { timerSlotOf } from '../../produce/timer/timer-put.ts';
+import { slotHoweverFull, timerSlotOf } from '../../produce/timer/timer-put.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
 import type { Receipt } from '../popped/keeper.ts';
 import { Place } from './job.ts';
@@ -175,7 +175,8 @@ export class RevivePut {
     let properties = `TIMER_DELIVER_MS\u0001${longText(due)}\u0002UNIQ_KEY\u0001${uniqKey}\u0002TAGS\u0001${tag}\u0002`;
     const isLater = due > now;
     if (isLater) {
-      const out = timerSlotOf(this.#deps, due, now);
+      // Unlike in RocketMQ, a congested slot takes an acknowledgement. A refusal would repeat the job, and add to the load.
+      const out = tag === CK_TAG ? timerSlotOf(this.#deps, due, now) : slotHoweverFull(this.#deps.config, due, now);
       if (typeof out !== 'number') {
         result.status = out.status;
         result.reason = out.reason;

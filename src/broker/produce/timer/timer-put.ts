@@ -64,15 +64,24 @@ export function timerSlotOf(
   deps: TimerPutDependencies,
   deliver: number,
   now: number,
-  maxMs: number = deps.config.timerMaxDelaySec * 1000,
+  maxMs?: number,
 ): number | TimerRefusal {
-  const { config, timer } = deps;
+  const out = slotHoweverFull(deps.config, deliver, now, maxMs);
+  return typeof out === 'number' ? (congested(deps, deps.timer.pendingAt(out)) ?? out) : out;
+}
+
+/** Works like `timerSlotOf`, but ignores timerCongestNumEachSlot. */
+export function slotHoweverFull(
+  config: BrokerConfig,
+  deliver: number,
+  now: number,
+  maxMs: number = config.timerMaxDelaySec * 1000,
+): number | TimerRefusal {
   if (!config.timerWheelEnable) return notEnabled(TIMER_DELIVER_MS);
   if (deliver - now > maxMs) {
     return illegal(`the delay is ${deliver - now} ms, and timerMaxDelaySec is ${config.timerMaxDelaySec}`);
   }
-  const out = slotOf(deliver, timerPrecision(config));
-  return congested(deps, timer.pendingAt(out)) ?? out;
+  return slotOf(deliver, timerPrecision(config));
 }
 
 /** Returns the slot at whose end a message is delivered. */
