@@ -133,9 +133,10 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   /**
    * Appends a topic that this master has created by itself, ahead of its first message. A message that waits in the timer,
    * at a delay level or for its commit leaves no queue, from which a new master could recover the topic.
+   * A master with a fixed role does not: after a crash, `takeProgress` would reject a slave that lacks the record.
    */
   journalTopic(topic: string): void {
-    if (this.hasReplicas()) this.#journalEntry('topics', topic);
+    if (this.#isMaster && isConfirmedByOthers(this.#deps.store.config)) this.#journalEntry('topics', topic);
   }
 
   #journalEntry(kindName: string, key: string): void {
