@@ -9,6 +9,8 @@ const ASYNC_STACK_BYTES = 1 << 20;
 
 /** The part of koffi that is used for calls into the C library. */
 export interface Koffi {
+  /** Returns the error number that the last call has left, or sets it. */
+  errno(value?: number): number;
   config(settings: object): void;
   load(path: string | null): { func(prototype: string): unknown };
   address(memory: ArrayBufferLike | ArrayBufferView): bigint;

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { loadKoffi } from '../common/index.ts';
+import { cachedReader, refusesCachedReads } from './cached-read.ts';
 import { nodeFileSystem } from './node-file-system.ts';
 
 test('bytes in the page cache are read to their place, and nothing beside them is touched', (t) => {
@@ -44,4 +46,19 @@ test('a refusal of RWF_NOWAIT is told from a miss', (t) => {
       { byHandle: refuses, byPath: refuses },
     );
   }
+});
+
+test('only the errors that deny the flag are a refusal, and EAGAIN of an old kernel or a busy XFS is not', (t) => {
+  const reader = cachedReader();
+  if (reader === undefined) return t.skip('this system has no preadv2');
+  const names = ['EAGAIN', 'EINTR', 'EIO', 'EOPNOTSUPP', 'ENOSYS', 'EINVAL'] as const;
+  const read = t.mock.method(reader, 'read');
+  const refusals = names.filter((name) => {
+    read.mock.mockImplementation(() => {
+      loadKoffi().errno(constants.errno[name]);
+      return -1;
+    });
+    return refusesCachedReads(0);
+  });
+  assert.deepEqual(refusals, ['EOPNOTSUPP', 'ENOSYS', 'EINVAL']);
 });

@@ -1,15 +1,16 @@
 // Reads from a file only what the system has in memory, so that the reader never waits for a disk. That is Linux's
 // preadv2 with RWF_NOWAIT, called by FFI (koffi, optional).
 
+import { constants } from 'node:os';
 import { assert, attempt, lazy, loadKoffi } from '../common/index.ts';
 
 export const RWF_NOWAIT = 8;
 /** On these architectures, a `struct iovec` is an address and a length of 64 bits each, with the low word first. */
 const ARCHITECTURES = ['x64', 'arm64'];
 const TWO_32 = 2 ** 32;
-/** No store file is this long, so a read here needs no disk. */
-const PROBE_POSITION = 2 ** 40;
-const PROBE = new Uint8Array(new ArrayBuffer(1));
+/** These say that the kernel or the file system lacks the flag. EAGAIN only says that this read would have to wait. */
+const REFUSALS = ['EOPNOTSUPP', 'ENOSYS', 'EINVAL'] as const;
+const FIRST_BYTE = new Uint8Array(new ArrayBuffer(1));
 
 type Preadv2 = (fd: number, vector: number, count: number, position: number, flags: number) => number;
 
@@ -39,6 +40,13 @@ export class CachedReader {
     return this.#preadv2(fd, this.#vectorAddress, 1, position, RWF_NOWAIT);
   }
 
+  /** Reads the first byte of the file, and returns whether the system has refused RWF_NOWAIT. */
+  isRefused(fd: number): boolean {
+    if (this.read(fd, this.addressOf(FIRST_BYTE, 0, 1), 1, 0) >= 0) return false;
+    const errno = this.#koffi.errno();
+    return REFUSALS.some((name) => constants.errno[name] === errno);
+  }
+
   #startOf(array: ArrayBufferView): number {
     const address = Number(this.#koffi.address(array));
     this.#addresses.set(array, address);
@@ -58,8 +66,7 @@ export function readCached(fd: number, target: Uint8Array, at: number, length: n
   return Math.max(0, reader?.read(fd, reader.addressOf(target, at, length), length, position) ?? 0);
 }
 
-/** Implements `FileHandle.refusesCachedReads`. A read behind the end of a file cannot miss, so only a refusal fails it. */
+/** Implements `FileHandle.refusesCachedReads`. */
 export function refusesCachedReads(fd: number): boolean {
-  const reader = cachedReader();
-  return reader === undefined || reader.read(fd, reader.addressOf(PROBE, 0, 1), 1, PROBE_POSITION) < 0;
+  return cachedReader()?.isRefused(fd) ?? true;
 }
