@@ -15,6 +15,7 @@ import { probeNameRules } from './node-name-rules.ts';
 import { openOrCreate, permissionsOf, setPermissions } from './node-permissions.ts';
 import { NodeReadThread } from './node-read-thread.ts';
 import { removeFileSync, removeTreeSync } from './node-remove.ts';
+import { renameFileSync } from './node-rename.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
 import { cachedPages } from './page-cache.ts';
 import { Advice, advise } from './read-advice.ts';
@@ -196,7 +197,7 @@ export const nodeFileSystem: FileSystem = {
   },
 
   rename(from, to) {
-    withIoError('rename', from, () => fs.renameSync(from, to));
+    withIoError('rename', from, () => renameFileSync(from, to));
   },
 
   setPermissions(path, permissions) {

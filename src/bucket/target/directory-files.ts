@@ -2,10 +2,11 @@
 // on NFS even a `stat` waits for as long as the server is away. FileSystem offers most of these operations only as
 // blocking calls.
 
-import { link, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { link, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
 import {
   type FileSystem,
   nodeFileSystem,
+  renameFile,
   syncDescriptor,
   syncFile,
   syncFolder,
@@ -108,7 +109,7 @@ const MACHINE_FILES: DirectoryFiles = {
       await file.close();
     }
   },
-  rename,
+  rename: renameFile,
   async nameIfAbsent(from, to) {
     try {
       // Making a hard link fails if the name is taken, and is one atomic step, even on NFS.
@@ -121,7 +122,7 @@ const MACHINE_FILES: DirectoryFiles = {
     }
     // This disk has no hard links, so another writer could come between the two steps.
     if ((await this.stat(to)) !== undefined) return false;
-    await rename(from, to);
+    await renameFile(from, to);
     return true;
   },
   remove: (path) => rm(path, { force: true }),

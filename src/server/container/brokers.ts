@@ -119,7 +119,7 @@ export function inherit(first: string, folder: string): void {
   const draft = `${folder}.new`;
   removeTreeSync(draft);
   for (const name of names) copyDurably(`${first}/config/${name}`, `${draft}/config/${name}`);
-  fs.renameSync(draft, folder);
+  nodeFileSystem.rename(draft, folder);
 }
 
 function copyDurably(from: string, to: string): void {

@@ -50,7 +50,7 @@ export function writeLayout(store: string, layout: Layout): void {
   makeDirectoryDurably(nodeFileSystem, `${store}/gantry`);
   const path = layoutPath(store);
   writeWhole(nodeFileSystem, `${path}.new`, `${JSON.stringify(layout)}\n`, true);
-  fs.renameSync(`${path}.new`, path);
+  nodeFileSystem.rename(`${path}.new`, path);
 }
 
 export function removeLayout(store: string): void {
