@@ -27,7 +27,7 @@ export const RUNBOOKS: Readonly<Record<string, string>> = {
   'misconfigured-consumers': `subscriptions-differ messages-skipped client-id-shared group-missing group-name-refused
     topic-missing consumers-may-skip
     fifo-topic-read-without-order retry-topic-shared namespace-ignored order-not-in-force key-order-pulled`,
-  'lost-messages': 'messages-lost',
+  'lost-messages': 'messages-lost stop-cause-unknown',
   'delayed-messages-late': 'delay-level-stuck timer-behind',
   'stuck-transactions': 'hanging-transactions transactions-parked transaction-contradicted',
   'backup-failing': `backup-failing backup-behind backup-refused backup-in-store backup-gap backup-damaged

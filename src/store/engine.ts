@@ -239,7 +239,8 @@ export class Engine {
     const { isCopy, origin } = this.replication.standing;
     const hasNoOtherReaders = isConfirmedByOthers(config) || (origin === undefined && !isCopy);
     const isSafe = hasNoOtherReaders && showsOnlySynced(config) && this.lostEnd.showedOnlySynced;
-    return isSafe || isSameBoot(fs, config.storePathRootDir) || this.lostEnd.note('power-failure');
+    if (isSafe || isSameBoot(fs, config.storePathRootDir)) return true;
+    return this.lostEnd.note(fs.bootId() === undefined ? 'kill-or-power-failure' : 'power-failure');
   }
 
   /**

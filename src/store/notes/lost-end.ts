@@ -8,6 +8,7 @@ import { type FileSystem, makeDirectoryDurably, readWhole, removeDurably, writeW
 /** Each text completes "Queues may have lost their ends ...". */
 export const LOSS_CAUSES = {
   'power-failure': 'in a power failure',
+  'kill-or-power-failure': 'if the last run was ended by a power failure',
   truncation: 'when the log was truncated',
   failover: 'in a failover to a replica that may have lagged',
   'unclean-election': 'in an unclean election',

@@ -23,6 +23,22 @@ test('the death of the process alone moves nobody', async (t) => {
   assert.equal(await (await connect(t, broker)).nextAfter(5), 8);
 });
 
+test('a system without boot ids gets the note stop-cause-unknown, and only a known reboot is reported as a loss', async (t) => {
+  for (const hasBootIds of [true, false]) {
+    const disk = await diskAfter(t, committing(t));
+    if (!hasBootIds) Object.assign(disk.fs, { bootId: () => undefined });
+    const broker = await disk.restart();
+    const { findings, history } = broker.internals;
+    const note = findings.list().find(({ id }) => id === 'stop-cause-unknown');
+    assert.equal(note?.severity, hasBootIds ? undefined : 'note');
+    assert.equal(
+      history.open().some(({ kind }) => kind === 'possibly-lost'),
+      hasBootIds,
+    );
+    assert.equal(await (await connect(t, broker)).nextAfter(5), 2, 'consumers are protected either way');
+  }
+});
+
 test('a power failure of a single broker is no loss under SYNC_FLUSH, unless that is set only afterwards', async () => {
   for (const flushDiskType of ['SYNC_FLUSH', 'ASYNC_FLUSH'] as const) {
     const fs = new MemoryFileSystem({ clock: systemClock });

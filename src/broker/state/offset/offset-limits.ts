@@ -21,7 +21,7 @@ import {
 } from '../../../common/index.ts';
 import { isLightQueue, isRetryTopic, isSystemPullGroup, LIGHT_QUEUE_PREFIX } from '../../../protocol/index.ts';
 import type { Channel } from '../../../remoting/index.ts';
-import { LOSS_CAUSES, type MessageStore, type ShortenedQueues } from '../../../store/index.ts';
+import { LOSS_CAUSES, type LossCause, type MessageStore, type ShortenedQueues } from '../../../store/index.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
@@ -63,6 +63,8 @@ interface Reader {
 
 /** A group that has not committed this long after a message keeps its offsets elsewhere, and must not reread it. */
 const FIRST_COMMIT_MS = 60_000;
+/** How long `doctor` mentions a stop whose cause is unknown. */
+const UNKNOWN_STOP_MS = 86_400_000;
 
 export class OffsetLimits {
   readonly #deps: LimitDependencies;
@@ -116,7 +118,7 @@ export class OffsetLimits {
     await forEachInTurns(clock, offsets.entries(), (entry) => offsets.clampTo(store, [entry]));
     orders.clearBeyond(endOf);
     logger.warn(`queues may have lost their ends ${LOSS_CAUSES[cause]}; consumers that are beyond them are moved back`);
-    if (cause === 'power-failure') this.#recordPowerFailure();
+    this.#reportUnsynced(cause);
     this.#isUnsaved = true;
     const saves = await Promise.allSettled(
       [offsets.starts, offsets.losses, offsets, orders, orders.byKey].map((one) => one.saved()),
@@ -132,11 +134,23 @@ export class OffsetLimits {
   }
 
   /** Acknowledged messages can be lost only if their sends have waited neither for a sync nor for a replica. */
-  #recordPowerFailure(): void {
-    const { recordEvent, store } = this.#deps;
+  #reportUnsynced(cause: LossCause): void {
+    const { findings, recordEvent, store } = this.#deps;
     if (store.config.flushDiskType === 'SYNC_FLUSH' || store.replication.needed > 0) return;
-    const text = 'The machine may have lost its power, and under ASYNC_FLUSH the last messages were not synced yet.';
-    recordEvent({ kind: 'possibly-lost', text });
+    if (cause === 'power-failure') {
+      const text = 'The machine may have lost its power, and under ASYNC_FLUSH the last messages were not synced yet.';
+      recordEvent({ kind: 'possibly-lost', text });
+    } else if (cause === 'kill-or-power-failure') {
+      // This is only a note, because a kill is the ordinary way in which a Windows program stops its child process.
+      findings.raise({
+        id: 'stop-cause-unknown',
+        severity: 'note',
+        forMs: UNKNOWN_STOP_MS,
+        text: 'The broker did not shut down gracefully. On this operating system, Gantry cannot tell a kill from a power failure.',
+        advice:
+          "A kill loses no message. If the machine crashed or lost power, the last messages may be lost under ASYNC_FLUSH: compare with the producers' records.",
+      });
+    }
   }
 
   /**

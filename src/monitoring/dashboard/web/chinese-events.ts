@@ -167,6 +167,7 @@ export const CHINESE_FINDINGS: Readonly<Record<string, string>> = {
   'fifo-topic-read-without-order': 'FIFO 主题未按顺序消费',
   'retry-topic-shared': '两个消费组的重试主题同名',
   'namespace-ignored': '客户端的命名空间不起隔离作用',
+  'stop-cause-unknown': '上次未正常停机，无法判断是进程被终止还是断电',
   'messages-lost': '有消息丢失，且尚未确认',
   'delay-level-stuck': '延时消息未按时投递',
   'timer-behind': '定时消息未按时投递',
