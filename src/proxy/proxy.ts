@@ -21,12 +21,14 @@ import {
 import { nodeFileSystem } from '../io/index.ts';
 import {
   DescriptorReserve,
+  listenOn,
   type Network,
   Preamble,
   plainIp,
   systemNetwork,
   TLS_HELLO,
   type Tls,
+  type WantedPort,
 } from '../remoting/index.ts';
 import type { Brokers } from './brokers/brokers.ts';
 import { Dismissal } from './dismissal.ts';
@@ -110,7 +112,8 @@ export class GrpcProxy {
     const config = { ...defaultProxyConfig(), ...options.config };
     const tls = withOwnCertificate(options.tls ?? tlsOf(undefined, { ...options, fs: nodeFileSystem }), config);
     const server = newServer(options);
-    const port = await listen(server, options.host, options.port ?? config.grpcServerPort, options.logger);
+    const grpcPort = { host: options.host, port: options.port ?? config.grpcServerPort, from: 'grpcServerPort' };
+    const port = await listen(server, grpcPort, options.logger);
     const { logger, findings, failStop } = ownerReporters(options);
     return new GrpcProxy(
       { ...options, logger, findings, failStop, clock: guardedClock(failStop, options.clock) },
@@ -124,7 +127,8 @@ export class GrpcProxy {
   /** Opens `remotingListenPort`, and returns the port. @throws GantryError PORT_TAKEN or ADDRESS */
   async openRemotingPort(): Promise<number> {
     const server = newServer(this.#options);
-    const port = await listen(server, this.#options.host, this.#config.remotingListenPort, this.#options.logger);
+    const wanted = { host: this.#options.host, port: this.#config.remotingListenPort, from: 'remotingListenPort' };
+    const port = await listen(server, wanted, this.#options.logger);
     this.#servers.push(server);
     server.on('connection', (socket) => this.#accept(socket, this.#config.enableRemotingLocalProxyGrpc));
     return port;
@@ -283,18 +287,10 @@ function newServer({ network = systemNetwork }: ProxyOptions): Server {
   return network.createServer({ allowHalfOpen: true, noDelay: true }, () => {});
 }
 
-async function listen(server: Server, host: string, port: number, logger: Logger): Promise<number> {
-  const listening = new Promise<void>((resolve, reject) =>
-    server.once('error', reject).listen({ host, port }, resolve),
-  );
-  await listening.catch((error: NodeJS.ErrnoException) => {
-    const isTaken = error.code === 'EADDRINUSE';
-    const text = isTaken ? `port ${port} is in use` : `cannot listen on ${host}:${port}: ${errorText(error)}`;
-    throw new GantryError(isTaken ? 'PORT_TAKEN' : 'ADDRESS', text, { cause: error });
-  });
+async function listen(server: Server, wanted: WantedPort, logger: Logger): Promise<number> {
+  const port = await listenOn(server, wanted);
   server.on('error', (error) => logger.warn(`accepting connections failed: ${errorText(error)}`));
-  const address = server.address();
-  return typeof address === 'object' && address !== null ? address.port : port;
+  return port;
 }
 
 /** Returns the proxy's settings: the given ones, and the defaults for all others. */

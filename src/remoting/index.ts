@@ -59,6 +59,7 @@ export { type AnswerListener, LoopbackChannel, type LoopbackPeer, textsOf } from
 export { budgetFor, type Claim, MemoryBudget } from './memory-budget.ts';
 export { confirmExit } from './peer-exit.ts';
 export { WithdrawnError } from './pending-calls.ts';
+export { claimPort, listenOn, localAddressOf, type WantedPort } from './ports.ts';
 export { Preamble } from './preamble.ts';
 export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts';
 export {

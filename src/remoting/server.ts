@@ -8,7 +8,6 @@ import { type Server, Socket } from 'node:net';
 import {
   type Clock,
   errorText,
-  GantryError,
   type Logger,
   reportersOf,
   type SharedReporters,
@@ -16,7 +15,7 @@ import {
   systemClock,
   TimeSlice,
 } from '../common/index.ts';
-import { addressText, plainIp } from './address.ts';
+import { plainIp } from './address.ts';
 import { SocketChannel } from './channel.ts';
 import { ConnectionHub, type ConnectionLimits, MAX_TURN_ENDINGS } from './connection-hub.ts';
 import { DescriptorReserve } from './descriptor-reserve.ts';
@@ -25,6 +24,7 @@ import { IMITATES_NODE } from './direct-writer.ts';
 import { type Diversion, FrameDispatcher, type FrameHandler } from './dispatcher.ts';
 import { LoopbackChannel, type LoopbackPeer } from './loopback-channel.ts';
 import { MemoryBudget } from './memory-budget.ts';
+import { listenOn } from './ports.ts';
 import { Preamble } from './preamble.ts';
 import type { SocketTuner } from './socket-buffers.ts';
 import { Tls } from './tls.ts';
@@ -230,21 +230,15 @@ export class RemotingServer {
    * Listens on one more address; port 0 takes a free one. Resolves with the port.
    * @throws GantryError PORT_TAKEN or ADDRESS.
    */
-  listen(host: string, port: number): Promise<number> {
+  async listen(host: string, port: number): Promise<number> {
     const pauseOnConnect = this.#reading === 'onread';
     const server = this.#network.createServer({ allowHalfOpen: true, pauseOnConnect, noDelay: true }, (socket) =>
       this.#accept(socket),
     );
-    return new Promise((resolve, reject) => {
-      server.once('error', (error) => reject(listenError(error, host, port)));
-      server.listen({ host, port, backlog: this.#backlog }, () => {
-        server.removeAllListeners('error');
-        server.on('error', (error) => this.#logger.warn(`accepting connections failed: ${errorText(error)}`));
-        this.#servers.push(server);
-        const address = server.address();
-        resolve(typeof address === 'object' && address !== null ? address.port : port);
-      });
-    });
+    const bound = await listenOn(server, { host, port }, this.#backlog);
+    server.on('error', (error) => this.#logger.warn(`accepting connections failed: ${errorText(error)}`));
+    this.#servers.push(server);
+    return bound;
   }
 
   /**
@@ -339,12 +333,4 @@ export class RemotingServer {
     for (const fn of this.#connectListeners) fn(channel);
     return channel;
   }
-}
-
-function listenError(error: NodeJS.ErrnoException, host: string, port: number): GantryError {
-  const address = addressText(host, port);
-  if (error.code === 'EADDRINUSE') {
-    return new GantryError('PORT_TAKEN', `port ${port} is in use: cannot listen on ${address}`, { cause: error });
-  }
-  return new GantryError('ADDRESS', `cannot listen on ${address}: ${error.code ?? error.message}`, { cause: error });
 }

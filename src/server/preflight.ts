@@ -8,6 +8,7 @@ import { dirname } from 'node:path';
 import type { Settings } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
 import { requireRocksDbLibrary } from '../io/rocksdb/index.ts';
+import { claimPort, localAddressOf, type WantedPort } from '../remoting/index.ts';
 
 /**
  * Checks that the store's directory can be made or written, without making it.
@@ -84,31 +85,25 @@ export function checkRocksDb(settings: Settings): void {
   }
 }
 
-/** A port that is about to be listened on. */
-export interface PortQuestion {
-  readonly host: string;
-  readonly port: number;
-  /** Where the port was set, such as "listenPort, broker.conf line 7". */
-  readonly from: string;
-  /** The command-line option that chooses another port. */
-  readonly option: string;
+/** Tests whether a port is free, and leaves it free. @throws GantryError PORT_TAKEN or ADDRESS */
+export async function checkPort(wanted: Required<WantedPort>): Promise<void> {
+  if (wanted.port !== 0) await claimPort(wanted, () => bindBriefly(wanted));
 }
 
+const PROBE_MS = 500;
+
 /**
- * Tests whether a port is free. It must not listen on the port, because a script that waits for the port would think
- * that the server is up. Node binds a socket only in order to listen or to connect. So this opens a temporary listener
- * on some other port, and connects to it with the port in question as the local port.
- * @throws GantryError PORT_TAKEN or ADDRESS
+ * Binds the port without listening on it, because a script that waits for the port would think that the server is up.
+ * Node binds a socket only in order to listen or to connect. So this opens a temporary listener on some other port, and
+ * connects to it with the wanted port as the local port.
  */
-export async function checkPort(question: PortQuestion): Promise<void> {
-  const { host, port } = question;
-  if (port === 0) return;
+async function bindBriefly({ host, port }: WantedPort): Promise<void> {
   const listener = createServer((socket) => socket.on('error', () => {}).unref());
   const probe = new Socket();
   try {
     await once(listener.listen({ host, port: 0, exclusive: true }), 'listening');
     const { address, port: otherPort } = listener.address() as AddressInfo;
-    const target = LOOPBACK_OF[address] ?? address;
+    const target = localAddressOf(address);
     probe.setTimeout(PROBE_MS, () => probe.destroy(new Error('a firewall drops the probe')));
     await once(probe.connect({ host: target, port: otherPort, localAddress: address, localPort: port }), 'connect');
     // Reset the connection, because a graceful shutdown would leave the port in the state TIME_WAIT.
@@ -116,38 +111,9 @@ export async function checkPort(question: PortQuestion): Promise<void> {
   } catch (error) {
     // Only a failure to listen or to bind is reported. Any other failure says nothing about the port.
     const failure = error as NodeJS.ErrnoException;
-    if (!listener.listening || failure.syscall === 'bind') throw portError(failure, question);
+    if (!listener.listening || failure.syscall === 'bind') throw failure;
   } finally {
     probe.destroy();
     listener.close();
   }
-}
-
-const LOOPBACK_OF: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
-const PROBE_MS = 500;
-
-/** Turns a listen error into one line for the operator. */
-export function portError(error: NodeJS.ErrnoException, question: PortQuestion): GantryError {
-  const { host, port, from, option } = question;
-  if (error.code === 'EADDRINUSE') {
-    return new GantryError(
-      'PORT_TAKEN',
-      `port ${port} on ${host} (${from}) is in use; stop the other program, or choose another port with ${option}`,
-      { cause: error },
-    );
-  }
-  if (error.code === 'EACCES') {
-    return new GantryError(
-      'PORT_TAKEN',
-      `port ${port} (${from}) may not be used by ${user()}; choose a port from 1024 on with ${option}`,
-      {
-        cause: error,
-      },
-    );
-  }
-  return new GantryError(
-    'ADDRESS',
-    `cannot listen on address ${host} (${error.code}); set bindAddress or --host to an address of this machine, or to 0.0.0.0 for all of them`,
-    { cause: error },
-  );
 }

@@ -27,5 +27,5 @@ test('gantry start goes on where the second port of the proxy is taken', async (
   child.kill();
   const [code] = await once(child, 'close');
   assert.equal(code, 0);
-  assert.match(log, new RegExp(`port ${port} is in use: clients can use port \\d+`));
+  assert.match(log, new RegExp(`port ${port} on \\S+ \\(remotingListenPort\\) is in use: clients can use port \\d+`));
 });

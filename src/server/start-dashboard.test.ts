@@ -33,5 +33,5 @@ test('the dashboard follows its options, and only a port that was asked for must
   const taken = { dashboardPort: new URL(made.url).port };
   await assert.rejects(open(taken), { code: 'PORT_TAKEN' });
   assert.equal(await open(taken, {}, true), undefined);
-  assert.match(JSON.stringify(logger.lines), /the port is in use; --dashboard-port/);
+  assert.match(JSON.stringify(logger.lines), /is in use: the dashboard is not served; .* --dashboard-port/);
 });

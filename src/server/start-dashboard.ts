@@ -100,7 +100,7 @@ export async function openDashboard(
     };
   } catch (error) {
     if (!(error instanceof GantryError) || error.code !== 'PORT_TAKEN' || isPortGiven) throw error;
-    logger.warn(`${error.message}; --dashboard-port names another one`);
+    logger.warn(`${error.message}: the dashboard is not served; choose another port with --dashboard-port`);
     return undefined;
   }
 }

@@ -126,7 +126,7 @@ async function openBeside(
     if (!(error instanceof GantryError) || error.code !== 'PORT_TAKEN' || settings.isGiven('grpcServerPort')) {
       throw error;
     }
-    logger.warn(`${errorText(error)}: gRPC clients are not served; --proxy-port names another one`);
+    logger.warn(`${errorText(error)}: gRPC clients are not served; choose another port with --proxy-port`);
     return undefined;
   }
 }

@@ -8,7 +8,7 @@
 // news that one end has closed it, arrive when the way is open again.
 
 import type { AddressInfo, Server, Socket } from 'node:net';
-import { type Dial, systemNetwork } from '../remoting/index.ts';
+import { type Dial, listenOn, systemNetwork } from '../remoting/index.ts';
 import { HOST } from './start-parts.ts';
 
 /** Says whether bytes pass between a caller and a port now. */
@@ -35,7 +35,7 @@ export class Switchboard<Caller> {
 
   static async start<Caller>(wayOf: WayOf<Caller>): Promise<Switchboard<Caller>> {
     const board = new Switchboard(wayOf);
-    await new Promise<void>((resolve, reject) => board.#server.on('error', reject).listen(0, HOST, resolve));
+    await listenOn(board.#server, { host: HOST, port: 0 });
     return board;
   }
 

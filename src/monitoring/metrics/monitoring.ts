@@ -1,14 +1,12 @@
 // Serves /metrics, /healthz and /readyz, and pushes metrics. The ports open before the store does, so that a long
 // recovery does not look like a dead process. The SDK is loaded only if metrics are on.
 
-import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { Broker } from '../../broker/index.ts';
-import { type Clock, errorText, GantryError, type Logger, SharedRun } from '../../common/index.ts';
-import { addressText } from '../../remoting/index.ts';
+import { type Clock, errorText, type Logger, SharedRun } from '../../common/index.ts';
+import { addressText, listenOn } from '../../remoting/index.ts';
 import { withCertificates } from './certificates.ts';
 import type { MetricSource } from './family.ts';
 import type { MetricsConfig } from './metrics-config.ts';
@@ -45,7 +43,7 @@ export class Monitoring {
   /**
    * Opens the ports. Only a failure to open the health port aborts the start, because a container without that port is
    * killed.
-   * @throws GantryError PORT_TAKEN
+   * @throws GantryError PORT_TAKEN or ADDRESS
    */
   async listen(host: string): Promise<void> {
     const { gantryHealthPort, metricsExporterType, metricsPromExporterHost, metricsPromExporterPort } = this.#config;
@@ -170,14 +168,10 @@ export class Monitoring {
     );
     server.maxConnections = MAX_CONNECTIONS;
     server.timeout = IDLE_MS;
-    try {
-      await once(server.listen(this.#config[key], host), 'listening');
-    } catch (error) {
-      throw new GantryError('PORT_TAKEN', `${key}=${this.#config[key]} cannot be used: ${errorText(error)}`);
-    }
+    const port = await listenOn(server, { host, port: this.#config[key], from: key });
     server.on('error', (error) => this.#logger.warn(`${key}: ${errorText(error)}`));
     this.#servers.push(server);
-    return `http://${addressText(host, (server.address() as AddressInfo).port)}`;
+    return `http://${addressText(host, port)}`;
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse, withMetrics: boolean): Promise<void> {

@@ -1,13 +1,13 @@
 // The network as replication sees it. It is passed in, so that a simulation can delay, split and drop data.
 
-import type { AddressInfo, Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { type ReplicaAccess, ReplicaLogin } from '../../../auth/index.ts';
-import { GantryError } from '../../../common/index.ts';
 import {
   addressText,
   earlyCloseText,
   failureText,
   keepAlive,
+  listenOn,
   type Network,
   plainIp,
   splitAddress,
@@ -55,7 +55,7 @@ export interface HANetwork {
 
 /** Returns a network that uses TCP, with the TLS, the allowed addresses and the login of `access`. */
 export const guardedNetwork = (access?: ReplicaAccess, network: Network = systemNetwork): HANetwork => ({
-  listen(host, port, accept) {
+  async listen(host, port, accept) {
     const serve = (socket: Socket): void => {
       const address = addressText(plainIp(socket.remoteAddress ?? ''), socket.remotePort ?? 0);
       const receiver = server.listening ? accept(wrap(socket, address)) : undefined;
@@ -65,15 +65,7 @@ export const guardedNetwork = (access?: ReplicaAccess, network: Network = system
     const server = network.createServer({ noDelay: true }, (socket) =>
       access ? access.accept(socket, serve) : serve(socket),
     );
-    return new Promise((resolve, reject) => {
-      server.on('error', (cause: NodeJS.ErrnoException) => {
-        const code = cause.code === 'EADDRINUSE' ? 'PORT_TAKEN' : 'ADDRESS';
-        reject(new GantryError(code, `haListenPort ${port} cannot be opened: ${cause.message}`, { cause }));
-      });
-      server.listen(port, host, () =>
-        resolve({ port: (server.address() as AddressInfo).port, close: () => server.close() }),
-      );
-    });
+    return { port: await listenOn(server, { host, port, from: 'haListenPort' }), close: () => server.close() };
   },
 
   connect(address, receiver) {

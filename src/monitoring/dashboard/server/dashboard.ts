@@ -4,14 +4,8 @@
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import type { AuthConfig } from '../../../auth/index.ts';
 import type { Broker } from '../../../broker/index.ts';
-import {
-  type BaseDependencies,
-  type Clock,
-  errorText,
-  GantryError,
-  type SharedReporters,
-} from '../../../common/index.ts';
-import { addressText, type Credentials, type Tls } from '../../../remoting/index.ts';
+import { type BaseDependencies, type Clock, errorText, type SharedReporters } from '../../../common/index.ts';
+import { addressText, type Credentials, listenOn, type Tls } from '../../../remoting/index.ts';
 import { RateHistory } from './rate-history.ts';
 import type { Site } from './site.ts';
 
@@ -64,15 +58,11 @@ export class Dashboard {
     const dashboard = new Dashboard(options);
     const { host, port } = options;
     try {
-      await new Promise<void>((resolve, reject) => dashboard.#server.on('error', reject).listen(port, host, resolve));
+      await listenOn(dashboard.#server, { host, port, from: 'gantryDashboardPort' });
       return dashboard;
-    } catch (cause) {
+    } catch (error) {
       await dashboard.close();
-      const { code } = cause as NodeJS.ErrnoException;
-      const isTaken = code === 'EADDRINUSE';
-      const why = isTaken ? 'the port is in use' : code;
-      const text = `the dashboard cannot listen on ${addressText(host, port)}: ${why}`;
-      throw new GantryError(isTaken ? 'PORT_TAKEN' : 'ADDRESS', text, { cause });
+      throw error;
     }
   }
 
