@@ -74,9 +74,14 @@ const open = (name: string, deps: StoreDependencies): Promise<MessageStore> =>
 const plain = await open('off', {});
 const checked = await open('on', { repair: {} });
 const off: Side = { name: 'without self-repair', store: plain, passRate: 0, rates: [] };
-const sums: Side = { name: 'with checksums', store: checked, passRate: 0, rates: [] };
-const both: Side = { ...sums, name: 'with the pass too', passRate: plain.config.gantryCheckBytesPerSecond, rates: [] };
-const sides = [off, sums, both];
+const checksums: Side = { name: 'with checksums', store: checked, passRate: 0, rates: [] };
+const both: Side = {
+  ...checksums,
+  name: 'with the pass too',
+  passRate: plain.config.gantryCheckBytesPerSecond,
+  rates: [],
+};
+const sides = [off, checksums, both];
 try {
   for (const store of [plain, checked]) await send(store, 500);
   const readBefore = checked.figures.repair!.checkedBytes;
@@ -93,8 +98,8 @@ try {
     }
   }
   for (const { name, rates } of sides) console.log(`${name}: ${mean(rates).toFixed(0)} sends/s`);
-  console.log(`the checksums cost ${cost(off, sums)}`);
-  console.log(`the pass costs ${cost(sums, both)}`);
+  console.log(`the checksums cost ${cost(off, checksums)}`);
+  console.log(`the pass costs ${cost(checksums, both)}`);
   console.log(`both together cost ${cost(off, both)}`);
   console.log(`the pass read ${((checked.figures.repair!.checkedBytes - readBefore) / 2 ** 20).toFixed(0)} MiB`);
 } finally {

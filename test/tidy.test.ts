@@ -294,17 +294,17 @@ test('every folder has an index.ts and a place among the layers', () => {
   for (const folder of folders) assert.ok(LAYERS.includes(folder), `${folder} has no place among the layers`);
 });
 
-test('what reports on pops or intervenes in them asks their account, and no keeper', () => {
+test('what reports on pops or intervenes in them asks PendingMessages, and no tracker', () => {
   const insides = /\bpop\.(order|keys|jobs|queues|buffer|late)\b|\borders\.by|consume\/by-(key|queue)\//;
   // Besides consume/, these start, stop, save and copy the state.
   const owners = /^src\/broker\/(consume\/|cluster\/replication\/|state\/offset\/offset-limits|[\w-]+\.ts)/;
   assert.deepEqual(linesWith(insides, owners), []);
 });
 
-test('pops and receipts reach the keepers through the account', () => {
-  const keepers =
+test('pops and receipts reach the trackers through PendingMessages', () => {
+  const trackers =
     /\bpops?\.(jobs|buffer|late)\b|\borders?\.byQueue\b|\{[^}]*\b(jobs|buffer|late|byQueue)\b[^}]*\} = .*\.pop\b/;
-  assert.deepEqual(linesWith(keepers, /^src\/(?!broker\/consume\/(pop\/(?!pop-state)|retries\/))/), []);
+  assert.deepEqual(linesWith(trackers, /^src\/(?!broker\/consume\/(pop\/(?!pop-state)|retries\/))/), []);
 });
 
 test('nothing that must go is removed with rmSync, which fails on Windows (src/io/node-remove.ts)', () => {

@@ -80,7 +80,7 @@ export class RemotingGuard implements RequestGuard {
   }
 
   admits(request: Request): boolean {
-    if (this.#access.accounts.load !== undefined && this.#waitsForAccount(request)) return false;
+    if (this.#access.accounts.load !== undefined && this.#waitsForRebuild(request)) return false;
     const connection = this.#connections.get(request.channel) ?? this.#open(request.channel);
     const { header } = request;
     const grants = header.layout === undefined ? undefined : connection.grants.get(header.layout);
@@ -176,7 +176,7 @@ export class RemotingGuard implements RequestGuard {
     return account === undefined || this.#access.accounts.get(account.user.username) === account;
   }
 
-  #waitsForAccount(request: Request): boolean {
+  #waitsForRebuild(request: Request): boolean {
     const loading = this.#resumed ? undefined : this.#access.accounts.load?.(request.header.get('AccessKey') ?? '');
     if (loading !== undefined) this.#hold(request, loading);
     return loading !== undefined;

@@ -32,11 +32,11 @@ import { Duties } from './cluster/replication/role/duties.ts';
 import { Role } from './cluster/replication/role/role.ts';
 import { createState } from './cluster/replication/state/create-state.ts';
 import type { PrimaryState } from './cluster/replication/state/primary-state.ts';
-import { QueueLevelConsumerManager } from './consume/account/queue-level-consumer-manager.ts';
 import { ColdDataControl } from './consume/colddata/cold-data-control.ts';
 import { Delivery } from './consume/delivery/delivery.ts';
 import { isBound } from './consume/lite/lite-metadata.ts';
 import { LiteService } from './consume/lite/lite-service.ts';
+import { QueueLevelConsumerManager } from './consume/pending/queue-level-consumer-manager.ts';
 import { PopState } from './consume/pop/pop-state.ts';
 import { KeptJobs } from './consume/retries/kept-jobs.ts';
 import { StrandedRetries } from './consume/retries/stranded-retries.ts';
@@ -63,11 +63,6 @@ import { noteFilters } from './state/offset/group-positions.ts';
 import { OffsetLimits } from './state/offset/offset-limits.ts';
 import { ReplayedLetters } from './state/offset/replayed-letters.ts';
 import { SlowConsumers } from './state/offset/slow-consumers.ts';
-import { MovedQueues } from './state/owed/moved-queues.ts';
-import { OwedMessages } from './state/owed/owed-messages.ts';
-import { ReturningMembers } from './state/owed/returning-members.ts';
-import { Subscriptions } from './state/owed/subscriptions.ts';
-import { UnreadRemoved } from './state/owed/unread-removed.ts';
 import { FailingGroups } from './state/progress/failing-groups.ts';
 import { Quotas } from './state/quota/quotas.ts';
 import { BrokerPeers } from './state/statictopic/broker-peers.ts';
@@ -78,6 +73,11 @@ import { UnorderedReaders } from './state/subscription/unordered-readers.ts';
 import { DrainMark } from './state/topic/drain-mark.ts';
 import { TopicConfigManager, type TopicCreated, type TopicsChanged } from './state/topic/topic-config-manager.ts';
 import { TopicKeeping } from './state/topic/topic-keeping.ts';
+import { MovedQueues } from './state/unconsumed/moved-queues.ts';
+import { ReturningMembers } from './state/unconsumed/returning-members.ts';
+import { Subscriptions } from './state/unconsumed/subscriptions.ts';
+import { UnconsumedMessages } from './state/unconsumed/unconsumed-messages.ts';
+import { UnreadRemoved } from './state/unconsumed/unread-removed.ts';
 
 export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   readonly findings: StandingFindings;
@@ -128,7 +128,7 @@ export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   /** @internal */
   readonly replayed: ReplayedLetters;
   /** Says which messages a group has yet to get. */
-  readonly owed: OwedMessages;
+  readonly unconsumed: UnconsumedMessages;
   readonly members: ReturningMembers;
   /** Keeps a member's old offset from undoing a move. */
   readonly moves: MovedQueues;
@@ -278,25 +278,25 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const subscriptions = new Subscriptions(deps, { consumers, groups, store });
   const definitions = new ClusterDefinitions({ ...shared, subscriptions });
   const replayed = new ReplayedLetters(deps, shared);
-  const owed: OwedMessages = new OwedMessages({
+  const unconsumed: UnconsumedMessages = new UnconsumedMessages({
     ...shared,
     consumers,
     replayed,
     subscriptions,
-    keysOf: (queue) => pop.account.scannedKeys(queue),
+    keysOf: (queue) => pop.pending.scannedKeys(queue),
   });
   const members = new ReturningMembers({ ...shared, consumers, subscriptions });
   const moves = new MovedQueues({ ...shared, consumers, members, subscriptions });
   const history = new EventHistory(deps, brokerAddress);
-  const unread = new UnreadRemoved({ ...shared, owed });
+  const unread = new UnreadRemoved({ ...shared, unconsumed });
   store.retention.onRemoval((removal) => unread.note(removal));
   const timer = new TimerMessageService(deps, shared);
   const arrivals = new Arrivals(store);
   const failing: FailingGroups = new FailingGroups({
     ...shared,
     isWatched: (group, topic) =>
-      !isSlaveRole(store.config.brokerRole) && subscriptions.isOwed(group, topic) && !history.isSilenced(group),
-    blockageOf: (group, topic) => blockageOf({ ...shared, owed, account: pop.account }, group, topic),
+      !isSlaveRole(store.config.brokerRole) && subscriptions.isSubscribed(group, topic) && !history.isSilenced(group),
+    blockageOf: (group, topic) => blockageOf({ ...shared, unconsumed, pending: pop.pending }, group, topic),
   });
   const pop = new PopState({ ...shared, failing, fs, schedule, timer, arrivals, orders, traffic });
   const revive = new PopReviveService({
@@ -308,7 +308,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     leases: pop.leases,
     late: pop.late,
   });
-  const keptJobs = new KeptJobs({ ...shared, account: pop.account });
+  const keptJobs = new KeptJobs({ ...shared, pending: pop.pending });
   for (const floor of [schedule, transactions, timer, revive, keptJobs, unread]) store.retention.addFloor(floor, true);
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const broadcasts = new BroadcastOffsetManager(config, clock, consumers, offsets);
@@ -358,7 +358,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     history,
     subscriptions,
     replayed,
-    owed,
+    unconsumed,
     members,
     moves,
     slowConsumers: new SlowConsumers(config, groups, clock, logger),

@@ -9,7 +9,7 @@ import { BloomFilter } from '../protocol/filter/index.ts';
 import type { MessageStore } from '../store/index.ts';
 import { defaultBrokerConfig } from './base/broker-config.ts';
 import type { ConfigDependencies, ConfigManager } from './base/config-manager.ts';
-import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './consume/account/queue-level-consumer-manager.ts';
+import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './consume/pending/queue-level-consumer-manager.ts';
 import { DelayOffsets } from './produce/schedule/delay-offsets.ts';
 import { TimerMetrics } from './produce/timer/timer-metrics.ts';
 import { TransactionMetrics } from './produce/transaction/transaction-metrics.ts';

@@ -20,7 +20,7 @@ import type { ConfigDependencies, ConfigManager } from './base/config-manager.ts
 import { EntryTable } from './base/entry-table.ts';
 import type { BrokerContext } from './broker-context.ts';
 import type { BrokerOptions, ResolvedDependencies } from './broker-options.ts';
-import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './consume/account/queue-level-consumer-manager.ts';
+import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './consume/pending/queue-level-consumer-manager.ts';
 import { MessageRequestModeManager } from './state/assignment/message-request-mode-manager.ts';
 import { ConsumerFilterManager } from './state/filter/consumer-filter-manager.ts';
 import { ConsumerOffsetManager } from './state/offset/consumer-offset-manager.ts';

@@ -53,9 +53,9 @@ import { registerClientManage } from './state/client/client-manage.ts';
 import { registerLock } from './state/client/lock.ts';
 import { registerEventRequests } from './state/history/event-requests.ts';
 import { registerConsumerManage } from './state/offset/consumer-manage.ts';
-import { registerSubscriptionRequests } from './state/owed/subscription-requests.ts';
 import { registerQuotaAdmin } from './state/quota/quota-admin.ts';
 import { withStaticOffsets } from './state/statictopic/static-offsets.ts';
+import { registerSubscriptionRequests } from './state/unconsumed/subscription-requests.ts';
 
 /** What some processors need besides the context. */
 export interface ProcessorServices {

@@ -20,7 +20,7 @@ import {
 import { readLocal, rebuildPage, type UploadDependencies, type Uploader } from './backup/index.ts';
 import { CATALOGS, type Catalog, checkSection } from './cold/index.ts';
 import {
-  addSums,
+  addChecksums,
   type BucketDamage,
   type BucketLog,
   type Entry,
@@ -149,7 +149,7 @@ export class BackupRepair {
     await readLocal(store, start, buffer.subarray(0, stored), takesDamage, pause);
     // The last record shows that the disk has the same history as the piece.
     if (crc32(buffer, last - start, stored) !== lastCrc) return undefined;
-    return await withPauses(addSums(key, buffer, stored), pause);
+    return await withPauses(addChecksums(key, buffer, stored), pause);
   }
 
   #report(): void {

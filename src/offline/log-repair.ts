@@ -2,7 +2,7 @@
 
 import { countOf } from '../common/index.ts';
 import { isCounted } from '../message/index.ts';
-import { folderNotePath, readFolderNote, segmentName, sumsFolder } from '../store/index.ts';
+import { checksumsFolder, folderNotePath, readFolderNote, segmentName } from '../store/index.ts';
 import { changeFile, copyRange } from './file-changes.ts';
 import type { Journal } from './journal.ts';
 import { requireSettings } from './settings.ts';
@@ -150,7 +150,7 @@ function replaceStep({ root, log, queues, writableFs: fs }: StoreDirectory, dama
       let next = 0;
       for (const { start, end } of runs) {
         // The checksums describe the bytes that are given up here. The broker makes new ones.
-        journal.setAside(`${sumsFolder(root)}/${segmentName(log.baseOf(start))}`);
+        journal.setAside(`${checksumsFolder(root)}/${segmentName(log.baseOf(start))}`);
         journal.keep(log.pathOf(start), start % log.fileBytes, end - start);
         changeFile(fs, log.pathOf(start), (file) => {
           for (; next < records.length && records[next]!.start < end; next++) {

@@ -63,7 +63,7 @@ export { GapFinder, type LostUnit } from './recovery/queue-gaps.ts';
 export { openQueueKinds } from './recovery/recover-kinds.ts';
 export { continueExpiredQueues } from './recovery/recover-queues.ts';
 export type { RecoveryReport } from './recovery/report.ts';
-export { type LogSource, sumsFolder, writeFirstSums } from './repair/index.ts';
+export { checksumsFolder, type LogSource, writeFirstChecksums } from './repair/index.ts';
 export { markAsCopy } from './replica/origin-file.ts';
 export type { QueueEnd } from './replica/queue-state.ts';
 export type { Standing, Trust } from './replica/standing.ts';

@@ -6,7 +6,7 @@ import { AdminClient } from '../client/index.ts';
 import { silentLogger } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
 import { type ReceivedMessage, RetryLaterError, Worker } from '../entry/client.ts';
-import { AS_CHECK_POINT, AS_COPY, start, topic } from './jobs.test.support.ts';
+import { AS_CHECK_POINT, AS_DELAYED_RETRY, start, topic } from './jobs.test.support.ts';
 
 const START = 0;
 const END = -1;
@@ -27,7 +27,7 @@ test('a reset says which retries stay or run twice, and drops them on request', 
   const worker = new Worker({ ...base, group: 'G', handler });
   worker.subscribe(topic);
   await started(worker);
-  await send(`${AS_CHECK_POINT}`, `${AS_COPY}`, `${60_000}`);
+  await send(`${AS_CHECK_POINT}`, `${AS_DELAYED_RETRY}`, `${60_000}`);
   await waiting('G', 3);
   await worker.close();
   await mq.advance('2m');
@@ -56,9 +56,9 @@ test('a reset drops a retry that falls due while it runs', async (t) => {
   await send('a');
   await waiting('G', 1);
   await worker.close();
-  const { account } = mq.broker.internals.pop;
+  const { pending } = mq.broker.internals.pop;
   // The plan and the preview make the first two calls. The drop makes the third, when the offsets have been moved.
-  t.mock.method(account, 'rebuilt').mock.mockImplementationOnce(() => mq.advance('2m'), 2);
+  t.mock.method(pending, 'rebuilt').mock.mockImplementationOnce(() => mq.advance('2m'), 2);
   await admin.resetOffset('G', topic, -1, true, false, true);
   const runs = await work('G', 0);
   await send('new');
@@ -69,11 +69,11 @@ test('a reset drops a retry that falls due while it runs', async (t) => {
 for (const order of ['key', 'queue'] as const) {
   test(`a reset that drops retries releases no message that it skips, in order by ${order}`, async (t) => {
     const { admin, mq, send, waiting, work } = await start(t);
-    const runs = await work('G', AS_COPY, { order });
+    const runs = await work('G', AS_DELAYED_RETRY, { order });
     await send('a bad 1', 'a 2', 'a 3');
     await waiting('G', 1);
     // If the head were dropped first, the Worker would get its successors while the broker syncs.
-    const finish = t.mock.method(mq.broker.internals.pop.account, 'finish');
+    const finish = t.mock.method(mq.broker.internals.pop.pending, 'finish');
     await resetAndDrop(admin, END);
     await send('a 4');
     await mq.advance('3h');
@@ -83,12 +83,12 @@ for (const order of ['key', 'queue'] as const) {
 
   test(`a reset to the start that drops retries keeps the order by ${order}, and the new failure of the head`, async (t) => {
     const { admin, mq, send, waiting, work } = await start(t);
-    const runs = await work('G', AS_COPY, { order });
+    const runs = await work('G', AS_DELAYED_RETRY, { order });
     await send('a bad 1', 'a 2', 'a 3');
     await waiting('G', 1);
     const failedAgain = () => until(() => runs.length === 2).then(() => waiting('G', 1));
-    const { account } = mq.broker.internals.pop;
-    const rebuilt = t.mock.method(account, 'rebuilt');
+    const { pending } = mq.broker.internals.pop;
+    const rebuilt = t.mock.method(pending, 'rebuilt');
     rebuilt.mock.mockImplementationOnce(async () => void (await failedAgain()), 2);
     await resetAndDrop(admin, START);
     await mq.advance('3h');
@@ -97,7 +97,7 @@ for (const order of ['key', 'queue'] as const) {
   });
 }
 
-for (const delayMs of [AS_CHECK_POINT, AS_COPY]) {
+for (const delayMs of [AS_CHECK_POINT, AS_DELAYED_RETRY]) {
   test(`a reset drops the old retry of a repeated message, but not its new one, if both wait ${delayMs} ms`, async (t) => {
     const { admin, fate, mq, send, waiting, work } = await start(t);
     const runs = await work('G', delayMs);
@@ -107,7 +107,7 @@ for (const delayMs of [AS_CHECK_POINT, AS_COPY]) {
     const [old] = (await admin.listJobs('G')).jobs;
     const hasFailedAgain = async () =>
       runs.length === 2 && (await admin.listJobs('G', { state: 'running' })).running === 0;
-    const rebuilt = t.mock.method(mq.broker.internals.pop.account, 'rebuilt');
+    const rebuilt = t.mock.method(mq.broker.internals.pop.pending, 'rebuilt');
     rebuilt.mock.mockImplementationOnce(async () => void (await until(hasFailedAgain)), 2);
     await resetAndDrop(admin, START);
     const { jobs } = await admin.listJobs('G');
@@ -152,7 +152,7 @@ test('a reset does not skip the due retry of a message that has failed again sin
     await stopWork();
     await mq.advance('2m');
   };
-  t.mock.method(mq.broker.internals.pop.account, 'rebuilt').mock.mockImplementationOnce(failAgain, 2);
+  t.mock.method(mq.broker.internals.pop.pending, 'rebuilt').mock.mockImplementationOnce(failAgain, 2);
   await resetAndDrop(admin, START);
   const runs = await work('G', 60_000);
   await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { until } from '../common/until.test.support.ts';
 import { type JobSelection, Producer, type ReceivedMessage } from '../entry/client.ts';
 import { RemotingClient, RequestCode } from '../entry/remoting.ts';
-import { AS_CHECK_POINT, AS_COPY, type JobWorld, start, topic } from './jobs.test.support.ts';
+import { AS_CHECK_POINT, AS_DELAYED_RETRY, type JobWorld, start, topic } from './jobs.test.support.ts';
 
 const failWithBody = (message: ReceivedMessage): never => {
   throw new Error(message.text());
@@ -18,8 +18,8 @@ async function selected({ admin }: JobWorld, selection: JobSelection): Promise<s
 
 for (const [where, retryDelayMs, order] of [
   ['as check points', AS_CHECK_POINT, undefined],
-  ['as copies', AS_COPY, undefined],
-  ['at the heads of their keys', AS_COPY, 'key'],
+  ['as copies', AS_DELAYED_RETRY, undefined],
+  ['at the heads of their keys', AS_DELAYED_RETRY, 'key'],
 ] as const) {
   const options = { order, retryDelayMs, handler: failWithBody };
 
@@ -171,7 +171,7 @@ test('a trace shows the waiting retry of a message whose other retry was dropped
   const { admin, fate, mq, send, waiting, work } = await start(t);
   let failures = 0;
   await work('G', 0, {
-    retryDelayMs: AS_COPY,
+    retryDelayMs: AS_DELAYED_RETRY,
     handler: () => Promise.reject(new Error(failures++ === 0 ? 'old' : 'new')),
   });
   const [msgId] = await send('a');
@@ -202,7 +202,7 @@ test('an id whose retry is due is named as a job that stays, and is not reported
   }
 });
 
-for (const retryDelayMs of [AS_CHECK_POINT, AS_COPY]) {
+for (const retryDelayMs of [AS_CHECK_POINT, AS_DELAYED_RETRY]) {
   test(`in a batch topic, an id or key selects one member and the offset id all, if they wait ${retryDelayMs} ms`, async (t) => {
     const world = await start(t, { topics: { [topic]: { attributes: { 'queue.type': 'BatchCQ' } } } });
     const { admin, base, mq, started, waiting, work } = world;

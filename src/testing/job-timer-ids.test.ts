@@ -4,13 +4,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { putInternal } from '../broker/base/internal-put.ts';
 import { messageInQueue } from '../broker/consume/popped/message-in-queue.ts';
-import { popRetryOf } from '../broker/consume/popped/retry-copies.ts';
+import { popRetryOf } from '../broker/consume/popped/retry-message.ts';
 import { delayRetry } from '../broker/produce/send/retry-delay.ts';
 import { HOUR_MS } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
 import { type ReceivedMessage, RetryLaterError } from '../entry/client.ts';
 import { RemotingClient, RequestCode } from '../entry/remoting.ts';
-import { AS_COPY, type JobWorld, start, topic } from './jobs.test.support.ts';
+import { AS_DELAYED_RETRY, type JobWorld, start, topic } from './jobs.test.support.ts';
 
 const ONE_QUEUE = { topics: { [topic]: { readQueueNums: 1, writeQueueNums: 1 } } };
 
@@ -41,9 +41,9 @@ async function storeAsRelease({ admin, mq }: JobWorld, group: string, dueMs: num
   await admin.createSubscriptionGroup(group);
   const context = mq.broker.internals;
   const message = await messageInQueue(context.store, { topic, queueId: 0 }, 0);
-  const copy = await popRetryOf(context, group, message!, attempts, 'later');
-  delayRetry(context, copy, dueMs - mq.now(), true);
-  await new Promise((resolve) => putInternal(context.store, copy, context.storeHost, resolve));
+  const retry = await popRetryOf(context, group, message!, attempts, 'later');
+  delayRetry(context, retry, dueMs - mq.now(), true);
+  await new Promise((resolve) => putInternal(context.store, retry, context.storeHost, resolve));
   context.timer.noted();
   context.offsets.commit('test', group, topic, 0, 1);
 }
@@ -146,9 +146,9 @@ test('two groups whose retries share their messages and their second are retried
   );
 });
 
-test('a copy is found by its key and retried without the index', async (t) => {
+test('a delayed retry is found by its key and retried without the index', async (t) => {
   const { mq, send, waiting, work } = await start(t, { storeConfig: { messageIndexEnable: false } });
-  const runs = await work('G', AS_COPY);
+  const runs = await work('G', AS_DELAYED_RETRY);
   await send('a bad');
   await waiting('G', 1);
   assert.equal((await mq.retryJobs('G', { key: 'a' })).changed, 1);
@@ -157,16 +157,16 @@ test('a copy is found by its key and retried without the index', async (t) => {
   assert.deepEqual(runs, ['a bad', 'a bad#1']);
 });
 
-test('a copy is retried after retention has removed the record of its first round in the timer', async (t) => {
+test('a delayed retry is retried after retention has removed the record of its first round in the timer', async (t) => {
   const { mq, send, waiting, work } = await start(t);
   const runs = await work('G', 168 * HOUR_MS);
   await send('a bad');
   await waiting('G', 1);
   await mq.advance('50h');
-  const { interventions } = mq.broker.internals.pop.account;
+  const { interventions } = mq.broker.internals.pop.pending;
   const [queue] = interventions.queuesWithJobs('G');
   // Like an expired offset, this one does not yield the copy. It is that of the check point of the first pop.
-  for (const [, copy] of interventions.copiesIn(queue!)) Object.assign(copy, { queueOffset: 0 });
+  for (const [, retry] of interventions.delayedRetriesIn(queue!)) Object.assign(retry, { queueOffset: 0 });
   assert.equal((await mq.retryJobs('G', { key: 'a' })).changed, 1);
   await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
   assert.deepEqual(runs, ['a bad', 'a bad#1']);

@@ -11,7 +11,7 @@ import { type StartBrokerOptions, startBroker, type TestBroker } from './index.t
 export const topic = 'mails';
 /** A failed job without order waits as a check point for the first of these, and as a copy for the second. */
 export const AS_CHECK_POINT: number = HOUR_MS / 2;
-export const AS_COPY: number = 2 * HOUR_MS;
+export const AS_DELAYED_RETRY: number = 2 * HOUR_MS;
 
 type Client = { start(): Promise<void>; close(): Promise<unknown> };
 

@@ -3,24 +3,29 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { orderedReceipt } from '../broker/consume/account/interventions.ts';
+import { orderedReceipt } from '../broker/consume/pending/interventions.ts';
 import { JobTable } from '../broker/consume/unordered/job-table.ts';
 import { PushConsumer, SimpleConsumer } from '../client/index.ts';
 import { HOUR_MS } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
 import { type ReceivedMessage, RetryLaterError, Worker } from '../entry/client.ts';
 import { MemoryFileSystem } from '../io/index.ts';
-import { AS_CHECK_POINT, AS_COPY, start, topic } from './jobs.test.support.ts';
+import { AS_CHECK_POINT, AS_DELAYED_RETRY, start, topic } from './jobs.test.support.ts';
 
 const ROWS = { config: { popConsumerKVServiceInit: true, popConsumerKVServiceEnable: true } };
 
 for (const [where, delayMs, order, options] of [
   ['as check points', AS_CHECK_POINT, undefined, {}],
   ['as rows', AS_CHECK_POINT, undefined, ROWS],
-  ['as copies', AS_COPY, undefined, {}],
-  ['as copies for several rounds of the timer', 168 * HOUR_MS, undefined, {}],
-  ["as copies in the timer's rows", AS_COPY, undefined, { storeConfig: { timerRocksDBEnable: true } }],
-  ['at the heads of their keys', AS_COPY, 'key', {}],
+  ['as delayed retries', AS_DELAYED_RETRY, undefined, {}],
+  ['as delayed retries for several rounds of the timer', 168 * HOUR_MS, undefined, {}],
+  [
+    "as delayed retries in the timer's rows",
+    AS_DELAYED_RETRY,
+    undefined,
+    { storeConfig: { timerRocksDBEnable: true } },
+  ],
+  ['at the heads of their keys', AS_DELAYED_RETRY, 'key', {}],
 ] as const) {
   test(`jobs that wait ${where} are listed and changed once, and that outlasts a kill`, async (t) => {
     const { admin, fate, mq, send, waiting, work } = await start(t, options);
@@ -83,9 +88,9 @@ for (const [where, delayMs, order, options] of [
 }
 
 for (const order of ['key', 'queue'] as const) {
-  test(`a hastened head keeps its order by ${order}, and a dropped one lets its successors go on`, async (t) => {
+  test(`a head that is retried now keeps its order by ${order}, and a dropped one lets its successors go on`, async (t) => {
     const { mq, send, waiting, work } = await start(t);
-    const runs = await work('G', AS_COPY, { order });
+    const runs = await work('G', AS_DELAYED_RETRY, { order });
     await send('a bad 1', 'a bad 2', 'a 3');
     await waiting('G', 1);
     await mq.retryJobs('G');
@@ -103,7 +108,7 @@ test('an ordered head that was given back unseen is no job, and one of a killed 
   await send('a', 'b');
   const received: ReceivedMessage[] = [];
   while (received.length < 2) received.push(...(await simple.receive(2, 60_000)));
-  const { account } = mq.broker.internals.pop;
+  const { pending } = mq.broker.internals.pop;
   const {
     queue: { queueId },
     queueOffset: offset,
@@ -112,9 +117,9 @@ test('an ordered head that was given back unseen is no job, and one of a killed 
   const receipt = orderedReceipt(
     queue,
     offset,
-    account.of(queue)!.unfinished.find((one) => one.offset === offset)!.popTime,
+    pending.of(queue)!.unfinished.find((one) => one.offset === offset)!.popTime,
   );
-  account.changeInOrder({ ...receipt, offset, reason: { kind: 'unseen' }, invisibleTimeMs: 0, isLease: false });
+  pending.changeInOrder({ ...receipt, offset, reason: { kind: 'unseen' }, invisibleTimeMs: 0, isLease: false });
   await simple.close();
   await mq.advance('2m');
   const { changed, left, waiting } = await mq.dropJobs('G');
@@ -126,12 +131,12 @@ test('an ordered head that was given back unseen is no job, and one of a killed 
 
 test('one command drops only the head of a key, however soon its successors fail', async (t) => {
   const { mq, send, waiting, work } = await start(t);
-  await work('G', AS_COPY, { order: 'key' });
+  await work('G', AS_DELAYED_RETRY, { order: 'key' });
   await send('a bad 1', 'a bad 2', 'a bad 3');
   await waiting('G', 1);
-  const { account } = mq.broker.internals.pop;
-  const finish = account.finish.bind(account);
-  t.mock.method(account, 'finish', async (...args: Parameters<typeof finish>) => {
+  const { pending } = mq.broker.internals.pop;
+  const finish = pending.finish.bind(pending);
+  t.mock.method(pending, 'finish', async (...args: Parameters<typeof finish>) => {
     await delay(5);
     const isDone = await finish(...args);
     await waiting('G', 1);
@@ -161,21 +166,21 @@ test('a job in the merge buffer stays, since its end would not outlast a kill', 
   assert.equal((await mq.dropJobs('S', { withHeld: true })).changed, 1);
 });
 
-test('a long failure is not copied while the broker could not recognise its repetition', async (t) => {
+test('a long failure becomes no delayed retry while the broker could not recognise its repetition', async (t) => {
   const { mq, send, work } = await start(t);
   const { pop } = mq.broker.internals;
   t.mock.getter(pop.rebuild, 'isKnown', () => false);
-  await work('G', AS_COPY);
+  await work('G', AS_DELAYED_RETRY);
   await send('a bad');
-  const queues = () => pop.account.interventions.queuesOf('G').map((queue) => pop.account.outstanding(queue, 1));
+  const queues = () => pop.pending.interventions.queuesOf('G').map((queue) => pop.pending.outstanding(queue, 1));
   await until(() => queues().some(({ retrying }) => retrying > 0));
   assert.deepEqual(
-    queues().flatMap(({ copies }) => copies),
+    queues().flatMap(({ delayedRetries }) => delayedRetries),
     [],
   );
 });
 
-test("dropping a copy leaves another group's copy of the same message in the same slot", async (t) => {
+test("dropping a delayed retry leaves another group's delayed retry of the same message in the same slot", async (t) => {
   const { mq, send, waiting, work } = await start(t);
   const dueMs = (Math.floor(mq.now() / 1000) + 3 * 3600) * 1000 + 500;
   const runs: Record<string, number> = { A: 0, B: 0, C: 0 };
@@ -199,8 +204,8 @@ test("dropping a copy leaves another group's copy of the same message in the sam
   assert.deepEqual(runs, { A: 0, B: 1, C: 1 });
 });
 
-for (const delayMs of [AS_CHECK_POINT, AS_COPY]) {
-  test(`a job that fails again for ${delayMs} ms while others are hastened is not hastened again`, async (t) => {
+for (const delayMs of [AS_CHECK_POINT, AS_DELAYED_RETRY]) {
+  test(`a job that fails again for ${delayMs} ms while others are retried now is not retried again`, async (t) => {
     const { mq, send, waiting, work } = await start(t);
     const runs = await work('G', delayMs, {}, 9);
     await send(...Array.from({ length: 300 }, (_, i) => `k${i} bad`));
@@ -239,13 +244,13 @@ test('a running job is left alone, and that of a simple consumer unless it is as
   release();
 });
 
-test('a copy at a delay level stays and is named', async (t) => {
+test('a delayed retry at a delay level stays and is named', async (t) => {
   const { mq, send, waiting, work } = await start(t);
   // The timer refuses the copy, which then waits where an earlier release has put it.
   t.mock.method(mq.broker.internals.timer, 'pendingAt', (slotMs: number) =>
     slotMs > mq.now() + HOUR_MS ? 2 ** 40 : 0,
   );
-  const runs = await work('G', AS_COPY);
+  const runs = await work('G', AS_DELAYED_RETRY);
   const ids = await send('a bad');
   await waiting('G', 1);
   const { changed, left } = await mq.retryJobs('G', { key: 'a' });
@@ -256,7 +261,7 @@ test('a copy at a delay level stays and is named', async (t) => {
   assert.deepEqual(runs, ['a bad', 'a bad#1']);
 });
 
-test('an action is refused for a group that pulls, a mistaken selection, an unknown account and a failed record', async (t) => {
+test('an action is refused for a group that pulls, a mistaken selection, uncounted jobs and a failed record', async (t) => {
   const { admin, base, mq, send, started, waiting, work } = await start(t);
   const puller = new PushConsumer({ ...base, group: 'P', fs: new MemoryFileSystem(), handler: () => {} });
   puller.subscribe(topic);
@@ -292,7 +297,7 @@ test('an action is refused for a group that pulls, a mistaken selection, an unkn
 
 test('a second action on a group is refused while one runs, so no ordered job gets two dead letters', async (t) => {
   const { admin, mq, send, waiting, work } = await start(t);
-  await work('G', AS_COPY, { order: 'key' });
+  await work('G', AS_DELAYED_RETRY, { order: 'key' });
   await send('a bad', 'b bad');
   await waiting('G', 2);
   const { store } = mq.broker.internals;
@@ -321,7 +326,7 @@ test('the lag counts the jobs of a group whose first offsets a kill has taken', 
   assert.equal((await admin.consumerProgress('G')).lag, 2);
 });
 
-for (const delayMs of [AS_CHECK_POINT, AS_COPY]) {
+for (const delayMs of [AS_CHECK_POINT, AS_DELAYED_RETRY]) {
   const config = { flushConsumerOffsetInterval: HOUR_MS };
 
   test(`jobs that wait ${delayMs} ms stay dropped if the broker is killed before its next save of offsets`, async (t) => {
@@ -393,11 +398,11 @@ for (const delayMs of [AS_CHECK_POINT, AS_COPY]) {
 }
 
 for (const place of ['the timer', 'a delay level']) {
-  test(`with enableRetryTopicV2, a job that waits as a copy in ${place} runs when it is due`, async (t) => {
+  test(`with enableRetryTopicV2, a job that waits as a delayed retry in ${place} runs when it is due`, async (t) => {
     const { mq, send, waiting, work } = await start(t, { config: { enableRetryTopicV2: true } });
     const isRefused = (slotMs: number): boolean => place !== 'the timer' && slotMs > mq.now() + HOUR_MS;
     t.mock.method(mq.broker.internals.timer, 'pendingAt', (slotMs: number) => (isRefused(slotMs) ? 2 ** 40 : 0));
-    const runs = await work('G', AS_COPY);
+    const runs = await work('G', AS_DELAYED_RETRY);
     await send('a bad');
     await waiting('G', 1);
     await mq.advance('3h');

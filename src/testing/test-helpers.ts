@@ -35,7 +35,7 @@ import { mergeQuotas } from '../protocol/quotas/index.ts';
 import { changeQuota } from './change-quota.ts';
 import { toMs } from './duration.ts';
 import { requestsTo } from './loopback-requests.ts';
-import { dispatched, messagesOfTopic, owedOf, type Rest, restsOf, waitingRetries } from './progress.ts';
+import { dispatched, messagesOfTopic, type Rest, restsOf, unconsumedOf, waitingRetries } from './progress.ts';
 import type { Publisher } from './publisher.ts';
 import type { MovableClock } from './test-clock.ts';
 import { travel } from './time-travel.ts';
@@ -148,7 +148,7 @@ export abstract class TestHelpers {
     if (rests.some((rest) => mayLackJobs(rest, group))) {
       throw new GantryError('NO_ROUTE', `the lag is unknown: ${COUNTING}`);
     }
-    return rests.reduce((sum, rest) => sum + owedOf(rest, group), 0);
+    return rests.reduce((sum, rest) => sum + unconsumedOf(rest, group), 0);
   }
 
   /**
@@ -170,7 +170,7 @@ export abstract class TestHelpers {
       const rests = restsOf(masters, group, options.topic);
       // A connected consumer is awaited until it has committed. Without one, nobody passes what the filter rejects.
       const isConnected = masters.some(({ internals }) => internals.consumers.find(group) !== undefined);
-      const open = rests.filter((rest) => (isConnected ? rest.lag : owedOf(rest, group)) > 0);
+      const open = rests.filter((rest) => (isConnected ? rest.lag : unconsumedOf(rest, group)) > 0);
       const retries = open.length > 0 || rests.length === 0 ? 0 : await waitingRetries(masters, group);
       if (isKnown && rests.length > 0 && open.length === 0 && retries === 0) return;
       const left = end - systemClock.monotonic();

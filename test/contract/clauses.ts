@@ -27,11 +27,11 @@ export const CLAUSES: Readonly<Record<string, (trial: Trial) => Promise<void>>> 
     const { jobs, kind, name, order, stage } = trial;
     const held = await trial.send(2, { isHeld: true });
     const isBehindHeld = (job: Job, at: number): boolean => job.queue === held.queue && at >= jobs.indexOf(held);
-    const isOwed = (job: Job, at: number) => !job.hasSucceeded || (kind.commitsOffsets && isBehindHeld(job, at));
+    const isUnconsumed = (job: Job, at: number) => !job.hasSucceeded || (kind.commitsOffsets && isBehindHeld(job, at));
     await trial.eventually(() => assert.equal(held.runs.length, 1));
     await trial.sleep(3000);
     if (!kind.hidesPopped || order !== 'none') {
-      await trial.eventually(async () => assert.equal(await stage.lag(name), jobs.filter(isOwed).length));
+      await trial.eventually(async () => assert.equal(await stage.lag(name), jobs.filter(isUnconsumed).length));
     }
     held.isHeld = false;
     await trial.untilDone();

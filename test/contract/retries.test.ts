@@ -62,7 +62,7 @@ scenario(
   },
 );
 
-scenario('the finding also covers successors that arrive behind a copy', { mode: 'single' }, async (s) => {
+scenario('the finding also covers successors that arrive behind a stored retry', { mode: 'single' }, async (s) => {
   const shop = await Shop.open(s, 2, '+gantry.keep=2h');
   await shop.add(['a 1']);
   for (const order of ['key', 'queue'] as const) {

@@ -6,7 +6,7 @@ import { mock, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { MessagePort } from 'node:worker_threads';
 import { brokerSnapshot, diagnose, groupSnapshots } from '../../src/broker/index.ts';
-import { ALL_TOPICS } from '../../src/broker/state/owed/subscriptions.ts';
+import { ALL_TOPICS } from '../../src/broker/state/unconsumed/subscriptions.ts';
 import {
   ClientInstance,
   Producer,

@@ -177,6 +177,16 @@ export const CHANGED_TESTS: ReadonlyArray<{ release: string; source: string; ins
     instead: '',
     reason: 'It demands that an action fails without the index. A copy with an id of its own needs no index.',
   },
+  ...Object.entries({
+    'const { account } = mq.broker.internals.pop': 'const { pending: account } = mq.broker.internals.pop',
+    'pop.account.': 'pop.pending.',
+    '({ copies }) => copies': '({ delayedRetries }) => delayedRetries',
+  }).map(([source, instead]) => ({
+    release: 'a51c6e2c',
+    source,
+    instead,
+    reason: 'It uses members of `Broker.internals`, which are not promised and have other names now.',
+  })),
   ...['be74fbf', '323cf92', '2dfedd74', '4327c724', '516793fa'].map((release) => ({
     release,
     source: "test('a listener that ends after the invisible time",

@@ -35,7 +35,7 @@ const LIMITS: Readonly<Record<string, string>> = {
   'definitions: queues of a topic': 'client/definitions/file MAX_QUEUES',
   'filter: length of an expression': 'broker/state/filter/expression-filter MAX_EXPRESSION_LENGTH',
   'group: length of a name': 'protocol/names MAX_GROUP_LENGTH',
-  'group: ms of a handler': 'broker/state/owed/subscription-requests MAX_HANDLER_MS',
+  'group: ms of a handler': 'broker/state/unconsumed/subscription-requests MAX_HANDLER_MS',
   'group: open keys of a queue': 'broker/consume/by-key/key-queue MAX_OPEN_KEYS',
   'jobs: ids or keys of a selection': 'protocol/jobs MAX_SELECTED_NAMES',
   'JSON: depth': 'common/json/parse MAX_DEPTH',

@@ -26,7 +26,7 @@ const SLOW =
 function sourceOf(subject: Subject, path: string): string {
   let text = readFileSync(path, 'utf8');
   for (const { release, source, instead = source.replace('test', 'test.skip') } of CHANGED_TESTS) {
-    if (release === subject.release.commit) text = text.replace(source, instead);
+    if (release === subject.release.commit) text = text.replaceAll(source, instead);
   }
   return text;
 }

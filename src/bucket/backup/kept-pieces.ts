@@ -1,7 +1,7 @@
 // Lists the part of the bucket's log that a new writer keeps.
 
 import {
-  addSums,
+  addChecksums,
   atOnce,
   type BucketLog,
   type Entry,
@@ -31,7 +31,7 @@ export async function piecesBelow(
     const piece = bytes && pieceOf(bytes, start, end, writer, manifest.fileSize);
     if (piece === undefined) return { log: whole, keptEnd: start };
     const key = pieceKey(piece, manifest.fileSize);
-    await bucket.put(key, atOnce(addSums(key, buffer, piece.stored)));
+    await bucket.put(key, atOnce(addChecksums(key, buffer, piece.stored)));
     whole.push(piece);
   }
   return { log: whole, keptEnd: end };

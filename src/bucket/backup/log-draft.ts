@@ -8,7 +8,7 @@
 import { crc32, crc32On, type GantryError, loopShare, nextTurn } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
 import {
-  addSums,
+  addChecksums,
   type Entry,
   encodeDocument,
   type Manifest,
@@ -224,7 +224,7 @@ export class LogDraft {
         crc: crc32On(before.crc, bytes.subarray(0, stored)),
       };
       const key = pieceKey(piece, this.#fileSize);
-      const object = await withPauses(addSums(key, buffer, stored), share);
+      const object = await withPauses(addChecksums(key, buffer, stored), share);
       return { piece, key, buffer, object, small: after || NO_SMALL };
     }
   }

@@ -3,7 +3,7 @@
 import { javaHashUtf8, viewOf } from '../../common/index.ts';
 import type { RecordView } from '../../message/index.ts';
 import { keyHash, type RecordProperties, type TopicSeeds } from '../../store/index.ts';
-import { addSums, objectBytes, type PausableWork } from '../format/index.ts';
+import { addChecksums, objectBytes, type PausableWork } from '../format/index.ts';
 import { type Chain, type ColdQueue, extendChain } from './catalog.ts';
 import {
   DIRECTORY_ENTRY_BYTES,
@@ -212,7 +212,7 @@ export class SectionBuilder {
     const places = yield* this.#writeUnits(viewOf(object.subarray(layout.units)));
     yield* this.#writeKeys(viewOf(object.subarray(layout.slots)), viewOf(object.subarray(layout.keys)), places);
     this.#records.bytes.copy(object, layout.records, 0, this.#records.length);
-    return [key, yield* addSums(key, object, layout.end)];
+    return [key, yield* addChecksums(key, object, layout.end)];
   }
 
   #writeDirectory(target: Buffer, queues: readonly ColdQueue[], endOf: (queue: ColdQueue) => number): void {

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../common/index.ts';
 import { MemoryBucket } from '../target/memory-bucket.test.support.ts';
-import { addSums, BLOCK_BYTES, objectBytes, scanBlocks } from './blocks.ts';
+import { addChecksums, BLOCK_BYTES, objectBytes, scanBlocks } from './blocks.ts';
 import { atOnce } from './steps.ts';
 
 const STORED = 3 * BLOCK_BYTES + 17;
 const CONTENT = Buffer.from(Array.from({ length: STORED }, (_, i) => i % 251));
-const OBJECT = atOnce(addSums('a', Buffer.concat([CONTENT], objectBytes(STORED)), STORED));
+const OBJECT = atOnce(addChecksums('a', Buffer.concat([CONTENT], objectBytes(STORED)), STORED));
 
 /** Scans a bucket whose answers come in parts of any length, break and begin again, and may ignore the range. */
 async function scanned(random: SeededRandom, object: Uint8Array, from: number, to: number): Promise<Buffer> {

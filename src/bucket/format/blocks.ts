@@ -10,22 +10,22 @@ import { BucketDamage, getNeeded, needed } from './damage.ts';
 import type { PausableWork } from './steps.ts';
 
 export const BLOCK_BYTES: number = 32 * 1024;
-const SUM_BYTES = 4;
-const STRIDE = BLOCK_BYTES + SUM_BYTES;
+const CHECKSUM_BYTES = 4;
+const STRIDE = BLOCK_BYTES + CHECKSUM_BYTES;
 const BLOCKS_PER_STEP = 8;
 
 /** Returns the length of the object that holds this many bytes of the log. */
 export function objectBytes(logBytes: number): number {
-  return logBytes + SUM_BYTES * Math.ceil(logBytes / BLOCK_BYTES);
+  return logBytes + CHECKSUM_BYTES * Math.ceil(logBytes / BLOCK_BYTES);
 }
 
 /** Returns how many bytes of the log an object of this length holds. */
 export function logBytesOf(objectLength: number): number {
-  return objectLength - SUM_BYTES * Math.ceil(objectLength / STRIDE);
+  return objectLength - CHECKSUM_BYTES * Math.ceil(objectLength / STRIDE);
 }
 
 /** Turns the first `length` bytes of `buffer` into the object `key`, in place. The buffer must have room for it. */
-export function* addSums(key: string, buffer: Uint8Array, length: number): PausableWork<Uint8Array> {
+export function* addChecksums(key: string, buffer: Uint8Array, length: number): PausableWork<Uint8Array> {
   const view = viewOf(buffer);
   const seed = crc32(Buffer.from(key));
   // The last block moves first, so that none is overwritten before it has moved.
@@ -67,7 +67,7 @@ export async function scanBlocks(
 /** Returns the content of an object's first block, for a reader that does not know the object's length yet. */
 export async function firstBlock(bucket: Bucket, key: string): Promise<Buffer> {
   const answer = await getNeeded(bucket, key, { start: 0, length: STRIDE });
-  const content = Buffer.alloc(Math.max(1, answer.length - SUM_BYTES));
+  const content = Buffer.alloc(Math.max(1, answer.length - CHECKSUM_BYTES));
   const object = { key, stored: content.length };
   const blocks = new BlockReader(bucket.url, object, 0, content.length, (bytes) => content.set(bytes));
   blocks.add(answer, 0);
@@ -136,7 +136,7 @@ class BlockReader {
 
   /** `bytes` are a block and its sum. */
   #takeBlock(block: number, bytes: Uint8Array): void {
-    const size = bytes.length - SUM_BYTES;
+    const size = bytes.length - CHECKSUM_BYTES;
     if (viewOf(bytes).getUint32(size) !== (crc32(bytes, 0, size) + this.#seed + block) >>> 0) {
       const reason = `is corrupt: the block at byte ${block * STRIDE} has a wrong checksum`;
       throw new BucketDamage(this.#url, this.#key, reason);

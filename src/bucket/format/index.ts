@@ -1,4 +1,4 @@
-export { addSums, BLOCK_BYTES, firstBlock, logBytesOf, objectBytes, scanBlocks } from './blocks.ts';
+export { addChecksums, BLOCK_BYTES, firstBlock, logBytesOf, objectBytes, scanBlocks } from './blocks.ts';
 export { BucketLog, sharedEnd } from './bucket-log.ts';
 export { COMPACTED_LIST, type CompactedQueue, mayPredate, readCompactedList, readCompactedQueue } from './compacted.ts';
 export { BucketDamage, getNeeded, unlessDamaged } from './damage.ts';

@@ -6,7 +6,7 @@ import type { DiskDependencies } from '../../io/index.ts';
 import { BLANK_BYTES, isFillerAt, Verify } from '../../message/index.ts';
 import { buildTimerInPlace, continueBatchQueues, StoreDirectory, type StoreSettings } from '../../offline/index.ts';
 import { isInternalTopic } from '../../protocol/index.ts';
-import { isLightQueue, MessageStore, writeFirstSums } from '../../store/index.ts';
+import { isLightQueue, MessageStore, writeFirstChecksums } from '../../store/index.ts';
 import type { RestorePlan } from './plan.ts';
 import { KEEPS_JAVA_OUT } from './work-directory.ts';
 import { hasAllKeys } from './write-compacted.ts';
@@ -92,7 +92,12 @@ export async function buildStore(
   // The checksums end at the first damaged record. If the start has replaced it, the rest of the log needs them too.
   if (settings.gantrySelfRepair && summed < end) {
     const read = async (offset: number, into: Uint8Array): Promise<boolean> => built.log.read(offset, into).length > 0;
-    await writeFirstSums(fs, root, { start: plan.from, end, fileSize: plan.newest.fileSize, read }, Verify.STRUCTURE);
+    await writeFirstChecksums(
+      fs,
+      root,
+      { start: plan.from, end, fileSize: plan.newest.fileSize, read },
+      Verify.STRUCTURE,
+    );
   }
 
   if (nameless.size > 0) {

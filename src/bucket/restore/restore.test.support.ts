@@ -128,7 +128,7 @@ export class Origin {
 }
 
 /** Returns the files with the log's checksums. */
-export function sumsOn(fs: MemoryFileSystem): Buffer[] {
+export function checksumsOn(fs: MemoryFileSystem): Buffer[] {
   return fs
     .list(`${ROOT}/commitlog`)
     .sort()

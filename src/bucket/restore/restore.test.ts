@@ -5,11 +5,11 @@ import { until } from '../../common/until.test.support.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { checkStore, defaultSettings, StoreDirectory } from '../../offline/index.ts';
 import { MessageStore, RESTORE_STATE, refuseHalfChangedStore, segmentName } from '../../store/index.ts';
+import { Rest } from '../../store/repair/checksum-table.ts';
 import { flip } from '../../store/repair/rot.test.support.ts';
-import { Rest } from '../../store/repair/sum-table.ts';
-import { addSums, atOnce, newestManifest } from '../format/index.ts';
+import { addChecksums, atOnce, newestManifest } from '../format/index.ts';
 import { BucketError } from '../target/index.ts';
-import { FILE_BYTES, logOn, Origin, ROOT, sumsOn } from './restore.test.support.ts';
+import { checksumsOn, FILE_BYTES, logOn, Origin, ROOT } from './restore.test.support.ts';
 
 const OFFSETS = 'config/consumerOffset.json';
 const textOf = (...file: Parameters<typeof readWhole>): string => Buffer.from(readWhole(...file)!).toString();
@@ -43,7 +43,7 @@ test('a restored log has checksums, by which its first start mends the head of a
   const fs = origin.newDisk();
   const { logEnd } = await origin.restore(fs);
   assert.deepEqual(
-    sumsOn(fs).map(({ length }) => length),
+    checksumsOn(fs).map(({ length }) => length),
     Array(Math.ceil(logEnd / FILE_BYTES)).fill(16),
   );
 
@@ -96,7 +96,7 @@ test('after a kill or a power cut at any step, no broker starts on the half, and
     }
     refuseHalfChangedStore(left, ROOT);
     assert.ok(logOn(left).equals(whole), `the log after ${steps} steps`);
-    assert.deepEqual(sumsOn(left), sumsOn(undisturbed), `the checksums after ${steps} steps`);
+    assert.deepEqual(checksumsOn(left), checksumsOn(undisturbed), `the checksums after ${steps} steps`);
     assert.deepEqual(await origin.boundsOn(left), [0, 40], `the queue after ${steps} steps`);
   }
   assert.ok(resumed > 10);
@@ -149,7 +149,7 @@ test('an attempt with another point in time gives the same log and checksums as 
     bucket.before = undefined;
     assert.ok((await origin.restore(fs, { untilMs })).resumedBytes > FILE_BYTES);
     await origin.restore(fresh, { untilMs });
-    assert.deepEqual([logOn(fs), sumsOn(fs)], [logOn(fresh), sumsOn(fresh)]);
+    assert.deepEqual([logOn(fs), checksumsOn(fs)], [logOn(fresh), checksumsOn(fresh)]);
   }
 });
 
@@ -182,12 +182,12 @@ test('a record that was corrupt before its upload is named and replaced, and the
   const key = origin.keys('log/')[6]!;
   const object = origin.bucket.objects.get(key)!;
   object[300]! ^= 1;
-  atOnce(addSums(key, object, object.length - 4));
+  atOnce(addChecksums(key, object, object.length - 4));
   const skipping = origin.newDisk();
   const { logEnd } = await origin.restore(skipping);
   assert.match(origin.logger.texts().join(), /the body CRC is wrong/);
   const log = Buffer.concat([logOn(skipping)], logEnd);
-  for (const [i, entry] of sumsOn(skipping).entries()) {
+  for (const [i, entry] of checksumsOn(skipping).entries()) {
     const used = entry.readUInt32BE(0);
     assert.ok(used > Math.min(FILE_BYTES, logEnd - i * FILE_BYTES) - 600);
     assert.equal(entry.readUInt32BE(4), crc32On(0, log.subarray(i * FILE_BYTES, i * FILE_BYTES + used)));
@@ -201,7 +201,7 @@ test('a log that ends with the filler of a file is whole, and its last file has 
   const fs = origin.newDisk();
   await origin.restore(fs, { logEnd: 2 * FILE_BYTES });
   assert.deepEqual(
-    sumsOn(fs).map((entry) => entry.readUInt32BE(8)),
+    checksumsOn(fs).map((entry) => entry.readUInt32BE(8)),
     [Rest.ZEROS, Rest.OPEN],
   );
   assert.doesNotMatch(origin.logger.texts('warn').join(), /the log ends at/);

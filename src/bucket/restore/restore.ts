@@ -80,7 +80,7 @@ export async function restoreStore(
     throw new GantryError('CONFIG_VALUE', `an earlier restore into ${root} is complete, so the store can be used`);
   }
 
-  const recipe = `${newest.storeId} ${from} ${end} ${manifestKey(tablesOf)} ${sumOf(settings.store)}${plan.isRehearsal ? ' rehearsal' : ''}`;
+  const recipe = `${newest.storeId} ${from} ${end} ${manifestKey(tablesOf)} ${checksumOf(settings.store)}${plan.isRehearsal ? ' rehearsal' : ''}`;
   const isFetched = work.state?.step === 'building' && work.state.recipe === recipe;
   const resumedBytes = (isFetched ? end : work.keptFor(plan)) - from;
   if (!isFetched) {
@@ -146,7 +146,7 @@ async function firstEntryFile({ end, from, log, newest }: RestorePlan): Promise<
   return entries * fileSize;
 }
 
-function sumOf(settings: StoreSettings): number {
+function checksumOf(settings: StoreSettings): number {
   return crc32(Buffer.from(JSON.stringify(settings)));
 }
 

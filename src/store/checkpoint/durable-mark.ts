@@ -171,7 +171,7 @@ export class DurableMark {
     if (this.keepsSums) saved.keepsSums = true;
     const text = JSON.stringify(saved).padEnd(SLOT_BYTES - 10);
     const body = Buffer.from(`${text}\n`, 'latin1');
-    return Buffer.concat([Buffer.from(`${sum(body)} `, 'latin1'), body]);
+    return Buffer.concat([Buffer.from(`${checksum(body)} `, 'latin1'), body]);
   }
 
   #position(): number {
@@ -200,14 +200,14 @@ function belongs(saved: readonly number[], found: readonly number[]): boolean {
   return (bits & (bits - 1n)) === 0n;
 }
 
-function sum(bytes: Uint8Array): string {
+function checksum(bytes: Uint8Array): string {
   return crc32(bytes, 0, bytes.length).toString(16).padStart(8, '0');
 }
 
 /** Returns undefined if the slot is torn or empty. */
 function decode(slot: Uint8Array): Saved | undefined {
   if (slot.length < SLOT_BYTES) return undefined;
-  if (Buffer.from(slot.subarray(0, 8)).toString('latin1') !== sum(slot.subarray(9))) return undefined;
+  if (Buffer.from(slot.subarray(0, 8)).toString('latin1') !== checksum(slot.subarray(9))) return undefined;
   return attempt(() => {
     const saved = JSON.parse(Buffer.from(slot.subarray(9)).toString('latin1')) as Saved;
     return saved.version === 1 && saved.checkpoint.length === 6 ? saved : undefined;

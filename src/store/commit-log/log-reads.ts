@@ -129,11 +129,11 @@ export class LogReads {
     } while (read.next < end && !limit.isReached);
   }
 
-  #factsOf(read: RangeRead, needsSums: boolean): ReadFacts {
+  #factsOf(read: RangeRead, needsChecksums: boolean): ReadFacts {
     const { meanBytes, meanGapBytes } = spacingOf(read);
     const position = read.ranges.positions[read.next]!;
     const isHot = position >= this.hotFrom;
-    return { meanBytes, meanGapBytes, isHot, needsSums, isCrowded: this.#blocks.isCrowded(position) };
+    return { meanBytes, meanGapBytes, isHot, needsChecksums, isCrowded: this.#blocks.isCrowded(position) };
   }
 
   /** Does the part of `read` that needs no wait. Returns whether that was all. */

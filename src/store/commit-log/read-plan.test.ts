@@ -2,7 +2,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planRead, type ReadFacts, type ReadPlan } from './read-plan.ts';
 
-const SCATTERED: ReadFacts = { meanBytes: 300, meanGapBytes: 66_000, isHot: false, needsSums: false, isCrowded: false };
+const SCATTERED: ReadFacts = {
+  meanBytes: 300,
+  meanGapBytes: 66_000,
+  isHot: false,
+  needsChecksums: false,
+  isCrowded: false,
+};
 
 const EXAMPLES: Record<string, Partial<ReadFacts> & ReadPlan> = {
   'one of eight queues of short messages': { meanGapBytes: 2100, verifies: 'all', loads: 'stretches' },
@@ -18,11 +24,11 @@ const EXAMPLES: Record<string, Partial<ReadFacts> & ReadPlan> = {
     loads: 'records',
   },
   'one of four queues of 16 KiB': { meanBytes: 16_000, meanGapBytes: 48_000, verifies: 'old', loads: 'stretches' },
-  'candidates in every block': { needsSums: true, meanGapBytes: 36_000, verifies: 'old', loads: 'stretches' },
+  'candidates in every block': { needsChecksums: true, meanGapBytes: 36_000, verifies: 'old', loads: 'stretches' },
   'one of many quiet queues that are read together': { isCrowded: true, verifies: 'old', loads: 'stretches' },
-  'old candidates of a filter': { needsSums: true, verifies: 'old', loads: 'blocks' },
-  'hot candidates of a filter': { needsSums: true, isHot: true, verifies: 'none', loads: 'blocks' },
-  'the candidates of many filters': { needsSums: true, isCrowded: true, verifies: 'old', loads: 'stretches' },
+  'old candidates of a filter': { needsChecksums: true, verifies: 'old', loads: 'blocks' },
+  'hot candidates of a filter': { needsChecksums: true, isHot: true, verifies: 'none', loads: 'blocks' },
+  'the candidates of many filters': { needsChecksums: true, isCrowded: true, verifies: 'old', loads: 'stretches' },
 };
 
 for (const [name, { verifies, loads, ...facts }] of Object.entries(EXAMPLES)) {

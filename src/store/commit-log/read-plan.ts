@@ -18,7 +18,7 @@ export interface ReadFacts {
   /** Whether this process has written the records recently, so that they are expected in the page cache. */
   readonly isHot: boolean;
   /** Whether the reader acts on bytes that no CRC covers, as a filter does on properties. */
-  readonly needsSums: boolean;
+  readonly needsChecksums: boolean;
   /** Whether many reads have missed the page cache near these records. */
   readonly isCrowded: boolean;
 }
@@ -30,13 +30,13 @@ export interface ReadPlan {
   readonly loads: 'records' | 'blocks' | 'stretches';
 }
 
-export function planRead({ meanBytes, meanGapBytes, isHot, needsSums, isCrowded }: ReadFacts): ReadPlan {
+export function planRead({ meanBytes, meanGapBytes, isHot, needsChecksums, isCrowded }: ReadFacts): ReadPlan {
   // For the sums, such records would have every block loaded anyway.
-  const isNear = meanGapBytes < BLOCK_BYTES && (needsSums || meanGapBytes < DENSE_GAP_RECORDS * meanBytes);
+  const isNear = meanGapBytes < BLOCK_BYTES && (needsChecksums || meanGapBytes < DENSE_GAP_RECORDS * meanBytes);
   const isDense = meanGapBytes < DENSE_GAP_BYTES || meanBytes > DENSE_GAP_BYTES;
   if (isDense) return { verifies: meanBytes < LONG_RECORD_BYTES ? 'all' : 'old', loads: 'stretches' };
   // A look into the page cache would make the system fetch the missing records singly.
   if (isCrowded) return { verifies: 'old', loads: 'stretches' };
-  if (needsSums) return { verifies: isHot ? 'none' : 'old', loads: isNear ? 'stretches' : 'blocks' };
+  if (needsChecksums) return { verifies: isHot ? 'none' : 'old', loads: isNear ? 'stretches' : 'blocks' };
   return isNear ? { verifies: 'old', loads: 'stretches' } : { verifies: 'none', loads: 'records' };
 }

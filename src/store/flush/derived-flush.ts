@@ -27,7 +27,7 @@ import type { LogParts } from '../dispatch/log-parts.ts';
 import type { IndexService } from '../index-file/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { dropQueueBounds, saveQueueBounds, saveQueueBoundsLater } from '../notes/queue-bounds.ts';
-import { queueSums } from '../notes/queue-sums.ts';
+import { queueChecksums } from '../notes/queue-checksums.ts';
 
 /**
  * A flush starts when the log is this many files ahead of the checkpoint. Beyond MAX_AHEAD_FILES, writes to the log
@@ -371,8 +371,8 @@ export class DerivedFlush {
   /** With `closed`, checksums of the queues are saved too. The next start compares the queue files with them. */
   #saveBounds(closed = false): void {
     const { fs, root, kinds, config } = this.#deps;
-    const sums = closed ? queueSums(kinds, config.gantryQueuesLookedAt) : undefined;
-    saveQueueBounds(fs, root, sums === undefined ? this.#bounds() : { ...this.#bounds(), sums });
+    const checksums = closed ? queueChecksums(kinds, config.gantryQueuesLookedAt) : undefined;
+    saveQueueBounds(fs, root, checksums === undefined ? this.#bounds() : { ...this.#bounds(), checksums });
     saveSucceeded(this.#deps.findings, BOUNDS);
   }
 

@@ -8,6 +8,7 @@
 import { type FailStop, GantryError, NO_FAIL_STOP, silentLogger } from '../../common/index.ts';
 import { type DiskDependencies, type Done, type FileHandle, withFile } from '../../io/index.ts';
 import type { RangeReader } from '../segment/index.ts';
+import { indexChecksum } from './index-checksum.ts';
 import { IndexFile } from './index-file.ts';
 import type { IndexHeader, IndexLayout } from './index-format.ts';
 import {
@@ -23,7 +24,6 @@ import {
   UnitBlocks,
   type UnitScan,
 } from './index-scan.ts';
-import { indexSum } from './index-sum.ts';
 import type { ScannedAhead } from './scan-ahead.ts';
 
 export interface IndexOptions extends DiskDependencies {
@@ -63,7 +63,7 @@ export interface IndexProgress {
   /** The name and unit count of the newest file that had any; an empty name and 0 if none had. */
   file: string;
   units: number;
-  /** This is that file's checksum (indexSum), after a clean stop. */
+  /** This is that file's checksum (indexChecksum), after a clean stop. */
   crc?: number;
 }
 
@@ -193,7 +193,7 @@ function dropRotten(options: IndexOptions, files: IndexFile[]): void {
   if (file === undefined || progress?.crc === undefined) return;
   // Another broker has added keys since. That changed slots and header, so the checksum no longer applies.
   if (file.header.unitCount > progress.units) return;
-  if (indexSum(fs, file.path, layout, progress.units) === progress.crc) return;
+  if (indexChecksum(fs, file.path, layout, progress.units) === progress.crc) return;
   logger.warn(
     `index file ${file.path} is not what it was when the store was closed: its keys are put in again from the log`,
   );

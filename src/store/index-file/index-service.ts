@@ -16,12 +16,12 @@
 import { attempt, errorText, GantryError, promised, unlessFailing } from '../../common/index.ts';
 import { type Done, withFile } from '../../io/index.ts';
 import { RangeReader, ReadLane } from '../segment/index.ts';
+import { indexChecksum } from './index-checksum.ts';
 import { type ChainQuery, IndexFile } from './index-file.ts';
 import { IndexHeader, indexFileName } from './index-format.ts';
 import { type IndexType, queryHash } from './index-key.ts';
 import { type IndexOptions, type IndexProgress, type LoadedIndex, loadIndex } from './index-load.ts';
 import { cutFile, loadSlots, popUnits, removeNewestFirst } from './index-scan.ts';
-import { indexSum } from './index-sum.ts';
 import { IndexWriter } from './index-writer.ts';
 import { KeySearch, type KeySearchDependencies, unitsOf } from './key-search.ts';
 import { type ExpectedKey, keysNotIn, LostKeys } from './lost-keys.ts';
@@ -108,7 +108,7 @@ export class IndexService {
   #summed(progress: IndexProgress): IndexProgress {
     const file = this.#files.find(({ name }) => name === progress.file);
     if (file === undefined || file.damaged) return progress;
-    const crc = attempt(() => indexSum(this.#options.fs, file.path, this.#options.layout, progress.units));
+    const crc = attempt(() => indexChecksum(this.#options.fs, file.path, this.#options.layout, progress.units));
     return crc === undefined ? progress : { ...progress, crc };
   }
 

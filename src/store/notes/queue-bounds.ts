@@ -37,7 +37,7 @@ import type { AnyQueue } from '../consume-queue/index.ts';
 import type { IndexProgress } from '../index-file/index.ts';
 import type { SavedTimeOrder } from '../time-order/index.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
-import type { SavedSum } from './queue-sums.ts';
+import type { SavedChecksum } from './queue-checksums.ts';
 
 interface Saved {
   version: 2;
@@ -55,7 +55,7 @@ interface Saved {
   /** Where the log began. */
   logMinimum?: number;
   /** The checksums of the newest units of each queue. Only a graceful shutdown saves them. */
-  sums?: Record<string, Record<string, SavedSum>>;
+  sums?: Record<string, Record<string, SavedChecksum>>;
   /** For each topic that was deleted and created again, the physical offset of the deletion (DeletedTopics). */
   lives?: Record<string, number>;
 }
@@ -77,7 +77,7 @@ export interface QueueBound {
    * The checksum of the units [from, end) at the last graceful shutdown; undefined if there was none, or if there were
    * too many queues.
    */
-  sum?: { from: number; crc: number; end: number };
+  checksum?: { from: number; crc: number; end: number };
 }
 
 /** The keys are the topic and the queueId. */
@@ -128,18 +128,28 @@ export interface BoundsSource {
   recoveryFrom?: number;
   cut?: true;
   /** Only a graceful shutdown gives checksums. */
-  sums?: Record<string, Record<string, SavedSum>>;
+  checksums?: Record<string, Record<string, SavedChecksum>>;
 }
 
 function* pieces(source: BoundsSource): Generator<string> {
-  const { logicsPhysicalOffset, queues, index, deleted, logMinimum, sums, times, recoveryFrom, cut } = source;
+  const { logicsPhysicalOffset, queues, index, deleted, logMinimum, checksums, times, recoveryFrom, cut } = source;
   const deletions = new Map<string, number>();
   const noteDeletion = (topic: string): void => {
     if (deleted.endOf(topic) > 0) deletions.set(topic, deleted.endOf(topic));
   };
   const earlier = source.earlier === undefined ? undefined : savedForm(source.earlier);
   for (const topic of source.earlier?.keys() ?? []) noteDeletion(topic);
-  const head = { version: 2, logicsPhysicalOffset, logMinimum, sums, index, times, recoveryFrom, cut, earlier };
+  const head = {
+    version: 2,
+    logicsPhysicalOffset,
+    logMinimum,
+    sums: checksums,
+    index,
+    times,
+    recoveryFrom,
+    cut,
+    earlier,
+  };
   yield `${JSON.stringify(head).slice(0, -1)},"queues":{`;
   // All queues of a topic follow one another.
   let topic: string | undefined;
@@ -318,14 +328,14 @@ export function noBounds(): Omit<QueueBounds, 'lost' | 'logMinimum'> {
 function readBounds(table: SavedBounds, saved: Saved, deleted: DeletedTopics): BoundsByQueue {
   const bounds: BoundsByQueue = new Map();
   const deletions = new Map(Object.entries(saved.lives ?? {}));
-  const sums = new Map(Object.entries(saved.sums ?? {}));
+  const checksums = new Map(Object.entries(saved.sums ?? {}));
   for (const [topic, queues] of Object.entries(table)) {
     if (deleted.endOf(topic) > (deletions.get(topic) ?? 0)) continue;
     const ofTopic = new Map<number, QueueBound>();
     for (const [queueId, [bound, physicalEnd, minOffset, minPhysicalOffset]] of Object.entries(queues)) {
-      const sum = sums.get(topic)?.[queueId];
+      const checksum = checksums.get(topic)?.[queueId];
       const one: QueueBound = { bound, physicalEnd, minOffset, minPhysicalOffset };
-      if (sum !== undefined) one.sum = { from: sum[0], crc: sum[1], end: sum[2] ?? bound };
+      if (checksum !== undefined) one.checksum = { from: checksum[0], crc: checksum[1], end: checksum[2] ?? bound };
       ofTopic.set(Number(queueId), one);
     }
     bounds.set(topic, ofTopic);

@@ -52,7 +52,7 @@ class World {
   /** Of 100 reads, so many miss the page cache, and so many of those in a thread fail or end early. */
   missPercent = 100;
   faultPercent = 0;
-  hasSums = true;
+  hasChecksums = true;
   /** Whether the system refuses RWF_NOWAIT, so that the store can only guess what the page cache has. */
   refusesFlag = false;
   /** A read in a thread takes this long, and so does a blocking read of the log on the loop. */
@@ -131,7 +131,7 @@ class World {
       gantryColdReadBytesInFlight: IN_FLIGHT_BYTES,
       gantryColdReadBytesPerSecond: 0,
       gantryCheckBytesPerSecond: 0,
-      gantrySelfRepair: this.hasSums,
+      gantrySelfRepair: this.hasChecksums,
       fileReservedTime: 0,
       deleteFileBatchMax: 1,
     };
@@ -309,8 +309,8 @@ for (let seed = 1; seed <= 18; seed++) {
   });
 }
 
-async function coldWorld(hasSums = true): Promise<World> {
-  const world = await Object.assign(new World(1), { hasSums }).restart();
+async function coldWorld(hasChecksums = true): Promise<World> {
+  const world = await Object.assign(new World(1), { hasChecksums }).restart();
   await world.fill(900);
   await world.restart();
   Object.assign(world, { readBytes: 0, peakBytes: 0, trips: 0 });

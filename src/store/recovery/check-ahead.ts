@@ -4,7 +4,7 @@
 
 import type { DiskDependencies } from '../../io/index.ts';
 import { StoreCheckpoint } from '../checkpoint/index.ts';
-import { writeFirstSums } from '../repair/index.ts';
+import { writeFirstChecksums } from '../repair/index.ts';
 import { scanProgress } from '../scan/scan-log.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { CheckedRanges } from './checked-ranges.ts';
@@ -17,7 +17,7 @@ import { verifyOf } from './damage.ts';
 export async function checkAhead(
   { fs, clock, logger }: DiskDependencies,
   config: MessageStoreConfig,
-  log: Parameters<typeof writeFirstSums>[2],
+  log: Parameters<typeof writeFirstChecksums>[2],
 ): Promise<number> {
   const root = config.storePathRootDir;
   const verify = verifyOf(config);
@@ -26,7 +26,7 @@ export async function checkAhead(
     await showProgress(offset - log.start);
     return await log.read(offset, into);
   };
-  const { lastRecord, end } = await writeFirstSums(fs, root, { ...log, read }, verify);
+  const { lastRecord, end } = await writeFirstChecksums(fs, root, { ...log, read }, verify);
   new CheckedRanges(fs, root, StoreCheckpoint.load(fs, `${root}/checkpoint`), verify).save(log.start, lastRecord);
   return end;
 }

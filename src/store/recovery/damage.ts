@@ -391,7 +391,7 @@ export class DamageCheck {
     this.replacedFrom = Math.min(this.replacedFrom, first.start);
     const { repairer } = this.#input;
     for (const { start, end } of runs) {
-      repairer?.sums.drop(start, end);
+      repairer?.checksums.drop(start, end);
       repairer?.book.close((place) => place.start < end && start < place.end);
     }
     skipRuns(this.#input, runs, placeholders, propertyCrc, survey);

@@ -13,7 +13,7 @@ import {
   type QueueStore,
 } from '../consume-queue/index.ts';
 import type { QueueBounds } from '../notes/queue-bounds.ts';
-import { lastFileOf, unitsSum } from '../notes/queue-sums.ts';
+import { lastFileOf, unitsChecksum } from '../notes/queue-checksums.ts';
 import type { RangeReader } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { changedUnitsText } from './recover-queues.ts';
@@ -84,12 +84,13 @@ export function recoverQueueKinds(
   const lost: LostUnits[] = [];
   for (const queue of kinds.batch.all()) {
     kinds.batch.recoverEnd(queue, clean);
-    const { sum } = bounds.queues.get(queue.topic)?.get(queue.queueId) ?? {};
+    const { checksum } = bounds.queues.get(queue.topic)?.get(queue.queueId) ?? {};
     // If the queue is shorter than the checksum's range, the check of its bound notices that.
-    const isThere = sum !== undefined && sum.end <= queue.endUnit && sum.from >= lastFileOf(queue);
-    if (!clean || !isThere || unitsSum(kinds.batch, queue, sum.from, sum.end).crc === sum.crc) continue;
-    logger.warn(changedUnitsText(queue, sum.from));
-    kinds.batch.endAt(queue, sum.from);
+    const isThere = checksum !== undefined && checksum.end <= queue.endUnit && checksum.from >= lastFileOf(queue);
+    if (!clean || !isThere || unitsChecksum(kinds.batch, queue, checksum.from, checksum.end).crc === checksum.crc)
+      continue;
+    logger.warn(changedUnitsText(queue, checksum.from));
+    kinds.batch.endAt(queue, checksum.from);
     lost.push({ queue, position: queue.maxPhysicalEnd });
   }
   const { ext, queues } = kinds;

@@ -16,7 +16,7 @@ import {
   unitSize,
 } from '../consume-queue/index.ts';
 import { eachBound, type QueueBound, type QueueBounds } from '../notes/queue-bounds.ts';
-import { unitsLookedAt, unitsSum } from '../notes/queue-sums.ts';
+import { unitsChecksum, unitsLookedAt } from '../notes/queue-checksums.ts';
 import { lastPhysicalEnd, readUnit } from '../truncation/truncate-queues.ts';
 
 const STEP_UNITS = 3200;
@@ -108,14 +108,14 @@ export class QueueEnds {
     queue.minOffset = first;
     // The checksum is removed before units below the saved bounds are truncated. So if there is a checksum, the units
     // must still match it.
-    const sum = saved?.sum;
-    const fits = sum !== undefined && sum.from >= doubtful && bound > sum.from && bound <= limit;
-    if (fits && this.#hasChanged(queue, sum, bound)) {
-      this.#logger.warn(changedUnitsText(queue, sum.from));
+    const checksum = saved?.checksum;
+    const fits = checksum !== undefined && checksum.from >= doubtful && bound > checksum.from && bound <= limit;
+    if (fits && this.#hasChanged(queue, checksum, bound)) {
+      this.#logger.warn(changedUnitsText(queue, checksum.from));
       // The units before the damaged part are checked as usual.
-      queue.resetTo(sum.from, -1);
+      queue.resetTo(checksum.from, -1);
       this.#scan(queue, first, doubtful, 0);
-      if (sum.from === first) queue.minPhysicalOffset = -1;
+      if (checksum.from === first) queue.minPhysicalOffset = -1;
       this.#dirty.push(queue);
       return;
     }
@@ -145,8 +145,8 @@ export class QueueEnds {
   }
 
   /** Whether the newest units below `bound` have changed since the last stop. */
-  #hasChanged(queue: ConsumeQueue, saved: NonNullable<QueueBound['sum']>, bound: number): boolean {
-    const { crc, isWhole } = unitsSum(this.#store, queue, saved.from, bound);
+  #hasChanged(queue: ConsumeQueue, saved: NonNullable<QueueBound['checksum']>, bound: number): boolean {
+    const { crc, isWhole } = unitsChecksum(this.#store, queue, saved.from, bound);
     // If the file is shorter than expected, the scan will notice that.
     return isWhole && crc !== saved.crc;
   }

@@ -50,7 +50,7 @@ import { queueName } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import { protectNewStore } from '../folders/index.ts';
 import type { IndexService } from '../index-file/index.ts';
-import { removeSums } from '../repair/index.ts';
+import { removeChecksums } from '../repair/index.ts';
 import { segmentAt } from '../segment/index.ts';
 import { isConfirmedByOthers } from '../store-config.ts';
 import { assertFitsLog } from '../truncation/invariants.ts';
@@ -103,7 +103,7 @@ export async function startStore(
   watch.end('index');
 
   markRunning(found, options.processId);
-  cutSums(found, Number.POSITIVE_INFINITY);
+  cutChecksums(found, Number.POSITIVE_INFINITY);
   await loader.beginChanges(plain);
   const cutQueues = repairQueues(found, plan, options.topicNames());
   const dispatcher = options.newDispatcher(index);
@@ -117,7 +117,7 @@ export async function startStore(
     await syncs.stop();
     throw error;
   }
-  cutSums(found, report.end);
+  cutChecksums(found, report.end);
   report.tookMs = watch.total;
   if (plan.scan !== undefined) logger.info(describeRecovery(report));
   await loader.finish(plain);
@@ -212,11 +212,11 @@ async function checkBeforeScan({ logger, files, index, damage }: RepairedStore, 
  * The outdated ones must be removed before this start writes a checkpoint, after which the store counts as Gantry's
  * again.
  */
-function cutSums({ fs, root, checkpoint, repairer }: FoundStore, end: number): void {
+function cutChecksums({ fs, root, checkpoint, repairer }: FoundStore, end: number): void {
   if (checkpoint.mark !== undefined && repairer === undefined) checkpoint.mark.keepsSums = false;
-  if (repairer === undefined) return removeSums(fs, root);
+  if (repairer === undefined) return removeChecksums(fs, root);
   const offset = Math.min(end, repairer.trustedEnd);
-  if (offset < Number.POSITIVE_INFINITY) repairer.sums.cut(offset);
+  if (offset < Number.POSITIVE_INFINITY) repairer.checksums.cut(offset);
   repairer.book.close(({ start }) => start >= end);
   repairer.trustedEnd = Number.POSITIVE_INFINITY;
   if (checkpoint.mark !== undefined) checkpoint.mark.keepsSums = true;

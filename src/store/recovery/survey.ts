@@ -5,7 +5,7 @@ import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogFolders } from '../folders/index.ts';
 import { DeletedTopics } from '../notes/deleted-topics.ts';
 import { eachBound, loadQueueBounds, type QueueBound, type QueueBounds } from '../notes/queue-bounds.ts';
-import { type FindSources, Repairer, SumTable, sumsFolder, trustedEnd } from '../repair/index.ts';
+import { ChecksumTable, checksumsFolder, type FindSources, Repairer, trustedEnd } from '../repair/index.ts';
 import type { ShareParser } from '../scan/share-parser.ts';
 import type { RangeReader, SegmentFile } from '../segment/index.ts';
 import { isConfirmedByOthers, type MessageStoreConfig } from '../store-config.ts';
@@ -94,10 +94,11 @@ export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: 
  */
 function repairerOf(deps: StartDependencies, files: SegmentFile[], wereKept: boolean): Repairer | undefined {
   const { fs, root, config, repair } = deps;
-  if (!config.gantrySelfRepair || (repair === undefined && fs.stat(sumsFolder(root)) === undefined)) return undefined;
-  const sums = new SumTable(fs, root, config.mappedFileSizeCommitLog);
-  const repairer = new Repairer({ ...deps, files, sums, sources: repair?.sources });
-  if (!wereKept) repairer.trustedEnd = trustedEnd(sums, files);
+  if (!config.gantrySelfRepair || (repair === undefined && fs.stat(checksumsFolder(root)) === undefined))
+    return undefined;
+  const checksums = new ChecksumTable(fs, root, config.mappedFileSizeCommitLog);
+  const repairer = new Repairer({ ...deps, files, checksums, sources: repair?.sources });
+  if (!wereKept) repairer.trustedEnd = trustedEnd(checksums, files);
   return repairer;
 }
 

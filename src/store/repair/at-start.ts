@@ -5,9 +5,9 @@ import type { FileSystem } from '../../io/index.ts';
 import { ENTRY_HEAD_BYTES, Verify } from '../../message/index.ts';
 import { bytesAt, type DamagedRun, frameAt } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
+import { BLOCK_BYTES, type ChecksumTable, checksumsFolder, fitsChecksum } from './checksum-table.ts';
 import { hasWholeHead } from './frames.ts';
 import type { Repairer } from './repairer.ts';
-import { BLOCK_BYTES, fitsSum, type SumTable, sumsFolder } from './sum-table.ts';
 
 const STEP_BYTES = 64 * BLOCK_BYTES;
 /** `trustedEnd` tries this many of the newest blocks one by one. Further back, it doubles its step each time. */
@@ -18,9 +18,9 @@ const NEAR_BLOCKS = 64;
  * log.
  * @throws GantryError IO.
  */
-export function removeSums(fs: FileSystem, root: string): void {
-  if (fs.stat(sumsFolder(root)) === undefined) return;
-  fs.removeTree(sumsFolder(root));
+export function removeChecksums(fs: FileSystem, root: string): void {
+  if (fs.stat(checksumsFolder(root)) === undefined) return;
+  fs.removeTree(checksumsFolder(root));
   fs.syncDirectory(`${root}/gantry`);
 }
 
@@ -35,16 +35,16 @@ export function removeSums(fs: FileSystem, root: string): void {
  *
  * @throws GantryError IO.
  */
-export function trustedEnd(sums: SumTable, files: readonly SegmentFile[]): number {
+export function trustedEnd(checksums: ChecksumTable, files: readonly SegmentFile[]): number {
   const minimum = files[0]?.base ?? 0;
-  let end = Math.min(sums.savedEnd(), files.at(-1)?.end ?? 0);
+  let end = Math.min(checksums.savedEnd(), files.at(-1)?.end ?? 0);
   for (let tried = 0; end > minimum; tried++) {
-    const block = sums.blockOf(end - 1);
-    const sum = sums.get(block);
-    if (sum !== undefined && sum.used > 0) {
+    const block = checksums.blockOf(end - 1);
+    const checksum = checksums.get(block);
+    if (checksum !== undefined && checksum.used > 0) {
       const file = segmentAt(files, block)!;
-      const bytes = bytesAt(file, block, sum.used);
-      if (bytes !== undefined && fitsSum(sum, bytes) && hasWholeHead(bytes, block)) return file.base;
+      const bytes = bytesAt(file, block, checksum.used);
+      if (bytes !== undefined && fitsChecksum(checksum, bytes) && hasWholeHead(bytes, block)) return file.base;
     }
     end = block - (tried < NEAR_BLOCKS ? 0 : 2 ** (tried - NEAR_BLOCKS) * BLOCK_BYTES);
   }
@@ -63,14 +63,14 @@ export async function repairBlocks(
   to: number,
   durableTo: number,
 ): Promise<void> {
-  const { sums } = repairer;
-  const limit = Math.min(to, durableTo, sums.savedEnd(), repairer.trustedEnd);
-  for (let start = sums.blockOf(from); start < limit; ) {
+  const { checksums } = repairer;
+  const limit = Math.min(to, durableTo, checksums.savedEnd(), repairer.trustedEnd);
+  for (let start = checksums.blockOf(from); start < limit; ) {
     const file = segmentAt(files, start);
     if (file === undefined) return;
-    const end = Math.min(file.end, start + STEP_BYTES, sums.blockEnd(limit - 1));
+    const end = Math.min(file.end, start + STEP_BYTES, checksums.blockEnd(limit - 1));
     for (const place of repairer.badBlocks(start, await repairer.read(file, start, end))) {
-      if (place.start + (sums.get(place.start)?.used ?? 0) <= durableTo) await repairer.repair(place);
+      if (place.start + (checksums.get(place.start)?.used ?? 0) <= durableTo) await repairer.repair(place);
     }
     start = end;
   }

@@ -86,7 +86,7 @@ export class DamageDiscard {
     for (const place of places) await this.#plan(place, replacements);
     const lost = [...replacements.values()].flatMap(({ lost }) => lost ?? []);
     // Several checks may report one damage as different places, so the number stands for the blocks and the loss.
-    const blocks = new Set(places.map(({ start }) => repairer.sums.blockOf(start)));
+    const blocks = new Set(places.map(({ start }) => repairer.checksums.blockOf(start)));
     const number = 1 + (crc32(Buffer.from([...blocks, ...lost].join())) % 999_999_999);
     this.#offered.number = number;
     if (number !== config.gantryDiscardDamage) {

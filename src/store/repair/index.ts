@@ -1,7 +1,7 @@
-export { removeSums, repairBlocks, repairRuns, trustedEnd } from './at-start.ts';
+export { removeChecksums, repairBlocks, repairRuns, trustedEnd } from './at-start.ts';
+export { ChecksumTable, checksumsFolder } from './checksum-table.ts';
 export { keyOf, type RepairFigures } from './damage-book.ts';
-export { writeFirstSums } from './first-sums.ts';
+export { writeFirstChecksums } from './first-checksums.ts';
 export type { FindSources, LogSource } from './log-source.ts';
 export { Repairer } from './repairer.ts';
 export { SelfRepair } from './self-repair.ts';
-export { SumTable, sumsFolder } from './sum-table.ts';

@@ -9,12 +9,12 @@ import { topicSeeds } from '../index-file/index.ts';
 import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../scan/log-reader.ts';
 import { frameAt } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
+import { BLOCK_BYTES, isZeros, Rest } from './checksum-table.ts';
 import type { Place } from './damage-book.ts';
 import { fillerIn } from './frames.ts';
 import type { IndexCheck } from './index-check.ts';
 import type { QueueCheck } from './queue-check.ts';
 import type { Repairer } from './repairer.ts';
-import { BLOCK_BYTES, isZeros, Rest } from './sum-table.ts';
 
 export const STEP_BYTES: number = 16 * BLOCK_BYTES;
 /** A record that claims a larger size counts as damaged. The damage then reaches to the next intact record. */
@@ -51,14 +51,14 @@ export class LogCheck {
    */
   async step(from: number, limit: number, wanted: number = STEP_BYTES, onTime?: TimeListener): Promise<number> {
     const { log, repairer, queues, index } = this.#deps;
-    const { sums } = repairer;
+    const { checksums } = repairer;
     const { cuts } = log;
     const file = segmentAt(log.files, from)!;
     const holds = (): boolean => log.cuts === cuts && !log.isClosed && log.minimum <= from;
-    const start = sums.blockOf(from);
-    const end = Math.min(limit, sums.blockEnd(Math.min(file.end, from + wanted) - 1));
+    const start = checksums.blockOf(from);
+    const end = Math.min(limit, checksums.blockEnd(Math.min(file.end, from + wanted) - 1));
     // The last block is read whole, since its sum may reach beyond the limit.
-    const readEnd = Math.min(log.committed, sums.blockEnd(end - 1));
+    const readEnd = Math.min(log.committed, checksums.blockEnd(end - 1));
     let bytes = await repairer.read(file, start, readEnd);
     if (!holds()) return from;
     this.checkedBytes += end - from;
@@ -74,7 +74,7 @@ export class LogCheck {
     const { wantedBytes, reason } = this.#reader;
     const soundEnd = found === Found.FILE_END ? this.#fillerAt + BLANK_BYTES : reached;
     // This cannot hide damage: the sum of a damaged block is only continued, never made anew, so it still fails.
-    sums.extend(from, bytes.subarray(from - start, soundEnd - start));
+    checksums.extend(from, bytes.subarray(from - start, soundEnd - start));
     if (found === Found.FILE_END) await this.#checkFileEnd(file, soundEnd, holds);
     await queues.compare(holds);
     await index?.compare(holds);
@@ -149,9 +149,9 @@ export class LogCheck {
   /** Checks the unused end of a file, or notes what it holds. The filler's head ends at `from`. */
   async #checkFileEnd(file: SegmentFile, from: number, holds: () => boolean): Promise<void> {
     const { repairer } = this.#deps;
-    const { sums } = repairer;
+    const { checksums } = repairer;
     let isEmpty = true;
-    for (let start = sums.blockOf(from - 1); start < file.end && holds(); start += STEP_BYTES) {
+    for (let start = checksums.blockOf(from - 1); start < file.end && holds(); start += STEP_BYTES) {
       const bytes = await repairer.read(file, start, Math.min(file.end, start + STEP_BYTES));
       if (!holds()) return;
       for (const place of repairer.badBlocks(start, bytes)) await repairer.repair(place);
@@ -159,6 +159,6 @@ export class LogCheck {
         isEmpty &&= isZeros(bytes.subarray(at, at + BLOCK_BYTES));
       }
     }
-    if (holds()) sums.endFile(from, isEmpty ? Rest.ZEROS : Rest.ANY);
+    if (holds()) checksums.endFile(from, isEmpty ? Rest.ZEROS : Rest.ANY);
   }
 }

@@ -12,9 +12,9 @@ import type { LogParts } from '../dispatch/log-parts.ts';
 import { segmentAt } from '../segment/index.ts';
 import { defaultStoreConfig } from '../store-config.ts';
 import type { TimeSurvey } from '../time-order/index.ts';
+import { checksumsFolder } from './checksum-table.ts';
 import type { Place } from './damage-book.ts';
 import { type LogCheck, STEP_BYTES } from './log-check.ts';
-import { sumsFolder } from './sum-table.ts';
 
 /**
  * While the log grows, each step is followed by a pause this many times as long, which limits the pass to 1 % of the
@@ -66,7 +66,7 @@ export class Pass {
 
   constructor(deps: PassDependencies) {
     this.#deps = deps;
-    this.#path = `${sumsFolder(deps.config.storePathRootDir)}/position`;
+    this.#path = `${checksumsFolder(deps.config.storePathRootDir)}/position`;
     const saved = Buffer.from(readWhole(deps.fs, this.#path) ?? []).toString();
     const [position = 0, beganMs = 0] = saved.split(' ').map(Number);
     this.#position = Number.isSafeInteger(position) && position <= deps.log.committed ? position : 0;

@@ -17,10 +17,10 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ReadGuard } from '../commit-log/log-reads.ts';
 import { Found, LogReader, recordStarts } from '../scan/log-reader.ts';
 import { type Ready, segmentAt } from '../segment/index.ts';
+import { Rest } from './checksum-table.ts';
 import type { Place } from './damage-book.ts';
 import type { LogCheck } from './log-check.ts';
 import type { Repairer } from './repairer.ts';
-import { Rest } from './sum-table.ts';
 
 /** A checked read gives up if its bytes are still damaged after this many repairs. */
 const MAX_REPAIRS = 10_000;
@@ -105,7 +105,7 @@ export class RepairingGuard implements ReadGuard {
   async #readBlocks(offset: number, target: Uint8Array, isPaced: boolean, cuts: number): Promise<Place[]> {
     const log = this.#log;
     const repairer = this.#repairer;
-    const { sums } = repairer;
+    const { checksums } = repairer;
     const read = async (from: number, bytes: Uint8Array): Promise<void> => {
       const poll = (): void => {
         if (log.cuts === cuts && offset >= log.minimum && !log.isClosed) return;
@@ -118,11 +118,11 @@ export class RepairingGuard implements ReadGuard {
     const end = offset + target.length;
     const bad: Place[] = [];
     for (let at = offset; at < end; ) {
-      const block = sums.blockOf(at);
-      const wholeEnd = sums.blockEnd(end - 1) === end ? end : sums.blockOf(end - 1);
+      const block = checksums.blockOf(at);
+      const wholeEnd = checksums.blockEnd(end - 1) === end ? end : checksums.blockOf(end - 1);
       // Whole blocks are read straight into the target. A block that is wanted only in part needs a buffer.
       const isWhole = at === block && wholeEnd > at;
-      const to = isWhole ? wholeEnd : Math.min(log.committed, sums.blockEnd(at));
+      const to = isWhole ? wholeEnd : Math.min(log.committed, checksums.blockEnd(at));
       const bytes = isWhole ? target.subarray(at - offset, to - offset) : Buffer.allocUnsafe(Math.max(0, to - block));
       await read(block, bytes);
       bad.push(...repairer.badBlocks(block, bytes));
@@ -147,15 +147,16 @@ export class RepairingGuard implements ReadGuard {
 
   /** Returns the first record in `bytes` that is not intact. It checks nothing if sums cover all of the bytes. */
   async #badRecords(start: number, bytes: Uint8Array): Promise<Place[]> {
-    const { sums } = this.#repairer;
+    const { checksums } = this.#repairer;
     const file = segmentAt(this.#log.files, start);
     if (file === undefined) return [];
     const end = start + bytes.length;
     let isCovered = true;
-    for (let block = sums.blockOf(start); isCovered && block < end; block = sums.blockEnd(block)) {
-      const sum = sums.get(block);
+    for (let block = checksums.blockOf(start); isCovered && block < end; block = checksums.blockEnd(block)) {
+      const checksum = checksums.get(block);
       isCovered =
-        sum !== undefined && (sum.rest !== Rest.OPEN || block + sum.used >= Math.min(end, sums.blockEnd(block)));
+        checksum !== undefined &&
+        (checksum.rest !== Rest.OPEN || block + checksum.used >= Math.min(end, checksums.blockEnd(block)));
     }
     const [first] = isCovered ? [] : recordStarts(bytes, start);
     if (first === undefined) return [];
@@ -181,8 +182,12 @@ export class RepairingGuard implements ReadGuard {
     }
     const before = repairer.book.mended.log;
     const frame = file.base >= log.entriesFrom ? Math.max(file.base, offset - ENTRY_HEAD_BYTES) : offset;
-    const start = repairer.sums.blockOf(frame);
-    const bytes = await repairer.read(file, start, Math.min(log.committed, repairer.sums.blockEnd(offset + size - 1)));
+    const start = repairer.checksums.blockOf(frame);
+    const bytes = await repairer.read(
+      file,
+      start,
+      Math.min(log.committed, repairer.checksums.blockEnd(offset + size - 1)),
+    );
     const bad = repairer.badBlocks(start, bytes);
     if (bad.length > 0 && (await this.#repairAll(bad))) return true;
     if (log.isClosed || !log.files.includes(file)) return false;

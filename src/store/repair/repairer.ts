@@ -25,11 +25,19 @@ import { contradicts, isSameRecord, WITNESS_BYTES } from '../log-history/index.t
 import { recordStarts } from '../scan/log-reader.ts';
 import { frameAt, isFiller } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
+import {
+  BLOCK_BYTES,
+  type BlockChecksum,
+  type ChecksumTable,
+  checksumOf,
+  fitsChecksum,
+  isZeros,
+  Rest,
+} from './checksum-table.ts';
 import { DamageBook, keyOf, type Place } from './damage-book.ts';
 import { fillerIn, framesOf, soundRecordsIn } from './frames.ts';
 import { KeptBytes, MAX_KEPT_BYTES } from './kept-bytes.ts';
 import { type FindSources, type LogSource, readFrom } from './log-source.ts';
-import { BLOCK_BYTES, type BlockSum, fitsSum, isZeros, Rest, type SumTable, sumOf } from './sum-table.ts';
 
 /** The sources are looked up again after this time. */
 const SOURCES_MS = 2000;
@@ -47,7 +55,7 @@ export interface RepairerDependencies extends DiskDependencies {
   readonly root: string;
   /** The log's own list, which changes as it grows and shrinks. */
   readonly files: readonly SegmentFile[];
-  readonly sums: SumTable;
+  readonly checksums: ChecksumTable;
   /** Undefined if the log has no other copy. */
   readonly sources: FindSources | undefined;
 }
@@ -69,7 +77,7 @@ export interface MendedLog {
 const OVERTAKEN = new GantryError('REMOVED', 'the log has changed meanwhile');
 
 export class Repairer {
-  readonly sums: SumTable;
+  readonly checksums: ChecksumTable;
   readonly book: DamageBook;
   readonly hasSources: boolean;
   /** During a start, the sums from this offset on may be those of bytes that another broker has cut. */
@@ -89,7 +97,7 @@ export class Repairer {
 
   constructor(deps: RepairerDependencies) {
     this.#deps = deps;
-    this.sums = deps.sums;
+    this.checksums = deps.checksums;
     this.book = new DamageBook(deps.logger, deps.findings, deps.clock);
     this.hasSources = deps.sources !== undefined;
     this.#kept = new KeptBytes(deps.fs, deps.clock, deps.root);
@@ -111,14 +119,14 @@ export class Repairer {
    * `bytes` ends before the range that the block's sum covers.
    */
   badBlocks(start: number, bytes: Uint8Array): Place[] {
-    const { sums } = this;
+    const { checksums } = this;
     const bad: Place[] = [];
-    for (let block = start; block < start + bytes.length; block = sums.blockEnd(block)) {
-      const sum = sums.get(block);
-      const end = sums.blockEnd(block);
+    for (let block = start; block < start + bytes.length; block = checksums.blockEnd(block)) {
+      const checksum = checksums.get(block);
+      const end = checksums.blockEnd(block);
       const own = bytes.subarray(block - start, end - start);
-      if (sum === undefined || sum.used > own.length || isIntact(sum, own)) continue;
-      const reason = `their checksum ${sum.rest === Rest.DOUBTFUL ? 'was wrong before the log was truncated there' : 'is wrong'}`;
+      if (checksum === undefined || checksum.used > own.length || isIntact(checksum, own)) continue;
+      const reason = `their checksum ${checksum.rest === Rest.DOUBTFUL ? 'was wrong before the log was truncated there' : 'is wrong'}`;
       bad.push({ kind: 'block', start: block, end, reason });
     }
     return bad;
@@ -151,11 +159,11 @@ export class Repairer {
         const currentFile = this.#fileGetterAt(start, cuts);
         this.#keep(currentFile(), start, await this.read(currentFile(), start, place.end));
         await this.#write(place, currentFile, [[start, bytes]]);
-        this.sums.drop(start, place.end);
+        this.checksums.drop(start, place.end);
       }
       for (const place of places) {
         this.#log.changed(this.#fileGetterAt(place.start, cuts)(), place);
-        this.sums.drop(place.start, place.end);
+        this.checksums.drop(place.start, place.end);
       }
       this.book.close((open) => places.some((place) => keyOf(open) === keyOf(place)));
     });
@@ -179,8 +187,8 @@ export class Repairer {
         });
       });
     if (await readInto(start, end)) return bytes;
-    for (let at = start; at < end && this.#deps.files.includes(file); at = this.sums.blockEnd(at)) {
-      const to = Math.min(end, this.sums.blockEnd(at));
+    for (let at = start; at < end && this.#deps.files.includes(file); at = this.checksums.blockEnd(at)) {
+      const to = Math.min(end, this.checksums.blockEnd(at));
       if (!(await readInto(at, to))) bytes.fill(0, at - start, to - start);
     }
     return bytes;
@@ -216,36 +224,36 @@ export class Repairer {
   async #repairBlock(place: Place, currentFile: () => SegmentFile): Promise<string | undefined> {
     const { start, end } = place;
     // The sum is taken before the bytes, because the last block may grow during the read.
-    const sum = this.sums.get(start);
+    const checksum = this.checksums.get(start);
     const ours = await this.read(currentFile(), start, end);
-    if (sum === undefined || isIntact(sum, ours)) return undefined;
+    if (checksum === undefined || isIntact(checksum, ours)) return undefined;
     const putBack = async (bytes: Uint8Array, origin: string): Promise<void> => {
-      const whole = new Uint8Array(sum.rest === Rest.ZEROS ? end - start : sum.used);
-      whole.set(bytes.subarray(0, sum.used));
+      const whole = new Uint8Array(checksum.rest === Rest.ZEROS ? end - start : checksum.used);
+      whole.set(bytes.subarray(0, checksum.used));
       const kept = this.#keep(currentFile(), start, ours.subarray(0, whole.length));
       await this.#write(place, currentFile, [[start, whole]]);
       this.#tell(currentFile(), place, origin, kept);
     };
-    if (sum.rest === Rest.DOUBTFUL) {
-      return await this.#settleDoubt(start, ours.subarray(0, sum.used), putBack, currentFile);
+    if (checksum.rest === Rest.DOUBTFUL) {
+      return await this.#settleDoubt(start, ours.subarray(0, checksum.used), putBack, currentFile);
     }
-    if (fitsSum(sum, ours) && !this.#followsFiller(currentFile(), start)) {
-      this.sums.drop(start, end);
+    if (fitsChecksum(checksum, ours) && !this.#followsFiller(currentFile(), start)) {
+      this.checksums.drop(start, end);
       return undefined;
     }
-    if (fitsSum(sum, ours)) {
+    if (fitsChecksum(checksum, ours)) {
       return await putBack(ours, 'zeros, as they lie behind the last record of the file').then(() => undefined);
     }
     return await this.#fromSources(async (source) => {
-      const theirs = await this.#fetch(source, start, sum.used);
-      if (theirs.length < sum.used) return 'lacks them';
-      if (!fitsSum(sum, theirs)) return 'has other bytes there';
+      const theirs = await this.#fetch(source, start, checksum.used);
+      if (theirs.length < checksum.used) return 'lacks them';
+      if (!fitsChecksum(checksum, theirs)) return 'has other bytes there';
       if (!(await this.#isOtherHistory(source, start, ours, theirs, currentFile))) {
         return await putBack(theirs, `those of ${source.name}`).then(() => undefined);
       }
       // Another program has truncated the log here and written other records. So this sum and the later ones of the
       // file describe bytes that were truncated. The next pass makes new ones.
-      this.sums.drop(start, Math.max(end, Math.min(currentFile().end, this.sums.savedEnd())));
+      this.checksums.drop(start, Math.max(end, Math.min(currentFile().end, this.checksums.savedEnd())));
       this.#deps.logger.warn(`the log holds other messages from ${start} to ${end} than when its checksum was made`);
       return undefined;
     });
@@ -275,7 +283,7 @@ export class Repairer {
         await putBack(theirs, `those of ${source.name}`);
       }
       currentFile();
-      this.sums.replace(start, sumOf(theirs, Rest.OPEN));
+      this.checksums.replace(start, checksumOf(theirs, Rest.OPEN));
       return undefined;
     });
   }
@@ -315,9 +323,10 @@ export class Repairer {
    */
   #followsFiller(file: SegmentFile, block: number): boolean {
     for (let at = block; at >= file.base; at -= BLOCK_BYTES) {
-      const sum = this.sums.get(at);
-      if (sum === undefined) return false;
-      if (sum.used > 0) return at + sum.used - BLANK_BYTES >= file.base && isFiller(file, at + sum.used - BLANK_BYTES);
+      const checksum = this.checksums.get(at);
+      if (checksum === undefined) return false;
+      if (checksum.used > 0)
+        return at + checksum.used - BLANK_BYTES >= file.base && isFiller(file, at + checksum.used - BLANK_BYTES);
     }
     return false;
   }
@@ -339,7 +348,7 @@ export class Repairer {
         found.used === end - start && isSameRecord(ours.subarray(last), theirs.subarray(last), start + last);
       const fault = isOwnWitness ? undefined : await this.#lacksProof(source, start, end, theirs);
       if (fault !== undefined) return fault;
-      await this.#dropBlindSums(place, currentFile);
+      await this.#dropBlindChecksums(place, currentFile);
       const kept = this.#keep(currentFile(), start, ours);
       // A record's CRC covers only its body, so a half-written record could pass as intact after a power failure.
       // Therefore the write has three synced steps: invalidate the magic of each record, write all other bytes, and
@@ -387,13 +396,13 @@ export class Repairer {
    * Drops the sums that fit the damaged bytes, since they would fail after the repair. A slave has such sums if a Java
    * master sent it bytes that were already damaged.
    */
-  async #dropBlindSums({ start, end }: Place, currentFile: () => SegmentFile): Promise<void> {
-    const { sums } = this;
-    for (let block = sums.blockOf(start); block < end; block = sums.blockEnd(block)) {
-      const sum = sums.get(block);
-      if (sum === undefined || sum.rest === Rest.DOUBTFUL || block + sum.used <= start) continue;
-      const bytes = await this.read(currentFile(), block, block + sum.used);
-      if (fitsSum(sum, bytes)) sums.drop(block, block + 1);
+  async #dropBlindChecksums({ start, end }: Place, currentFile: () => SegmentFile): Promise<void> {
+    const { checksums } = this;
+    for (let block = checksums.blockOf(start); block < end; block = checksums.blockEnd(block)) {
+      const checksum = checksums.get(block);
+      if (checksum === undefined || checksum.rest === Rest.DOUBTFUL || block + checksum.used <= start) continue;
+      const bytes = await this.read(currentFile(), block, block + checksum.used);
+      if (fitsChecksum(checksum, bytes)) checksums.drop(block, block + 1);
     }
   }
 
@@ -498,7 +507,7 @@ function overlap(a: Place, b: Place): boolean {
 class SourceFailure extends Error {}
 
 /** `bytes` are those of the whole block, or of its beginning. */
-function isIntact(sum: BlockSum, bytes: Uint8Array): boolean {
-  if (sum.rest === Rest.DOUBTFUL) return false;
-  return fitsSum(sum, bytes) && (sum.rest !== Rest.ZEROS || isZeros(bytes.subarray(sum.used)));
+function isIntact(checksum: BlockChecksum, bytes: Uint8Array): boolean {
+  if (checksum.rest === Rest.DOUBTFUL) return false;
+  return fitsChecksum(checksum, bytes) && (checksum.rest !== Rest.ZEROS || isZeros(bytes.subarray(checksum.used)));
 }

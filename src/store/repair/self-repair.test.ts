@@ -14,10 +14,10 @@ import { GetResult } from '../read/get.ts';
 import { loadSegments, segmentName } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { trustedEnd } from './at-start.ts';
+import { ChecksumTable } from './checksum-table.ts';
 import { KeptBytes, MAX_KEPT_FILES } from './kept-bytes.ts';
 import type { LogSource } from './log-source.ts';
 import { alter, flip, flipMany, logBytes } from './rot.test.support.ts';
-import { SumTable } from './sum-table.ts';
 
 /** The last block of a file is shorter than the others. */
 const FILE = 200_000;
@@ -260,7 +260,7 @@ test('a start mends a log whose end is zeros, and one with flipped bits everywhe
   assert.deepEqual([world.log(), world.store.maxOffsetInQueue('T', 0)], [world.copy, 500]);
 });
 
-test('records without sums are mended from a log with the same history, and from no other', async (t) => {
+test('records without checksums are mended from a log with the same history, and from no other', async (t) => {
   const world = new World(t);
   const other = new World(t);
   other.clock.advance(60_000);
@@ -276,7 +276,7 @@ test('records without sums are mended from a log with the same history, and from
   await world.open();
   await world.pass();
   assert.deepEqual(world.log(), copy);
-  // The pass has made the sums, so that properties are covered again.
+  // The pass has made the checksums, so that properties are covered again.
   world.flip(100, COLOUR);
   await world.pass();
   assert.deepEqual([world.log(), world.findings], [copy, ['store-mended']]);
@@ -326,7 +326,7 @@ for (const [where, damaged] of [
   });
 }
 
-test('damage before a cut is found after a power cut at any step, unless that tears the new sum', async (t) => {
+test('damage before a cut is found after a power cut at any step, unless that tears the new checksum', async (t) => {
   const world = new World(t);
   await world.fill(100);
   const disk = world.fs;
@@ -341,8 +341,8 @@ test('damage before a cut is found after a power cut at any step, unless that te
     world.fs.powerOffAfter(0);
     await world.store.close().catch(() => {});
     world.fs.powerCut(new SeededRandom(steps), 512);
-    const sums = new SumTable(world.fs, '/s', FILE);
-    if (!isDone && sums.get(sums.blockOf(cut)) === undefined) {
+    const checksums = new ChecksumTable(world.fs, '/s', FILE);
+    if (!isDone && checksums.get(checksums.blockOf(cut)) === undefined) {
       assert.equal(++torn, 1, 'only the step that writes the entry can lose it');
       continue;
     }
@@ -353,7 +353,7 @@ test('damage before a cut is found after a power cut at any step, unless that te
   }
 });
 
-test('what a cut leaves of a sound block keeps a sum', async (t) => {
+test('what a cut leaves of a sound block keeps a checksum', async (t) => {
   const world = new World(t);
   await world.fill();
   await world.open(NO_PASS);
@@ -367,10 +367,10 @@ test('what a cut leaves of a sound block keeps a sum', async (t) => {
 
 for (const isNoticed of [true, false]) {
   const who = isNoticed ? 'a Java broker' : 'an older Gantry';
-  test(`the sums of bytes that ${who} has cut and replaced do not bring them back`, async (t) => {
+  test(`the checksums of bytes that ${who} has cut and replaced do not bring them back`, async (t) => {
     const world = new World(t);
     await world.fill();
-    const sums = world.fs
+    const checksums = world.fs
       .list('/s/gantry/sums')
       .map((name) => [name, readWhole(world.fs, `/s/gantry/sums/${name}`)!] as const);
     await world.open({ gantrySelfRepair: false });
@@ -380,7 +380,7 @@ for (const isNoticed of [true, false]) {
     await world.put(200, 'n');
     await world.store.close();
     world.fs.makeDirectory('/s/gantry/sums');
-    for (const [name, bytes] of sums) writeWhole(world.fs, `/s/gantry/sums/${name}`, bytes);
+    for (const [name, bytes] of checksums) writeWhole(world.fs, `/s/gantry/sums/${name}`, bytes);
     if (isNoticed) world.seemJavas();
     const replaced = world.log();
     await world.open();
@@ -390,8 +390,8 @@ for (const isNoticed of [true, false]) {
   });
 }
 
-/** Returns a function that puts the present sums back, as a program leaves them that does not know of them. */
-function sumsOf({ fs }: World): () => void {
+/** Returns a function that puts the present checksums back, as a program leaves them that does not know of them. */
+function checksumsOf({ fs }: World): () => void {
   const folder = '/s/gantry/sums';
   const files = fs.list(folder).map((name) => [`${folder}/${name}`, readWhole(fs, `${folder}/${name}`)!] as const);
   return () => {
@@ -400,9 +400,9 @@ function sumsOf({ fs }: World): () => void {
   };
 }
 
-/** Cuts the log at a message and lets `write` go on there, as a program does that leaves the sums as they were. */
+/** Cuts the log at a message and lets `write` go on there, as a program does that leaves the checksums as they were. */
 async function rewrite(world: World, message: number, write: () => unknown): Promise<void> {
-  const putBack = sumsOf(world);
+  const putBack = checksumsOf(world);
   await world.open(NO_PASS);
   assert.ok(await world.store.truncateTo(world.places[message]!));
   world.clock.advance(5000);
@@ -411,7 +411,7 @@ async function rewrite(world: World, message: number, write: () => unknown): Pro
   putBack();
 }
 
-test('old blocks that Java leaves behind its cut do not make the sums before them count', async (t) => {
+test('old blocks that Java leaves behind its cut do not make the checksums before them count', async (t) => {
   const world = new World(t);
   await world.fill();
   await rewrite(world, 400, () => world.put(5, 'n'));
@@ -427,8 +427,8 @@ test('old blocks that Java leaves behind its cut do not make the sums before the
     derived: false,
     logger: world.lines,
   });
-  const end = trustedEnd(new SumTable(world.fs, '/s', FILE), files);
-  assert.ok(end > 0 && end <= world.places[400]!, `the sums count up to ${end}`);
+  const end = trustedEnd(new ChecksumTable(world.fs, '/s', FILE), files);
+  assert.ok(end > 0 && end <= world.places[400]!, `the checksums count up to ${end}`);
 });
 
 for (const [what, bytes] of [
@@ -447,10 +447,10 @@ for (const [what, bytes] of [
   });
 }
 
-test('the sums of a cut that a kill has interrupted do not bring its bytes back', async (t) => {
+test('the checksums of a cut that a kill has interrupted do not bring its bytes back', async (t) => {
   const world = new World(t);
   await world.fill();
-  const putBack = sumsOf(world);
+  const putBack = checksumsOf(world);
   await world.open(NO_PASS);
   await world.store.truncateTo(world.places[450]!);
   await world.store.close();
@@ -461,7 +461,7 @@ test('the sums of a cut that a kill has interrupted do not bring its bytes back'
 });
 
 for (const gantrySelfRepair of [false, true]) {
-  const how = gantrySelfRepair ? 'although the sums seem kept' : 'after a run without sums';
+  const how = gantrySelfRepair ? 'although the checksums seem kept' : 'after a run without checksums';
   test(`records that stand where a filler was are not overwritten with zeros, ${how}`, async (t) => {
     const world = new World(t);
     await world.open(NO_PASS);
@@ -469,7 +469,7 @@ for (const gantrySelfRepair of [false, true]) {
     const filler = world.store.watermarks.wrote;
     world.store.put(putRequest('Long', 'x'.repeat(190_000)), new PutResult());
     await world.store.close();
-    const putBack = sumsOf(world);
+    const putBack = checksumsOf(world);
     await world.open({ ...NO_PASS, gantrySelfRepair });
     assert.ok(await world.store.truncateTo(filler));
     await world.put(200);
@@ -482,11 +482,11 @@ for (const gantrySelfRepair of [false, true]) {
   });
 }
 
-for (const hasSums of [true, false]) {
-  test(`a power cut at any step of a repair ${hasSums ? 'with' : 'without'} sums leaves nothing wrong`, async (t) => {
+for (const hasChecksums of [true, false]) {
+  test(`a power cut at any step of a repair ${hasChecksums ? 'with' : 'without'} checksums leaves nothing wrong`, async (t) => {
     const world = new World(t);
     await world.fill(100);
-    if (!hasSums) world.fs.removeTree('/s/gantry/sums');
+    if (!hasChecksums) world.fs.removeTree('/s/gantry/sums');
     alter(world.fs, `${LOG}/${segmentName(0)}`, world.places[50]! + BODY, 3000, (bytes) => bytes.fill(7));
     const damaged = world.fs;
     for (let steps = 0; steps < 16; steps++) {

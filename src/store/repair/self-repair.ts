@@ -1,6 +1,6 @@
 // Runs self-repair in an open store (docs/reference/self-repair.md).
 //
-//   new bytes, still in memory ──► sums (sum-table.ts) ◄── compared by ──┬── the background pass (pass.ts)
+//   new bytes, still in memory ──► sums (checksum-table.ts) ◄── compared by ──┬── the background pass (pass.ts)
 //                                                                        ├── reads from the disk (read-guard.ts)
 //                                                                        └── a start (at-start.ts)
 //   what differs ──► repairer.ts ◄── a replica or the bucket (log-source.ts)
@@ -28,6 +28,7 @@ import type { MessageReader } from '../read/message-reader.ts';
 import { bytesAt } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import type { TimeSurvey } from '../time-order/index.ts';
+import { BLOCK_BYTES, checksumOf, endsBy, fitsChecksum, Rest } from './checksum-table.ts';
 import type { RepairFigures } from './damage-book.ts';
 import { DamageDiscard } from './discard.ts';
 import { IndexCheck } from './index-check.ts';
@@ -36,7 +37,6 @@ import { Pass } from './pass.ts';
 import { QueueCheck } from './queue-check.ts';
 import { RepairingGuard } from './read-guard.ts';
 import type { Repairer } from './repairer.ts';
-import { BLOCK_BYTES, endsBy, fitsSum, Rest, sumOf } from './sum-table.ts';
 
 /** At this interval, new sums are saved and the pass is woken. */
 const TICK_MS = 1000;
@@ -131,24 +131,24 @@ export class SelfRepair {
   logGrew(): void {
     const { committed } = this.#log;
     if (committed - this.#summed >= BLOCK_BYTES) {
-      this.#withSums(() => this.#sum(this.#repairer.sums.blockOf(committed)));
+      this.#withChecksums(() => this.#computeChecksums(this.#repairer.checksums.blockOf(committed)));
     }
   }
 
   /** Adds the durable bytes to the sums, saves these, and forgets what has expired. */
   save(): void {
-    const { sums, book } = this.#repairer;
+    const { checksums, book } = this.#repairer;
     const { committed, flushed, minimum, isHalted } = this.#log;
     if (isHalted) return;
-    this.#withSums(() => {
+    this.#withChecksums(() => {
       // Only the durable bytes are summed here. A sum that also covered later bytes could not be saved yet.
-      this.#sum(flushed);
-      sums.save(flushed);
+      this.#computeChecksums(flushed);
+      checksums.save(flushed);
       if (minimum === this.#minimum) return;
       this.#minimum = minimum;
       book.close(({ start }) => start < minimum);
       this.#queues.keepWithin(minimum, committed);
-      sums.dropBelow(minimum);
+      checksums.dropBelow(minimum);
     });
   }
 
@@ -158,15 +158,15 @@ export class SelfRepair {
    * holds.
    */
   beforeCut(offset: number): void {
-    const { sums } = this.#repairer;
-    const block = sums.blockOf(offset);
+    const { checksums } = this.#repairer;
+    const block = checksums.blockOf(offset);
     const file = segmentAt(this.#log.files, offset);
-    this.#withSums(() => {
-      const sum = sums.get(block);
-      if (file === undefined || block === offset || sum === undefined || endsBy(sum, offset - block)) return;
-      const bytes = storedBytes(file, block, Math.max(sum.used, offset - block));
-      const isSound = sum.rest !== Rest.DOUBTFUL && fitsSum(sum, bytes);
-      sums.replace(block, sumOf(bytes.subarray(0, offset - block), isSound ? Rest.OPEN : Rest.DOUBTFUL));
+    this.#withChecksums(() => {
+      const checksum = checksums.get(block);
+      if (file === undefined || block === offset || checksum === undefined || endsBy(checksum, offset - block)) return;
+      const bytes = storedBytes(file, block, Math.max(checksum.used, offset - block));
+      const isSound = checksum.rest !== Rest.DOUBTFUL && fitsChecksum(checksum, bytes);
+      checksums.replace(block, checksumOf(bytes.subarray(0, offset - block), isSound ? Rest.OPEN : Rest.DOUBTFUL));
       if (!isSound) this.#pass.revisit({ start: block, end: offset });
     });
   }
@@ -177,26 +177,26 @@ export class SelfRepair {
     this.#pass.cut(offset);
     this.#repairer.book.close(({ end }) => end > offset);
     this.#queues.keepWithin(0, offset);
-    this.#repairer.sums.cut(offset);
+    this.#repairer.checksums.cut(offset);
   }
 
-  #sum(to: number): void {
+  #computeChecksums(to: number): void {
     const log = this.#log;
-    const { sums } = this.#repairer;
+    const { checksums } = this.#repairer;
     for (let at = Math.max(this.#summed, log.minimum); at < to; this.#summed = at) {
       const chunk = log.chunkAt(at);
       if (chunk !== undefined) {
         const end = Math.min(to, chunk.start + chunk.used);
-        sums.extend(at, chunk.bytes.subarray(at - chunk.start, end - chunk.start));
+        checksums.extend(at, chunk.bytes.subarray(at - chunk.start, end - chunk.start));
         at = end;
       } else if (at % log.fileSize !== 0 && log.chunkAt(at - 1) !== undefined) {
         // Chunks leave the memory oldest first, so a gap after a chunk must be the unused rest of a file, after its
         // filler.
-        sums.endFile(at, Rest.ZEROS);
+        checksums.endFile(at, Rest.ZEROS);
         at += log.fileSize - (at % log.fileSize);
       } else {
         // These bytes have left the memory already. The pass reads them from the disk.
-        at = Math.min(to, sums.blockEnd(at));
+        at = Math.min(to, checksums.blockEnd(at));
       }
     }
   }
@@ -205,13 +205,13 @@ export class SelfRepair {
    * Runs `work`, and only warns if the disk is full or fails, so that no send fails because of the sums. The blocks
    * then have no sums until the next pass.
    */
-  #withSums(work: () => void): void {
+  #withChecksums(work: () => void): void {
     try {
       work();
     } catch (error) {
       if (!(error instanceof GantryError) || error.code === 'INVARIANT') throw error;
       this.#summed = Math.max(this.#summed, this.#log.committed);
-      this.#repairer.sums.dropUnsaved();
+      this.#repairer.checksums.dropUnsaved();
       this.#warnings.warn(
         'sums',
         `the checksums of the log cannot be kept (${error.message}); the next pass makes them`,
@@ -232,7 +232,7 @@ export class SelfRepair {
       if (dueInMs < TICK_MS) this.#rest = clock.after(Math.ceil(dueInMs), () => this.#wake());
       return;
     }
-    this.#withSums(() => this.#sum(this.#log.flushed));
+    this.#withChecksums(() => this.#computeChecksums(this.#log.flushed));
     const work: Promise<unknown> = isRetry
       ? this.#repairer.repair(open)
       : isDiscard

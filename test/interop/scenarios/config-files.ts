@@ -8,7 +8,7 @@ import type { ConfigDependencies, ConfigManager } from '../../../src/broker/base
 import {
   NO_ORDER_TABLES,
   QueueLevelConsumerManager,
-} from '../../../src/broker/consume/account/queue-level-consumer-manager.ts';
+} from '../../../src/broker/consume/pending/queue-level-consumer-manager.ts';
 import { MessageRequestModeManager } from '../../../src/broker/state/assignment/message-request-mode-manager.ts';
 import { ConsumerOffsetManager } from '../../../src/broker/state/offset/consumer-offset-manager.ts';
 import { SubscriptionGroupManager } from '../../../src/broker/state/subscription/subscription-group-manager.ts';

@@ -228,7 +228,7 @@ class World {
         const handle = parseReceiptHandle(popped!.handle);
         assert.ok(typeof handle !== 'string');
         const { queueId, queueOffset } = popped!.message;
-        pop.account.acknowledge({ group: GROUP, topic: popped!.topic, queueId, handle }, [queueOffset]);
+        pop.pending.acknowledge({ group: GROUP, topic: popped!.topic, queueId, handle }, [queueOffset]);
       }
       store.endTurn();
     });
@@ -246,7 +246,7 @@ class World {
     const actual = [...pop.queues.all()]
       .filter(({ group }) => group === GROUP)
       .flatMap((queue) => [
-        ...pop.jobs.copies(queue).map(({ dueMs, lastError }) => ({ dueMs, text: `copy ${lastError}` })),
+        ...pop.jobs.delayedRetries(queue).map(({ dueMs, lastError }) => ({ dueMs, text: `copy ${lastError}` })),
         ...[...queue.jobs.offsets()].flatMap((offset) =>
           queue.jobs.all(offset).map(({ dueMs, lastError, popTime, state }) => {
             return {

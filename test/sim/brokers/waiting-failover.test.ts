@@ -31,12 +31,12 @@ async function popAll(s: Scenario, count: number): Promise<{ pops: RawPops; popp
 async function killMaster(s: Scenario): Promise<void> {
   (await s.master()).end('kill');
   await s.send();
-  await s.until(async () => (await internalsOfMaster(s)).pop.account.isKnown);
+  await s.until(async () => (await internalsOfMaster(s)).pop.pending.isKnown);
 }
 
 async function countCopies(s: Scenario): Promise<number> {
   const { pop } = await internalsOfMaster(s);
-  return pop.jobs.copies({ group: GROUP, topic: popRetryTopicV1(TOPIC, GROUP), queueId: 0 }).length;
+  return pop.jobs.delayedRetries({ group: GROUP, topic: popRetryTopicV1(TOPIC, GROUP), queueId: 0 }).length;
 }
 
 /** Returns the bodies of the retries that are due after an hour. */
@@ -98,11 +98,15 @@ scenario("a waiting retry does not stand for the message's next attempt", { mode
   assert.equal(await countCopies(s), 2);
 });
 
-scenario('a new master copies a failed job whose pop it has no record of', { mode: 'controller' }, async (s) => {
-  const { pops, popped } = await popAll(s, 2);
-  // This leaves the new master as little as a pop in the kvStore of a Java broker does.
-  for (const job of popped) await s.until(() => pops.ack(job));
-  await killMaster(s);
-  for (const job of [...popped, ...popped]) await s.until(() => pops.change(job, HOUR_MS, FAILED));
-  assert.deepEqual(await retriesOf(s, pops), ['m0', 'm1']);
-});
+scenario(
+  'a new master stores a delayed retry of a failed job whose pop it has no record of',
+  { mode: 'controller' },
+  async (s) => {
+    const { pops, popped } = await popAll(s, 2);
+    // This leaves the new master as little as a pop in the kvStore of a Java broker does.
+    for (const job of popped) await s.until(() => pops.ack(job));
+    await killMaster(s);
+    for (const job of [...popped, ...popped]) await s.until(() => pops.change(job, HOUR_MS, FAILED));
+    assert.deepEqual(await retriesOf(s, pops), ['m0', 'm1']);
+  },
+);

@@ -19,12 +19,12 @@ import type { MessageStore } from '../../../store/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import { placeOf } from '../../state/offset/group-history.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { shardingKeyOf } from '../popped/key-names.ts';
 import { ADOPTION_MS, type Leases } from '../popped/leases.ts';
 import { messageInQueue } from '../popped/message-in-queue.ts';
-import type { KeyKeeper } from './key-keeper.ts';
 import type { KeyQueue, KeyTail, TopicKeys } from './key-queue.ts';
+import type { KeyTracker } from './key-tracker.ts';
 
 /** A topic's queues share this many messages to read, both before and after their saved state. */
 const MAX_READ = 200_000;
@@ -34,7 +34,7 @@ const MAX_SEARCH_MS = 5000;
 interface Dependencies extends BaseDependencies, ConsumptionTables {
   readonly peerClock: Clock;
   readonly store: MessageStore;
-  readonly keys: KeyKeeper;
+  readonly keys: KeyTracker;
   readonly leases: Leases;
 }
 

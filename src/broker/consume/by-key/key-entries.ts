@@ -2,7 +2,7 @@
 
 import { GantryError, type JsonObject, type PrettyBean } from '../../../common/index.ts';
 import { readInteger, readList } from '../../base/json-fields.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { MAX_NAME_BYTES } from '../popped/key-names.ts';
 import { MessageState } from '../popped/open-message.ts';
 import type { QueueKey } from './key-queue.ts';

@@ -15,7 +15,7 @@ import { normalTopicOf } from '../../../message/index.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
 import { KeyedManager } from '../../base/entry-table.ts';
 import { readTable } from '../../base/json-fields.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { entryOf, queueOfEntry, readEntry } from './key-entries.ts';
 import type { KeyLimits, TopicKeys } from './key-queue.ts';
 import { KEY_LIMITS, KeyQueue } from './key-queue.ts';

@@ -11,12 +11,12 @@
 import { assert, mark, sumBy } from '../../../common/index.ts';
 import { PropertyName } from '../../../message/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { OrderInfo } from '../by-queue/order-info.ts';
-import { keylessName } from '../popped/keeper.ts';
 import { GO_KEY_PROPERTY, keyName } from '../popped/key-names.ts';
 import type { ChangeOutcome, ChangeReason, Handout } from '../popped/open-message.ts';
 import { MessageState } from '../popped/open-message.ts';
+import { keylessName } from '../popped/tracker.ts';
 import { Heap } from './heap.ts';
 import type { KeyTable } from './key-table.ts';
 import { type Line, OpenKey, UNKNOWN_RANK } from './open-key.ts';

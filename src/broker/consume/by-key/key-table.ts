@@ -23,7 +23,7 @@ export class KeyTable<Queue extends KeyHome<Queue>> extends ReadLock {
   readonly failStop: FailStop;
   /** It rises with each call of `outdate`. */
   generation = 0;
-  /** For each topic, how many of its queues are known to match the group's offsets (`KeyKeeper.matchesOffsets`). */
+  /** For each topic, how many of its queues are known to match the group's offsets (`KeyTracker.matchesOffsets`). */
   readonly matching: Map<string, number> = new Map();
   /** The highest rank that was scanned. */
   newest = -1;

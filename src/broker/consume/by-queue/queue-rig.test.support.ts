@@ -1,18 +1,18 @@
-// Drives a QueueKeeper on one queue, with a table of offsets that has only that queue.
+// Drives a QueueTracker on one queue, with a table of offsets that has only that queue.
 
 import type { FakeClock } from '../../../common/index.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import type { Receipt } from '../popped/keeper.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { ChangeOutcome, ChangeReason } from '../popped/open-message.ts';
-import type { QueueKeeper, QueueKeeperDependencies } from './queue-keeper.ts';
+import type { Receipt } from '../popped/tracker.ts';
+import type { QueueTracker, QueueTrackerDependencies } from './queue-tracker.ts';
 
 export const QUEUE: GroupQueue = { topic: 'T', group: 'G', queueId: 1 };
 
 export class QueueRig {
   committed = 0;
-  keeper!: QueueKeeper;
+  tracker!: QueueTracker;
   readonly clock: FakeClock;
-  readonly offsets: QueueKeeperDependencies['offsets'] = {
+  readonly offsets: QueueTrackerDependencies['offsets'] = {
     commit: (_peer, _group, _topic, _queueId, offset) => {
       this.committed = offset;
     },
@@ -28,15 +28,15 @@ export class QueueRig {
   /** Returns how often each message was delivered before. */
   readonly pop = (attemptId: string | undefined, offsets: number[], invisibleTimeMs = 1000): number[] => {
     this.committed = offsets[0]!;
-    this.keeper.take({ ...QUEUE, offsets }, { attemptId, popTime: this.clock.now(), invisibleTimeMs, isLease: false });
-    return this.keeper.list(QUEUE).map(({ attempts }) => attempts - 1);
+    this.tracker.take({ ...QUEUE, offsets }, { attemptId, popTime: this.clock.now(), invisibleTimeMs, isLease: false });
+    return this.tracker.list(QUEUE).map(({ attempts }) => attempts - 1);
   };
 
-  readonly blocked = (attemptId?: string): boolean => this.keeper.isBlocked(QUEUE, attemptId, 1000);
+  readonly blocked = (attemptId?: string): boolean => this.tracker.isBlocked(QUEUE, attemptId, 1000);
 
   /** Returns the group's offset, or the refusal. */
   readonly ack = (offset: number, popTime: number): number | string =>
-    this.keeper.acknowledge(receiptOf(popTime), [offset]) ?? this.committed;
+    this.tracker.acknowledge(receiptOf(popTime), [offset]) ?? this.committed;
 
   readonly change = (
     offset: number,
@@ -44,7 +44,7 @@ export class QueueRig {
     invisibleTimeMs: number,
     kind: ChangeReason['kind'] = 'renewal',
   ): ChangeOutcome =>
-    this.keeper.change({ ...receiptOf(popTime), offset, invisibleTimeMs, isLease: false, reason: { kind } }).outcome;
+    this.tracker.change({ ...receiptOf(popTime), offset, invisibleTimeMs, isLease: false, reason: { kind } }).outcome;
 }
 
 function receiptOf(popTime: number): Receipt {

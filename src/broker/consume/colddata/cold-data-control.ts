@@ -41,7 +41,7 @@ const KP = 0.5;
 const KI = 0.3;
 const KD = 0.2;
 
-interface Account {
+interface Usage {
   /** The cold bytes read in this window. */
   bytes: number;
   createdAt: number;
@@ -57,7 +57,7 @@ export class ColdDataControl {
   readonly #clock: Clock;
   readonly #config: BrokerConfig;
   readonly #storeConfig: MessageStoreConfig;
-  readonly #accounts = new Map<string, Account>();
+  readonly #usages = new Map<string, Usage>();
   /** The thresholds that an operator has set, by group. */
   readonly #set: Limits;
   /** The thresholds that were adapted automatically, by group. */
@@ -91,21 +91,21 @@ export class ColdDataControl {
     if (bytes <= 0 || !this.#storeConfig.coldDataFlowControlEnable || isSystemPullGroup(group)) return;
     const now = this.#clock.now();
     this.#globalBytes += bytes;
-    const account = this.#accounts.get(group);
-    if (account === undefined) {
-      this.#accounts.set(group, { bytes, createdAt: now, lastReadAt: now });
+    const usage = this.#usages.get(group);
+    if (usage === undefined) {
+      this.#usages.set(group, { bytes, createdAt: now, lastReadAt: now });
     } else {
-      account.bytes += bytes;
-      account.lastReadAt = now;
+      usage.bytes += bytes;
+      usage.lastReadAt = now;
     }
   }
 
   /** Whether the group may not read cold data at the moment. */
   isHeldUp(group: string): boolean {
-    if (!this.#storeConfig.coldDataFlowControlEnable || this.#accounts.size === 0) return false;
-    const account = this.#accounts.get(group);
-    if (account === undefined) return false;
-    return account.bytes >= this.#threshold(group) || this.#globalBytes >= this.#config.globalColdReadThreshold;
+    if (!this.#storeConfig.coldDataFlowControlEnable || this.#usages.size === 0) return false;
+    const usage = this.#usages.get(group);
+    if (usage === undefined) return false;
+    return usage.bytes >= this.#threshold(group) || this.#globalBytes >= this.#config.globalColdReadThreshold;
   }
 
   /**
@@ -135,7 +135,7 @@ export class ColdDataControl {
   /** Returns what RocketMQ's getColdDataFlowCtrInfo does. */
   info(): object {
     const runtimeTable: Record<string, object> = {};
-    for (const [group, { bytes, createdAt, lastReadAt }] of this.#accounts) {
+    for (const [group, { bytes, createdAt, lastReadAt }] of this.#usages) {
       runtimeTable[group] = { coldAcc: bytes, createTimeMills: createdAt, lastColdReadTimeMills: lastReadAt };
     }
     const configTable: Record<string, number> = {};
@@ -165,15 +165,15 @@ export class ColdDataControl {
       if (this.#errors.length > WINDOWS) this.#errors.shift();
     }
     const now = this.#clock.now();
-    for (const [group, account] of this.#accounts) {
+    for (const [group, usage] of this.#usages) {
       const threshold = this.#threshold(group);
-      if (now >= account.lastReadAt + RESIDE_MS) {
-        this.#accounts.delete(group);
+      if (now >= usage.lastReadAt + RESIDE_MS) {
+        this.#usages.delete(group);
         this.#found.delete(group);
-      } else if (account.bytes >= threshold && adapts && !isOver && !this.#set.entry(group) && this.#mayPromote()) {
+      } else if (usage.bytes >= threshold && adapts && !isOver && !this.#set.entry(group) && this.#mayPromote()) {
         this.#found.set(group, Math.floor(threshold * PROMOTE));
       }
-      account.bytes = 0;
+      usage.bytes = 0;
     }
     if (adapts) this.#decelerate(isOver);
     else this.#found.clear();

@@ -13,8 +13,8 @@ import { isYoungQueue } from '../../base/store-reads.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { Beginnings } from '../../state/offset/beginnings.ts';
 import type { OffsetLimits } from '../../state/offset/offset-limits.ts';
-import type { MovedQueues } from '../../state/owed/moved-queues.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { MovedQueues } from '../../state/unconsumed/moved-queues.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 
 export interface OffsetDependencies extends Pick<ConsumptionTables, 'offsets'> {
   readonly config: BrokerConfig;

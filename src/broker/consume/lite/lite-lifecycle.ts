@@ -10,7 +10,7 @@ import type { BrokerConfig } from '../../base/broker-config.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import { isLiteQueueOf, liteParts } from '../../state/topic/lite-names.ts';
-import type { QueueKeeper } from '../by-queue/queue-keeper.ts';
+import type { QueueTracker } from '../by-queue/queue-tracker.ts';
 import type { LiteLags } from './lite-lag.ts';
 import { boundGroups, topicTtls } from './lite-metadata.ts';
 import type { LiteSettings } from './lite-settings.ts';
@@ -22,7 +22,7 @@ const EMPTY_CHECKS = 5;
 export interface LiteLifecycleOptions extends BaseDependencies, ConsumptionTables {
   readonly config: LiteSettings & Pick<BrokerConfig, 'disappearTimeAfterStart'>;
   readonly store: MessageStore;
-  readonly order: QueueKeeper;
+  readonly order: QueueTracker;
   readonly subscriptions: LiteSubscriptions;
   readonly lags: LiteLags;
 }

@@ -2,7 +2,7 @@
 // created by its first message, and can expire. Each is stored as a light queue (LMQ); see lite-names.ts. This class
 // creates the parts that work in the background, which RocketMQ keeps in BrokerController.
 //
-//   LiteSubscriptions   which client subscribes to what     QueueKeeper     delivered, unacknowledged messages
+//   LiteSubscriptions   which client subscribes to what     QueueTracker     delivered, unacknowledged messages
 //   LiteEvents          which client must read what         LiteLifecycle   deletes expired lite topics
 //   LiteHold            pops that wait for messages         LiteLags        unread messages
 
@@ -13,7 +13,7 @@ import type { PollingLimits } from '../../base/longpolling/waiting-request.ts';
 import type { NameServers } from '../../base/name-servers.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import { isLiteQueue } from '../../state/topic/lite-names.ts';
-import { QueueKeeper } from '../by-queue/queue-keeper.ts';
+import { QueueTracker } from '../by-queue/queue-tracker.ts';
 import { LiteEvents } from './lite-events.ts';
 import { LiteHold } from './lite-hold.ts';
 import { LiteLags } from './lite-lag.ts';
@@ -38,7 +38,7 @@ export interface LiteServiceOptions extends BaseDependencies, ConsumptionTables 
 export class LiteService {
   readonly sharding: LiteSharding;
   /** It is not saved: after a restart, unacknowledged messages are delivered again. */
-  readonly order: QueueKeeper;
+  readonly order: QueueTracker;
   readonly subscriptions: LiteSubscriptions;
   readonly events: LiteEvents;
   readonly hold: LiteHold;
@@ -52,7 +52,7 @@ export class LiteService {
     this.#options = options;
     const endOf = (queue: string): number => this.endOf(queue);
     this.sharding = new LiteSharding(config.brokerName, clock, logger, writeQueues(options.reach));
-    this.order = new QueueKeeper({
+    this.order = new QueueTracker({
       clock,
       offsets: options.offsets,
       notifies: () => true,

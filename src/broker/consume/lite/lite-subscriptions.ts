@@ -11,7 +11,7 @@ import { type Channel, RequestCode } from '../../../remoting/index.ts';
 import type { ConsumerOffsetManager } from '../../state/offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../../state/subscription/subscription-group-manager.ts';
 import { liteParts } from '../../state/topic/lite-names.ts';
-import type { QueueKeeper } from '../by-queue/queue-keeper.ts';
+import type { QueueTracker } from '../by-queue/queue-tracker.ts';
 import { clientQuota, isExclusive, isReset, isWildcardGroup } from './lite-metadata.ts';
 import type { LiteSettings } from './lite-settings.ts';
 
@@ -55,7 +55,7 @@ export interface LiteSubscriptionsOptions extends BaseDependencies {
   readonly config: LiteSettings;
   readonly groups: SubscriptionGroupManager;
   readonly offsets: ConsumerOffsetManager;
-  readonly order: QueueKeeper;
+  readonly order: QueueTracker;
   /**
    * Returns the listener. This is a function because the listener needs the subscriptions, and so is constructed after
    * them.

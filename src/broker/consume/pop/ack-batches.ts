@@ -18,7 +18,7 @@ type Context = Pick<BrokerContext, 'pop' | 'store'>;
  * acknowledge a message more than once.
  */
 const MAX_OFFSETS = 64;
-/** At most this many PendingAck objects are kept for reuse. */
+/** At most this many AckBatch objects are kept for reuse. */
 const KEPT = 64;
 /**
  * Matches the first six words of a receipt handle, which identify the check point. The remaining words are the queue id
@@ -27,7 +27,7 @@ const KEPT = 64;
 const NAMING_WORDS = /^(?:[^ ]* ){6}/;
 
 /** Acknowledgements of one check point. */
-export class PendingAck {
+export class AckBatch {
   group = '';
   topic = '';
   queueId = 0;
@@ -46,8 +46,8 @@ export class PendingAck {
 export class AckBatches {
   readonly #context: Context;
   readonly #answers: TurnAnswers;
-  #pending: PendingAck[] = [];
-  readonly #free: PendingAck[] = [];
+  #batches: AckBatch[] = [];
+  readonly #free: AckBatch[] = [];
 
   constructor(context: Context, answers: TurnAnswers) {
     this.#context = context;
@@ -55,58 +55,54 @@ export class AckBatches {
   }
 
   /** Returns the newest entry if the request acknowledges the same check point and the entry has room for it. */
-  match(header: HeaderView): PendingAck | undefined {
-    const last = this.#pending.at(-1);
+  match(header: HeaderView): AckBatch | undefined {
+    const last = this.#batches.at(-1);
     return last !== undefined && last.offsets.length < MAX_OFFSETS && isOfSamePop(header, last) ? last : undefined;
   }
 
   /** Creates the entry for a request that was checked. */
-  begin(
-    { group, topic, queueId }: Omit<AckedPop, 'handleStart'>,
-    handle: ReceiptHandle,
-    extraInfo: string,
-  ): PendingAck {
+  begin({ group, topic, queueId }: Omit<AckedPop, 'handleStart'>, handle: ReceiptHandle, extraInfo: string): AckBatch {
     const { store } = this.#context;
-    const pending = this.#free.pop() ?? new PendingAck();
-    pending.group = group;
-    pending.topic = topic;
-    pending.queueId = queueId;
-    pending.handle = handle;
-    pending.minOffset = store.minOffsetInQueue(topic, queueId);
-    pending.maxOffset = store.maxOffsetInQueue(topic, queueId);
-    pending.handleStart = handleStartOf(extraInfo);
-    this.#pending.push(pending);
-    return pending;
+    const batch = this.#free.pop() ?? new AckBatch();
+    batch.group = group;
+    batch.topic = topic;
+    batch.queueId = queueId;
+    batch.handle = handle;
+    batch.minOffset = store.minOffsetInQueue(topic, queueId);
+    batch.maxOffset = store.maxOffsetInQueue(topic, queueId);
+    batch.handleStart = handleStartOf(extraInfo);
+    this.#batches.push(batch);
+    return batch;
   }
 
   /** Adds a request, which is answered at the end of the turn or later. */
-  add(pending: PendingAck, request: Request, offset: number): void {
-    pending.offsets.push(offset);
+  add(batch: AckBatch, request: Request, offset: number): void {
+    batch.offsets.push(offset);
     if (request.oneway) return;
     request.takeOver();
-    pending.channels.push(request.channel);
-    pending.opaques.push(request.opaque);
+    batch.channels.push(request.channel);
+    batch.opaques.push(request.opaque);
   }
 
   /** Stores all entries. Their responses are sent together with the others of the turn. */
   end(): void {
-    if (this.#pending.length === 0) return;
-    const all = this.#pending;
-    this.#pending = [];
-    for (const pending of all) {
-      this.#store(pending);
-      shorten(pending.offsets, 0);
-      shorten(pending.channels, 0);
-      shorten(pending.opaques, 0);
-      if (this.#free.length < KEPT) this.#free.push(pending);
+    if (this.#batches.length === 0) return;
+    const all = this.#batches;
+    this.#batches = [];
+    for (const batch of all) {
+      this.#store(batch);
+      shorten(batch.offsets, 0);
+      shorten(batch.channels, 0);
+      shorten(batch.opaques, 0);
+      if (this.#free.length < KEPT) this.#free.push(batch);
     }
   }
 
-  #store(pending: PendingAck): void {
-    const { account, revive } = this.#context.pop;
-    const { channels, offsets, opaques } = pending;
-    if (account.acknowledge(pending, offsets) !== undefined) {
-      this.#refuse(pending);
+  #store(batch: AckBatch): void {
+    const { pending, revive } = this.#context.pop;
+    const { channels, offsets, opaques } = batch;
+    if (pending.acknowledge(batch, offsets) !== undefined) {
+      this.#refuse(batch);
       return;
     }
     for (let i = 0; i < channels.length; i++) {
@@ -114,7 +110,7 @@ export class AckBatches {
     }
   }
 
-  #refuse({ channels, opaques }: PendingAck): void {
+  #refuse({ channels, opaques }: AckBatch): void {
     const { reason, result } = this.#context.pop.revive;
     for (let i = 0; i < channels.length; i++) {
       sendAnswer(channels[i]!, ackCode(result.status), opaques[i]!, `the acknowledgement cannot be stored: ${reason}`);
@@ -123,7 +119,7 @@ export class AckBatches {
 }
 
 /** What the acknowledgements for one pop of one queue have in common. */
-export type AckedPop = Pick<PendingAck, 'group' | 'handleStart' | 'queueId' | 'topic'>;
+export type AckedPop = Pick<AckBatch, 'group' | 'handleStart' | 'queueId' | 'topic'>;
 
 export function handleStartOf(extraInfo: string): string | undefined {
   return NAMING_WORDS.exec(extraInfo)?.[0];

@@ -24,7 +24,7 @@ import { TurnAnswers } from '../../base/requests/turn-answers.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { illegalQueue } from '../delivery/read-permissions.ts';
 import { ackLite, isAboutLite } from '../lite/ack-lite.ts';
-import type { Receipt } from '../popped/keeper.ts';
+import type { Receipt } from '../popped/tracker.ts';
 import { AckBatches, type AckedPop, handleStartOf, isOfSamePop } from './ack-batches.ts';
 
 type Context = Pick<
@@ -121,7 +121,7 @@ export class AckMessageProcessor {
       return;
     }
     const receipt = { group, topic, queueId, handle };
-    if (pop.account.acknowledgeInMemory(receipt, offset)) {
+    if (pop.pending.acknowledgeInMemory(receipt, offset)) {
       request.respond(ResponseCode.SUCCESS);
       return;
     }
@@ -140,11 +140,11 @@ export class AckMessageProcessor {
 
   /** Acknowledges ordered messages, at once or when no pop is reading their queue. Returns why one is invalid. */
   #settle(receipt: Receipt, offsets: readonly number[]): Fault | Promise<Fault> {
-    const { account } = this.#context.pop;
-    if (account.isReady(receipt)) return account.acknowledge(receipt, offsets);
+    const { pending } = this.#context.pop;
+    if (pending.isReady(receipt)) return pending.acknowledge(receipt, offsets);
     const settleOne = (offset: number): Promise<Fault> =>
       new Promise((resolve) =>
-        account.whenReady(receipt, offset, false, () => resolve(account.acknowledge(receipt, [offset]))),
+        pending.whenReady(receipt, offset, false, () => resolve(pending.acknowledge(receipt, [offset]))),
       );
     return firstFault(offsets.map(settleOne));
   }
@@ -177,7 +177,7 @@ export class AckMessageProcessor {
         const fault = this.#settle(receipt, found.offsets);
         if (fault !== undefined) unsettled.push(fault);
       } else if (pop.isReviveQueue(ack.reviveQueueId)) {
-        const fault = pop.account.acknowledge(receipt, found.offsets, true);
+        const fault = pop.pending.acknowledge(receipt, found.offsets, true);
         // The acknowledgements that were already stored stay valid.
         if (fault !== undefined) {
           refuse(ackCode(pop.revive.result.status), `an acknowledgement cannot be stored: ${fault}`);

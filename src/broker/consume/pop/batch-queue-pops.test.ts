@@ -13,7 +13,7 @@ import { registerSendBack } from '../../produce/send/send-back.ts';
 import { registerConsumerManage } from '../../state/offset/consumer-manage.ts';
 import { TopicConfig } from '../../state/topic/topic-config.ts';
 import { messageInQueue } from '../popped/message-in-queue.ts';
-import { popRetryOf } from '../popped/retry-copies.ts';
+import { popRetryOf } from '../popped/retry-message.ts';
 import { ReviveWorld, ROUNDS_MS } from '../unordered/revive/revive-world.test.support.ts';
 import { type Fields, type Popped, PopWorld } from './pop-world.test.support.ts';
 

@@ -21,9 +21,9 @@ import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
 import type { KeyQueue, QueueKey, TopicKeys } from '../by-key/key-queue.ts';
 import { DUE_PROPERTY } from '../by-key/key-queue.ts';
 import { keepFirst } from '../delivery/keep-first.ts';
-import { keylessName } from '../popped/keeper.ts';
 import { countToTake, MessageState } from '../popped/open-message.ts';
 import { retryTopicsToRead } from '../popped/retry-topics.ts';
+import { keylessName } from '../popped/tracker.ts';
 import { appendRecords, raiseAttempts, recodeRetries, splitCopied } from './answer-records.ts';
 import { KeyReader, type KeySteps, SCAN_MESSAGES } from './key-reader.ts';
 import type { Pop } from './pop.ts';
@@ -273,12 +273,12 @@ export class KeyVisit {
   /** The copy of a waiting message goes on waiting (retries/kept-jobs.ts). Returns false if it is due. */
   #hideUntilDue(key: QueueKey): boolean {
     const { body, bodyBytes, popTime } = this.#pop;
-    const [copy] = decodeMessages(body.subarray(bodyBytes, bodyBytes + this.#result.totalBytes));
-    const dueMs = Number(copy?.properties.get(DUE_PROPERTY));
+    const [retry] = decodeMessages(body.subarray(bodyBytes, bodyBytes + this.#result.totalBytes));
+    const dueMs = Number(retry?.properties.get(DUE_PROPERTY));
     // It is hidden only once, since an operator may have hastened it.
     if (!(dueMs > popTime) || key.popTime > 0) return false;
     key.queue.deliver(key, { popTime, invisibleTimeMs: 0, isLease: false });
-    key.queue.change(key, { kind: 'failure', lastError: copy!.properties.get(PropertyName.LAST_ERROR) }, dueMs);
+    key.queue.change(key, { kind: 'failure', lastError: retry!.properties.get(PropertyName.LAST_ERROR) }, dueMs);
     key.attempts--;
     this.#deps.context.pop.keys.commit(key.queue);
     return true;

@@ -200,7 +200,7 @@ export class NotificationProcessor {
     const { clock, config, delivery, pop, store } = this.#context;
     const { group, isOrder, attemptId } = notification;
     place.seenEnd = this.#endOf(place);
-    const { handouts } = pop.account;
+    const { handouts } = pop.pending;
     if (isOrder && handouts.isQueueOut({ topic, group, queueId }, attemptId)) return false;
     const offset = delivery.offsets.ofLook(group, topic, queueId);
     const keys = isOrder ? handouts.watchKeys({ topic, group, queueId }, offset) : undefined;

@@ -284,7 +284,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     if (stage.keys === 'take') return KeyVisit.run(this, pop);
     const queue = pops.queues.of(topic, pop.group, queueId);
     const at = Math.max(queue.latest, queue.committed);
-    if (at >= 0 && !pop.wants.isOrder && !queue.hasReset && pops.account.handouts.dueAgain(queue) === undefined) {
+    if (at >= 0 && !pop.wants.isOrder && !queue.hasReset && pops.pending.handouts.dueAgain(queue) === undefined) {
       // In the common case, the queue has no new messages, or the pop has enough.
       const left = store.maxOffsetInQueue(topic, queueId) - at;
       if (left === 0 || (left > 0 && pop.isFull)) {

@@ -11,8 +11,8 @@
 // acknowledged or a durable check point covers it. So a crash can deliver a message twice, but can't lose one.
 //
 // An ordered pop needs no check point, because the group's offset stays before its unacknowledged messages. So there
-// are three keepers, each with its folder: unordered/, by-queue/ and by-key/. Requests and tools reach them through
-// `account`.
+// are three trackers, each with its folder: unordered/, by-queue/ and by-key/. Requests and tools reach them through
+// `pending`.
 //
 // This is an example without order. A group pops offsets 10 to 12 with an invisible time of 30 s:
 //
@@ -37,15 +37,15 @@ import type { Arrivals } from '../../base/longpolling/arrivals.ts';
 import type { TrafficStats } from '../../base/traffic-stats.ts';
 import type { ScheduleMessageService } from '../../produce/schedule/schedule-message-service.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
-import { Account } from '../account/account.ts';
-import type { QueueLevelConsumerManager } from '../account/queue-level-consumer-manager.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { InheritedKeys } from '../by-key/inherited-keys.ts';
-import { KeyKeeper } from '../by-key/key-keeper.ts';
+import { KeyTracker } from '../by-key/key-tracker.ts';
+import { PendingMessages } from '../pending/pending-messages.ts';
+import type { QueueLevelConsumerManager } from '../pending/queue-level-consumer-manager.ts';
 import { Leases } from '../popped/leases.ts';
-import { AccountRebuild } from '../unordered/account-rebuild.ts';
-import { JobKeeper } from '../unordered/job-keeper.ts';
+import { JobRebuild } from '../unordered/job-rebuild.ts';
+import { JobTracker } from '../unordered/job-tracker.ts';
 import { type KvPut, openKvStore } from '../unordered/kv/kv-put.ts';
 import { LateResults } from '../unordered/late-results.ts';
 import { PopBufferMerge } from '../unordered/pop-buffer-merge.ts';
@@ -68,11 +68,11 @@ export interface PopStateDependencies extends RevivePutDependencies, Consumption
 }
 
 export class PopState {
-  /** Settles receipts, and says what is unfinished. Its keepers are `jobs`, `keys` and `order.byQueue`. */
-  readonly account: Account;
-  readonly jobs: JobKeeper;
-  readonly keys: KeyKeeper;
-  readonly rebuild: AccountRebuild;
+  /** Settles receipts, and says what is unfinished. Its trackers are `jobs`, `keys` and `order.byQueue`. */
+  readonly pending: PendingMessages;
+  readonly jobs: JobTracker;
+  readonly keys: KeyTracker;
+  readonly rebuild: JobRebuild;
   readonly inherited: InheritedKeys;
   /** How far each group has popped each queue, and how much of that may be saved. */
   readonly queues: PopQueues;
@@ -116,9 +116,9 @@ export class PopState {
       countOrdered: (queue) => orders.byQueue.list(queue).length,
     });
     this.queues = queues;
-    this.rebuild = new AccountRebuild({ ...deps, queues, revive, rows });
+    this.rebuild = new JobRebuild({ ...deps, queues, revive, rows });
     this.buffer = new PopBufferMerge({ ...deps, queues, revive });
-    this.jobs = new JobKeeper({
+    this.jobs = new JobTracker({
       ...deps,
       buffer: this.buffer,
       late,
@@ -133,10 +133,10 @@ export class PopState {
         if (!this.waiting.notify(asked, group, queueId)) this.waiting.notify(asked, group, -1);
       },
     });
-    this.keys = new KeyKeeper({ ...deps, queues, tables: orders.byKey });
+    this.keys = new KeyTracker({ ...deps, queues, tables: orders.byKey });
     this.inherited = new InheritedKeys({ ...deps, keys: this.keys, leases });
     const { inherited, jobs, keys, rebuild } = this;
-    this.account = new Account({ ...deps, inherited, jobs, keys, late, leases, queues, rebuild });
+    this.pending = new PendingMessages({ ...deps, inherited, jobs, keys, late, leases, queues, rebuild });
   }
 
   /**

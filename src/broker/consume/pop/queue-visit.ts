@@ -19,9 +19,9 @@ import { MAX_ANSWER_BYTES } from '../../../remoting/index.ts';
 import { type Cursor, GetMessageStatus, type GetRequest, type GetResult } from '../../../store/index.ts';
 import type { GuardedRead } from '../../state/filter/guarded-read.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
-import type { Handouts } from '../account/handouts.ts';
 import { keepFirst } from '../delivery/keep-first.ts';
 import type { PoppedMessages } from '../delivery/read-offsets.ts';
+import type { Handouts } from '../pending/handouts.ts';
 import { countToTake } from '../popped/open-message.ts';
 import type { PopQueue } from '../unordered/pop-queue.ts';
 import { appendRecords, attemptsAt, raiseAttempts, recodeRetries, splitCopied } from './answer-records.ts';
@@ -52,7 +52,7 @@ export class QueueVisit implements PoppedMessages {
 
   constructor(deps: VisitDependencies, pop: Pop, stage: PopStage, queue: PopQueue) {
     this.#deps = deps;
-    this.#handouts = deps.context.pop.account.handouts;
+    this.#handouts = deps.context.pop.pending.handouts;
     this.#pop = pop;
     this.#stage = stage;
     this.#queue = queue;

@@ -3,7 +3,7 @@ import { decodeMessages, MIN_RECORD_BYTES, QUEUE_OFFSET_AT, type StoredMessage }
 import { GetMessageStatus, isLightQueue, type MessageStore } from '../../../store/index.ts';
 import { membersIn } from '../../base/batch-members.ts';
 import { recordsOf, selectLater } from '../../base/store-reads.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 
 type Queue = Omit<GroupQueue, 'group'>;
 

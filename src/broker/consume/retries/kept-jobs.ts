@@ -2,7 +2,7 @@
 //
 //   it runs, or waits briefly        retention leaves its file alone
 //   it waits long, without order     at the failure, a copy goes through the timer to the retry topic
-//                                    (unordered/failure-copies.ts)
+//                                    (unordered/delayed-retry-put.ts)
 //   it waits in order                when its file is to go, a copy in the retry topic takes its place. That holds back
 //                                    its key or queue (by-key/key-table.ts)
 //
@@ -12,15 +12,15 @@ import { type BaseDependencies, errorText, RateLimitedWarning, sumBy } from '../
 import { popQueueKey } from '../../../message/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { QueueMove, Removal, RetentionFloor } from '../../../store/index.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import type { Account } from '../account/account.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { DUE_PROPERTY, HELD_QUEUE_PROPERTY } from '../by-key/key-queue.ts';
-import type { Unfinished } from '../popped/keeper.ts';
+import type { PendingMessages } from '../pending/pending-messages.ts';
 import { messageInQueue } from '../popped/message-in-queue.ts';
-import { type CopyDependencies, LONG_WAIT_MS, popRetryOf, storeCopy } from '../popped/retry-copies.ts';
+import { LONG_WAIT_MS, popRetryOf, type RetryDependencies, storeRetry } from '../popped/retry-message.ts';
+import type { Unfinished } from '../popped/tracker.ts';
 
-interface Dependencies extends CopyDependencies, BaseDependencies {
-  readonly account: Account;
+interface Dependencies extends RetryDependencies, BaseDependencies {
+  readonly pending: PendingMessages;
 }
 
 export class KeptJobs implements RetentionFloor {
@@ -72,8 +72,8 @@ export class KeptJobs implements RetentionFloor {
   }
 
   #isUnknown({ topic }: QueueMove): boolean {
-    const { account, offsets } = this.#deps;
-    return offsets.groupsOf(topic).some((group) => account.isCounting(group));
+    const { pending, offsets } = this.#deps;
+    return offsets.groupsOf(topic).some((group) => pending.isCounting(group));
   }
 
   #queuesOf({ queueId, topic }: QueueMove): GroupQueue[] {
@@ -81,7 +81,7 @@ export class KeptJobs implements RetentionFloor {
   }
 
   #unorderedBefore(move: QueueMove): Unfinished[] {
-    return this.#queuesOf(move).flatMap((queue) => this.#deps.account.outstanding(queue, move.to).popped);
+    return this.#queuesOf(move).flatMap((queue) => this.#deps.pending.outstanding(queue, move.to).popped);
   }
 
   #orderedIn(move: QueueMove): Unfinished[] {
@@ -89,8 +89,8 @@ export class KeptJobs implements RetentionFloor {
   }
 
   #orderedOf(queue: GroupQueue, { from, to }: QueueMove): Unfinished[] {
-    const { account, clock } = this.#deps;
-    const found = account.of(queue);
+    const { pending, clock } = this.#deps;
+    const found = pending.of(queue);
     if (found === undefined || found.order === 'none') return [];
     // In order by queue, the others are successors of the first.
     const heads = found.order === 'queue' ? found.unfinished.slice(0, 1) : found.unfinished;
@@ -122,19 +122,19 @@ export class KeptJobs implements RetentionFloor {
 
   /** A failure in between repeats the message. */
   async #replace(queue: GroupQueue, waiting: Unfinished): Promise<void> {
-    const { account, store } = this.#deps;
+    const { pending, store } = this.#deps;
     const { attempts, dueMs, lastError, name, offset, popTime } = waiting;
     const message = await messageInQueue(store, queue, offset);
-    const copy = message && (await popRetryOf(this.#deps, queue.group, message, attempts, lastError));
-    if (copy === undefined || waiting.offset !== offset || waiting.popTime !== popTime) return;
-    copy.properties.set(DUE_PROPERTY, String(dueMs));
-    if (!name && !isRetryTopic(queue.topic)) copy.properties.set(HELD_QUEUE_PROPERTY, String(queue.queueId));
-    await storeCopy(this.#deps, copy);
+    const retry = message && (await popRetryOf(this.#deps, queue.group, message, attempts, lastError));
+    if (retry === undefined || waiting.offset !== offset || waiting.popTime !== popTime) return;
+    retry.properties.set(DUE_PROPERTY, String(dueMs));
+    if (!name && !isRetryTopic(queue.topic)) retry.properties.set(HELD_QUEUE_PROPERTY, String(queue.queueId));
+    await storeRetry(this.#deps, retry);
     // What ends the original is saved outside the log, so the copy is synced first.
     await store.flushLog();
     // The successors may go on only when a pop can see the copy that holds them back.
     await store.whenDispatched(store.watermarks.wrote);
-    if (this.#isMaster) await account.finish(queue, offset);
+    if (this.#isMaster) await pending.finish(queue, offset);
   }
 
   #warn({ group, topic }: GroupQueue, error: unknown): void {

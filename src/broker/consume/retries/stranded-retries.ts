@@ -18,12 +18,12 @@ import type { ConsumerGroupInfo } from '../../state/client/consumer-group-info.t
 import type { ConsumerManager } from '../../state/client/consumer-manager.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
 import type { Beginnings } from '../../state/offset/beginnings.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import type { ReturningMembers } from '../../state/owed/returning-members.ts';
-import type { Subscriptions } from '../../state/owed/subscriptions.ts';
 import { ownRetries } from '../../state/subscription/shared-retry-topics.ts';
+import type { ReturningMembers } from '../../state/unconsumed/returning-members.ts';
+import type { Subscriptions } from '../../state/unconsumed/subscriptions.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { bindTopicOf } from '../lite/lite-metadata.ts';
-import { retryCopyOf, storeCopy } from '../popped/retry-copies.ts';
+import { retryOf, storeRetry } from '../popped/retry-message.ts';
 import { retryTopicsToRead } from '../popped/retry-topics.ts';
 
 interface Dependencies extends BaseDependencies, ConsumptionTables {
@@ -145,8 +145,8 @@ export class StrandedRetries {
       const way = this.#wayOf(group, origin, isPulled);
       if (way === 'drop') continue;
       if (way !== 'stay') {
-        failure = await retryCopyOf(this.#deps, message, group, origin, way)
-          .then(async (copy) => void (await storeCopy(this.#deps, copy)))
+        failure = await retryOf(this.#deps, message, group, origin, way)
+          .then(async (retry) => void (await storeRetry(this.#deps, retry)))
           .catch((error: unknown) => error);
         if (failure === undefined) continue;
       }

@@ -2,16 +2,16 @@
 // and `Step` lists what it allows. docs/design/delivery.md has the diagram.
 //
 // The stored records are the truth. A job comes back because its check point has no acknowledgement, whatever this
-// table says. So a full table stops no delivery, and account-rebuild.ts can restore it when a broker begins to lead.
+// table says. So a full table stops no delivery, and job-rebuild.ts can restore it when a broker begins to lead.
 
 import { assert, type FailStop } from '../../../common/index.ts';
 import type { UnfinishedMessage } from '../popped/open-message.ts';
-import { type Job, type JobHandle, Place, type WaitingCopy } from './job.ts';
+import { type DelayedRetry, type Job, type JobHandle, Place } from './job.ts';
 
 /** With more popped messages or more copies than this in one queue, the jobs of its group are unknown. */
-export const MAX_ACCOUNTED = 1_000_000;
+export const MAX_TRACKED = 1_000_000;
 
-const { BUFFER, CHECK_POINT, COPY, NONE, QUEUE, ROW } = Place;
+const { BUFFER, CHECK_POINT, DELAYED, NONE, QUEUE, ROW } = Place;
 const RECORD = CHECK_POINT | ROW;
 
 /** The places from which and to which a step may take a job. */
@@ -23,7 +23,7 @@ export interface Step {
 export const Step = {
   POP: { from: NONE, to: BUFFER | QUEUE | RECORD } as Step,
   /** A rebuild has found its record. */
-  FIND: { from: NONE, to: RECORD | COPY } as Step,
+  FIND: { from: NONE, to: RECORD | DELAYED } as Step,
   /** Its time in the merge buffer is over. */
   STORE: { from: BUFFER, to: RECORD } as Step,
   /** It has a new record with another deadline. The table may have lacked the old one. */
@@ -31,14 +31,14 @@ export const Step = {
   /** It is changed or popped again while nothing can be stored. */
   CHANGE_UNSTORED: { from: QUEUE, to: QUEUE } as Step,
   /** Another record takes over. A waiting copy is an entry of another table, where it takes this step too. */
-  COPY: { from: NONE | BUFFER | RECORD, to: NONE | COPY } as Step,
+  DELAY: { from: NONE | BUFFER | RECORD, to: NONE | DELAYED } as Step,
   ACKNOWLEDGE: { from: BUFFER | QUEUE | RECORD, to: NONE } as Step,
   /** An operator has taken its copy out of the timer. */
-  RECALL: { from: COPY, to: NONE } as Step,
+  RECALL: { from: DELAYED, to: NONE } as Step,
   /** Its retry is in the retry topic, or it has been given up and named. */
-  EXPIRE: { from: RECORD | COPY, to: NONE } as Step,
+  EXPIRE: { from: RECORD | DELAYED, to: NONE } as Step,
   /** Its record is truncated or elsewhere, its topic or group is deleted, or another broker serves the group. */
-  FORGET: { from: BUFFER | QUEUE | RECORD | COPY, to: NONE } as Step,
+  FORGET: { from: BUFFER | QUEUE | RECORD | DELAYED, to: NONE } as Step,
 } as const;
 
 export class JobTable {
@@ -47,7 +47,7 @@ export class JobTable {
   readonly #newest = new Map<number, Job>();
   /** A message that is popped again after a crash or a reset has further ones. No list is empty. */
   #older: Map<number, Job[]> | undefined;
-  #copies: Map<string, WaitingCopy> | undefined;
+  #delayedRetries: Map<string, DelayedRetry> | undefined;
   #list: UnfinishedMessage[] | undefined;
   #epoch = 1;
   #inFlight = 0;
@@ -63,7 +63,7 @@ export class JobTable {
   }
 
   get isEmpty(): boolean {
-    return this.#newest.size === 0 && !this.#copies?.size;
+    return this.#newest.size === 0 && !this.#delayedRetries?.size;
   }
 
   /**
@@ -80,7 +80,7 @@ export class JobTable {
   }
 
   hasRoomFor(count: number): boolean {
-    return this.size + count <= MAX_ACCOUNTED;
+    return this.size + count <= MAX_TRACKED;
   }
 
   /** Starts `inFlight` again at 0. */
@@ -94,18 +94,19 @@ export class JobTable {
    * if there is no room.
    */
   change(step: Step, key: number, from: Job | undefined, to: Job | undefined): boolean;
-  change(step: Step, key: string, from: WaitingCopy | undefined, to: WaitingCopy | undefined): boolean;
-  change(step: Step, key: number | string, from?: Job | WaitingCopy, to?: Job | WaitingCopy): boolean {
+  change(step: Step, key: string, from: DelayedRetry | undefined, to: DelayedRetry | undefined): boolean;
+  change(step: Step, key: number | string, from?: Job | DelayedRetry, to?: Job | DelayedRetry): boolean {
     const isAllowed = (step.from & (from?.place ?? NONE)) !== 0 && (step.to & (to?.place ?? NONE)) !== 0;
     assert(isAllowed, 'a job moves only as its step allows', this.#failStop);
-    if (typeof key === 'string') return this.#setCopy(key, to as WaitingCopy | undefined);
+    if (typeof key === 'string') return this.#setDelayedRetry(key, to as DelayedRetry | undefined);
     return this.#setJob(step, key, from as Job | undefined, to as Job | undefined);
   }
 
-  #setCopy(id: string, copy: WaitingCopy | undefined): boolean {
-    this.#copies ??= new Map();
-    if (copy === undefined) this.#copies.delete(id);
-    else if (this.#copies.size < MAX_ACCOUNTED || this.#copies.has(id)) this.#copies.set(id, copy);
+  #setDelayedRetry(id: string, retry: DelayedRetry | undefined): boolean {
+    this.#delayedRetries ??= new Map();
+    if (retry === undefined) this.#delayedRetries.delete(id);
+    else if (this.#delayedRetries.size < MAX_TRACKED || this.#delayedRetries.has(id))
+      this.#delayedRetries.set(id, retry);
     else return false;
     return true;
   }
@@ -159,8 +160,8 @@ export class JobTable {
     for (const [offset, job] of this.#newest) if (isEnded(job)) this.change(step, offset, job, undefined);
   }
 
-  endCopiesIf(step: Step, isEnded: (copy: WaitingCopy) => boolean): void {
-    for (const [id, copy] of this.copies()) if (isEnded(copy)) this.change(step, id, copy, undefined);
+  endDelayedRetriesIf(step: Step, isEnded: (retry: DelayedRetry) => boolean): void {
+    for (const [id, retry] of this.delayedRetries()) if (isEnded(retry)) this.change(step, id, retry, undefined);
   }
 
   find(offset: number, handle: JobHandle): Job | undefined {
@@ -185,10 +186,10 @@ export class JobTable {
     return this.#list;
   }
 
-  /** This includes the copies that were delivered since the last sweep (waiting-copies.ts). */
-  copies(): ReadonlyMap<string, WaitingCopy> {
-    return this.#copies ?? NO_COPIES;
+  /** This includes the copies that were delivered since the last sweep (delayed-retries.ts). */
+  delayedRetries(): ReadonlyMap<string, DelayedRetry> {
+    return this.#delayedRetries ?? NO_DELAYED_RETRIES;
   }
 }
 
-const NO_COPIES: ReadonlyMap<string, WaitingCopy> = new Map();
+const NO_DELAYED_RETRIES: ReadonlyMap<string, DelayedRetry> = new Map();

@@ -16,7 +16,7 @@ export const Place = {
   /** A row of kvStore. */
   ROW: 16,
   /** A copy of the message, in the timer or at a delay level. */
-  COPY: 32,
+  DELAYED: 32,
 } as const;
 export type Place = (typeof Place)[keyof typeof Place];
 
@@ -149,8 +149,8 @@ export class JobMessage extends OpenMessage {
 }
 
 /** A failed job whose copy waits for its retry. It belongs to the queue of the retry topic that it will go to. */
-export interface WaitingCopy {
-  readonly place: typeof Place.COPY;
+export interface DelayedRetry {
+  readonly place: typeof Place.DELAYED;
   readonly msgId: string | undefined;
   /** Its own id in the timer. A copy that version 0.9.0 or an earlier one has stored has only the id of its message. */
   readonly timerId: string | undefined;

@@ -6,7 +6,7 @@
 import { setNewest } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
-import { deliveryKey, type Receipt } from '../popped/keeper.ts';
+import { deliveryKey, type Receipt } from '../popped/tracker.ts';
 
 const MAX_LEASES = 10_000;
 
@@ -16,7 +16,7 @@ type ExpiredLease = { result?: LateResult };
 export class LateResults {
   readonly #byDelivery = new Map<string, ExpiredLease>();
   /** The key is the physical offset of the copy. */
-  readonly #byCopy = new Map<number, ExpiredLease>();
+  readonly #byRetry = new Map<number, ExpiredLease>();
 
   constructor(store: MessageStore) {
     store.watchLog({ cut: () => this.forget() });
@@ -27,16 +27,16 @@ export class LateResults {
   }
 
   revived(ck: PopCheckPoint, offset: number, physicalOffset: number): void {
-    setNewest(this.#byCopy, physicalOffset, this.#leaseOf(deliveryKey(ck, offset, ck.popTime)), MAX_LEASES);
+    setNewest(this.#byRetry, physicalOffset, this.#leaseOf(deliveryKey(ck, offset, ck.popTime)), MAX_LEASES);
   }
 
-  ofCopy(physicalOffset: number): LateResult | undefined {
-    return this.#byCopy.get(physicalOffset)?.result;
+  ofRetry(physicalOffset: number): LateResult | undefined {
+    return this.#byRetry.get(physicalOffset)?.result;
   }
 
   /** Other records may come to lie at these offsets. */
   forget(): void {
-    this.#byCopy.clear();
+    this.#byRetry.clear();
   }
 
   #leaseOf(key: string): ExpiredLease {

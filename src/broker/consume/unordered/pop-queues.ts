@@ -14,12 +14,12 @@ import {
 import type { MessageStore } from '../../../store/index.ts';
 import type { OwnLog } from '../../base/own-log.ts';
 import type { ConsumptionTables } from '../../state/dependencies.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
 import type { FailingGroups } from '../../state/progress/failing-groups.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import { type DelayServices, deliveredRetries } from './delayed-retries.ts';
 import { Place } from './job.ts';
 import { Step } from './job-table.ts';
 import { type PoppedRange, PopQueue } from './pop-queue.ts';
-import { type CopyServices, deliveredCopies } from './waiting-copies.ts';
 
 /** As in RocketMQ, the state of a queue is removed when no pop has used it for this long. */
 const UNUSED_MS = 300_000;
@@ -30,7 +30,7 @@ const STALE_MS = 10_000;
 /** Each time a queue's number of unsaved pops reaches a multiple of this, it forgets those that are already synced. */
 const MANY_PENDING = 256;
 
-export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables, CopyServices {
+export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables, DelayServices {
   readonly failStop: FailStop;
   readonly store: MessageStore;
   readonly failing: FailingGroups;
@@ -207,7 +207,7 @@ export class PopQueues {
     if (jobs.isEmpty) return;
     const isStored = (place: Place): boolean => place === Place.CHECK_POINT || place === Place.ROW;
     jobs.endIf(Step.FORGET, ({ dueMs, place }) => isStored(place) && dueMs + STALE_MS < this.revivedToMs);
-    jobs.endCopiesIf(Step.EXPIRE, deliveredCopies(this.#options));
+    jobs.endDelayedRetriesIf(Step.EXPIRE, deliveredRetries(this.#options));
   }
 
   /** Removes queues that are no longer popped. */

@@ -18,26 +18,26 @@ import { CK_TAG, type PopCheckPoint, PropertyName, type StoredMessage } from '..
 import { isRetryTopic, REVIVE_GROUP, SCHEDULE_TOPIC } from '../../../protocol/index.ts';
 import { batchesFrom } from '../../base/queue-batches.ts';
 import { deleteKey, slotOf } from '../../produce/timer/timer-put.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import { deliveryKey } from '../popped/keeper.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import { deliveryKey } from '../popped/tracker.ts';
+import { type DelayServices, delayedEntryOf, recordIdOf } from './delayed-retries.ts';
 import { deletionAfter, isForeign, type PopTables, whyDropped } from './dropped-pops.ts';
 import { Job, type JobHandle, Place } from './job.ts';
-import { MAX_ACCOUNTED, Step } from './job-table.ts';
+import { MAX_TRACKED, Step } from './job-table.ts';
 import { checkPointOf, decodeRow } from './kv/pop-row.ts';
 import type { PopRows } from './kv/pop-rows.ts';
 import { decodePopRecord, Matcher, makesSense, type OpenPoint } from './matcher.ts';
 import type { PopQueues } from './pop-queues.ts';
 import type { RevivePut } from './revive-put.ts';
-import { type CopyServices, copyEntryOf, recordIdOf } from './waiting-copies.ts';
 
-export interface RebuildDependencies extends BaseDependencies, PopTables, CopyServices {
+export interface RebuildDependencies extends BaseDependencies, PopTables, DelayServices {
   readonly queues: PopQueues;
   readonly revive: RevivePut;
   readonly rows: PopRows | undefined;
 }
 
 /** The pops of one group in one revive queue may belong to several tables. */
-const MAX_MATCHED = 4 * MAX_ACCOUNTED;
+const MAX_MATCHED = 4 * MAX_TRACKED;
 /** The rows of kvStore are matched as if they were a revive queue with this id. */
 const ROWS = -1;
 
@@ -94,7 +94,8 @@ export class RebuildAttempt {
       (name) => isRetryTopic(name) && /[_+]/.test(name),
     );
     // A truncation may have removed some, and their entries don't say where they lie in the log.
-    for (const { group, jobs } of queues.all()) if (this.covers(group)) jobs.endCopiesIf(Step.FORGET, () => true);
+    for (const { group, jobs } of queues.all())
+      if (this.covers(group)) jobs.endDelayedRetriesIf(Step.FORGET, () => true);
     await rows?.scanAll((_, value) => {
       const row = decodeRow(Buffer.from(value));
       const ck = row && checkPointOf(row, config.brokerName);
@@ -103,7 +104,7 @@ export class RebuildAttempt {
     this.#phase = 'first pass';
     await this.#pass(positions, retryTopics);
     this.#phase = 'second pass';
-    await this.#endRecalledCopies();
+    await this.#endCancelledRetries();
     for (const queueId of retryTopics.length === 0 ? [] : store.queueIdsOf(SCHEDULE_TOPIC)) {
       await this.#read(batchesFrom(store, SCHEDULE_TOPIC, queueId, schedule.nextOffset(queueId + 1)));
     }
@@ -116,13 +117,13 @@ export class RebuildAttempt {
   }
 
   /** A delete order may be read before or after the copy that it names. */
-  async #endRecalledCopies(): Promise<void> {
+  async #endCancelledRetries(): Promise<void> {
     const { config, queues, timer } = this.#deps;
     for (const { jobs, topic } of queues.all()) {
-      for (const [id, copy] of jobs.copies()) {
-        const key = deleteKey(config, topic, recordIdOf(copy) ?? '');
-        const isRecalled = copy.level === 0 && timer.isRecalled(slotOf(copy.dueMs, timer.precisionMs), key);
-        if (isRecalled) jobs.change(Step.RECALL, id, copy, undefined);
+      for (const [id, retry] of jobs.delayedRetries()) {
+        const key = deleteKey(config, topic, recordIdOf(retry) ?? '');
+        const isRecalled = retry.level === 0 && timer.isRecalled(slotOf(retry.dueMs, timer.precisionMs), key);
+        if (isRecalled) jobs.change(Step.RECALL, id, retry, undefined);
         if (this.#slice.step()) await this.#slice.next();
       }
     }
@@ -160,10 +161,10 @@ export class RebuildAttempt {
     const recalled = properties.get(PropertyName.TIMER_DEL_UNIQKEY);
     if (recalled !== undefined) return timer.recalled(Number(properties.get(PropertyName.TIMER_OUT_MS)), recalled);
     if (physicalOffset < store.deletedBelow(realTopic)) return;
-    const entry = copyEntryOf(this.#deps, record);
+    const entry = delayedEntryOf(this.#deps, record);
     if (entry === undefined || !this.covers(entry.queue.group)) return;
     const { jobs } = queues.of(realTopic, entry.queue.group, entry.queue.queueId);
-    if (!jobs.change(Step.FIND, entry.id, undefined, entry.copy)) this.full.add(entry.queue.group);
+    if (!jobs.change(Step.FIND, entry.id, undefined, entry.retry)) this.full.add(entry.queue.group);
   }
 
   /** The revive service names the records that are invalid. */

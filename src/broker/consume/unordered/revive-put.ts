@@ -28,7 +28,7 @@ import { OwnLog } from '../../base/own-log.ts';
 import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
 import { slotHoweverFull, timerSlotOf } from '../../produce/timer/timer-put.ts';
 import type { PutDependencies } from '../../state/dependencies.ts';
-import type { Receipt } from '../popped/keeper.ts';
+import type { Receipt } from '../popped/tracker.ts';
 import { Place } from './job.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 
@@ -99,7 +99,7 @@ export class RevivePut {
   /**
    * Ends the old pop after a change of the invisible time, by calling `end`. A crash must not keep that acknowledgement
    * and lose the new check point. In the log, the order of the two records prevents that, so `end` runs immediately.
-   * KvPut may have to sync first; it then returns a promise that resolves when both are durable. With `isCopy`, what takes
+   * KvPut may have to sync first; it then returns a promise that resolves when both are durable. With `isDelayedRetry`, what takes
    * over is no check point, but a message in the log.
    */
   replace(_old: Receipt['handle'], end: () => void, _isCopy: boolean): Promise<void> | undefined {

@@ -7,8 +7,8 @@
 
 import type { Clock, Timer } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
-import type { Change, Receipt } from '../popped/keeper.ts';
 import { type ChangeOutcome, type Handout, MessageState, OpenMessage } from '../popped/open-message.ts';
+import type { Change, Receipt } from '../popped/tracker.ts';
 import { Job, JobMessage, Place } from './job.ts';
 import { Step } from './job-table.ts';
 import { messagesOf } from './matcher.ts';

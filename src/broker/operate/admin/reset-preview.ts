@@ -6,8 +6,8 @@ import { isOrderedByKey, type QueueReset } from '../../../protocol/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
 import { answerJson, answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { FilterScan } from '../../state/owed/filter-scan.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import { FilterScan } from '../../state/unconsumed/filter-scan.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { GroupSource } from '../diagnosis/group-snapshots.ts';
 import { stayingRetries } from '../jobs/staying-retries.ts';
 
@@ -34,7 +34,7 @@ export function previewReset(context: PreviewContext, request: Request): void {
       if (offset < 0 && ms >= 0) to = await store.offsetInQueueByTime(topic, queueId, ms, 'LOWER');
       steps.push(await stepOf(context, { group, topic, queueId }, to));
     }
-    await context.pop.account.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
+    await context.pop.pending.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
     const retries = await stayingRetries(context, { group, topic }, steps);
     answerJson(
       responder,
@@ -64,22 +64,22 @@ export async function recordReset(
 }
 
 async function stepOf(context: PreviewContext, queue: GroupQueue, to: number): Promise<QueueReset> {
-  const { clock, config, groups, offsets, owed, store, subscriptions } = context;
+  const { clock, config, groups, offsets, unconsumed, store, subscriptions } = context;
   const { group, queueId, topic } = queue;
   const committed = offsets.query(group, topic, queueId);
   const end = store.maxOffsetInQueue(topic, queueId);
   const from = Math.max(committed, store.minOffsetInQueue(topic, queueId));
-  const isOwed = subscriptions.isOwed(group, topic);
-  const scan = isOwed && owed.isFiltered(queue) ? new FilterScan(owed.filterOf(queue)) : undefined;
+  const isSubscribed = subscriptions.isSubscribed(group, topic);
+  const scan = isSubscribed && unconsumed.isFiltered(queue) ? new FilterScan(unconsumed.filterOf(queue)) : undefined;
   // A reset is the way past an unreadable message, so that must not fail it. Such a message counts as wanted.
   if (scan !== undefined) {
-    await Promise.allSettled([owed.examine(queue), scan.extend(clock, store, topic, queueId, to)]);
+    await Promise.allSettled([unconsumed.examine(queue), scan.extend(clock, store, topic, queueId, to)]);
   }
   const wanted = (start: number, stop: number): number =>
     start < stop ? (scan?.count(start, stop) ?? stop - start) : 0;
   // A group that has not come to this broker yet would get every message.
   const open = (start: number, stop: number): number =>
-    isOwed ? owed.between(queue, start, stop).count : wanted(start, stop);
+    isSubscribed ? unconsumed.between(queue, start, stop).count : wanted(start, stop);
   const rest = Math.max(from, to);
   const finishedAhead = isOrderedByKey(groups.find(group)) ? Math.max(0, wanted(rest, end) - open(rest, end)) : 0;
   const counts = { skipped: open(from, to), repeated: wanted(to, from) + finishedAhead, lagAfter: wanted(to, end) };

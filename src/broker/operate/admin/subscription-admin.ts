@@ -7,7 +7,6 @@ import { readText } from '../../base/json-fields.ts';
 import { answerJson, answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { bodyObject, objectsOf } from '../../state/client/heartbeat-data.ts';
-import { ALL_TOPICS } from '../../state/owed/subscriptions.ts';
 import {
   groupFields,
   readGroupConfig,
@@ -15,6 +14,7 @@ import {
 } from '../../state/subscription/subscription-group-config.ts';
 import { FORBIDDEN_READ } from '../../state/subscription/subscription-group-manager.ts';
 import { queueNumsFault } from '../../state/topic/topic-config.ts';
+import { ALL_TOPICS } from '../../state/unconsumed/subscriptions.ts';
 import { CreationLists, type ListRules } from './creation-lists.ts';
 import { type GroupRemovalContext as Context, journalRemoval, removeGroup } from './removal.ts';
 import { TablePages } from './table-pages.ts';

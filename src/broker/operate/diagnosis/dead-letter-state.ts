@@ -4,7 +4,7 @@ import { dlqTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import type { GroupSnapshot } from './types.ts';
 
-type Context = Pick<BrokerContext, 'clock' | 'owed' | 'store' | 'topics' | 'watch'>;
+type Context = Pick<BrokerContext, 'clock' | 'unconsumed' | 'store' | 'topics' | 'watch'>;
 type DeadLetterState = Pick<
   GroupSnapshot,
   'deadLetters' | 'deadLettersWaiting' | 'deadLetterFlow' | 'hasManyNewDeadLetters'
@@ -16,7 +16,7 @@ const MIN_FLOW = 10;
 const MIN_SPREAD_MS = 60_000;
 
 export async function deadLetterState(context: Context, group: string): Promise<DeadLetterState> {
-  const { clock, owed, store, topics, watch } = context;
+  const { clock, unconsumed, store, topics, watch } = context;
   const topic = dlqTopic(group);
   const { readQueueNums = 0, writeQueueNums = 0 } = topics.select(topic) ?? {};
   let deadLetters = 0;
@@ -26,7 +26,7 @@ export async function deadLetterState(context: Context, group: string): Promise<
   for (let queueId = 0; queueId < Math.max(readQueueNums, writeQueueNums); queueId++) {
     const from = store.minOffsetInQueue(topic, queueId);
     const to = store.maxOffsetInQueue(topic, queueId);
-    const { count, first } = owed.deadLetters(group, queueId, from, to);
+    const { count, first } = unconsumed.deadLetters(group, queueId, from, to);
     deadLetters += to - from;
     deadLettersWaiting += count;
     if (count < MIN_FLOW || ((await watch.storeTime(topic, queueId, to - MIN_FLOW)) ?? 0) < clock.now() - FLOW_MS) {

@@ -20,13 +20,13 @@ import {
 } from '../../../protocol/index.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { Outstanding } from '../../consume/account/account.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
-import type { Unfinished } from '../../consume/popped/keeper.ts';
+import type { Outstanding } from '../../consume/pending/pending-messages.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import { ALL_TOPICS } from '../../state/owed/subscriptions.ts';
+import type { Unfinished } from '../../consume/popped/tracker.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
+import { ALL_TOPICS } from '../../state/unconsumed/subscriptions.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { deadLetterState } from './dead-letter-state.ts';
 import { BEHIND_MS, groupState } from './group-state.ts';
 import { handlerMsOf, MIN_HANDLER_MS } from './handler-time.ts';
@@ -50,7 +50,7 @@ export type GroupSource = Pick<
   | 'lite'
   | 'offsets'
   | 'orders'
-  | 'owed'
+  | 'unconsumed'
   | 'peerClock'
   | 'pop'
   | 'quotas'
@@ -84,7 +84,7 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
 /** Works like `groupSnapshots`, without the lists of a named group's jobs, which take reads of their messages. */
 export async function snapshotsWithoutJobs(context: GroupSource, only?: string): Promise<GroupSnapshot[]> {
   const { clock, groups } = context;
-  await context.pop.account.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
+  await context.pop.pending.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
   const configs = [...groups.all()].filter(({ groupName }) => only === undefined || groupName === only);
   const topics = await topicsByGroup(context, configs);
   const retries = await context.watch.retries.count(context.schedule.offsets, context.timer.metrics);
@@ -123,13 +123,13 @@ async function topicsByGroup(
     // Tools and broadcasting clients pull without ever committing.
     if (committed.size === 0 && consumers.find(group)?.isBroadcasting !== false) return;
     if (committed.size === 0 && consumers.hasLeft(group, topic)) return;
-    if (!subscriptions.isOwed(group, topic)) return;
+    if (!subscriptions.isSubscribed(group, topic)) return;
     found.add(topic);
     for (const retry of popRetriesOf({ groups, topics }, group, topic)) found.add(retry);
   });
   // After a crash, a new group may have check points, but no saved offset.
-  await forEachInTurns(clock, pop.account.interventions.queuesWithJobs(only), ({ group, topic }) => {
-    if (topics.has(topic) && subscriptions.isOwed(group, topic)) byGroup.get(group)?.add(topic);
+  await forEachInTurns(clock, pop.pending.interventions.queuesWithJobs(only), ({ group, topic }) => {
+    if (topics.has(topic) && subscriptions.isSubscribed(group, topic)) byGroup.get(group)?.add(topic);
   });
   await forEachInTurns(clock, configs, (config) => {
     for (const { topic } of (useStaticSubscription && config.subscriptionDataSet) || []) {
@@ -139,7 +139,7 @@ async function topicsByGroup(
     const retry = retryTopic(config.groupName);
     const isMissing = !byGroup.get(config.groupName)!.has(retry) && topics.has(retry);
     const isUnread = isMissing && store.maxOffsetInQueue(retry, 0) > 0 && offsets.groupsOf(retry).length === 0;
-    if (isUnread && subscriptions.isOwed(config.groupName, retry)) byGroup.get(config.groupName)!.add(retry);
+    if (isUnread && subscriptions.isSubscribed(config.groupName, retry)) byGroup.get(config.groupName)!.add(retry);
     const online = consumers.find(config.groupName);
     if (online === undefined || online.isBroadcasting || bindTopicOf(config) !== undefined) return;
     for (const topic of online.subscriptions.keys()) {
@@ -180,13 +180,13 @@ async function groupSnapshot(
     if (lag.retrying !== undefined) topics.push(lag);
   }
   const parent = bindTopicOf(config);
-  if (parent !== undefined && context.subscriptions.isOwed(group, parent)) {
+  if (parent !== undefined && context.subscriptions.isSubscribed(group, parent)) {
     topics.push(await liteLag(context, group, parent));
   }
   const online = context.consumers.find(group);
   const type = online?.behaviour.consumeType;
   const pops = topics.some(({ topic, queues }) =>
-    queues.some(({ queueId }) => context.pop.account.of({ topic, group, queueId })),
+    queues.some(({ queueId }) => context.pop.pending.of({ topic, group, queueId })),
   );
   const handlerMs = context.subscriptions.find(group, ALL_TOPICS)?.handlerMs;
   const silences = Array.from(online?.channels.values() ?? [], (client) => silenceOf(context, client) ?? 0);
@@ -235,8 +235,8 @@ function popRetriesOf(
 
 /** Any group may have popped earlier. A slave never knows, and says so only of those that pop now. */
 function isUncounted({ pop, subscriptions }: GroupSource, group: string, topics: ReadonlySet<string>): boolean {
-  if (pop.account.knows(group)) return false;
-  return [...topics].some((topic) => pop.account.isCounting(group) || subscriptions.find(group, topic)?.mode === 'pop');
+  if (pop.pending.knows(group)) return false;
+  return [...topics].some((topic) => pop.pending.isCounting(group) || subscriptions.find(group, topic)?.mode === 'pop');
 }
 
 /** With a short retention, a service that is down over a weekend must still be reported as such. */
@@ -293,7 +293,7 @@ async function topicLag(
   };
   const limit = popLimitOf(context, group, lag);
   if (limit !== undefined && limit.by !== 'nobody') lag.queues = queues.map(({ isNeglected, ...queue }) => queue);
-  const sampledKeys = isRetry ? undefined : context.pop.account.sampledKeys(topic, group);
+  const sampledKeys = isRetry ? undefined : context.pop.pending.sampledKeys(topic, group);
   return Object.assign(
     lag,
     limit && { limit },
@@ -347,7 +347,7 @@ function* unreadableQueues({ offsets, store, topics }: GroupSource, group: strin
  */
 async function wakePops({ clock, pop }: GroupSource, group: string, topic: string, queues: number): Promise<void> {
   const popped = Array.from({ length: queues }, (_, id) => id).filter((id) =>
-    pop.account.orderOf({ topic, group, queueId: id }),
+    pop.pending.orderOf({ topic, group, queueId: id }),
   );
   for (const queueId of popped) pop.wakeIfAny(topic, group, queueId);
   if (popped.length > 0) await nextTurn(clock);
@@ -394,18 +394,18 @@ function deliveries(
 }
 
 async function queueLag(context: GroupSource, group: string, topic: string, queueId: number): Promise<QueueLag> {
-  const { config, offsets, owed, store, watch } = context;
+  const { config, offsets, unconsumed, store, watch } = context;
   const place = { group, topic, queueId };
   const maxOffset = store.maxOffsetInQueue(topic, queueId);
   const committed = offsets.query(group, topic, queueId);
   const position = committed < 0 ? await beginningOf(context, group, topic, queueId) : committed;
   const first = Math.min(maxOffset, Math.max(position, store.minOffsetInQueue(topic, queueId)));
-  const isFiltered = first < maxOffset && owed.isFiltered(place);
-  if (isFiltered) await watch.learn(() => owed.examine(place, first), { topic, queueId, offset: first });
-  const popped = context.pop.account.of(place);
+  const isFiltered = first < maxOffset && unconsumed.isFiltered(place);
+  if (isFiltered) await watch.learn(() => unconsumed.examine(place, first), { topic, queueId, offset: first });
+  const popped = context.pop.pending.of(place);
   if (popped?.order === 'key') {
     // These were popped before the group had an order.
-    const earlier = context.pop.account.outstanding(place, first);
+    const earlier = context.pop.pending.outstanding(place, first);
     const lag = await keyLag(context, place, popped, (offset) => ageOf(context, topic, queueId, offset));
     const retrying = (lag.retrying ?? 0) + earlier.retrying;
     const counts = { lag: lag.lag + earlier.count, inFlight: lag.inFlight + earlier.count };
@@ -414,11 +414,11 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const isReset = offsets.hasReset(group, topic, queueId);
   const delivered = popped?.readTo ?? offsets.queryPull(group, topic, queueId);
   const next = isReset ? first : Math.min(maxOffset, Math.max(first, delivered));
-  const held = owed.between(place, first, next);
-  const waiting = owed.between(place, next, maxOffset);
+  const held = unconsumed.between(place, first, next);
+  const waiting = unconsumed.between(place, next, maxOffset);
   const flow = offsets.find(group, topic)?.flows?.get(queueId);
   if (isFiltered && popped === undefined && flow?.isWaiting) flow.skipTo(held.first);
-  const outstanding = context.pop.account.outstanding(
+  const outstanding = context.pop.pending.outstanding(
     place,
     popped?.order === 'none' ? Math.max(next, context.pop.nextOffset(topic, group, queueId)) : first,
   );
@@ -436,7 +436,8 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const consumerOffset = committed < 0 ? undefined : committed;
   // A slow consumer that pulls always has messages in flight. One that pops may have none, but has asked lately.
   const isAsked =
-    inFlight > outstanding.copies.length || (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
+    inFlight > outstanding.delayedRetries.length ||
+    (popped !== undefined && context.clock.now() - popped.usedMs < NOT_READ_MS);
   const neglect = !isAsked && (readyMs ?? 0) >= NOT_READ_MS ? { isNeglected: true } : undefined;
   const counts = { lag: ready + inFlight, ready, inFlight, ...(retrying > 0 && { retrying }) };
   const stands = flow?.isWaiting && { standsMs: Math.round(context.clock.monotonic() - flow.sinceMs) };
@@ -463,12 +464,12 @@ function hasFailed({ state }: Unfinished): boolean {
 async function oldestFailureMs(
   context: GroupSource,
   { queueId, topic }: GroupQueue,
-  { copies, popped }: Outstanding,
+  { delayedRetries, popped }: Outstanding,
 ): Promise<number | undefined> {
   const first = lowestOf(popped.filter(hasFailed));
   const ageMs = first === undefined ? undefined : await ageOf(context, topic, queueId, first);
   const now = context.clock.now();
-  return copies.reduce((oldest, { bornMs }) => Math.max(oldest ?? 0, now - bornMs), ageMs);
+  return delayedRetries.reduce((oldest, { bornMs }) => Math.max(oldest ?? 0, now - bornMs), ageMs);
 }
 
 function lowestOf(messages: readonly Unfinished[]): number | undefined {

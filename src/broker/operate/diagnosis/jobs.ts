@@ -3,12 +3,12 @@
 import type { TimeSlice } from '../../../common/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { Unfinished } from '../../consume/popped/keeper.ts';
 import { shownKeyOf } from '../../consume/popped/key-names.ts';
 import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
-import type { WaitingCopy } from '../../consume/unordered/job.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { Unfinished } from '../../consume/popped/tracker.ts';
+import type { DelayedRetry } from '../../consume/unordered/job.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { GroupSnapshot, Job, QueueLag } from './types.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'pop' | 'store' | 'watch'>;
@@ -29,21 +29,23 @@ export async function addJobs(context: Context, { group, topics }: GroupSnapshot
 async function jobsOf(context: Context, queue: GroupQueue): Promise<Pick<QueueLag, 'jobs' | 'runningRetries'>> {
   const { clock, pop } = context;
   const { group, queueId, topic } = queue;
-  const { order = 'none', unfinished = [] } = pop.account.of(queue) ?? {};
-  const { copies, popped } = pop.account.outstanding(queue, pop.nextOffset(topic, group, queueId));
+  const { order = 'none', unfinished = [] } = pop.pending.of(queue) ?? {};
+  const { delayedRetries, popped } = pop.pending.outstanding(queue, pop.nextOffset(topic, group, queueId));
   const now = clock.now();
   const isInFlight = ({ dueMs, state }: Unfinished): boolean =>
     order === 'queue' || (state !== MessageState.WAITING && dueMs > now);
   const all = order === 'none' ? popped : [...popped, ...unfinished.filter(isInFlight)];
-  if (all.length + copies.length === 0) return {};
+  if (all.length + delayedRetries.length === 0) return {};
   const running = all.filter(({ state }) => state !== MessageState.FAILED);
   const failed = all.filter(({ state }) => state === MessageState.FAILED);
   const runningRetries = running.filter(({ attempts }) => attempts > 1 || isRetryTopic(topic)).length;
   const listed = [
     ...earliest(running, ({ sinceMs }) => sinceMs),
-    ...earliest([...failed, ...copies], ({ dueMs }) => dueMs),
+    ...earliest([...failed, ...delayedRetries], ({ dueMs }) => dueMs),
   ];
-  const jobs = await Promise.all(listed.map((one) => ('state' in one ? ofMessage(context, queue, one) : ofCopy(one))));
+  const jobs = await Promise.all(
+    listed.map((one) => ('state' in one ? ofMessage(context, queue, one) : ofDelayedRetry(one))),
+  );
   return { jobs, runningRetries };
 }
 
@@ -76,7 +78,7 @@ async function ofMessage({ store, watch }: Context, queue: GroupQueue, open: Unf
   };
 }
 
-function ofCopy({ dueMs: atMs, failures, key, lastError, msgId }: WaitingCopy): Job {
+function ofDelayedRetry({ dueMs: atMs, failures, key, lastError, msgId }: DelayedRetry): Job {
   return {
     offset: undefined,
     messages: 1,

@@ -2,19 +2,19 @@
 // these cases an old message need not mean that the consumers are too slow.
 
 import type { BrokerContext } from '../../broker-context.ts';
-import type { QueueAccount } from '../../consume/account/account.ts';
-import { hasRenewedLease } from '../../consume/account/account.ts';
-import type { Unfinished } from '../../consume/popped/keeper.ts';
+import type { PendingInQueue } from '../../consume/pending/pending-messages.ts';
+import { hasRenewedLease } from '../../consume/pending/pending-messages.ts';
 import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { Unfinished } from '../../consume/popped/tracker.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { BEHIND_MS } from './group-state.ts';
 import { handlerMsOf } from './handler-time.ts';
 import type { BlockedKey, QueueLag } from './types.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'consumers' | 'offsets' | 'owed' | 'pop' | 'store' | 'subscriptions' | 'watch'
+  'clock' | 'consumers' | 'offsets' | 'unconsumed' | 'pop' | 'store' | 'subscriptions' | 'watch'
 >;
 
 const MAX_NAMED_KEYS = 5;
@@ -25,18 +25,18 @@ const LONG_JOB_MS = 30_000;
 export async function keyLag(
   context: Context,
   place: GroupQueue,
-  { isFull, readTo, unfinished }: QueueAccount,
+  { isFull, readTo, unfinished }: PendingInQueue,
   ageAt: (offset: number) => Promise<number | undefined>,
 ): Promise<QueueLag> {
-  const { clock, offsets, owed, store } = context;
+  const { clock, offsets, unconsumed, store } = context;
   const { group, queueId, topic } = place;
   const now = clock.now();
   const handlerMs = handlerMsOf(context, place);
   const minOffset = store.minOffsetInQueue(topic, queueId);
   const maxOffset = store.maxOffsetInQueue(topic, queueId);
   const consumerOffset = offsets.query(group, topic, queueId);
-  const { count: lag, first } = owed.between(place, minOffset, maxOffset);
-  const unscanned = owed.between(place, Math.max(readTo, minOffset), maxOffset);
+  const { count: lag, first } = unconsumed.between(place, minOffset, maxOffset);
+  const unscanned = unconsumed.between(place, Math.max(readTo, minOffset), maxOffset);
   const blocked: Unfinished[] = [];
   let inFlight = 0;
   let retrying = 0;
@@ -103,15 +103,15 @@ export function isLeasedOrBackedOff(
   offset: number,
   minLeaseMs = 0,
 ): boolean {
-  const account = pop.account.of(place);
-  const head = account?.order === 'queue' ? account.unfinished.find((one) => one.offset === offset) : undefined;
+  const inQueue = pop.pending.of(place);
+  const head = inQueue?.order === 'queue' ? inQueue.unfinished.find((one) => one.offset === offset) : undefined;
   if (head === undefined || head.dueMs <= clock.now()) return false;
   return !head.isOut || (head.state === MessageState.LEASED && clock.now() - head.popTime >= minLeaseMs);
 }
 
 /** Whether a queue's old messages are leased, or wait for one that is leased or backed off. */
 export function isAwaited(context: Context, place: GroupQueue, first: number, readyMs: number | undefined): boolean {
-  const account = context.pop.account.of(place);
-  if (account !== undefined && hasRenewedLease(account, context.clock.now())) return (readyMs ?? BEHIND_MS) < BEHIND_MS;
+  const inQueue = context.pop.pending.of(place);
+  if (inQueue !== undefined && hasRenewedLease(inQueue, context.clock.now())) return (readyMs ?? BEHIND_MS) < BEHIND_MS;
   return isLeasedOrBackedOff(context, place, first, LONG_JOB_MS);
 }

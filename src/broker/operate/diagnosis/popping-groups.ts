@@ -4,12 +4,12 @@ import { NOT_READ_MS, sumBy } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { QueueAccount } from '../../consume/account/account.ts';
-import { holdsBack } from '../../consume/account/account.ts';
-import type { Unfinished } from '../../consume/popped/keeper.ts';
+import type { PendingInQueue } from '../../consume/pending/pending-messages.ts';
+import { holdsBack } from '../../consume/pending/pending-messages.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { Unfinished } from '../../consume/popped/tracker.ts';
 import { retentionMs } from '../../state/topic/topic-keeping.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { PopLimit, TopicLag } from './types.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'offsets' | 'pop' | 'store' | 'topics' | 'watch'>;
@@ -25,15 +25,15 @@ export function popLimitOf(context: Context, group: string, lag: TopicLag): PopL
   if (lag.ready === 0) return undefined;
   const { clock, pop } = context;
   const now = clock.now();
-  const accounts = accountsOf(context, group, lag.topic);
-  const isBusy = now - pop.account.busyMs(lag.retryOf ?? lag.topic, group) < NOT_READ_MS;
-  if (accounts.length === 0 && !isBusy) return undefined;
+  const inQueues = pendingInQueues(context, group, lag.topic);
+  const isBusy = now - pop.pending.busyMs(lag.retryOf ?? lag.topic, group) < NOT_READ_MS;
+  if (inQueues.length === 0 && !isBusy) return undefined;
   if (lag.quota !== undefined) return { by: 'quota' };
 
-  const heads = headsOf(accounts);
+  const heads = headsOf(inQueues);
   if (isHeldByFailures(lag, heads, now)) return { by: 'failures' };
 
-  const hasPoppedLately = accounts.some(({ usedMs }) => now - usedMs < NOT_READ_MS);
+  const hasPoppedLately = inQueues.some(({ usedMs }) => now - usedMs < NOT_READ_MS);
   const hasConsumer = isBusy || hasPoppedLately || hasRunningHandler(context, group, now);
   if (!hasConsumer) return { by: 'nobody' };
 
@@ -46,8 +46,8 @@ export function popLimitOf(context: Context, group: string, lag: TopicLag): PopL
 }
 
 /** Returns the unfinished messages for which the rest of their key or queue waits. */
-function headsOf(accounts: readonly QueueAccount[]): Unfinished[] {
-  return accounts
+function headsOf(inQueues: readonly PendingInQueue[]): Unfinished[] {
+  return inQueues
     .filter(({ order }) => order !== 'none')
     .flatMap(({ unfinished }) => unfinished)
     .filter(({ waitsForSibling }) => !waitsForSibling);
@@ -71,22 +71,22 @@ function hasRunningHandler(context: Context, group: string, now: number): boolea
   const isRunning = (message: Unfinished): boolean => message.isHeld(now) && message.holder?.isOpen !== false;
   return context.offsets
     .topicsOf(group)
-    .some((topic) => accountsOf(context, group, topic).some(({ unfinished }) => unfinished.some(isRunning)));
+    .some((topic) => pendingInQueues(context, group, topic).some(({ unfinished }) => unfinished.some(isRunning)));
 }
 
 /** Whether each queue is empty, blocked, or read to its end, so that another consumer would find nothing. */
 function hasNoFurtherHead({ pop }: Context, group: string, { queues, topic }: TopicLag): boolean {
   return queues.every(({ lag, maxOffset, queueId }) => {
     if (lag === 0) return true;
-    const account = pop.account.of({ group, queueId, topic });
-    if (account?.order === 'queue') return account.unfinished.length > 0;
-    return (account?.readTo ?? 0) >= maxOffset;
+    const inQueue = pop.pending.of({ group, queueId, topic });
+    if (inQueue?.order === 'queue') return inQueue.unfinished.length > 0;
+    return (inQueue?.readTo ?? 0) >= maxOffset;
   });
 }
 
-function accountsOf({ pop, topics }: Context, group: string, topic: string): QueueAccount[] {
+function pendingInQueues({ pop, topics }: Context, group: string, topic: string): PendingInQueue[] {
   const length = topics.select(topic)?.readQueueNums ?? 0;
-  return Array.from({ length }, (_, queueId) => pop.account.of({ group, queueId, topic }) ?? []).flat();
+  return Array.from({ length }, (_, queueId) => pop.pending.of({ group, queueId, topic }) ?? []).flat();
 }
 
 /** A waiting message is kept, but its successors are not. They are no older than it is. */
@@ -96,7 +96,7 @@ export async function expiryOfSuccessors(
   lag: number,
 ): Promise<number | undefined> {
   const now = context.clock.now();
-  const { order = 'none', unfinished = [] } = context.pop.account.of(queue) ?? {};
+  const { order = 'none', unfinished = [] } = context.pop.pending.of(queue) ?? {};
   if (order === 'none') return undefined;
   if (isRetryTopic(queue.topic)) return await expiryBehindCopies(context, queue, unfinished);
   const hasSuccessors = ({ total = lag }: Unfinished): boolean => total > 1;
@@ -116,7 +116,7 @@ export async function expiryOfSuccessors(
 async function expiryBehindCopies(
   context: Context,
   { group, topic: retryTopic }: GroupQueue,
-  copies: QueueAccount['unfinished'],
+  retries: PendingInQueue['unfinished'],
 ): Promise<number | undefined> {
   const { offsets, store, topics, watch } = context;
   const topic = normalTopicOf(retryTopic, group);
@@ -124,7 +124,7 @@ async function expiryBehindCopies(
   for (let queueId = 0; queueId < (topics.select(topic)?.readQueueNums ?? 0); queueId++) {
     const first = Math.max(offsets.query(group, topic, queueId), store.minOffsetInQueue(topic, queueId));
     if (first >= store.maxOffsetInQueue(topic, queueId)) continue;
-    const holding = copies.filter((copy) => holdsBack(copy, queueId));
+    const holding = retries.filter((retry) => holdsBack(retry, queueId));
     if (holding.length === 0) continue;
     const storedMs = await watch.storeTime(topic, queueId, first);
     if (storedMs === undefined) continue;

@@ -7,10 +7,10 @@ import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { retryTopicsToRead } from '../../consume/popped/retry-topics.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { hasRun } from './found-job.ts';
 
-export type RetryContext = Pick<BrokerContext, 'config' | 'owed' | 'pop' | 'store' | 'topics'>;
+export type RetryContext = Pick<BrokerContext, 'config' | 'unconsumed' | 'pop' | 'store' | 'topics'>;
 export type SkipContext = RetryContext & Parameters<typeof noteReset>[0] & Pick<BrokerContext, 'recordEvent'>;
 
 type GroupTopic = Omit<GroupQueue, 'queueId'>;
@@ -25,21 +25,21 @@ export function retryQueuesOf(context: RetryContext, { group, topic }: GroupTopi
 
 /** Counts the retries that the group's offset has yet to pass. In order by key, that includes those that have failed again. */
 export function retriesAhead(
-  { owed, pop, store }: RetryContext,
+  { unconsumed, pop, store }: RetryContext,
   queue: GroupQueue,
   end: number = store.maxOffsetInQueue(queue.topic, queue.queueId),
 ): number {
   const { group, queueId, topic } = queue;
   const from = Math.max(pop.nextOffset(topic, group, queueId), store.minOffsetInQueue(topic, queueId));
-  return from < end ? owed.between(queue, from, end).count : 0;
+  return from < end ? unconsumed.between(queue, from, end).count : 0;
 }
 
 /** Counts the retries that wait for the next consumer. It returns 0 for a queue of the topic itself. */
 export function readyRetries(context: RetryContext, queue: GroupQueue): number {
   if (normalTopicOf(queue.topic, queue.group) === queue.topic) return 0;
-  const account = context.pop.account.of(queue);
+  const inQueue = context.pop.pending.of(queue);
   // In order, the offset stays before the jobs that have been delivered.
-  const delivered = account?.order === 'key' ? account.unfinished.filter(hasRun).length : 0;
+  const delivered = inQueue?.order === 'key' ? inQueue.unfinished.filter(hasRun).length : 0;
   return Math.max(0, retriesAhead(context, queue) - delivered);
 }
 
@@ -75,7 +75,7 @@ export async function skipDueRetries(
   for (const queue of retryQueuesOf(context, { group, topic })) {
     const { queueId, topic: retryTopic } = queue;
     const firstSinceReset = await store.offsetInQueueByTime(retryTopic, queueId, resetMs, 'LOWER');
-    const mayHaveNewFailures = pop.account.interventions.hasPoppedSince(group, topic, resetMs);
+    const mayHaveNewFailures = pop.pending.interventions.hasPoppedSince(group, topic, resetMs);
     const to = mayHaveNewFailures ? firstSinceReset : store.maxOffsetInQueue(retryTopic, queueId);
     const count = retriesAhead(context, queue, to);
     if (count === 0) continue;

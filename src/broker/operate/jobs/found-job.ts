@@ -4,11 +4,11 @@ import { decodeMessages, normalTopicOf, type StoredMessage, withRealId } from '.
 import { SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { Unfinished } from '../../consume/popped/keeper.ts';
 import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
-import type { WaitingCopy } from '../../consume/unordered/job.ts';
-import { copyEntryOf, recordIdOf } from '../../consume/unordered/waiting-copies.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { Unfinished } from '../../consume/popped/tracker.ts';
+import { delayedEntryOf, recordIdOf } from '../../consume/unordered/delayed-retries.ts';
+import type { DelayedRetry } from '../../consume/unordered/job.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 
 export type ReadContext = Pick<BrokerContext, 'schedule' | 'store' | 'timer'>;
 
@@ -31,8 +31,8 @@ export type PoppedJob = Found & {
   readonly popTime: number;
 };
 /** `id` is the key of the copy in its table. */
-export type CopiedJob = Found & { readonly kind: 'copy'; readonly id: string; readonly copy: WaitingCopy };
-export type FoundJob = PoppedJob | CopiedJob;
+export type DelayedJob = Found & { readonly kind: 'delayed'; readonly id: string; readonly retry: DelayedRetry };
+export type FoundJob = PoppedJob | DelayedJob;
 
 /** An ordered message that was given back unseen keeps the time of that pop, but has had no attempt. */
 export function hasRun({ attempts, popTime }: Unfinished): boolean {
@@ -49,20 +49,20 @@ export function originOf({ group, topic }: GroupQueue): string {
  * @throws if it can't be read now
  */
 export async function messageOf(context: ReadContext, job: FoundJob): Promise<StoredMessage | undefined> {
-  if (job.kind !== 'copy') return await messageInQueue(context.store, job.queue, job.offset);
-  const record = await recordOfCopy(context, job);
+  if (job.kind !== 'delayed') return await messageInQueue(context.store, job.queue, job.offset);
+  const record = await recordOfRetry(context, job);
   return record && { ...withRealId(record), topic: job.queue.topic, queueId: job.queue.queueId };
 }
 
-async function recordOfCopy(context: ReadContext, { copy, id }: CopiedJob): Promise<StoredMessage | undefined> {
+async function recordOfRetry(context: ReadContext, { retry, id }: DelayedJob): Promise<StoredMessage | undefined> {
   const { store } = context;
-  const isOwn = (record: StoredMessage): boolean => copyEntryOf(context, record)?.id === id;
+  const isOwn = (record: StoredMessage): boolean => delayedEntryOf(context, record)?.id === id;
   const queue =
-    copy.level === 0 ? { topic: TIMER_TOPIC, queueId: 0 } : { topic: SCHEDULE_TOPIC, queueId: copy.level - 1 };
-  const first = await messageInQueue(store, queue, copy.queueOffset);
+    retry.level === 0 ? { topic: TIMER_TOPIC, queueId: 0 } : { topic: SCHEDULE_TOPIC, queueId: retry.level - 1 };
+  const first = await messageInQueue(store, queue, retry.queueOffset);
   if (first !== undefined && isOwn(first)) return first;
   // The timer stores a long wait again for each round, and retention may have removed the record that the table names.
-  const recordId = copy.level === 0 ? recordIdOf(copy) : undefined;
+  const recordId = retry.level === 0 ? recordIdOf(retry) : undefined;
   const rounds =
     recordId === undefined ? [] : await recordsWithId(store, TIMER_TOPIC, recordId, store.config.maxMsgsNumBatch);
   return rounds.flatMap((record) => decodeMessages(record)).findLast(isOwn);

@@ -15,18 +15,18 @@ import { PutMessageStatus, type PutResult } from '../../../store/index.ts';
 import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { type CopyDependencies, popRetryOf } from '../../consume/popped/retry-copies.ts';
-import { failedPopOf } from '../../consume/unordered/waiting-copies.ts';
+import { popRetryOf, type RetryDependencies } from '../../consume/popped/retry-message.ts';
+import { failedPopOf } from '../../consume/unordered/delayed-retries.ts';
 import { withoutEarlierWait } from '../../produce/send/retry-delay.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { deadLetterOf, makeDeadLetterTopic } from '../one-message/dead-letter-copy.ts';
 import { dropNotes } from '../trace/drop-notes.ts';
-import { type CopiedJob, type FoundJob, messageOf, originOf, type PoppedJob, type ReadContext } from './found-job.ts';
+import { type DelayedJob, type FoundJob, messageOf, originOf, type PoppedJob, type ReadContext } from './found-job.ts';
 import type { JobScan, ScanContext } from './job-scan.ts';
 import { type JobTally, Left, obstacleOf } from './job-tally.ts';
-import { deleteOrder, recallOf, type TimerContext, whyNotAlone } from './timer-copies.ts';
+import { cancellationOfRetry, recallOf, type TimerContext, whyNotAlone } from './retry-cancellation.ts';
 
-export type ActionContext = CopyDependencies &
+export type ActionContext = RetryDependencies &
   ReadContext &
   ScanContext &
   TimerContext &
@@ -63,7 +63,7 @@ export class JobActionRun {
   readonly #poppedTopics = new Set<string>();
   #failure: string | undefined;
   /** Each of these notes its failure in `#failure`. */
-  #pending: Array<Promise<unknown>> = [];
+  #writes: Array<Promise<unknown>> = [];
 
   constructor(context: ActionContext, scan: JobScan, tally: JobTally, asked: AskedAction) {
     this.#context = context;
@@ -77,7 +77,7 @@ export class JobActionRun {
     const { clock } = this.#context;
     const jobs = batch.filter((job) => {
       const obstacle = this.#isMeant(job) ? obstacleOf(job, this.#scan.selector, clock.now()) : undefined;
-      if (obstacle !== undefined) this.#tally.leave(obstacle, job.kind === 'copy' ? job.copy.msgId : undefined);
+      if (obstacle !== undefined) this.#tally.leave(obstacle, job.kind === 'delayed' ? job.retry.msgId : undefined);
       return this.#isMeant(job) && obstacle === undefined;
     });
     const [first] = jobs;
@@ -88,7 +88,7 @@ export class JobActionRun {
       for (const job of jobs) {
         if (this.#room === 0) return;
         if (this.#slice.step()) await this.#slice.next();
-        await (job.kind === 'copy' ? this.#changeCopy(job) : this.#changePopped(job));
+        await (job.kind === 'delayed' ? this.#changeDelayed(job) : this.#changePopped(job));
       }
     } finally {
       this.#noteDrops(first.queue);
@@ -107,7 +107,7 @@ export class JobActionRun {
 
   /** Resolves when all changes in the log are on disk and on the replicas. */
   async #whenDurable(): Promise<void> {
-    await Promise.all(this.#pending.splice(0));
+    await Promise.all(this.#writes.splice(0));
     await this.#whenConfirmed();
     await this.#context.store.flushLog();
   }
@@ -138,7 +138,7 @@ export class JobActionRun {
 
   async #changePopped(found: PoppedJob): Promise<void> {
     const { clock, pop } = this.#context;
-    const { interventions } = pop.account;
+    const { interventions } = pop.pending;
     const { job, offset, queue } = found;
     const message = await messageOf(this.#context, found);
     const successors = await this.#successorsOf(queue, message, job.attempts, job.lastError);
@@ -153,7 +153,7 @@ export class JobActionRun {
     if (!this.#appendSuccessors(successors)) return this.#tally.leave(Left.TOO_LARGE, message?.messageId);
     for (const one of meant) {
       const { synced } = interventions.end(queue, offset, one, this.#fail);
-      if (synced !== undefined) this.#pending.push(synced.catch((error: unknown) => this.#fail(errorText(error))));
+      if (synced !== undefined) this.#writes.push(synced.catch((error: unknown) => this.#fail(errorText(error))));
     }
     this.#count(queue, message?.messageId);
     this.#countIfRepeated(queue, offset);
@@ -162,26 +162,26 @@ export class JobActionRun {
 
   // --- Copies
 
-  async #changeCopy(job: CopiedJob): Promise<void> {
+  async #changeDelayed(job: DelayedJob): Promise<void> {
     const context = this.#context;
     const { pop, timer } = context;
-    const { copy, id, queue } = job;
+    const { retry, id, queue } = job;
     const obstacle = await whyNotAlone(context, job);
-    if (obstacle !== undefined) return this.#tally.leave(obstacle, copy.msgId);
+    if (obstacle !== undefined) return this.#tally.leave(obstacle, retry.msgId);
     const message = await messageOf(context, job);
     const successors = await this.#successorsOf(queue, message, 0, undefined);
-    if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, copy.msgId);
+    if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, retry.msgId);
     // Nothing waits from here on, so the timer can't begin to deliver the copy in between.
     const { key, slotMs } = recallOf(context, job);
-    this.#expectAccount();
-    if (!timer.mayRecall(slotMs) || !pop.account.interventions.hasCopy(queue, id)) {
-      return this.#tally.leave(Left.DUE, copy.msgId);
+    this.#expectKnownJobs();
+    if (!timer.mayRecall(slotMs) || !pop.pending.interventions.hasDelayedRetry(queue, id)) {
+      return this.#tally.leave(Left.DUE, retry.msgId);
     }
-    if (!this.#appendSuccessors(successors)) return this.#tally.leave(Left.TOO_LARGE, copy.msgId);
-    this.#append(deleteOrder(context, job));
+    if (!this.#appendSuccessors(successors)) return this.#tally.leave(Left.TOO_LARGE, retry.msgId);
+    this.#append(cancellationOfRetry(context, job));
     timer.recalled(slotMs, key);
-    pop.account.interventions.endCopy(queue, id);
-    this.#count(queue, copy.msgId);
+    pop.pending.interventions.endDelayedRetry(queue, id);
+    this.#count(queue, retry.msgId);
     const failedPop = message && failedPopOf(message.properties);
     if (failedPop !== undefined) this.#countIfRepeated({ ...failedPop, group: queue.group }, failedPop.offset);
   }
@@ -192,7 +192,7 @@ export class JobActionRun {
    */
   #countIfRepeated(queue: GroupQueue, offset: number): void {
     const { clock, offsets, pop } = this.#context;
-    const { interventions } = pop.account;
+    const { interventions } = pop.pending;
     const { group, queueId, topic } = queue;
     const runsAgain = interventions.jobsAt(queue, offset).some((job) => interventions.isRunning(job, clock.now()));
     if (runsAgain || offset >= offsets.query(group, topic, queueId)) this.#tally.repeated++;
@@ -201,7 +201,7 @@ export class JobActionRun {
   // --- Ordered heads
 
   async #changeHeads(heads: readonly PoppedJob[]): Promise<void> {
-    const { account } = this.#context.pop;
+    const { pending } = this.#context.pop;
     const { action } = this.#asked;
     const ready: Array<{ head: PoppedJob; msgId: string | undefined }> = [];
     for (const head of heads) {
@@ -220,8 +220,8 @@ export class JobActionRun {
       const isUnchanged = (now: PoppedJob['job']): boolean => this.#isUnchanged(head, now);
       const { offset, queue } = head;
       const isDone = await (action === 'retry'
-        ? account.hasten(queue, offset, isUnchanged)
-        : account.finish(queue, offset, isUnchanged));
+        ? pending.retryNow(queue, offset, isUnchanged)
+        : pending.finish(queue, offset, isUnchanged));
       if (isDone) this.#count(queue, msgId);
       else
         this.#tally.leave(
@@ -267,14 +267,14 @@ export class JobActionRun {
   }
 
   /** A change of role or a failed write may have come during a wait. */
-  #expectAccount(): void {
-    if (this.#context.pop.account.knows(this.#scan.group)) return;
+  #expectKnownJobs(): void {
+    if (this.#context.pop.pending.knows(this.#scan.group)) return;
     refuse(ResponseCode.SYSTEM_BUSY, 'this broker has to count its jobs again; try again');
   }
 
   #append(message: InternalMessage, tolerated: readonly PutMessageStatus[] = []): PutResult {
     const { store, storeHost } = this.#context;
-    this.#expectAccount();
+    this.#expectKnownJobs();
     const result = putInternal(store, { ...message, waitStoreMsgOK: false }, storeHost, (status, _, reason) => {
       if (status !== PutMessageStatus.PUT_OK && !tolerated.includes(status)) this.#fail(reason);
     });

@@ -33,7 +33,7 @@ export class JobPage {
     const dueMs = Math.max(0, job.dueMs);
     if (this.#size === 0 || dueMs < this.#afterMs || dueMs > this.#lastMs) return;
     const { offset, queue } = job;
-    const place = job.kind === 'copy' ? `copy${job.copy.level}` : job.kind;
+    const place = job.kind === 'delayed' ? `copy${job.retry.level}` : job.kind;
     const time = String(dueMs).padStart(TIME_DIGITS, '0');
     const rank = `${time},${this.#brokerName},${queue.topic},${queue.queueId},${place},${offset}`;
     if (rank <= this.#after) return;
@@ -50,8 +50,8 @@ export class JobPage {
       const { dueMs, lastError, queue } = job;
       const state = job.state === 'waiting' ? 'waiting' : 'running';
       const common = { rank, topic: originOf(queue), brokerName: this.#brokerName, state, dueMs, lastError } as const;
-      if (job.kind === 'copy') {
-        const { failures, key, msgId } = job.copy;
+      if (job.kind === 'delayed') {
+        const { failures, key, msgId } = job.retry;
         jobs.push({ ...common, msgId, key, attempt: failures + 1 });
         continue;
       }

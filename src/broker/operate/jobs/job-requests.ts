@@ -7,7 +7,7 @@ import { type Request, RequestCode, ResponseCode } from '../../../remoting/index
 import { answerLater, type HandlerRegistry, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { MAX_ACCOUNTED } from '../../consume/unordered/job-table.ts';
+import { MAX_TRACKED } from '../../consume/unordered/job-table.ts';
 import {
   readyRetries,
   readyRetriesWithId,
@@ -22,7 +22,7 @@ import { JobPage } from './job-page.ts';
 import { JobScan } from './job-scan.ts';
 import { JobSelector, type SelectorContext } from './job-selector.ts';
 import { JobTally, Left, obstacleOf } from './job-tally.ts';
-import { whyNotAlone } from './timer-copies.ts';
+import { whyNotAlone } from './retry-cancellation.ts';
 
 type Context = ActionContext & SelectorContext & SkipContext & Pick<BrokerContext, 'groups' | 'subscriptions'>;
 
@@ -53,8 +53,8 @@ function listJobs(context: Context, request: Request): void {
         page.offer(job);
         let obstacle = job.state === 'waiting' ? obstacleOf(job, selector, context.clock.now()) : undefined;
         // This check reads the index for each copy that an earlier version has stored, so a plain list goes without it.
-        if (isPreview && job.kind === 'copy') obstacle ??= await whyNotAlone(context, job);
-        if (obstacle !== undefined) tally.leave(obstacle, job.kind === 'copy' ? job.copy.msgId : undefined);
+        if (isPreview && job.kind === 'delayed') obstacle ??= await whyNotAlone(context, job);
+        if (obstacle !== undefined) tally.leave(obstacle, job.kind === 'delayed' ? job.retry.msgId : undefined);
       }
     }
     if (isPreview) await leaveReadyRetries(context, scan, tally);
@@ -145,17 +145,17 @@ function answer(
   const resume = request.header.get('resume');
   if (!groups.has(group)) refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `there is no group ${group}`);
   const expectKnown = (): void => {
-    if (!pop.account.isKnown)
+    if (!pop.pending.isKnown)
       refuse(ResponseCode.SYSTEM_BUSY, 'this broker is still counting its unfinished jobs; try again');
-    if (pop.account.knows(group)) return;
-    const limit = countText(MAX_ACCOUNTED);
+    if (pop.pending.knows(group)) return;
+    const limit = countText(MAX_TRACKED);
     refuse(
       ResponseCode.SYSTEM_BUSY,
       `the group has more than ${limit} unfinished jobs in one queue; see "gantry doctor"`,
     );
   };
   answerLater(request, async (responder) => {
-    await pop.account.rebuilt(peerClock, MAX_REBUILD_WAIT_MS);
+    await pop.pending.rebuilt(peerClock, MAX_REBUILD_WAIT_MS);
     expectKnown();
     await selector.resolveIds();
     const scan = new JobScan(context, selector, resume);

@@ -10,16 +10,16 @@ import { compareText, isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.
 import { ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { Unfinished } from '../../consume/popped/keeper.ts';
-import type { WaitingCopy } from '../../consume/unordered/job.ts';
+import type { Unfinished } from '../../consume/popped/tracker.ts';
+import type { DelayedRetry } from '../../consume/unordered/job.ts';
 import { MAX_AHEAD_MS } from '../../consume/unordered/revive-put.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
-import { type CopiedJob, type FoundJob, hasRun, type PoppedJob } from './found-job.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import { type DelayedJob, type FoundJob, hasRun, type PoppedJob } from './found-job.ts';
 import type { JobSelector } from './job-selector.ts';
 
 export type ScanContext = Pick<BrokerContext, 'clock' | 'consumers' | 'peerClock' | 'pop' | 'store'>;
 
-const KINDS = ['popped', 'head', 'copy'] as const;
+const KINDS = ['popped', 'head', 'delayed'] as const;
 
 /** The next job to look at. */
 interface Position {
@@ -73,7 +73,7 @@ export class JobScan {
 
   /** Returns the group's queues in the selected topics and their retry topics, in the order of the scan. */
   queues(): GroupQueue[] {
-    const all = this.#context.pop.account.interventions.queuesOf(this.group);
+    const all = this.#context.pop.pending.interventions.queuesOf(this.group);
     const byName = new Map(all.map((queue) => [`${queue.topic} ${queue.queueId}`, queue]));
     const selected = [...byName.values()].filter((queue) => this.selector.includesQueue(queue));
     return selected.sort(compareQueues);
@@ -123,26 +123,26 @@ export class JobScan {
   /** Returns the next jobs of a queue, by ascending offset. */
   async #window(queue: GroupQueue, kind: FoundJob['kind']): Promise<FoundJob[]> {
     const { clock, pop, store } = this.#context;
-    const { interventions } = pop.account;
+    const { interventions } = pop.pending;
     const { logEnd, offset: from, startMs } = this.#position;
     const endOf = (topic: string, queueId: number): number => store.offsetAtPosition(topic, queueId, logEnd);
-    if (kind === 'copy') {
+    if (kind === 'delayed') {
       if (!isRetryTopic(queue.topic)) return [];
       const timerEnd = endOf(TIMER_TOPIC, 0);
-      const offsetOf = ([, { level, queueOffset }]: [string, WaitingCopy]): number =>
+      const offsetOf = ([, { level, queueOffset }]: [string, DelayedRetry]): number =>
         level > 0 || queueOffset < timerEnd ? queueOffset : -1;
-      const entries = await this.#lowest(() => interventions.copiesIn(queue), offsetOf, from);
-      return entries.map(([id, copy]) => foundCopy(queue, id, copy));
+      const entries = await this.#lowest(() => interventions.delayedRetriesIn(queue), offsetOf, from);
+      return entries.map(([id, retry]) => delayedJobOf(queue, id, retry));
     }
     if (kind === 'head') {
-      const account = pop.account.of(queue);
-      const heads = account === undefined || account.order === 'none' ? [] : account.unfinished;
+      const inQueue = pop.pending.of(queue);
+      const heads = inQueue === undefined || inQueue.order === 'none' ? [] : inQueue.unfinished;
       // A pop time in the future is from before the clock was set back.
       const isNew = (popTime: number): boolean => popTime > startMs && popTime < clock.now() + MAX_AHEAD_MS;
       const delivered = heads.filter((head) => hasRun(head) && !isNew(head.popTime) && head.offset >= from);
       return delivered.map((job) => this.describe(queue, 'head', job.offset, job)).sort((a, b) => a.offset - b.offset);
     }
-    const end = pop.account.hasPopped(queue) ? endOf(queue.topic, queue.queueId) : 0;
+    const end = pop.pending.hasPopped(queue) ? endOf(queue.topic, queue.queueId) : 0;
     const offsets = await this.#lowest(
       () => interventions.offsetsIn(queue),
       (one) => (one < end ? one : -1),
@@ -177,15 +177,15 @@ export class JobScan {
     const { clock, consumers, pop } = this.#context;
     const { dueMs, isLeased, lastError, popTime, sinceMs } = job;
     const reportsFailures = isLeased || consumers.find(this.group)?.behaviour.consumeType === 'CONSUME_PASSIVELY';
-    const isRunning = pop.account.interventions.isRunning(job, clock.now());
+    const isRunning = pop.pending.interventions.isRunning(job, clock.now());
     const state = !isRunning ? 'waiting' : reportsFailures ? 'running' : 'held';
     return { kind, queue, offset, state, dueMs, sinceMs, lastError, job, popTime };
   }
 }
 
-function foundCopy(queue: GroupQueue, id: string, copy: WaitingCopy): CopiedJob {
-  const { dueMs, lastError, queueOffset: offset, sinceMs } = copy;
-  return { kind: 'copy', queue, offset, state: 'waiting', dueMs, sinceMs, lastError, id, copy };
+function delayedJobOf(queue: GroupQueue, id: string, retry: DelayedRetry): DelayedJob {
+  const { dueMs, lastError, queueOffset: offset, sinceMs } = retry;
+  return { kind: 'delayed', queue, offset, state: 'waiting', dueMs, sinceMs, lastError, id, retry };
 }
 
 function compareQueues(a: Omit<GroupQueue, 'group'>, b: Omit<GroupQueue, 'group'>): number {

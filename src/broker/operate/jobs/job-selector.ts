@@ -10,9 +10,9 @@ import { type Request, ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { keyBitsOf, selectableKeysOf } from '../../consume/popped/key-names.ts';
-import type { WaitingCopy } from '../../consume/unordered/job.ts';
+import type { DelayedRetry } from '../../consume/unordered/job.ts';
 import { MAX_AHEAD_MS } from '../../consume/unordered/revive-put.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { copyIn, messagesWithOffsetId } from '../trace/copies.ts';
 import { type FoundJob, messageOf, originOf, type ReadContext } from './found-job.ts';
 
@@ -140,13 +140,13 @@ export class JobSelector {
   }
 
   async #hasNames(job: FoundJob): Promise<boolean> {
-    if (job.kind === 'copy' && !this.#mayHaveNames(job.copy)) return false;
+    if (job.kind === 'delayed' && !this.#mayHaveNames(job.retry)) return false;
     const message = await messageOf(this.#context, job);
     return message !== undefined && this.#matchesMessage(message, originOf(job.queue));
   }
 
   /** Rules out most copies by what the table knows of them, so that they need not be read. */
-  #mayHaveNames({ keyBits, msgId = '', timerId = '' }: WaitingCopy): boolean {
+  #mayHaveNames({ keyBits, msgId = '', timerId = '' }: DelayedRetry): boolean {
     const mayHaveId = this.#msgIds.length === 0 || this.#byId.has(comparable(msgId)) || this.#byId.has(timerId);
     return mayHaveId && (this.#keys.size === 0 || this.#keyBits.some((bits) => (keyBits & bits) === bits));
   }

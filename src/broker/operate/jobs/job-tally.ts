@@ -74,8 +74,8 @@ export function obstacleOf(job: FoundJob, { isByName }: JobSelector, nowMs: numb
   if (job.kind === 'head') return job.state === 'waiting' && job.job.isOut && !isByName ? Left.NOT_FAILED : undefined;
   // It would end in memory only, since the group's offset stays behind the other jobs of its pop.
   if (job.kind === 'popped' && job.job instanceof Job && job.job.place === Place.BUFFER) return Left.IN_BUFFER;
-  if (job.kind === 'copy' && job.copy.level > 0) return Left.IN_LEVEL;
+  if (job.kind === 'delayed' && job.retry.level > 0) return Left.IN_LEVEL;
   // From its deadline on, the revive service or the timer may be storing the retry.
   if (job.dueMs <= nowMs) return Left.DUE;
-  return job.kind === 'copy' && !job.copy.msgId ? Left.NO_ID : undefined;
+  return job.kind === 'delayed' && !job.retry.msgId ? Left.NO_ID : undefined;
 }

@@ -3,7 +3,7 @@
 
 import { sumBy } from '../../../common/index.ts';
 import { type QueueReset, retryTopic, type StayingRetries } from '../../../protocol/index.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { type GroupSource, groupSnapshots } from '../diagnosis/group-snapshots.ts';
 import { queuesOf, type RetryContext, retriesAhead, retryQueuesOf } from './due-retries.ts';
 
@@ -13,7 +13,7 @@ export async function stayingRetries(
   steps: readonly QueueReset[],
 ): Promise<StayingRetries> {
   const { clock, pop, store, subscriptions } = context;
-  const { interventions } = pop.account;
+  const { interventions } = pop.pending;
   const isPulled = subscriptions.find(group, topic)?.mode === 'pull';
   const pulled = isPulled ? (await groupSnapshots(context, group))[0] : undefined;
   const waitingIn = (queue: GroupQueue): number[] =>
@@ -29,8 +29,8 @@ export async function stayingRetries(
   const retryQueues = retryQueuesOf(context, { group, topic });
   const unread = retryQueues.filter((queue) => retriesAhead(context, queue) > 0);
   const ofPops = sumBy(retryQueues, (queue) => {
-    const copies = pop.account.outstanding(queue, 0).copies.length;
-    return waitingIn(queue).length + copies + retriesAhead(context, queue);
+    const delayedRetries = pop.pending.outstanding(queue, 0).delayedRetries.length;
+    return waitingIn(queue).length + delayedRetries + retriesAhead(context, queue);
   });
   const elsewhere = ofPops + (pulled?.topics.find((one) => one.topic === retryTopic(group))?.lag ?? 0);
 
@@ -42,7 +42,7 @@ export async function stayingRetries(
     count: sumBy(own, ({ offsets }) => offsets.length) + elsewhere,
     twice: twice + (repeatsAll && !isPulled ? elsewhere : 0),
     perhapsTwice: repeatsAny && !(repeatsAll && !isPulled) ? elsewhere : 0,
-    isKnown: isPulled ? pulled?.hasUncountedRetries !== true : pop.account.knows(group),
+    isKnown: isPulled ? pulled?.hasUncountedRetries !== true : pop.pending.knows(group),
     isPulled,
     retryTopics: [...new Set(unread.map((queue) => queue.topic))],
   };

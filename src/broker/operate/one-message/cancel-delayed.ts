@@ -10,7 +10,7 @@ import { PutMessageStatus } from '../../../store/index.ts';
 import { answerLater, refuse } from '../../base/requests/handler-registry.ts';
 import { senderOf } from '../../base/requests/sender.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { orderOf, storeOrder } from '../../produce/send/recall-message.ts';
+import { cancellationOf, storeCancellation } from '../../produce/send/recall-message.ts';
 import { deleteKey } from '../../produce/timer/timer-put.ts';
 import { type Copy, isRecall, Search, type SearchContext } from '../trace/copies.ts';
 
@@ -137,7 +137,7 @@ async function recall(context: CancelContext, copy: Copy): Promise<void> {
   if (!timer.mayRecall(slotMs)) fail('the timer is off, or is delivering the message');
   const handle = { topic, brokerName: config.brokerName, timestamp: String(slotMs + 1), messageId };
   const failure = await new Promise<string | undefined>((resolve) => {
-    storeOrder(context, orderOf(context, handle, key, slotMs, '', storeHost), slotMs, (status, reason) =>
+    storeCancellation(context, cancellationOf(context, handle, key, slotMs, '', storeHost), slotMs, (status, reason) =>
       resolve(status === PutMessageStatus.PUT_OK ? undefined : reason),
     );
   });

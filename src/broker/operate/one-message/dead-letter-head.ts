@@ -27,7 +27,7 @@ export type MoveContext = Pick<
   | 'locks'
   | 'logger'
   | 'offsets'
-  | 'owed'
+  | 'unconsumed'
   | 'peerClock'
   | 'pop'
   | 'store'
@@ -83,7 +83,7 @@ export function deadLetterHead(context: MoveContext, request: Request): void {
 
 /** Returns the offset of a queue's first unfinished message. An unordered pop has none that blocks. */
 function headOf({ offsets, pop, store }: MoveContext, group: string, topic: string, queueId: number): number {
-  const order = pop.account.orderOf({ group, topic, queueId });
+  const order = pop.pending.orderOf({ group, topic, queueId });
   if (order === 'key' || order === 'none') return -1;
   const flow = offsets.find(group, topic)?.flows?.get(queueId);
   const committed = offsets.query(group, topic, queueId);
@@ -98,13 +98,13 @@ async function findFromHead(
   id: string,
   depth: number,
 ): Promise<StoredMessage[] | undefined> {
-  const { consumers, offsets, owed, store } = context;
+  const { consumers, offsets, unconsumed, store } = context;
   for (const topic of new Set([...offsets.topicsOf(group), ...(consumers.find(group)?.subscriptions.keys() ?? [])])) {
     const { committed, flows } = offsets.find(group, topic) ?? {};
     for (const queueId of new Set([...(committed?.keys() ?? []), ...(flows?.keys() ?? [])])) {
       const head = headOf(context, group, topic, queueId);
       if (head < 0 || head >= store.maxOffsetInQueue(topic, queueId)) continue;
-      const filter = owed.filterOf({ group, topic, queueId });
+      const filter = unconsumed.filterOf({ group, topic, queueId });
       const end = Math.max(head + 1, flows?.get(queueId)?.deliveredTo ?? 0);
       const held: StoredMessage[] = [];
       for (let offset = head, bytes = 0; offset < end && held.length < depth && bytes < MAX_BATCH_BYTES; ) {

@@ -5,7 +5,7 @@
 import { ACK_TAG, encodeAckMsg, PropertyName, reviveTopic, type StoredMessage } from '../../../message/index.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { GroupQueue } from '../../state/owed/owed-messages.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 
 const DROPPED_BY = 'GANTRY_DROPPED_BY';
 /** A character takes at most three bytes, and a record has 32 KiB for its properties. */

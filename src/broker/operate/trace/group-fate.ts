@@ -10,8 +10,8 @@ import { buildSubscription } from '../../../protocol/filter/index.ts';
 import { type GroupFinding, isDeadLetterTopic, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
-import type { Unfinished } from '../../consume/popped/keeper.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
+import type { Unfinished } from '../../consume/popped/tracker.ts';
 import { memberFilter, passes } from '../../state/filter/member-filters.ts';
 import { broadcastGroup } from '../../state/offset/broadcast-names.ts';
 import {
@@ -105,12 +105,12 @@ function verdictOfCopy(context: GroupContext, copy: Copy, group: string): Verdic
     return skip ?? { state: 'in-flight', client: clientAt(pulled.address) };
   }
 
-  const job = pop.account.jobAt({ group, topic, queueId }, queueOffset);
+  const job = pop.pending.jobAt({ group, topic, queueId }, queueOffset);
   if (job !== undefined) return verdictOfJob(context, copy, job, clientAt(job.holder?.remoteAddress));
   // Any group may have popped earlier. A slave never knows, and says so only of those that may pop now.
-  const mayHaveJobs = pop.account.isCounting(group) || (mode ?? 'pop') === 'pop';
-  if (!pop.account.knows(group) && pulled === undefined && mayHaveJobs) {
-    const why = pop.account.isCounting(group) ? 'This master is still counting them.' : 'Only a master knows them.';
+  const mayHaveJobs = pop.pending.isCounting(group) || (mode ?? 'pop') === 'pop';
+  if (!pop.pending.knows(group) && pulled === undefined && mayHaveJobs) {
+    const why = pop.pending.isCounting(group) ? 'This master is still counting them.' : 'Only a master knows them.';
     return unknown(`The message may be among the unfinished jobs of the group. ${why}`);
   }
   return skip ?? doubtOf(context, copy, group) ?? { state: 'passed' };

@@ -7,7 +7,7 @@ import { traceOnBroker } from './trace-message.ts';
 const RETRY_MS = 30_000;
 
 for (const hasId of [true, false]) {
-  test(`a trace asks the account after a kill, ${hasId ? 'and is sure of' : 'but without an id doubts'} an overdue retry`, async () => {
+  test(`a trace asks the pending messages after a kill, ${hasId ? 'and is sure of' : 'but without an id doubts'} an overdue retry`, async () => {
     const w = await PopWorld.open();
     const properties = new Map([['KEYS', 'k']]);
     if (hasId) properties.set('UNIQ_KEY', 'ID1');

@@ -3,7 +3,7 @@
 import type { StoredMessage } from '../../../message/index.ts';
 import type { GroupFinding } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { Unfinished } from '../../consume/popped/keeper.ts';
+import type { Unfinished } from '../../consume/popped/tracker.ts';
 
 type Verdict = Partial<GroupFinding> & Pick<GroupFinding, 'state'>;
 
@@ -23,13 +23,13 @@ export function orderedVerdict(
     }
     return attempts === 0 ? { state: 'waiting', ahead: 0 } : { state: 'retrying', atMs, retry: attempts, ...error };
   };
-  const account = pop.account.of({ group, queueId, topic });
-  if (account?.order === 'queue') {
-    if (queueOffset < offsets.query(group, topic, queueId) || queueOffset >= account.readTo) return undefined;
-    const own = account.unfinished.find(({ offset }) => offset === queueOffset);
+  const inQueue = pop.pending.of({ group, queueId, topic });
+  if (inQueue?.order === 'queue') {
+    if (queueOffset < offsets.query(group, topic, queueId) || queueOffset >= inQueue.readTo) return undefined;
+    const own = inQueue.unfinished.find(({ offset }) => offset === queueOffset);
     return own === undefined ? { state: 'passed' } : verdictOf(own);
   }
-  const found = pop.account.keyHeadOf(group, message);
+  const found = pop.pending.keyHeadOf(group, message);
   if (typeof found !== 'object') return found && { state: 'passed' };
   const { ahead, head } = found;
   if (ahead === 0) return verdictOf(head);

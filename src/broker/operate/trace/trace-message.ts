@@ -75,7 +75,7 @@ export async function traceOnBroker(
   if (topic !== undefined && !allows(topicNeed(topic, READ))) {
     return { brokerName, messages: [], notes: [`The user needs the permission Sub or Get on Topic:${topic}.`] };
   }
-  await context.pop.account.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
+  await context.pop.pending.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
   const search = new Search(context);
   if (context.role.isSlave) search.notes.add('A slave has answered, which may lack the latest changes.');
   const find = async (): Promise<MessageFinding[]> => {
@@ -131,10 +131,10 @@ async function findingOf(
   const visible = own.findLast((copy) => !isWaitingTopic(copy.topic));
   const findings: GroupFinding[] = [];
   // An operator has taken these retries out of the timer.
-  const orders = copies.filter((copy) => copy.group !== undefined && isRecall(copy));
+  const cancellations = copies.filter((copy) => copy.group !== undefined && isRecall(copy));
   const isRecalled = (copy: Copy): boolean =>
     copy.topic === TIMER_TOPIC &&
-    orders.some((one) => slotOf(one) === slotOf(copy) && timerIdOf(one) === timerIdOf(copy));
+    cancellations.some((one) => slotOf(one) === slotOf(copy) && timerIdOf(one) === timerIdOf(copy));
   const retries = copies.filter((copy) => copy.group !== undefined && !isRecalled(copy));
   const notes = await search.lookUp(context.pop.revive.topic, msgId);
   for (const group of groups.keys()) {

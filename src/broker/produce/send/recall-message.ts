@@ -83,21 +83,21 @@ function recall(context: Context, request: Request): void {
       const why = fate === 'unknown' ? 'its time has passed' : 'the message is already delivered';
       return responder.respond(ResponseCode.ILLEGAL_OPERATION, `recall failed, timestamp invalid (${why})`, common);
     }
-    const order = orderOf(context, handle, key, slotMs, producerGroup, bornHost);
-    storeOrder(context, order, slotMs, answer);
+    const cancellation = cancellationOf(context, handle, key, slotMs, producerGroup, bornHost);
+    storeCancellation(context, cancellation, slotMs, answer);
   });
 }
 
 /** Appends a delete order, which is in force from then on unless it is truncated. `done` learns whether it is durable. */
-export function storeOrder(
+export function storeCancellation(
   { store, storeHost, timer }: Pick<Context, 'store' | 'storeHost' | 'timer'>,
-  order: InternalMessage,
+  cancellation: InternalMessage,
   slotMs: number,
   done: (status: PutMessageStatus, reason: string) => void,
 ): void {
-  const put = putInternal(store, order, storeHost, (status, _, reason) => done(status, reason));
+  const put = putInternal(store, cancellation, storeHost, (status, _, reason) => done(status, reason));
   if (put.status === PutMessageStatus.PUT_OK) {
-    timer.recalled(slotMs, order.properties.get(PropertyName.TIMER_DEL_UNIQKEY)!);
+    timer.recalled(slotMs, cancellation.properties.get(PropertyName.TIMER_DEL_UNIQKEY)!);
   }
 }
 
@@ -173,7 +173,7 @@ function isOf({ properties }: StoredMessage, handle: RecallHandle, slotMs: numbe
 }
 
 /** Returns the delete order, in the form in which RocketMQ stores it. */
-export function orderOf(
+export function cancellationOf(
   { clock }: Pick<Context, 'clock'>,
   handle: RecallHandle,
   key: string,
@@ -190,7 +190,7 @@ export function orderOf(
     [PropertyName.BORN_TIMESTAMP, String(now)],
     [PropertyName.PGROUP, producerGroup],
   ] as Array<[string, string]>);
-  const order: InternalMessage = {
+  const cancellation: InternalMessage = {
     topic: handle.topic,
     queueId: 0,
     flag: 0,
@@ -203,6 +203,6 @@ export function orderOf(
     properties,
     waitStoreMsgOK: true,
   };
-  toTimerTopic(order, slotMs);
-  return order;
+  toTimerTopic(cancellation, slotMs);
+  return cancellation;
 }

@@ -12,7 +12,7 @@ import { rollSlot, TimerMagic, TimerSlot } from '../../../store/index.ts';
 import { dueUnits } from './due-units.ts';
 import type { PeerProgress } from './peer-progress.ts';
 import { RecordFetch } from './record-fetch.ts';
-import { RolledCopies } from './rolled-copies.ts';
+import { RolledRecords } from './rolled-records.ts';
 import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
@@ -20,7 +20,7 @@ import type { TimerState } from './timer-state.ts';
 const WAIT_MS = 50;
 /** The master's slot is usually within this many ticks of the one that follows from the store time. */
 const NEAR_TICKS = 3;
-const MAX_COPIES = 100_000;
+const MAX_ROLLED = 100_000;
 
 type Progress = Pick<PeerProgress, 'readMs' | 'queueOffset'>;
 
@@ -30,7 +30,7 @@ export class RollCheck {
   readonly #slot = new TimerSlot();
   /** The slots that may be passed, each with the position of its last unit at the time of the check. */
   readonly #checked = new Map<number, number>();
-  readonly #copies: RolledCopies;
+  readonly #rolled: RolledRecords;
   #master: Progress = { readMs: 0, queueOffset: 0 };
   /** The check in progress. It yields whenever it must wait for the master. */
   #steps: AsyncGenerator<void> | undefined;
@@ -39,7 +39,7 @@ export class RollCheck {
 
   constructor(state: TimerState) {
     this.#state = state;
-    this.#copies = new RolledCopies(state);
+    this.#rolled = new RolledRecords(state);
   }
 
   /** Returns the time, at most `readMs`, before which the slave may skip all slots. */
@@ -103,21 +103,21 @@ export class RollCheck {
   async *#untilRolled(message: TimerRecord, slotMs: number): AsyncGenerator<void> {
     const state = this.#state;
     const dueMs = state.tick(message.number(PropertyBytes.TIMER_OUT_MS));
-    const isDone = () => dueMs < this.#master.readMs || this.#copies.has(message);
+    const isDone = () => dueMs < this.#master.readMs || this.#rolled.has(message);
     if (isDone()) return;
     const nearMs = NEAR_TICKS * state.precisionMs;
     const usualMs = rollSlot(dueMs, state.tick(message.storeTimestamp), state.slots.windowMs, state.precisionMs);
     const usual = await state.store.offsetInQueueByTime(TIMER_TOPIC, 0, usualMs - nearMs, 'LOWER');
-    this.#copies.cover(Math.max(usual, message.queueOffset));
+    this.#rolled.cover(Math.max(usual, message.queueOffset));
     for (let isWide = false; !isDone(); ) {
       // A copy beyond the master's position may not be durable here.
-      if (this.#isFollowing && (await this.#copies.readOn(this.#master.queueOffset, MAX_COPIES))) continue;
+      if (this.#isFollowing && (await this.#rolled.readOn(this.#master.queueOffset, MAX_ROLLED))) continue;
       if (isWide) this.#warn(`the master has not rolled the message ${message.messageId} yet`);
       if (isWide || this.#master.readMs <= slotMs + nearMs) yield;
       else {
         // The master's slot may have been earlier than usual.
         isWide = true;
-        this.#copies.cover(message.queueOffset);
+        this.#rolled.cover(message.queueOffset);
       }
     }
   }

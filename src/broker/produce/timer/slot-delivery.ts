@@ -4,10 +4,10 @@
 import { errorText, RETRY_MS, TimeSlice } from '../../../common/index.ts';
 import { PropertyBytes, reviveTopic } from '../../../message/index.ts';
 import { TimerSlot } from '../../../store/index.ts';
+import { type Cancellations, rollsOn, type SlotCancellations } from './cancellations.ts';
 import { type DueUnits, dueUnits } from './due-units.ts';
 import type { FinishedPops } from './finished-pops.ts';
 import { Pace } from './pace.ts';
-import { type RecallOrders, rollsOn, type SlotOrders } from './recall-orders.ts';
 import type { Fetched, Missing, RecordFetch } from './record-fetch.ts';
 import { DROPPED, RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { deleteKey } from './timer-put.ts';
@@ -24,7 +24,7 @@ export interface SlotDependencies {
   readonly state: TimerState;
   readonly queue: TimerQueue;
   readonly delivery: TimerDelivery;
-  readonly orders: RecallOrders;
+  readonly cancellations: Cancellations;
   readonly fetch: RecordFetch;
   readonly finished: FinishedPops;
 }
@@ -52,7 +52,7 @@ export class SlotDelivery {
    * @throws GantryError IO; try the slot again.
    */
   async deliver(slotMs: number): Promise<boolean> {
-    const { state, delivery, orders, fetch } = this.#deps;
+    const { state, delivery, cancellations, fetch } = this.#deps;
     const { logger, clock } = state;
     const slice = new TimeSlice(clock);
     const units = await dueUnits(state, slice, slotMs, (position) => {
@@ -64,13 +64,13 @@ export class SlotDelivery {
     const due = this.#withoutFinishedPops(slotMs, all);
     this.#ofRows.clear();
     if (slotMs >= (this.#laterMs ?? 0)) this.#laterMs = undefined;
-    const ordered = await orders.keysOf(due);
-    if (ordered?.hasUnreadRoll) {
+    const inSlot = await cancellations.keysOf(due);
+    if (inSlot?.hasUnreadRoll) {
       this.#unreadRollMs ??= slotMs;
       this.#laterMs ??= state.slots.laterSlot();
     } else if (this.#laterMs === undefined) this.#unreadRollMs = undefined;
-    const { keys: deletes, unreadAt = -1 } = ordered ?? {};
-    const cancelled = orders.cancelledIn(slotMs);
+    const { keys: deletes, unreadAt = -1 } = inSlot ?? {};
+    const cancelled = cancellations.cancelledIn(slotMs);
     const lateFrom = slotMs + state.precisionMs;
     let stopAt = Number.POSITIVE_INFINITY;
     for (let from = 0; from < due.count; ) {
@@ -83,8 +83,8 @@ export class SlotDelivery {
             return this.#leaveRest(deletes, slotMs, all, due, from + k);
         }
         const missing = due.offsets[from + k]! < unreadAt ? MAY_BE_RECALLED : this.#open(batch, k);
-        const isOrder = ordered?.units.has(from + k);
-        const end = isOrder ? DROPPED : this.#handleUnit(due, from + k, missing, deletes, cancelled, lateFrom);
+        const isCancellation = inSlot?.units.has(from + k);
+        const end = isCancellation ? DROPPED : this.#handleUnit(due, from + k, missing, deletes, cancelled, lateFrom);
         if (end !== RETRY) ends[k++] = end;
         if (end !== RETRY && k < batch.length) continue;
         const lost = await delivery.firstLost(ends);
@@ -100,7 +100,7 @@ export class SlotDelivery {
       from += batch.length;
       await slice.next();
     }
-    if (ordered !== undefined) this.#finishOrders(due, ordered);
+    if (inSlot !== undefined) this.#finishCancellations(due, inSlot);
     this.#countFinishedPops(all.count - due.count);
     return true;
   }
@@ -131,7 +131,7 @@ export class SlotDelivery {
   }
 
   /** Delete orders apply only within their slot, so they follow the messages that were postponed, here or earlier. */
-  #finishOrders(due: DueUnits, { topics, units }: SlotOrders): void {
+  #finishCancellations(due: DueUnits, { topics, units }: SlotCancellations): void {
     const { state } = this.#deps;
     if (this.#laterMs !== undefined) {
       for (const i of units) state.slots.postpone(due, i, this.#laterMs, -1);
@@ -180,7 +180,7 @@ export class SlotDelivery {
     const message = this.#record;
     const topic = message.realTopic.name;
     const roll = rollsOn(state, due.magics[i]!, message);
-    if (!roll && message.isOrder) return DROPPED;
+    if (!roll && message.isCancellation) return DROPPED;
     if (!roll && (deletes !== undefined || cancelled !== undefined)) {
       const key = deleteKey(state.config, topic, message.properties.get(UNIQ_KEY) ?? '');
       if (deletes?.has(key) || cancelled?.has(key)) {

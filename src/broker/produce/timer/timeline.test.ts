@@ -227,7 +227,7 @@ for (const topic of ['T', 'U']) {
   });
 }
 
-test('a recall reaches a second copy that still waits for its last round', async () => {
+test('a recall reaches a second record that still waits for its last round', async () => {
   const w = await new TimerWorld({ timerRollWindowSlot: 20 }, ROWS).start();
   const due = w.clock.now() + 30_000;
   for (let i = 0; i < 2; i++) await w.at(due, 'twice');

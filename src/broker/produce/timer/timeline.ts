@@ -98,7 +98,7 @@ export class Timeline {
     if (!isKnown) this.#inWheel.length = 0;
     const isInWheel = this.#inWheel[firstFrom(this.#inWheel, message.physicalOffset)] === message.physicalOffset;
     if (dueMs < this.#fromMs) return isInWheel;
-    if (message.isOrder) return this.#recall(message, dueMs, isKnown) || isInWheel;
+    if (message.isCancellation) return this.#recall(message, dueMs, isKnown) || isInWheel;
     return isInWheel || this.#add(message, dueMs, isKnown);
   }
 
@@ -107,11 +107,11 @@ export class Timeline {
     const id = message.properties.get(UNIQ_KEY);
     if (!id) return false;
     const slotMs = state.tick(dueMs);
-    const isCopy = message.properties.find(TIMER_ROLL_LABEL) >= 0;
+    const isRolled = message.properties.find(TIMER_ROLL_LABEL) >= 0;
     const present = this.#find(dueMs, id);
-    if (present >= message.physicalOffset || (isCopy && this.slots.find(slotMs)?.recalled?.has(id))) return true;
+    if (present >= message.physicalOffset || (isRolled && this.slots.find(slotMs)?.recalled?.has(id))) return true;
     // A second message with the same id and time would replace the first one's row.
-    if (!isCopy && (present >= 0 || !(this.isChosen || isKnown))) return false;
+    if (!isRolled && (present >= 0 || !(this.isChosen || isKnown))) return false;
     this.rows.timer.put(dueMs, id, message);
     if (present >= 0) return true;
     this.slots.at(slotMs).count++;
@@ -121,11 +121,11 @@ export class Timeline {
   }
 
   /** Applies a delete order to the rows. Returns false if the wheel needs the order too. */
-  #recall(order: TimerRecord, dueMs: number, isKnown: boolean): boolean {
+  #recall(cancellation: TimerRecord, dueMs: number, isKnown: boolean): boolean {
     const state = this.#state;
     const { timerRecallToTimelineEnable, timerRecallToTimeWheelEnable } = state.store.config;
     if (!this.isChosen && !timerRecallToTimelineEnable) return false;
-    const key = order.properties.get(TIMER_DEL_UNIQKEY) ?? '';
+    const key = cancellation.properties.get(TIMER_DEL_UNIQKEY) ?? '';
     const id = key.slice(key.indexOf('+') + 1);
     if (this.#find(dueMs, id) < 0) return this.isChosen && !timerRecallToTimeWheelEnable;
     // A second message with this id and time is in the wheel: in its own slot, or in an intermediate one.
@@ -133,11 +133,11 @@ export class Timeline {
     // A row doesn't name its topic. The delivery compares that, and applies the wheel's orders to rows too.
     if (!isAlone && state.config.appendTopicForTimerDeleteKey) return false;
     const slot = this.slots.at(state.tick(dueMs));
-    this.rows.timer.remove(dueMs, id, order);
+    this.rows.timer.remove(dueMs, id, cancellation);
     slot.count--;
     slot.recalled = (slot.recalled ?? new Set()).add(id);
     state.figures.deleted++;
-    if (!isKnown && !state.follows) state.metrics.add(order.realTopic.name, -1);
+    if (!isKnown && !state.follows) state.metrics.add(cancellation.realTopic.name, -1);
     return isAlone && dueMs - state.writeMs < state.slots.windowMs;
   }
 
@@ -167,10 +167,10 @@ export class Timeline {
     } finally {
       this.isReading = false;
     }
-    const order = Array.from({ length: found.count }, (_, i) => i).sort(
+    const sorted = Array.from({ length: found.count }, (_, i) => i).sort(
       (a, b) => found.offsets[a]! - found.offsets[b]!,
     );
-    for (const i of order) due.pushRow(found.offsets[i]!, found.sizes[i]!);
+    for (const i of sorted) due.pushRow(found.offsets[i]!, found.sizes[i]!);
     due.append(units);
     return due;
   }

@@ -82,7 +82,7 @@ test('a delay beyond the window goes round, and arrives once', async () => {
   await w.stop();
 });
 
-test('an order to delete takes a message out of its slot', async () => {
+test('a cancellation takes a message out of its slot', async () => {
   const w = await new TimerWorld().start();
   const due = String(w.clock.now() + 5500);
   for (const body of ['a', 'b', 'c']) await w.send({ TIMER_DELIVER_MS: due }, body);

@@ -32,11 +32,10 @@ import { type Removal, type RetentionFloor, readIdleTimer, recoverTimer } from '
 import type { OfPop } from '../../base/broker-events.ts';
 import type { Adoption, ConfigDependencies } from '../../base/config-manager.ts';
 import { OwnLog } from '../../base/own-log.ts';
+import { Cancellations } from './cancellations.ts';
 import { FinishedPops } from './finished-pops.ts';
 import { MetricsRevision } from './metrics-revision.ts';
 import { decodeProgress, encodeLiveProgress, encodeProgress } from './peer-progress.ts';
-import { pendingMessages } from './pending-messages.ts';
-import { RecallOrders } from './recall-orders.ts';
 import { RecordFetch } from './record-fetch.ts';
 import { RollCheck } from './roll-check.ts';
 import { RowRolling } from './row-rolling.ts';
@@ -49,6 +48,7 @@ import { TimerQueue } from './timer-queue.ts';
 import { TimerRetention } from './timer-retention.ts';
 import { TimerSaving } from './timer-saving.ts';
 import { type TimerDependencies, TimerState } from './timer-state.ts';
+import { undeliveredMessages } from './undelivered-messages.ts';
 
 /** This many ticks are searched for the next slot with messages. */
 const HORIZON_TICKS = 4096;
@@ -162,9 +162,9 @@ export class TimerMessageService implements RetentionFloor {
     return slotMs < 0 ? limitMs : Math.min(limitMs, slotMs + this.precisionMs);
   }
 
-  /** See `pendingMessages`. A timer that is switched off delivers nothing. @internal */
+  /** See `undeliveredMessages`. A timer that is switched off delivers nothing. @internal */
   async *pending(topics: ReadonlySet<string>): AsyncGenerator<StoredMessage[]> {
-    if (this.#work !== undefined) yield* pendingMessages(this.#work, topics);
+    if (this.#work !== undefined) yield* undeliveredMessages(this.#work, topics);
     else if (this.#deps.config.timerWheelEnable) throw new GantryError('IO', 'the timer is not loaded');
   }
 
@@ -247,7 +247,14 @@ export class TimerMessageService implements RetentionFloor {
     const delivery = new TimerDelivery(state);
     const queue = new TimerQueue(state, delivery, recovered, () => this.#wake());
     const fetch = new RecordFetch(store, clock);
-    const deps = { state, queue, delivery, fetch, finished: this.#finished, orders: new RecallOrders(state, fetch) };
+    const deps = {
+      state,
+      queue,
+      delivery,
+      fetch,
+      finished: this.#finished,
+      cancellations: new Cancellations(state, fetch),
+    };
     const revision = new MetricsRevision(state);
     const saving = new TimerSaving(state, queue, recovered, () => {
       this.figures.sample(clock.now());
@@ -479,13 +486,13 @@ export class TimerMessageService implements RetentionFloor {
 
   /** Gives immediate effect to a delete order that is in the log. @internal */
   recalled(slotMs: number, key: string): void {
-    if (this.mayRecall(slotMs)) this.#work!.orders.note(slotMs, key, this.#deps.store.watermarks.wrote);
+    if (this.mayRecall(slotMs)) this.#work!.cancellations.note(slotMs, key, this.#deps.store.watermarks.wrote);
     this.noted();
   }
 
   /** Whether a delete order for this key is known to wait in a slot. @internal */
   isRecalled(slotMs: number, key: string): boolean {
-    return this.#work?.orders.cancelledIn(slotMs)?.has(key) ?? false;
+    return this.#work?.cancellations.cancelledIn(slotMs)?.has(key) ?? false;
   }
 
   /**
@@ -507,7 +514,7 @@ export class TimerMessageService implements RetentionFloor {
 
   /** Call this after every truncation of the log. @internal */
   forgetRecallsAbove(logEnd: number): void {
-    this.#work?.orders.logCut(logEnd);
+    this.#work?.cancellations.logCut(logEnd);
   }
 
   /** Counts in advance, between other work, what `needed` will return. */
@@ -574,7 +581,7 @@ export class TimerMessageService implements RetentionFloor {
     return false;
   }
 
-  async #deliverSlot({ state, slotDelivery, orders }: Work): Promise<void> {
+  async #deliverSlot({ state, slotDelivery, cancellations }: Work): Promise<void> {
     const slotMs = state.readMs;
     state.slotMs = slotMs;
     let done = false;
@@ -591,7 +598,7 @@ export class TimerMessageService implements RetentionFloor {
     if (done) {
       state.readMs = slotMs + this.precisionMs;
       state.timeline?.pass(state.readMs);
-      orders.forget(slotMs);
+      cancellations.forget(slotMs);
       this.#wake();
     } else if (state.running) {
       state.clock.after(RETRY_MS, () => this.#wake());

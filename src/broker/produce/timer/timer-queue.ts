@@ -5,7 +5,7 @@ import { PropertyBytes } from '../../../message/index.ts';
 import { MATCH_ALL } from '../../../protocol/filter/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { after, GetMessageStatus, GetResult, type RecoveredTimer } from '../../../store/index.ts';
-import { RolledCopies } from './rolled-copies.ts';
+import { RolledRecords } from './rolled-records.ts';
 import { RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { NO_TOPIC, TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
@@ -41,7 +41,7 @@ export class TimerQueue {
    * queue, and only one of the two may go into the wheel. So the first such message starts a search for copies.
    * Retention, recovery and RocketMQ rely on units in the order of the queue, so nothing is linked until it has ended.
    */
-  #copies: RolledCopies;
+  #rolled: RolledRecords;
   #isRecovering: boolean;
   #isSearching = false;
   #polling = false;
@@ -64,7 +64,7 @@ export class TimerQueue {
     this.#handledMs = recovered.readMs;
     this.linked = { from: recovered.queueOffset, to: recovered.linkedOffset ?? 0 };
     this.#wake = wake;
-    this.#copies = new RolledCopies(state);
+    this.#rolled = new RolledRecords(state);
     this.#isRecovering = state.catchingUp;
   }
 
@@ -101,7 +101,7 @@ export class TimerQueue {
    */
   adopt(offset: number, readMs: number): void {
     // What was found beyond that offset may have been truncated.
-    if (offset < Math.max(this.#knownOffset, this.#copies.to)) this.#copies = new RolledCopies(this.#state);
+    if (offset < Math.max(this.#knownOffset, this.#rolled.to)) this.#rolled = new RolledRecords(this.#state);
     if (offset < this.#readingTo) this.#readingTo = -1;
     this.#knownOffset = offset;
     this.#handledMs = readMs;
@@ -159,7 +159,7 @@ export class TimerQueue {
       this.#poll();
     };
     if (state.timeline?.isFull) return void state.timeline.rows.timer.write().then(() => again(), again);
-    if (this.#isSearching) return void this.#search(this.#copies).then(() => again(), again);
+    if (this.#isSearching) return void this.#search(this.#rolled).then(() => again(), again);
     const request = {
       topic: TIMER_TOPIC,
       queueId: 0,
@@ -235,7 +235,7 @@ export class TimerQueue {
     this.#state.catchUpTo = 0;
     this.#isRecovering = false;
     // This frees the copies once none of them comes after the next message.
-    this.#copies.cover(this.#state.queueOffset + 1);
+    this.#rolled.cover(this.#state.queueOffset + 1);
   }
 
   /**
@@ -274,12 +274,12 @@ export class TimerQueue {
       return false;
     }
     if ((known || this.#isRecovering) && this.#mayBeRolled(message, slotMs)) {
-      if (this.#copies.has(message)) return true;
-      this.#isSearching = this.#copies.to < this.#searchEnd;
+      if (this.#rolled.has(message)) return true;
+      this.#isSearching = this.#rolled.to < this.#searchEnd;
       if (this.#isSearching) return false;
     }
     if (slotMs < state.openFrom) {
-      if (message.isOrder) return true;
+      if (message.isCancellation) return true;
       if (slotMs !== state.slotMs) return this.#deliverLate(message);
       // Its slot is being delivered, so the message goes into the next one.
       state.slots.link(message, slotMs + state.precisionMs);
@@ -341,10 +341,10 @@ export class TimerQueue {
   }
 
   /** Takes one step of the search for copies. */
-  async #search(copies: RolledCopies): Promise<void> {
+  async #search(rolled: RolledRecords): Promise<void> {
     const end = this.#searchEnd;
-    copies.cover(this.#state.queueOffset);
-    this.#isSearching = await copies.readOn(end);
-    if (!this.#isSearching) copies.to = Math.max(copies.to, end);
+    rolled.cover(this.#state.queueOffset);
+    this.#isSearching = await rolled.readOn(end);
+    if (!this.#isSearching) rolled.to = Math.max(rolled.to, end);
   }
 }

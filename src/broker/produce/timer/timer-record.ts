@@ -41,7 +41,7 @@ export class TimerRecord {
   readonly properties: PropertyTable = new PropertyTable();
   realTopic: RealTopic = NO_TOPIC;
   /** Whether it is a delete order for another message. */
-  isOrder = false;
+  isCancellation = false;
   bytes: Uint8Array = NO_BYTES;
   #view = viewOf(NO_BYTES);
   #start = 0;
@@ -60,7 +60,7 @@ export class TimerRecord {
     const { properties, record } = this;
     if (readRecord(bytes, this.#view, start, end, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) return false;
     properties.read(bytes, record.propertiesStart, record.propertiesEnd);
-    this.isOrder = properties.find(TIMER_DEL_UNIQKEY) >= 0;
+    this.isCancellation = properties.find(TIMER_DEL_UNIQKEY) >= 0;
     this.realTopic = this.#topicAt(properties.find(REAL_TOPIC));
     return true;
   }

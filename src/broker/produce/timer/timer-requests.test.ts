@@ -199,7 +199,7 @@ test('a handle of a broker whose name holds spaces is read', () => {
   assert.deepEqual(decodeRecallHandle(encodeRecallHandle(handle)), handle);
 });
 
-test('a recall whose order could not be synced is not answered with success', async () => {
+test('a recall whose cancellation could not be synced is not answered with success', async () => {
   const w = await world({}, { flushDiskType: 'SYNC_FLUSH' });
   const { ext } = await send(w, { TIMER_DELIVER_MS: String(w.clock.now() + 20_500) }, 'm');
   const recallHandle = ext['recallHandle']!;

@@ -71,10 +71,10 @@ export class TimerSlots {
   }
 
   /** Puts a message into its slot. */
-  link({ isOrder, physicalOffset, realTopic, storeSize, storeTimestamp }: TimerRecord, dueMs: number): void {
+  link({ isCancellation, physicalOffset, realTopic, storeSize, storeTimestamp }: TimerRecord, dueMs: number): void {
     const slotMs = this.#slotOf(dueMs, storeTimestamp);
-    const magic = TimerMagic.DEFAULT | (this.#rolls ? TimerMagic.ROLL : 0) | (isOrder ? TimerMagic.DELETE : 0);
-    const count = isOrder ? -1 : 1;
+    const magic = TimerMagic.DEFAULT | (this.#rolls ? TimerMagic.ROLL : 0) | (isCancellation ? TimerMagic.DELETE : 0);
+    const count = isCancellation ? -1 : 1;
     this.#append(slotMs, magic, physicalOffset, storeSize, realTopic.hash, count);
     this.count(realTopic.name, slotMs, count);
   }

@@ -33,12 +33,12 @@ import type { BrokerConfig } from '../../base/broker-config.ts';
 import { forEachInTurns } from '../../base/in-turns.ts';
 import { askNameServers, type NameServers } from '../../base/name-servers.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
-import { ALL_TOPICS, type Subscriptions } from '../owed/subscriptions.ts';
 import { defaultGroupConfig, readGroupConfig } from '../subscription/subscription-group-config.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 import { isInherited, MAX_QUEUES, type TopicConfig } from '../topic/topic-config.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 import { readTopicConfig } from '../topic/topic-json.ts';
+import { ALL_TOPICS, type Subscriptions } from '../unconsumed/subscriptions.ts';
 
 export interface ClusterDefinitionsDependencies {
   readonly peerClock: Clock;

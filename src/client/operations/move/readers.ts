@@ -43,13 +43,13 @@ export async function readersAt(cluster: MoveAccess, source: MoveBroker, topic: 
     const reader = { group, source, members, isBroadcasting: all?.messageModel === 'BROADCASTING' };
     readers.push({
       ...reader,
-      ...(await (product === 'Gantry' ? owedByGantry : unreadOnJava)(cluster, reader, topic)),
+      ...(await (product === 'Gantry' ? unconsumedOnGantry : unreadOnJava)(cluster, reader, topic)),
     });
   }
   return readers;
 }
 
-async function owedByGantry(
+async function unconsumedOnGantry(
   cluster: MoveAccess,
   { group, members, source }: Omit<Reader, keyof Progress>,
   topic: string,

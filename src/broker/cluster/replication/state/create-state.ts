@@ -8,7 +8,7 @@ import type { ConfigDependencies } from '../../../base/config-manager.ts';
 import { EntryTable } from '../../../base/entry-table.ts';
 import type { RuntimeConfig } from '../../../base/runtime-config.ts';
 import type { EventHistory } from '../../../state/history/event-history.ts';
-import type { Subscriptions } from '../../../state/owed/subscriptions.ts';
+import type { Subscriptions } from '../../../state/unconsumed/subscriptions.ts';
 import { AccountKind, accountFiles } from './account-kind.ts';
 import { CopyNote } from './copy-note.ts';
 import { type DefinitionDependencies, definitionKinds } from './definition-kinds.ts';

@@ -12,7 +12,7 @@ import { encodeRow, ROWS } from '../../../../store/tables/index.ts';
 import type { Adoption } from '../../../base/config-manager.ts';
 import { forEachInTurns } from '../../../base/in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject, readText } from '../../../base/json-fields.ts';
-import type { QueueLevelConsumerManager } from '../../../consume/account/queue-level-consumer-manager.ts';
+import type { QueueLevelConsumerManager } from '../../../consume/pending/queue-level-consumer-manager.ts';
 import type { PopRows } from '../../../consume/unordered/kv/pop-rows.ts';
 import type { DelayOffsets } from '../../../produce/schedule/delay-offsets.ts';
 import { checkpointOfProgress } from '../../../produce/timer/peer-progress.ts';

@@ -12,7 +12,7 @@ import { type AckMsg, type BatchAckMsg, type PopCheckPoint, retryFlagOf } from '
 import { type AckTarget, type MessageStore, PutMessageStatus } from '../../../../store/index.ts';
 import { OwnLog } from '../../../base/own-log.ts';
 import { lacksOnlyReplicas } from '../../../base/requests/connection-answers.ts';
-import type { Receipt } from '../../popped/keeper.ts';
+import type { Receipt } from '../../popped/tracker.ts';
 import { Place } from '../job.ts';
 import { messagesOf } from '../matcher.ts';
 import type { PoppedRange, PopQueue } from '../pop-queue.ts';
@@ -141,12 +141,12 @@ export class KvPut extends RevivePut {
    * kvStore, which are synced separately. So both are synced before the old pop is ended. If that fails, the old pop
    * stays, and its message comes back at the old time.
    */
-  override replace(old: Receipt['handle'], end: () => void, isCopy: boolean): Promise<void> | undefined {
+  override replace(old: Receipt['handle'], end: () => void, isDelayedRetry: boolean): Promise<void> | undefined {
     const mayLieElsewhere =
-      this.#usesRows && !isCopy
+      this.#usesRows && !isDelayedRetry
         ? old.popTime <= Math.max(this.#loggedMs, this.exportedMs)
         : this.isMaster && old.popTime + old.invisibleTimeMs <= this.rows.latestMs;
-    if (!mayLieElsewhere) return super.replace(old, end, isCopy);
+    if (!mayLieElsewhere) return super.replace(old, end, isDelayedRetry);
     const syncBoth = async (waitsForReplicas: boolean): Promise<void> => {
       await Promise.all([this.syncLog(waitsForReplicas), this.rows.written()]);
     };

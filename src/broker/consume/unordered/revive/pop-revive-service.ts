@@ -19,7 +19,7 @@ import { type PopCheckPoint, reviveTopic } from '../../../../message/index.ts';
 import { REVIVE_GROUP } from '../../../../protocol/index.ts';
 import type { Removal, RetentionFloor } from '../../../../store/index.ts';
 import { KvPut } from '../kv/kv-put.ts';
-import { EarlierCopies } from './earlier-copies.ts';
+import { EarlierRetries } from './earlier-retries.ts';
 import { KvRevive } from './kv-revive.ts';
 import { MessageReviver } from './message-reviver.ts';
 import { RetryPut } from './retry-put.ts';
@@ -81,7 +81,7 @@ export class PopReviveService implements RetentionFloor {
       { length: this.#queueCount },
       (_, queueId) => new ReviveQueue(this.#state, this.#put, queueId, this.#savedPosition(queueId), this.#maxOpen),
     );
-    this.#state.earlier = new EarlierCopies(deps);
+    this.#state.earlier = new EarlierRetries(deps);
   }
 
   /** Returns the number of revive queues. It includes those that were filled while `reviveQueueNum` was higher. */

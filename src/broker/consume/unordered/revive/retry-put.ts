@@ -50,7 +50,7 @@ export class RetryPut {
     for (const message of messages) {
       const topic = this.retryTopicOf(ck, message);
       if (!this.isReady(topic, ck.group)) return LATER;
-      end = this.#copy(ck, message, topic, retryQueueOf(this.#state.deps, topic, ck.group, message.queueId));
+      end = this.#putRetry(ck, message, topic, retryQueueOf(this.#state.deps, topic, ck.group, message.queueId));
       if (end < 0) return end;
       const isOwnRecord = checkPoints.log.sink === store && message.topic === ck.topic && messages.length === 1;
       if (ck.isLease && isOwnRecord) late.revived(ck, message.queueOffset, this.#result.wroteOffset);
@@ -58,20 +58,20 @@ export class RetryPut {
     return end;
   }
 
-  #copy(ck: PopCheckPoint, message: StoredMessage, topic: string, queueId: number): number {
+  #putRetry(ck: PopCheckPoint, message: StoredMessage, topic: string, queueId: number): number {
     const { late, storeHost } = this.#state.deps;
-    const copy = copyOf(message);
-    copy.topic = topic;
-    copy.queueId = queueId;
-    copy.bornHost = storeHost;
-    copy.preparedTransactionOffset = 0;
-    if (!ck.suspend) copy.reconsumeTimes++;
-    if (copy.reconsumeTimes > 0 && late.ofCopy(message.physicalOffset) === 'unseen') copy.reconsumeTimes--;
+    const retry = copyOf(message);
+    retry.topic = topic;
+    retry.queueId = queueId;
+    retry.bornHost = storeHost;
+    retry.preparedTransactionOffset = 0;
+    if (!ck.suspend) retry.reconsumeTimes++;
+    if (retry.reconsumeTimes > 0 && late.ofRetry(message.physicalOffset) === 'unseen') retry.reconsumeTimes--;
     // If 1ST_POP_TIME and ORIGIN_GROUP would make the properties too long, the copy is stored without them. RocketMQ
     // fails to store such a message.
     const text =
-      this.#markedProperties(ck, message) ?? propertiesTextInJavaOrder(inJavaOrder(copy.properties), MAP_CAPACITY);
-    return this.#put(copy, text);
+      this.#markedProperties(ck, message) ?? propertiesTextInJavaOrder(inJavaOrder(retry.properties), MAP_CAPACITY);
+    return this.#put(retry, text);
   }
 
   /**

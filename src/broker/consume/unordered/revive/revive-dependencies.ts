@@ -7,7 +7,7 @@ import type { NameServers } from '../../../base/name-servers.ts';
 import type { TimerMessageService } from '../../../produce/timer/timer-message-service.ts';
 import type { ConsumptionTables, PutDependencies } from '../../../state/dependencies.ts';
 import type { Leases } from '../../popped/leases.ts';
-import type { JobKeeper } from '../job-keeper.ts';
+import type { JobTracker } from '../job-tracker.ts';
 import type { LateResults } from '../late-results.ts';
 import type { PopQueues } from '../pop-queues.ts';
 import type { RevivePut } from '../revive-put.ts';
@@ -18,7 +18,7 @@ export interface ReviveDependencies extends BaseDependencies, PutDependencies, C
   readonly timer: TimerMessageService;
   readonly stats: BrokerStats;
   readonly checkPoints: RevivePut;
-  readonly jobs: Pick<JobKeeper, 'expired' | 'postponed'>;
+  readonly jobs: Pick<JobTracker, 'expired' | 'postponed'>;
   readonly queues: Pick<PopQueues, 'revivedToMs'>;
   readonly late: LateResults;
   readonly leases: Pick<Leases, 'protectedAt'>;

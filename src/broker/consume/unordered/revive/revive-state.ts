@@ -4,7 +4,7 @@
 import { type NewEvent, RateLimitedWarning, recordDiscarded } from '../../../../common/index.ts';
 import type { PopCheckPoint, StoredMessage } from '../../../../message/index.ts';
 import { nameOf } from '../dropped-pops.ts';
-import { EarlierCopies } from './earlier-copies.ts';
+import { EarlierRetries } from './earlier-retries.ts';
 import { ReviveCounts, type ReviveDependencies } from './revive-dependencies.ts';
 
 /** Messages that can't be revived are logged one by one up to this number, and only counted afterwards. */
@@ -15,14 +15,14 @@ export class ReviveState {
   readonly topic: string;
   readonly counts: ReviveCounts = new ReviveCounts();
   readonly warnings: RateLimitedWarning;
-  earlier: EarlierCopies;
+  earlier: EarlierRetries;
   running = false;
   #logged = 0;
 
   constructor(deps: ReviveDependencies, topic: string) {
     this.deps = deps;
     this.topic = topic;
-    this.earlier = new EarlierCopies(deps);
+    this.earlier = new EarlierRetries(deps);
     this.warnings = new RateLimitedWarning(deps.clock, deps.logger);
   }
 

@@ -5,7 +5,7 @@ import { ackUniqueId, encodeAckMsg, encodeCheckPoint } from '../../../../message
 import { REVIVE_GROUP } from '../../../../protocol/index.ts';
 import { interceptReads } from '../../../../store/read/cursor.test.support.ts';
 import { numbered } from '../../../clock-world.test.support.ts';
-import { EarlierCopies } from './earlier-copies.ts';
+import { EarlierRetries } from './earlier-retries.ts';
 import type { ReviveDependencies } from './revive-dependencies.ts';
 import { ReviveWorld, ROUNDS_MS } from './revive-world.test.support.ts';
 
@@ -209,7 +209,7 @@ test('what an earlier run has revived is remembered of so many messages alone', 
   w.make(['R1', 'R2']);
   for (const topic of ['R1', 'R2']) await w.send(3, topic);
   const { clock, store } = w.broker.context;
-  const copies = new EarlierCopies({ clock, store } as ReviveDependencies, 3);
+  const copies = new EarlierRetries({ clock, store } as ReviveDependencies, 3);
   for (const [topic, isKnown] of [
     ['R1', true],
     ['R2', false],
@@ -222,7 +222,7 @@ test('what an earlier run has revived is remembered of so many messages alone', 
   await w.stop();
 });
 
-test('a kill before the position is saved: what was revived is not stored once more, whatever became of the copy', async () => {
+test('a kill before the position is saved: what was revived is not stored once more, whatever became of the retry', async () => {
   const w = await tenMessages(new ReviveWorld());
   await w.pop([0, 1, 2]);
   while ((await w.revivedBodies()).length < 3) await w.pass(50, 50);
@@ -413,7 +413,7 @@ test('disappearTimeAfterStart: nothing comes back until that time is over', asyn
   assert.deepEqual(await w.revivedBodies(), ['m0']);
 });
 
-test('a suspended retry that a master with a later clock has stored is not taken for its own copy', async () => {
+test('a suspended retry that a master with a later clock has stored is not taken for its own retry', async () => {
   const w = await new ReviveWorld().start();
   const topic = '%RETRY%G_T';
   w.make(['T', topic]);

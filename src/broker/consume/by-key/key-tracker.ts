@@ -1,0 +1,156 @@
+// Keeps the pops that are ordered by key. The group's offset in each queue is that of its lowest unfinished message.
+
+import type { Clock } from '../../../common/index.ts';
+import type { StoredMessage } from '../../../message/index.ts';
+import { isOrderedByKey } from '../../../protocol/index.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import { type Handout, MessageState } from '../popped/open-message.ts';
+import {
+  type Change,
+  type Changed,
+  changedInOrder,
+  type Receipt,
+  type Tracker,
+  type Unfinished,
+} from '../popped/tracker.ts';
+import type { KeyOrders } from './key-orders.ts';
+import type { KeyQueue, QueueKey } from './key-queue.ts';
+import { headOf } from './key-table.ts';
+
+/** The group's offset in a queue. */
+interface QueueOffset {
+  readonly committed: number;
+  readonly hasReset: boolean;
+  commit(offset: number): void;
+}
+
+/** The message that holds up a key. At least `ahead` messages come before the one that was asked about. */
+export interface KeyHead {
+  readonly head: Unfinished & { readonly queue: GroupQueue };
+  readonly ahead: number;
+}
+
+interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
+  readonly clock: Clock;
+  readonly queues: { of(topic: string, group: string, queueId: number): QueueOffset };
+  readonly tables: KeyOrders;
+}
+
+/**
+ * Apart from `matchesOffsets`, `headBefore`, `take` and `list`, its methods may be called only while no pop is reading the
+ * table.
+ */
+export class KeyTracker implements Tracker<QueueKey> {
+  readonly #deps: Dependencies;
+  #isCommitting = false;
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    deps.offsets.whenChanged(({ group, topic }) => {
+      if (!this.#isCommitting) deps.tables.queuesOf(topic, group)?.[0]?.table.matching.delete(topic);
+    });
+  }
+
+  /**
+   * Whether each of a topic's first `count` queues has a verified state that begins at the group's offset. A yes is cached
+   * until something other than `commit` changes an offset, so that a pop need not look at every queue.
+   */
+  matchesOffsets(topic: string, group: string, count: number): boolean {
+    const queues = this.#deps.tables.queuesOf(topic, group);
+    const offsets = this.#deps.offsets.find(group, topic);
+    if (queues?.[0] === undefined || offsets === undefined || offsets.resets !== undefined) return false;
+    const { matching } = queues[0].table;
+    if (matching.get(topic) === count) return true;
+    for (let queueId = 0; queueId < count; queueId++) {
+      const queue = queues[queueId];
+      if (!queue?.isVerified || queue.lowest !== offsets.committed.get(queueId)) return false;
+    }
+    matching.set(topic, count);
+    return true;
+  }
+
+  /** See `PendingMessages.keyHeadOf`. */
+  headBefore(group: string, message: StoredMessage): KeyHead | 'finished' | undefined {
+    const { queueId, queueOffset, topic } = message;
+    const queue = this.current({ group, queueId, topic });
+    if (queue === undefined || queueOffset < queue.lowest) return undefined;
+    const name = queue.nameOf(message.queueOffset, message.properties);
+    const own = queue.find(name);
+    if (queueOffset < (own?.offset ?? queue.scanned)) return 'finished';
+    const first = queue.table.siblingsOf(name || queue.keyless);
+    const head = own?.line === undefined ? first && headOf(first) : own;
+    if (head === undefined || head.state === MessageState.SEARCHING) return undefined;
+    if (head === own && head.offset === queueOffset) return { head, ahead: 0 };
+    const rank = queue.rankOf(message.physicalOffset);
+    return { head, ahead: 1 + (head.later?.filter((value, at) => at % 2 === 1 && value < rank).length ?? 0) };
+  }
+
+  take(key: QueueKey, handout: Handout): undefined {
+    key.queue.deliver(key, handout);
+  }
+
+  acknowledge(receipt: Receipt, offsets: readonly number[]): undefined {
+    const queue = this.#find(receipt);
+    if (queue === undefined) return;
+    for (const offset of offsets) {
+      const key = queue.deliveredAt(offset);
+      // If the message was delivered again, its key stays blocked for the consumer that has it now.
+      if (key?.popTime === receipt.handle.popTime) queue.finish(key);
+    }
+    this.changed(queue);
+  }
+
+  change(change: Change): Changed {
+    const dueMs = this.#deps.clock.now() + change.invisibleTimeMs;
+    const key = this.#find(change)?.deliveredAt(change.offset);
+    if (key?.popTime !== change.handle.popTime) return changedInOrder(change, 'stale', dueMs);
+    const outcome = key.queue.change(key, change.reason, dueMs);
+    // As without order, a consumer that sets the time by itself no longer renews a lease.
+    if (key.isLeased && !change.isLease) key.state = MessageState.DELIVERED;
+    this.changed(key.queue);
+    return changedInOrder(change, outcome, dueMs);
+  }
+
+  list(place: GroupQueue): readonly QueueKey[] {
+    return this.current(place)?.open.items ?? [];
+  }
+
+  /** Returns the state of a queue, if the group's next pop will go on with it. */
+  current(place: GroupQueue): KeyQueue | undefined {
+    const { groups, offsets, tables } = this.#deps;
+    const { group, queueId, topic } = place;
+    const queue = tables.peek(place);
+    if (queue === undefined || offsets.hasReset(group, topic, queueId)) return undefined;
+    if (!queue.isRetry && !isOrderedByKey(groups.find(group))) return undefined;
+    const committed = offsets.query(group, topic, queueId);
+    // A replica gets the keys and the offset at different times, and must keep keys that are ahead.
+    if (committed <= queue.lowest) return committed === queue.lowest ? queue : undefined;
+    return committed >= queue.scanned ? undefined : tables.find(place, committed);
+  }
+
+  /** Commits the offset after a change of a queue's keys. */
+  commit(queue: KeyQueue): void {
+    const popped = this.#deps.queues.of(queue.topic, queue.group, queue.queueId);
+    this.#isCommitting = true;
+    try {
+      if (!popped.hasReset) popped.commit(queue.lowest);
+    } finally {
+      this.#isCommitting = false;
+    }
+    this.#deps.tables.changedQueue(queue);
+  }
+
+  /** Commits, and wakes the pops that may find something now. */
+  changed(queue: KeyQueue): void {
+    this.commit(queue);
+    // A pop by queue may wait for these keys to end.
+    if (!isOrderedByKey(this.#deps.groups.find(queue.group))) queue.table.queuesToWake.add(queue);
+    this.#deps.tables.watch(queue.table);
+  }
+
+  #find(place: GroupQueue): KeyQueue | undefined {
+    const { queues, tables } = this.#deps;
+    return tables.peek(place) && tables.find(place, queues.of(place.topic, place.group, place.queueId).committed);
+  }
+}

@@ -1,0 +1,109 @@
+// A job that waits long for its retry is copied to the timer or to a delay level, on its way to a retry topic of pops.
+// Otherwise it would hold its log file for all that time. These functions relate such a record to its entry in a table.
+
+import { normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import type { ScheduleMessageService } from '../../produce/schedule/schedule-message-service.ts';
+import type { TimerMessageService } from '../../produce/timer/timer-message-service.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import { keyBitsOf, selectableKeysOf, shownKeyOf } from '../popped/key-names.ts';
+import { type DelayedRetry, Place } from './job.ts';
+
+export interface DelayServices {
+  readonly schedule: ScheduleMessageService;
+  readonly timer: TimerMessageService;
+}
+
+type DelayedRecord = Pick<
+  StoredMessage,
+  'bornTimestamp' | 'properties' | 'queueId' | 'queueOffset' | 'reconsumeTimes' | 'storeTimestamp' | 'topic'
+>;
+
+export interface DelayedEntry {
+  readonly queue: GroupQueue;
+  readonly id: string;
+  readonly retry: DelayedRetry;
+}
+
+/** The delivery whose failure has made a copy. The topic may be a retry topic. */
+export interface FailedPop extends Omit<GroupQueue, 'group'> {
+  readonly offset: number;
+  readonly sinceMs: number;
+}
+
+export function setFailedPop(properties: Map<string, string>, { offset, queueId, sinceMs, topic }: FailedPop): void {
+  properties.set(PropertyName.FAILED_POP, `${sinceMs} ${topic} ${queueId} ${offset}`);
+}
+
+export function failedPopOf(properties: ReadonlyMap<string, string>): FailedPop | undefined {
+  const [, sinceMs, topic, queueId, offset] =
+    /^(\d+) (\S+) (\d+) (\d+)$/.exec(properties.get(PropertyName.FAILED_POP) ?? '') ?? [];
+  return topic === undefined
+    ? undefined
+    : { sinceMs: Number(sinceMs), topic, queueId: Number(queueId), offset: Number(offset) };
+}
+
+/** Takes a record of the timer or of a delay level. Returns undefined unless it is the copy of a popped message. */
+export function delayedEntryOf({ schedule }: DelayServices, record: DelayedRecord): DelayedEntry | undefined {
+  const { bornTimestamp: bornMs, properties, queueOffset, reconsumeTimes: failures } = record;
+  const topic = properties.get(PropertyName.REAL_TOPIC) ?? '';
+  const group = properties.get(PropertyName.ORIGIN_GROUP);
+  if (group === undefined || normalTopicOf(topic, group) === topic) return undefined;
+  const level = record.topic === TIMER_TOPIC ? 0 : record.queueId + 1;
+  const dueMs =
+    level === 0
+      ? Number(properties.get(PropertyName.TIMER_DELIVER_MS) ?? properties.get(PropertyName.TIMER_OUT_MS))
+      : record.storeTimestamp + schedule.delayOf(level);
+  const uniqueKey = properties.get(PropertyName.UNIQ_KEY);
+  const msgId = properties.get(PropertyName.REAL_UNIQ_KEY) ?? uniqueKey;
+  const failedPop = level === 0 ? failedPopOf(properties) : undefined;
+  const timerId = failedPop === undefined ? undefined : uniqueKey;
+  const sinceMs = failedPop?.sinceMs ?? record.storeTimestamp;
+  const key = shownKeyOf(properties);
+  const keyBits = keyBitsOf(selectableKeysOf(properties));
+  const lastError = properties.get(PropertyName.LAST_ERROR);
+  return {
+    queue: { group, topic, queueId: Number(properties.get(PropertyName.REAL_QID)) },
+    // The timer stores a message again for each round, so there its place does not identify it.
+    id: timerId ?? (level === 0 && msgId ? `${msgId} ${bornMs} ${dueMs}` : `${level} ${queueOffset}`),
+    retry: {
+      place: Place.DELAYED,
+      msgId,
+      timerId,
+      key,
+      keyBits,
+      failures,
+      lastError,
+      bornMs,
+      sinceMs,
+      dueMs,
+      level,
+      queueOffset,
+    },
+  };
+}
+
+/** Returns the id by which a delete order and the index name the record of a copy in the timer. */
+export function recordIdOf({ msgId, timerId }: DelayedRetry): string | undefined {
+  return timerId ?? msgId;
+}
+
+/** Whether the same attempt of a message waits already. That is unknown, and so false, for a message without an id. */
+export function isAmong(
+  waiting: Iterable<DelayedRetry>,
+  { bornTimestamp, properties, reconsumeTimes }: Pick<DelayedRecord, 'bornTimestamp' | 'properties' | 'reconsumeTimes'>,
+): boolean {
+  const id = properties.get(PropertyName.UNIQ_KEY);
+  if (!id) return false;
+  for (const { bornMs, failures, msgId } of waiting) {
+    if (bornMs === bornTimestamp && failures === reconsumeTimes && msgId === id) return true;
+  }
+  return false;
+}
+
+/** Returns a test of whether the progress of a copy's service has passed it, so that it is in its retry topic. */
+export function deliveredRetries({ schedule, timer }: DelayServices): (retry: DelayedRetry) => boolean {
+  const { queueOffset: readTo = 0, readMs = 0 } = timer.position ?? {};
+  return ({ dueMs, level, queueOffset }) =>
+    level > 0 ? queueOffset < schedule.nextOffset(level) : queueOffset < readTo && dueMs <= readMs;
+}

@@ -1,0 +1,63 @@
+// Decides whether a failed job waits for its retry as a copy, and stores that. Otherwise it waits as a check point, whose
+// receipt handle stays valid and which needs no read of the body, but which holds the message's log file.
+
+import { type Clock, isSlaveRole, type Random } from '../../../common/index.ts';
+import { setTimerId, type UniqueIds } from '../../../message/index.ts';
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import { PutMessageStatus } from '../../../store/index.ts';
+import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
+import { delayRetry } from '../../produce/send/retry-delay.ts';
+import { retentionMs } from '../../state/topic/topic-keeping.ts';
+import { messageInQueue } from '../popped/message-in-queue.ts';
+import { LONG_WAIT_MS, popRetryOf, type RetryDependencies } from '../popped/retry-message.ts';
+import type { Change } from '../popped/tracker.ts';
+import {
+  type DelayedEntry,
+  type DelayServices,
+  delayedEntryOf,
+  type FailedPop,
+  setFailedPop,
+} from './delayed-retries.ts';
+
+export interface FailureDependencies extends RetryDependencies, DelayServices {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly timerIds: UniqueIds;
+}
+
+/** A shorter wait is not worth reading the message's age. */
+const MIN_DELAYED_MS = 60_000;
+
+export function mayBeDelayed({ config, store }: FailureDependencies, { invisibleTimeMs, reason }: Change): boolean {
+  const minMs = Math.min(MIN_DELAYED_MS, config.timerMaxDelaySec * 1000);
+  return reason.kind === 'failure' && invisibleTimeMs >= minMs && !isSlaveRole(store.config.brokerRole);
+}
+
+/** Returns undefined if the job can wait as a check point. @throws if its message can't be read */
+export async function retryOfFailure(deps: FailureDependencies, change: Change): Promise<InternalMessage | undefined> {
+  const { clock, config, store } = deps;
+  const { group, invisibleTimeMs, offset, reason, topic } = change;
+  const message = await messageInQueue(store, change, offset);
+  if (message?.topic !== topic) return undefined;
+  const leftMs = message.storeTimestamp + retentionMs(deps, topic) - clock.now();
+  if (invisibleTimeMs < Math.min(LONG_WAIT_MS, leftMs - LONG_WAIT_MS, config.timerMaxDelaySec * 1000)) return undefined;
+  return await popRetryOf(deps, group, message, 1, reason.lastError);
+}
+
+/** Appends a copy to the log. Returns undefined if it can't wait for that long. @throws if the store refuses it */
+export function appendDelayed(
+  deps: FailureDependencies,
+  retry: InternalMessage,
+  delayMs: number,
+  failedPop: FailedPop,
+): DelayedEntry | undefined {
+  const { clock, store, storeHost, timerIds } = deps;
+  if (delayRetry(deps, retry, delayMs, true) < delayMs) return undefined;
+  if (retry.topic === TIMER_TOPIC) {
+    setTimerId(retry.properties, timerIds.next(clock.now()));
+    setFailedPop(retry.properties, failedPop);
+  }
+  const { queueOffset, reason, status } = putInternal(store, retry, storeHost, () => {});
+  if (status !== PutMessageStatus.PUT_OK) throw new Error(`${retry.topic}: ${reason}`);
+  return delayedEntryOf(deps, { ...retry, queueOffset, storeTimestamp: clock.now() });
+}

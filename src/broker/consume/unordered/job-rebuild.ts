@@ -1,0 +1,171 @@
+// Derives the tables of jobs from what is stored, when a broker begins to lead. Pops go on meanwhile, and the account is
+// unknown. This class repeats a RebuildAttempt until one succeeds.
+//
+// A table has a limit. If the jobs of a group exceed it, only that group is unknown, and only its jobs are counted again.
+
+import {
+  countText,
+  errorText,
+  type Findings,
+  RateLimitedWarning,
+  RETRY_MS,
+  type Timer,
+} from '../../../common/index.ts';
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import type { JobHandle } from './job.ts';
+import { MAX_TRACKED } from './job-table.ts';
+import { RebuildAttempt, type RebuildDependencies } from './rebuild-attempt.ts';
+
+const MAX_RETRY_MS = 60_000;
+/** The jobs of a group whose table was full are counted again after this time. */
+const RECOUNT_MS = 60_000;
+const FINDING = 'too-many-jobs';
+
+type Dependencies = RebuildDependencies & { readonly findings: Findings };
+
+export class JobRebuild {
+  readonly #deps: Dependencies;
+  readonly #warnings: RateLimitedWarning;
+  readonly #listeners = new Set<() => void>();
+  #state: 'stopped' | 'rebuilding' | 'done' = 'stopped';
+  #attempt: RebuildAttempt | undefined;
+  #retry: Timer | undefined;
+  #retryMs = RETRY_MS;
+  #wasDone = false;
+  /** The groups that have had more jobs than their tables hold. */
+  readonly #full = new Set<string>();
+  #recount: Timer | undefined;
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
+    // A failed write may have taken acknowledgements with it.
+    deps.store.watchLog({ cut: () => this.repeat() });
+  }
+
+  /** A broker that does not lead keeps no account. It knows only if nothing was ever popped. */
+  get isKnown(): boolean {
+    return this.#state === 'stopped' ? !this.#mayHavePops() : this.#state === 'done';
+  }
+
+  /** Whether the tables have every job of a group. */
+  knows(group: string): boolean {
+    return this.isKnown && !this.#full.has(group);
+  }
+
+  get isUnderway(): boolean {
+    return this.#state === 'rebuilding';
+  }
+
+  /** Whether this master has yet to count for the first time. During a repetition, the account keeps its pops. */
+  get isFirstUnderway(): boolean {
+    return this.isUnderway && !this.#wasDone;
+  }
+
+  start(): void {
+    this.#wasDone = false;
+    this.#state = this.#mayHavePops() ? 'rebuilding' : 'done';
+    if (this.#state === 'rebuilding') void this.#run();
+  }
+
+  stop(): void {
+    this.#state = 'stopped';
+    this.#cancel();
+    this.#retry?.cancel();
+    this.#retry = undefined;
+    this.#recount?.cancel();
+    this.#recount = undefined;
+    for (const group of this.#full) this.#deps.findings.withdraw(FINDING, group);
+    this.#full.clear();
+  }
+
+  /** Must be called if a table of the group has had no room for a job. */
+  overflowed(group: string): void {
+    if (this.#state === 'stopped') return;
+    if (this.#attempt?.covers(group)) this.#attempt.full.add(group);
+    if (this.#full.has(group)) return;
+    this.#full.add(group);
+    this.#deps.findings.raise({
+      id: FINDING,
+      subject: group,
+      group,
+      severity: 'warning',
+      text: `Group ${group} has more than ${countText(MAX_TRACKED)} unfinished jobs in one queue, which is more than the broker keeps track of. They are still retried. But the group's lag is unknown, "gantry jobs" is refused for it, and retention keeps the messages of its topics.`,
+      advice: `Repair what makes the jobs fail, or stop the group's consumers so that no more jobs fail. The broker counts the jobs again every minute.`,
+    });
+    this.#recountLater();
+  }
+
+  #recountLater(): void {
+    if (this.#full.size === 0) return;
+    this.#recount ??= this.#deps.clock.after(RECOUNT_MS, () => {
+      this.#recount = undefined;
+      // A rebuild of all groups counts these too.
+      if (this.#state === 'done' && this.#attempt === undefined) void this.#run(new Set(this.#full));
+    });
+  }
+
+  /** Makes the account unknown until it has been derived once more. */
+  repeat(): void {
+    if (this.#state === 'stopped' || this.#retry !== undefined || !this.#mayHavePops()) return;
+    this.#wasDone ||= this.#state === 'done';
+    this.#state = 'rebuilding';
+    this.#cancel();
+    this.#retry = this.#deps.clock.after(this.#retryMs, () => {
+      this.#retry = undefined;
+      void this.#run();
+    });
+  }
+
+  /** Calls `listener` after each rebuild, until the returned function is called. */
+  whenDone(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  /** Must be called for each delivery that ends. One that is replaced is acknowledged; one that is revived is not. */
+  ended(queue: GroupQueue, handle: JobHandle, offsets: readonly number[], isAcknowledged: boolean): void {
+    this.#attempt?.ended(queue, handle, offsets, isAcknowledged);
+  }
+
+  #mayHavePops(): boolean {
+    const { revive, rows, store } = this.#deps;
+    if (rows !== undefined || store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > 0) return true;
+    return store.queueIdsOf(revive.topic).length > 0;
+  }
+
+  #cancel(): void {
+    if (this.#attempt !== undefined) this.#attempt.isCancelled = true;
+    this.#attempt = undefined;
+  }
+
+  /** Counts the jobs of all groups, or only those of `groups`. */
+  async #run(groups?: ReadonlySet<string>): Promise<void> {
+    const attempt = new RebuildAttempt(this.#deps, groups);
+    this.#attempt = attempt;
+    const failure = await attempt.run().then(() => undefined, errorText);
+    if (attempt.isCancelled) return;
+    this.#attempt = undefined;
+    if (failure !== undefined) {
+      this.#warnings.warn(
+        'rebuild',
+        `unfinished jobs are not counted, so retention, moves and drains wait: ${failure}`,
+      );
+      if (groups !== undefined) return this.#recountLater();
+      this.repeat();
+      this.#retryMs = Math.min(MAX_RETRY_MS, 2 * this.#retryMs);
+      return;
+    }
+    this.#state = 'done';
+    this.#retryMs = RETRY_MS;
+    for (const group of attempt.full) this.overflowed(group);
+    for (const group of this.#full) {
+      if (!attempt.covers(group) || attempt.full.has(group)) continue;
+      this.#full.delete(group);
+      this.#deps.findings.clear(FINDING, group);
+    }
+    this.#recountLater();
+    for (const listener of this.#listeners) listener();
+  }
+}

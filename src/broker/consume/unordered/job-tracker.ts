@@ -1,0 +1,457 @@
+// Keeps the pops without order. Each method stores a record first, and then takes the job's step in its table. The new
+// record of a job always precedes the acknowledgement of the old one, so a crash can repeat a job but can't lose it.
+//
+// A pop is remembered in one of three ways. They are tried in this order:
+//
+//   when                          place                               the group's offset moves when
+//   no master takes check points  the queue itself (unstored-pops)    the whole pop is acknowledged
+//   enablePopBufferMerge is on    memory, for some seconds            it is acknowledged, or stored
+//   otherwise                     a check point, or rows of kvStore   that is stored
+//
+// A receipt handle does not say which it was, so an acknowledgement is stored unless the table has its job in memory.
+
+import { type BaseDependencies, errorText, isSlaveRole, RateLimitedWarning } from '../../../common/index.ts';
+import {
+  ACK_TIME_INTERVAL_MS,
+  type AckMsg,
+  normalTopicOf,
+  offsetByIndex,
+  type PopCheckPoint,
+  type StoredMessage,
+} from '../../../message/index.ts';
+import type { InternalMessage } from '../../base/internal-put.ts';
+import type { TrafficStats } from '../../base/traffic-stats.ts';
+import type { ConsumptionTables } from '../../state/dependencies.ts';
+import type { FailingGroups } from '../../state/progress/failing-groups.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import type { Leases } from '../popped/leases.ts';
+import { type Handout, MessageState } from '../popped/open-message.ts';
+import type { Change, Changed, Receipt, Tracker, Unfinished } from '../popped/tracker.ts';
+import { deliveredRetries, isAmong } from './delayed-retries.ts';
+import { appendDelayed, type FailureDependencies, mayBeDelayed, retryOfFailure } from './delayed-retry-put.ts';
+import { type DelayedRetry, Job, type JobHandle, Place } from './job.ts';
+import type { JobRebuild } from './job-rebuild.ts';
+import { Step } from './job-table.ts';
+import type { LateResults } from './late-results.ts';
+import { BufferedJob, type PopBufferMerge } from './pop-buffer-merge.ts';
+import type { PopQueue } from './pop-queue.ts';
+import type { PopQueues } from './pop-queues.ts';
+import { MAX_AHEAD_MS, type PopOrigin, type RevivePut } from './revive-put.ts';
+import { MAX_UNACKNOWLEDGED, UnstoredPops } from './unstored-pops.ts';
+
+/** One record names at most this many messages, because readers reject records above 64 KiB. */
+const MAX_OFFSETS = 1024;
+
+/** A pop has read from `start` up to `next`, and takes the messages at these distances from `start`. */
+export interface Taken {
+  /** Its answer must wait for the log up to `logEnd`, which the tracker sets. */
+  readonly pop: { readonly reviveQueueId: number; readonly wants: PopOrigin; logEnd: number };
+  readonly queue: PopQueue;
+  readonly start: number;
+  readonly next: number;
+  readonly distances: number[];
+}
+
+export interface JobTrackerDependencies extends BaseDependencies, ConsumptionTables, FailureDependencies {
+  readonly failing: FailingGroups;
+  readonly traffic: TrafficStats;
+  readonly buffer: PopBufferMerge;
+  readonly late: LateResults;
+  readonly leases: Leases;
+  readonly queues: PopQueues;
+  readonly rebuild: JobRebuild;
+  readonly revive: RevivePut;
+  /** Is called when a queue's number of jobs in flight has dropped back to popInflightMessageThreshold. */
+  readonly onRelief: (queue: PopQueue) => void;
+  /** Is called when a message can be popped again from its own queue. */
+  readonly onDue: (queue: PopQueue) => void;
+}
+
+export class JobTracker implements Tracker<Taken> {
+  readonly unstored: UnstoredPops;
+  readonly #deps: JobTrackerDependencies;
+  readonly #warnings: RateLimitedWarning;
+
+  constructor(deps: JobTrackerDependencies) {
+    this.#deps = deps;
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
+    this.unstored = new UnstoredPops(deps.clock, deps.queues, deps.onDue);
+  }
+
+  // --- Pops
+
+  take(taken: Taken, handout: Handout): string | undefined {
+    const { offsets, revive, store, traffic } = this.#deps;
+    const { distances, next, pop, queue, start } = taken;
+    // The next offset can fail to advance only in a corrupt batch queue, because its units store their own offsets.
+    if (next <= start) return `queue ${queue.queueId} of ${queue.topic} is corrupt at offset ${start}`;
+    const ck = this.checkPointOf(queue, start, handout, distances);
+    offsets.starts.poppedFrom(ck, store.deletedBelow(ck.topic));
+    const { popRefusal } = revive.log.sink;
+    if (popRefusal === undefined) {
+      const refusal = this.#takeWithRecord(taken, ck, handout);
+      if (refusal !== undefined) return refusal;
+    } else if (!this.unstored.add(ck, queue, next, handout)) {
+      return `${popRefusal}, and ${MAX_UNACKNOWLEDGED} messages of this queue are not acknowledged`;
+    }
+    queue.lastStart = start;
+    queue.lastPopTime = handout.popTime;
+    traffic.checkPointed(pop.wants.topic, queue.group, 1);
+    return undefined;
+  }
+
+  #takeWithRecord({ next, pop, queue, start }: Taken, ck: PopCheckPoint, { holder }: Handout): string | undefined {
+    const { buffer, config, queues, revive, store } = this.#deps;
+    let job = buffer.add(ck, pop.reviveQueueId, queue, next);
+    if (job === undefined) {
+      if (!revive.checkPoint(ck, pop.reviveQueueId, pop.wants)) {
+        const lacksEscape = isSlaveRole(store.config.brokerRole) && !config.enableRemoteEscape;
+        return lacksEscape ? 'this slave acts as master, and enableRemoteEscape is false' : revive.reason;
+      }
+      pop.logEnd = revive.logEnd;
+      revive.commit(queue, queues.add(queue, start, next, -1));
+      job = this.#storedJob(ck, pop.reviveQueueId);
+    }
+    job.holder = holder;
+    for (let i = 0; i < ck.num; i++) this.#enter(Step.POP, queue, offsetByIndex(ck, i), undefined, job);
+    return undefined;
+  }
+
+  /** Returns the entry for the check point that has just been stored. */
+  #storedJob(ck: PopCheckPoint, reviveQueueId: number): Job {
+    const { revive } = this.#deps;
+    const job = new Job(ck, reviveQueueId, revive.place, revive.logEnd);
+    if (revive.usesOnlyOwnLog) job.watchAcks(ck.num);
+    return job;
+  }
+
+  checkPointOf(queue: GroupQueue, startOffset: number, handout: Handout, offsetDiffs: number[] = [0]): PopCheckPoint {
+    return {
+      startOffset,
+      popTime: handout.popTime,
+      invisibleTimeMs: handout.invisibleTimeMs,
+      bitMap: 0,
+      num: offsetDiffs.length,
+      queueId: queue.queueId,
+      topic: queue.topic,
+      group: queue.group,
+      reviveOffset: 0,
+      offsetDiffs,
+      brokerName: this.#deps.config.brokerName,
+      rePutTimes: undefined,
+      suspend: false,
+      isLease: handout.isLease,
+      namesMembers: this.#deps.topics.select(queue.topic)?.isBatchQueue === true,
+    };
+  }
+
+  // --- Acknowledgements
+
+  /** The answer must wait for `revive.logEnd`. With `isBatch`, even one offset is stored as a batch, as in RocketMQ. */
+  acknowledge(receipt: Receipt, offsets: readonly number[], isBatch: boolean = offsets.length > 1): string | undefined {
+    const { revive } = this.#deps;
+    if (this.acknowledgeInMemory(receipt, offsets)) return undefined;
+    for (let at = 0; at < offsets.length; at += MAX_OFFSETS) {
+      const some = offsets.length > MAX_OFFSETS ? offsets.slice(at, at + MAX_OFFSETS) : offsets;
+      if (!this.#storeAck(receipt, some, isBatch)) return revive.reason;
+      this.#acknowledged(receipt, some);
+    }
+    return undefined;
+  }
+
+  /** Returns false if the acknowledgements must be stored. */
+  acknowledgeInMemory(receipt: Receipt, offsets: readonly number[]): boolean {
+    const { buffer, clock, late } = this.#deps;
+    const { handle } = receipt;
+    if (clock.now() >= handle.popTime + handle.invisibleTimeMs) {
+      for (const offset of offsets) late.report(receipt, offset, 'done');
+    }
+    const queue = buffer.size > 0 || this.unstored.isUsed ? this.#find(receipt) : undefined;
+    if (queue === undefined) return false;
+    const { inFlight } = queue.jobs;
+    if (this.unstored.acknowledge(queue, offsets, handle)) {
+      this.#count(receipt, queue, offsets.length);
+      this.#relieve(queue, inFlight);
+    } else if (offsets.some((offset) => buffer.accepts(queue.jobs.find(offset, handle)))) {
+      this.#acknowledged(receipt, offsets);
+    } else return false;
+    return true;
+  }
+
+  /** Must be called while the table still has the jobs. */
+  #storeAck(receipt: Receipt, offsets: readonly number[], isBatch: boolean): boolean {
+    const { config, revive } = this.#deps;
+    const { group, handle, queueId, topic } = receipt;
+    const { invisibleTimeMs, popTime, reviveQueueId, startOffset } = handle;
+    const ackOffset = isBatch ? -1 : offsets[0]!;
+    const ack: AckMsg = { ackOffset, startOffset, group, topic, queueId, popTime, brokerName: config.brokerName };
+    const dueMs = popTime + invisibleTimeMs;
+    const isStored = isBatch
+      ? revive.batchAck(Object.assign(ack, { ackOffsets: offsets.slice() }), reviveQueueId, dueMs)
+      : revive.ack(ack, reviveQueueId, dueMs);
+    if (isStored && revive.usesOnlyOwnLog) this.#noteAckRecord(receipt, offsets);
+    return isStored;
+  }
+
+  /** Tells the timer of a check point whose last job the record that has just been stored acknowledges. */
+  #noteAckRecord(receipt: Receipt, offsets: readonly number[]): void {
+    const { revive, timer } = this.#deps;
+    const queue = this.#find(receipt);
+    let job: Job | undefined;
+    let count = 0;
+    for (let i = 0; i < offsets.length; i++) {
+      const found = queue?.jobs.find(offsets[i]!, receipt.handle);
+      job ??= found;
+      if (found !== undefined && found === job && offsets.indexOf(offsets[i]!) === i) count++;
+    }
+    const ackEnds = job?.acknowledgedBy(revive.recordEnd, count);
+    if (ackEnds === undefined) return;
+    timer.popFinished(job!.dueMs - ACK_TIME_INTERVAL_MS, job!.logEnd, ackEnds, queue!, job!.reviveQueueId);
+  }
+
+  #acknowledged(receipt: Receipt, offsets: readonly number[]): void {
+    const queue = this.#find(receipt);
+    const job = this.#end(Step.ACKNOWLEDGE, receipt, queue, receipt.handle, offsets, 0);
+    if (job !== undefined && job.state !== MessageState.FAILED) {
+      queue!.newestDoneSinceMs = Math.max(queue!.newestDoneSinceMs, job.sinceMs);
+    }
+    this.#count(receipt, queue, offsets.length);
+  }
+
+  #count({ group, topic }: GroupQueue, queue: PopQueue | undefined, count: number): void {
+    const { clock, failing, traffic } = this.#deps;
+    traffic.acknowledged(topic, group, count);
+    failing.acknowledged(topic, group, count);
+    if (queue !== undefined) queue.lastDoneMs = clock.now();
+  }
+
+  // --- Changes
+
+  /** Returns the handle that has replaced that of a lease, if its consumer has missed the answer, and else its own. */
+  latestHandle(change: Change): Change['handle'] {
+    const { handle, isLease, offset } = change;
+    const jobs = isLease ? this.#find(change)?.jobs.all(offset) : undefined;
+    const job = jobs?.find((one) => one.isAnswerTo(handle));
+    return job === undefined ? handle : { ...job.handle, reviveQueueId: handle.reviveQueueId };
+  }
+
+  /** Works like `change`, but lets a failed job wait as a copy if it would otherwise hold its log file. */
+  changeOrDelay(change: Change): Changed | string | Promise<Changed | string> {
+    return mayBeDelayed(this.#deps, change) ? this.#delayOrChange(change) : this.change(change);
+  }
+
+  change(asked: Change): Changed | string {
+    const { config, failing, groups, logger, offsets, queues, revive, store, traffic } = this.#deps;
+    const { group, invisibleTimeMs, isLease, offset, queueId, topic } = asked;
+    const { kind, lastError } = asked.reason;
+    const handle = this.latestHandle(asked);
+    const popTime = this.#nextPopTime(handle, invisibleTimeMs);
+    const queue = groups.has(group) ? queues.of(topic, group, queueId) : this.#find(asked);
+    const inMemory = queue && this.unstored.change(queue, asked, popTime);
+    if (inMemory !== undefined) return { outcome: inMemory, popTime, invisibleTimeMs };
+
+    const ck = this.checkPointOf(asked, offset, { popTime, invisibleTimeMs, isLease: isLease && kind === 'renewal' });
+    ck.suspend = kind === 'unseen';
+    ck.lastError = isLease && kind === 'failure' ? (lastError ?? '') : lastError;
+    if (kind === 'failure' && ck.lastError === undefined) ck.isFailed = true;
+    // The new pop time is earlier than the old one if the clock was set back, or that of the last master was ahead.
+    offsets.starts.popped(group, popTime);
+    if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
+    if (!revive.checkPoint(ck, handle.reviveQueueId)) return revive.reason;
+    if (config.enablePopLog) {
+      logger.info(`${group} has ${topic} queue ${queueId} offset ${offset} back at ${popTime + invisibleTimeMs}`);
+    }
+
+    const old = queue?.jobs.find(offset, handle);
+    const held = old?.state === MessageState.FAILED ? undefined : old;
+    const job = this.#storedJob(ck, handle.reviveQueueId);
+    // A proxy renews over a connection of its own.
+    job.continues({ holder: held?.holder?.isOpen ? held.holder : asked.holder, sinceMs: held?.sinceMs ?? popTime });
+    if (isLease) job.answers(asked.handle);
+    const durability = this.#replace({ group, topic, queueId, handle }, queue, offset, job, job.logEnd);
+    if (kind === 'failure') failing.popFailed(topic, group, handle.popTime, 'reported');
+    traffic.checkPointed(topic, group, 1);
+    traffic.acknowledged(topic, group, 1);
+    const isFirstChange = held?.sinceMs === handle.popTime;
+    return { outcome: isFirstChange ? 'changed' : 'repeated', popTime, invisibleTimeMs, ...durability };
+  }
+
+  async #delayOrChange(change: Change): Promise<Changed | string> {
+    try {
+      const retry = await retryOfFailure(this.#deps, change);
+      const changed = retry && this.#waitAsDelayedRetry(change, retry);
+      if (changed !== undefined) return changed;
+    } catch (error) {
+      const { group, topic } = change;
+      this.#warnings.warn(
+        'copy',
+        `a retry of ${group} in ${topic} is not copied, and holds its log file: ${errorText(error)}`,
+      );
+    }
+    return this.change(change);
+  }
+
+  /** Returns undefined if the job has to wait as a check point. @throws if the copy can't be stored */
+  #waitAsDelayedRetry(change: Change, retry: InternalMessage): Changed | undefined {
+    const { config, failing, queues, rebuild, store } = this.#deps;
+    const { group, invisibleTimeMs, offset, queueId, topic } = change;
+    const handle = this.latestHandle(change);
+    const popTime = this.#nextPopTime(handle, invisibleTimeMs);
+    const isKnown = rebuild.knows(group);
+    if (isKnown && this.#hasEnded(change, handle, retry)) {
+      // The consumer repeats a failure whose answer it has missed, or the job has come back already.
+      return { outcome: 'repeated', popTime, invisibleTimeMs, logEnd: store.watermarks.wrote };
+    }
+    // Without the table, a repeated failure would store a second copy. So the job waits as a check point if it can.
+    if (!isKnown && invisibleTimeMs < config.timerMaxDelaySec * 1000) return undefined;
+    const sinceMs = this.#find(change)?.jobs.find(offset, handle)?.sinceMs ?? handle.popTime;
+    const entry = appendDelayed(this.#deps, retry, invisibleTimeMs, { topic, queueId, offset, sinceMs });
+    if (entry === undefined) return undefined;
+    const { jobs } = queues.of(entry.queue.topic, group, entry.queue.queueId);
+    if (!jobs.change(Step.DELAY, entry.id, undefined, entry.retry)) rebuild.overflowed(group);
+    failing.popFailed(topic, group, handle.popTime, 'reported');
+    const durability = this.endByRecord({ group, topic, queueId, handle }, offset);
+    return { outcome: 'changed', popTime, invisibleTimeMs, ...durability };
+  }
+
+  /** Whether the delivery that a failure names is over, so that `retry` would repeat its job. */
+  #hasEnded(change: Change, handle: Change['handle'], retry: InternalMessage): boolean {
+    const { clock, leases } = this.#deps;
+    const { group, offset } = change;
+    if (this.#find(change)?.jobs.find(offset, handle) !== undefined) return false;
+    // A former master may have kept the pop where this one can't see it, such as in the kvStore of a Java broker. Then
+    // only the waiting copies show that the job is safe.
+    const mayBeElsewhere = leases.isInherited(handle.popTime) && clock.now() < handle.popTime + handle.invisibleTimeMs;
+    const waiting = this.#find({ group, topic: retry.topic, queueId: retry.queueId })?.jobs.delayedRetries();
+    return !mayBeElsewhere || isAmong(waiting?.values() ?? [], retry);
+  }
+
+  /** Ends a job for which the last record of the log has taken over. `onRefusal` learns if its old record stays. */
+  endByRecord(receipt: Receipt, offset: number, onRefusal?: (reason: string) => void): Durability {
+    const { wrote } = this.#deps.store.watermarks;
+    return this.#replace(receipt, this.#find(receipt), offset, undefined, wrote, onRefusal);
+  }
+
+  /**
+   * Acknowledges the old record of a job, after the new one has been stored up to `logEnd`. That is the check point of
+   * `job`, or else a copy of the message. A failure is only logged, and both records then bring the job back.
+   */
+  #replace(
+    receipt: Receipt,
+    queue: PopQueue | undefined,
+    offset: number,
+    job: Job | undefined,
+    logEnd: number,
+    onRefusal?: (reason: string) => void,
+  ): Durability {
+    const { buffer, logger, rebuild, revive } = this.#deps;
+    const { handle, queueId, topic } = receipt;
+    const isInMemory = buffer.accepts(queue?.jobs.find(offset, handle));
+    const acknowledge = (): void => {
+      if (this.#storeAck(receipt, [offset], false)) return;
+      logger.error(`the old invisible time of ${topic} queue ${queueId} offset ${offset} stays: ${revive.reason}`);
+      onRefusal?.(revive.reason);
+      rebuild.repeat();
+    };
+    const synced = isInMemory ? undefined : revive.replace(handle, acknowledge, job === undefined);
+    const old = this.#end(job === undefined ? Step.DELAY : Step.CHANGE, receipt, queue, handle, [offset], logEnd, job);
+    if (old === undefined && job !== undefined && queue !== undefined) {
+      this.#enter(Step.CHANGE, queue, offset, undefined, job);
+    }
+    return synced ? { synced } : { logEnd: isInMemory ? logEnd : Math.max(logEnd, revive.logEnd) };
+  }
+
+  /** The new check point needs a pop time that differs from the old one's. Otherwise one acknowledgement would end both. */
+  #nextPopTime(handle: Change['handle'], invisibleTimeMs: number): number {
+    const { clock, config } = this.#deps;
+    const now = clock.now();
+    const aheadMs = handle.popTime - now;
+    const popTime = aheadMs >= 0 && aheadMs < MAX_AHEAD_MS ? handle.popTime + 1 : now;
+    // In kvStore, the deadline is part of a row's key. If it stayed the same, deleting the old row would delete the new
+    // one too, so it is moved by 1 ms. RocketMQ loses the message in this case.
+    const isSameRow = popTime + invisibleTimeMs === handle.popTime + handle.invisibleTimeMs;
+    return config.popConsumerKVServiceEnable && isSameRow ? popTime + 1 : popTime;
+  }
+
+  // --- What the revive service reports
+
+  /** Ends a job whose time is over. `message` is given if it has just been copied to the retry topic. */
+  expired(ck: PopCheckPoint, offset: number, message?: StoredMessage): void {
+    const { group, popTime, suspend, topic } = ck;
+    const { failing } = this.#deps;
+    const job = this.#end(Step.EXPIRE, ck, this.#find(ck), ck, [offset], 0);
+    const consumer = job?.isOut ? job.holder : undefined;
+    if (consumer !== undefined) {
+      failing.popFailed(topic, group, popTime, consumer.isOpen ? 'expired' : 'left', consumer.remoteAddress);
+    }
+    if (message !== undefined && !suspend) {
+      failing.repeats(normalTopicOf(topic, group), group, message.messageId, message.reconsumeTimes + 1);
+    }
+  }
+
+  /** Notes that the jobs of `ck` could not be revived, and that `later` has been stored for them. */
+  postponed(ck: PopCheckPoint, offsets: readonly number[], later: Job): void {
+    const jobs = this.#find(ck)?.jobs;
+    for (const offset of offsets) {
+      const old = jobs?.find(offset, ck);
+      if (old !== undefined && old.place !== Place.QUEUE) jobs!.change(Step.CHANGE, offset, old, later.continues(old));
+    }
+  }
+
+  // --- The table
+
+  list(queue: GroupQueue): readonly Unfinished[] {
+    return this.#find(queue)?.jobs.list() ?? [];
+  }
+
+  /** Lists the copies that will go to a queue of a retry topic. */
+  delayedRetries(queue: GroupQueue): DelayedRetry[] {
+    const delayedRetries = this.#find(queue)?.jobs.delayedRetries();
+    if (!delayedRetries?.size) return [];
+    const isDelivered = deliveredRetries(this.#deps);
+    return [...delayedRetries.values()].filter((retry) => !isDelivered(retry));
+  }
+
+  #find({ group, queueId, topic }: GroupQueue): PopQueue | undefined {
+    return this.#deps.queues.find(topic, group, queueId);
+  }
+
+  #enter(step: Step, queue: PopQueue, offset: number, old: Job | undefined, job: Job): void {
+    if (!queue.jobs.change(step, offset, old, job)) this.#deps.rebuild.overflowed(queue.group);
+  }
+
+  /** Ends the entries that a handle names, or replaces them by `next`. Returns their job, if the table had any. */
+  #end(
+    step: Step,
+    place: GroupQueue,
+    queue: PopQueue | undefined,
+    handle: JobHandle,
+    offsets: readonly number[],
+    logEnd: number,
+    next?: Job,
+  ): Job | undefined {
+    this.#deps.rebuild.ended(place, handle, offsets, step !== Step.EXPIRE);
+    if (queue === undefined) return undefined;
+    const { inFlight } = queue.jobs;
+    let ended: Job | undefined;
+    for (const offset of offsets) {
+      const job = queue.jobs.find(offset, handle);
+      // A record says nothing about a delivery that has none.
+      if (job === undefined || (step.from & job.place) === 0 || job.place === Place.QUEUE) continue;
+      queue.jobs.change(step, offset, job, next);
+      ended = job;
+    }
+    if (ended instanceof BufferedJob) this.#deps.buffer.ended(ended, offsets, logEnd);
+    this.#relieve(queue, inFlight);
+    return ended;
+  }
+
+  #relieve(queue: PopQueue, inFlightBefore: number): void {
+    const { enablePopMessageThreshold, popInflightMessageThreshold: threshold } = this.#deps.config;
+    const wasBlocked = enablePopMessageThreshold && inFlightBefore > threshold;
+    if (wasBlocked && queue.jobs.inFlight <= threshold) this.#deps.onRelief(queue);
+  }
+}
+
+/** What the answer to a change must wait for. */
+export type Durability = Pick<Changed, 'logEnd' | 'synced'>;

@@ -1,0 +1,78 @@
+// A message that is due beyond the wheel's range is stored again for each round. This finds those copies in a range of
+// the timer's queue.
+
+import { TimeSlice } from '../../../common/index.ts';
+import { nameBytes, PropertyBytes, PropertyName } from '../../../message/index.ts';
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import { copyLater, selectLater } from '../../base/store-reads.ts';
+import { TimerRecord } from './timer-record.ts';
+import type { TimerState } from './timer-state.ts';
+
+/** These two limit one read of the queue. */
+const READ_MESSAGES = 256;
+const READ_BYTES = 1024 * 1024;
+const { REAL_QID, TIMER_DEL_UNIQKEY, TIMER_OUT_MS, UNIQ_KEY } = PropertyName;
+const IDENTITY = [UNIQ_KEY, TIMER_DEL_UNIQKEY, TIMER_OUT_MS, REAL_QID].map(nameBytes);
+
+export class RolledRecords {
+  /** The queue offsets [#from, to) have been read. */
+  to = 0;
+  #from = 0;
+  readonly #state: TimerState;
+  readonly #slice: TimeSlice;
+  /** The queue offset of each message's newest copy. */
+  readonly #rolled = new Map<string, number>();
+
+  constructor(state: TimerState) {
+    this.#state = state;
+    this.#slice = new TimeSlice(state.clock, READ_MESSAGES);
+  }
+
+  /** Returns whether the range has a later copy of the message. */
+  has(message: TimerRecord): boolean {
+    return (this.#rolled.get(identityOf(message)) ?? -1) > message.queueOffset;
+  }
+
+  /** Makes the range include the queue from `offset` on. */
+  cover(offset: number): void {
+    if (offset >= this.#from && offset <= this.to) return;
+    this.#rolled.clear();
+    this.#from = offset;
+    this.to = offset;
+  }
+
+  /**
+   * Extends the range towards `end`, and returns false if there is nothing to read. A range that has `maxRecords` first
+   * drops all that it has read. @throws GantryError IO
+   */
+  async readOn(end: number, maxRecords: number = Number.POSITIVE_INFINITY): Promise<boolean> {
+    const { store } = this.#state;
+    const count = Math.min(READ_MESSAGES, end - this.to);
+    if (count <= 0) return false;
+    const result = await selectLater(store, TIMER_TOPIC, 0, this.to, count, READ_BYTES);
+    if (result.nextBeginOffset <= this.to) return false;
+    const bytes = new Uint8Array(result.totalBytes);
+    const record = new TimerRecord();
+    if (result.count > 0) await copyLater(store, result, bytes);
+    if (this.#rolled.size >= maxRecords) {
+      this.#rolled.clear();
+      this.#from = this.to;
+    }
+    for (let i = 0, at = 0; i < result.count; at += result.sizes[i++]!) {
+      if (
+        record.open(bytes, at, at + result.sizes[i]!) &&
+        record.properties.find(PropertyBytes.TIMER_ROLL_TIMES) >= 0
+      ) {
+        this.#rolled.set(identityOf(record), record.queueOffset);
+      }
+    }
+    this.to = result.nextBeginOffset;
+    if (this.#slice.step(result.count)) await this.#slice.next();
+    return true;
+  }
+}
+
+/** Returns what a message shares with its copies. Not every client sets UNIQ_KEY, and some reuse it. */
+function identityOf({ properties, realTopic, record }: TimerRecord): string {
+  return `${IDENTITY.map((name) => properties.get(name))} ${realTopic.name} ${record.bornTimestamp} ${record.bodyCrc}`;
+}

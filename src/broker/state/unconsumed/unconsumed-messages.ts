@@ -1,0 +1,154 @@
+// Says what a group is owed in a queue: the messages that its subscription wants, and that it has not finished. Lag,
+// findings, metrics, drains and the record of losses all ask here.
+
+import { attempt, type Clock, getOrCreate } from '../../../common/index.ts';
+import { MATCH_ALL } from '../../../protocol/filter/index.ts';
+import { dlqTopic, isLightQueue, isRetryTopic, REPLAY_GROUP_PREFIX } from '../../../protocol/index.ts';
+import type { MessageStore, TagFilter } from '../../../store/index.ts';
+import type { BrokerConfig } from '../../base/broker-config.ts';
+import type { ConsumerManager } from '../client/consumer-manager.ts';
+import type { ConsumptionTables } from '../dependencies.ts';
+import { KeptFilters } from '../filter/kept-filters.ts';
+import { matchesAll, unionOf } from '../filter/member-filters.ts';
+import type { Subscription } from '../offset/group-history.ts';
+import { lastPull } from '../offset/group-positions.ts';
+import type { ReplayedLetters } from '../offset/replayed-letters.ts';
+import { FilterScan } from './filter-scan.ts';
+import type { Subscriptions } from './subscriptions.ts';
+
+interface Dependencies extends Pick<ConsumptionTables, 'groups' | 'offsets'> {
+  readonly clock: Clock;
+  readonly config: BrokerConfig;
+  readonly store: MessageStore;
+  readonly consumers: ConsumerManager;
+  readonly subscriptions: Subscriptions;
+  readonly replayed: ReplayedLetters;
+  /** A group that is ordered by key has also finished messages beyond its offset. */
+  readonly keysOf: (queue: GroupQueue) => ScannedKeys | undefined;
+}
+
+interface ScannedKeys {
+  readonly scanned: number;
+  unfinishedBetween(from: number, to: number): number;
+}
+
+export interface GroupQueue {
+  readonly group: string;
+  readonly topic: string;
+  readonly queueId: number;
+}
+
+export interface Unconsumed {
+  /** The offset of the first such message, or the end of the range if there is none. */
+  readonly first: number;
+  /** Under a filter, the count of a long range is an estimate. It is 0 only if nothing is owed. */
+  readonly count: number;
+}
+
+interface Scans {
+  /** The expressions and the size of a sample. When one of them changes, the queues are examined anew. */
+  readonly key: string;
+  readonly filter: TagFilter;
+  readonly byQueue: Map<number, FilterScan>;
+}
+
+export class UnconsumedMessages {
+  readonly #deps: Dependencies;
+  readonly #filters = new KeptFilters();
+  /** The key is the entry of a group's offsets in a topic, so that both go together. */
+  #scans = new WeakMap<object, Scans>();
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    deps.store.watchLog({
+      cut: () => {
+        this.#scans = new WeakMap();
+      },
+    });
+  }
+
+  /**
+   * Returns what a group is owed from the offset `from` up to, but not including, `to`. It reads nothing, so a message
+   * counts as wanted until a pull or `examine` has applied the filter. Popped messages have their check points instead.
+   */
+  between(queue: GroupQueue, from: number, to: number): Unconsumed {
+    if (from >= to || !this.#deps.subscriptions.isSubscribed(queue.group, queue.topic)) return { first: to, count: 0 };
+    const scan = this.#scanOf(queue);
+    const start = Math.max(from, this.#positionOf(queue, scan !== undefined));
+    const keys = this.#deps.keysOf(queue);
+    if (keys !== undefined && start < keys.scanned) {
+      const open = keys.unfinishedBetween(start, to);
+      const rest = this.between(queue, keys.scanned, to);
+      return open === 0 ? rest : { first: start, count: open + rest.count };
+    }
+    const first = Math.min(to, scan?.firstWanted(start) ?? start);
+    return { first, count: scan?.count(first, to) ?? to - first };
+  }
+
+  /** Works like `between`, for the dead letters of a group that nobody has replayed. */
+  deadLetters(group: string, queueId: number, from: number, to: number): Unconsumed {
+    const replayedTo = this.#deps.offsets.query(REPLAY_GROUP_PREFIX + group, dlqTopic(group), queueId);
+    const first = Math.min(to, Math.max(from, replayedTo));
+    const singles = [...this.#deps.replayed.singles(group, queueId, first).keys()];
+    return { first, count: to - first - singles.filter((offset) => offset < to).length };
+  }
+
+  filterOf(queue: GroupQueue): TagFilter {
+    return this.#scanOf(queue)?.filter ?? MATCH_ALL;
+  }
+
+  isFiltered(queue: GroupQueue): boolean {
+    return this.#scanOf(queue) !== undefined;
+  }
+
+  /** Applies the group's filter to its unread messages. @throws GantryError IO */
+  async examine(queue: GroupQueue, from = 0): Promise<void> {
+    const { clock, store } = this.#deps;
+    const { queueId, topic } = queue;
+    const start = Math.max(from, this.#positionOf(queue, true), store.minOffsetInQueue(topic, queueId));
+    await this.#scanOf(queue)?.extend(clock, store, topic, queueId, start);
+  }
+
+  /** Some clients commit only up to the last message that they were given, however far their filter has taken them. */
+  #positionOf({ group, queueId, topic }: GroupQueue, isFiltered: boolean): number {
+    const { offsets } = this.#deps;
+    const committed = offsets.query(group, topic, queueId);
+    const flow = isFiltered ? offsets.find(group, topic)?.flows?.get(queueId) : undefined;
+    if (flow === undefined || flow.pulledTo < 0) return committed;
+    const pulled = lastPull(this.#deps, group, topic, queueId);
+    if (pulled === undefined) return committed;
+    return Math.max(committed, flow.isWaiting ? flow.head : pulled.offset);
+  }
+
+  /** Returns undefined if the group wants every message. */
+  #scanOf({ group, queueId, topic }: GroupQueue): FilterScan | undefined {
+    if (isRetryTopic(topic) || isLightQueue(topic)) return undefined;
+    const wanted = this.#expressionsOf(group, topic);
+    if (wanted.every(({ subString }) => subString === '*')) return undefined;
+    const entry = this.#deps.offsets.of(group, topic);
+    const expressions = wanted.map(({ expressionType, subString }) => `${expressionType} ${subString}`);
+    const { maxConsumeQueueScan, sampleCountThreshold } = this.#deps.store.config;
+    const key = [maxConsumeQueueScan, sampleCountThreshold, ...expressions].join('\n');
+    let scans = this.#scans.get(entry);
+    if (scans?.key !== key) {
+      // With an invalid expression, all messages count.
+      const filterOf = ({ expressionType, subString }: Subscription): TagFilter =>
+        attempt(() => this.#filters.of(topic, subString, expressionType)) ?? MATCH_ALL;
+      scans = { key, filter: unionOf(wanted.map(filterOf)), byQueue: new Map() };
+      this.#scans.set(entry, scans);
+    }
+    const { byQueue, filter } = scans;
+    return matchesAll(filter) ? undefined : getOrCreate(byQueue, queueId, () => new FilterScan(filter));
+  }
+
+  #expressionsOf(group: string, topic: string): readonly Subscription[] {
+    const { config, consumers, groups, offsets } = this.#deps;
+    if (config.useStaticSubscription) {
+      const fixed = groups.find(group)?.subscriptionDataSet?.find((one) => one.topic === topic);
+      if (fixed !== undefined) return [{ subString: fixed.expression, expressionType: fixed.expressionType }];
+    }
+    const saved = offsets.history.filtersOf(`${topic}@${group}`);
+    const live = consumers.subscription(group, topic)?.data;
+    return saved.length > 0 || live === undefined ? saved : [live];
+  }
+}

@@ -1,0 +1,179 @@
+// Finds the messages that retention deletes before a group has consumed them. It warns before the deletion, and then
+// records the loss in the history. Messages that a client has received but not committed count as unread. RocketMQ
+// doesn't report them.
+
+import {
+  type BaseDependencies,
+  getOrCreate,
+  InTurns,
+  innerList,
+  isSlaveRole,
+  type OffsetRange,
+  RateLimitedWarning,
+  type RecordEvent,
+  SharedRun,
+  sumBy,
+  TimeSlice,
+  within,
+} from '../../../common/index.ts';
+import {
+  BUILT_IN_GROUP,
+  DLQ_GROUP_TOPIC_PREFIX,
+  dlqTopic,
+  isDeadLetterTopic,
+  isInternalTopic,
+  isRetryTopic,
+  isSystemPullGroup,
+  withoutRetryPrefix,
+} from '../../../protocol/index.ts';
+import type { MessageStore, QueueMove, Removal, RetentionFloor } from '../../../store/index.ts';
+import type { ConsumptionTables } from '../dependencies.ts';
+import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
+import type { Unconsumed, UnconsumedMessages } from './unconsumed-messages.ts';
+
+/** A removal waits this long for the groups' filters. Messages that were not examined by then count as wanted. */
+const MAX_EXAMINE_MS = 2000;
+/** A warning names at most this many groups. */
+const NAMED = 5;
+
+interface Dependencies extends BaseDependencies, Pick<ConsumptionTables, 'groups' | 'offsets'> {
+  readonly recordEvent: RecordEvent;
+  readonly unconsumed: UnconsumedMessages;
+  readonly store: MessageStore;
+}
+
+/** What one group loses of one topic. */
+interface Unread {
+  readonly group: string;
+  readonly topic: string;
+  readonly ranges: OffsetRange[];
+  count: number;
+}
+
+/** It is a floor of retention only to see the messages before they go, and keeps none. */
+export class UnreadRemoved implements RetentionFloor {
+  readonly name = 'consumer groups';
+  /** The number of unread messages removed since startup, by group. */
+  readonly byGroup: Map<string, number> = new Map();
+  total = 0;
+  readonly #deps: Dependencies;
+  readonly #warnings: RateLimitedWarning;
+  readonly #counting: InTurns;
+  readonly #examining = new SharedRun<void>();
+
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    this.#counting = new InTurns(deps.clock);
+    this.#warnings = new RateLimitedWarning(deps.clock, deps.logger);
+  }
+
+  needed(): number {
+    return 0;
+  }
+
+  prepare(): Promise<void> {
+    const examining = this.#examining.run(() => this.#examine());
+    return within(this.#deps.clock, MAX_EXAMINE_MS, examining, undefined);
+  }
+
+  async #examine(): Promise<void> {
+    const { clock, offsets, unconsumed, store } = this.#deps;
+    const slice = new TimeSlice(clock);
+    for (const { committed, group, topic } of offsets.entries()) {
+      for (const [queueId, offset] of committed) {
+        const queue = { group, topic, queueId };
+        // A queue that can't be read must not keep the disk full.
+        if (offset < store.maxOffsetInQueue(topic, queueId) && unconsumed.isFiltered(queue)) {
+          await unconsumed.examine(queue).catch(() => {});
+        }
+        if (slice.step()) await slice.next();
+      }
+    }
+  }
+
+  /**
+   * Counts the unread messages of a removal that is about to happen, or that retention announces in advance. With very
+   * many queues, counting continues in later turns.
+   */
+  note(removal: Removal): void {
+    this.#counting.run(this.#note(removal));
+  }
+
+  *#note(removal: Removal): Generator<undefined, void> {
+    const unread = new Map<string, number>();
+    for (const one of yield* this.#unread(removal)) {
+      unread.set(one.group, (unread.get(one.group) ?? 0) + one.count);
+      if (removal.soon === undefined && this.#isLoss(one)) recordLoss(this.#deps.recordEvent, removal, one);
+      yield;
+    }
+    if (unread.size === 0) return;
+    const sum = sumBy(unread.values(), (count) => count);
+    if (removal.soon === undefined) {
+      this.total += sum;
+      for (const [group, count] of unread) this.byGroup.set(group, (this.byGroup.get(group) ?? 0) + count);
+    }
+    const groups = [...unread].sort((a, b) => b[1] - a[1]);
+    const named = groups.slice(0, NAMED).map(([group, count]) => `${group} (${count})`);
+    if (groups.length > NAMED) named.push(`${groups.length - NAMED} more`);
+    const where = removal.what ?? `the CommitLog from ${removal.start} to ${removal.end}`;
+    const what = `of ${where}, ${sum} unread messages`;
+    this.#warnings.warn(
+      removal.soon === undefined ? 'now' : 'soon',
+      `${what} ${removal.soon === undefined ? 'are removed now' : `will be removed ${removal.soon}`}; groups: ${named.join(', ')}`,
+    );
+  }
+
+  /** A slave's offsets trail its master's. */
+  #isLoss({ group, topic }: Unread): boolean {
+    if (isSlaveRole(this.#deps.store.config.brokerRole)) return false;
+    return !isSystemPullGroup(group) && !BUILT_IN_GROUP.test(group) && !isInternalTopic(topic);
+  }
+
+  /** Returns the removed messages that each group has not consumed. */
+  *#unread(removal: Removal): Generator<undefined, Iterable<Unread>> {
+    const byTopic = new Map<string, GroupOffsets[]>();
+    for (const offsets of this.#deps.offsets.entries()) {
+      innerList(byTopic, offsets.topic).push(offsets);
+      yield;
+    }
+    const unread = new Map<string, Unread>();
+    for (const move of removal.moves) {
+      yield;
+      const { queueId, to, topic } = move;
+      const readers = byTopic.get(topic)?.filter(({ committed }) => committed.has(queueId)) ?? [];
+      for (const [group, { count, first }] of this.#unconsumedOf(move, readers)) {
+        if (count === 0) continue;
+        const sum = getOrCreate(unread, `${topic}@${group}`, (): Unread => ({ group, topic, ranges: [], count: 0 }));
+        sum.ranges.push({ queueId, from: first, to });
+        sum.count += count;
+      }
+    }
+    return unread.values();
+  }
+
+  /** A group owns its retries and dead letters without having an offset in them, unless an application reads them. */
+  *#unconsumedOf(
+    { from, queueId, to, topic }: QueueMove,
+    readers: readonly GroupOffsets[],
+  ): Iterable<[group: string, Unconsumed]> {
+    const { groups, unconsumed } = this.#deps;
+    for (const { group } of readers) yield [group, unconsumed.between({ group, topic, queueId }, from, to)];
+    if (readers.some(({ group }) => groups.has(group) && !BUILT_IN_GROUP.test(group))) return;
+    if (isDeadLetterTopic(topic)) {
+      const group = topic.slice(DLQ_GROUP_TOPIC_PREFIX.length);
+      if (groups.has(group)) yield [group, unconsumed.deadLetters(group, queueId, from, to)];
+    } else if (isRetryTopic(topic)) {
+      const group = withoutRetryPrefix(topic);
+      yield [group, unconsumed.between({ group, topic, queueId }, from, to)];
+    }
+  }
+}
+
+function recordLoss(recordEvent: RecordEvent, { forced }: Removal, unread: Unread): void {
+  const before =
+    unread.topic === dlqTopic(unread.group) ? 'anybody had replayed these dead letters' : 'the group had consumed them';
+  const [kind, text] = forced
+    ? (['deleted-for-space', 'The oldest files were deleted early, to make room on the disk.'] as const)
+    : (['expired-unread', `Their retention time ended before ${before}.`] as const);
+  recordEvent({ kind, text, ...unread });
+}
