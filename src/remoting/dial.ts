@@ -27,8 +27,10 @@ const KEEP_ALIVE_MS = 15_000;
 
 /** Turns TCP keep-alive on, which ends an idle connection whose peer has vanished. */
 export function keepAlive(socket: Socket): void {
+  // On Windows, an option that is set earlier fails the connection if the system refuses the option, as Wine does.
+  if (socket.connecting) socket.once('connect', () => keepAlive(socket));
   // A stream that stands in for a socket may lack the method.
-  socket.setKeepAlive?.(true, KEEP_ALIVE_MS);
+  else socket.setKeepAlive?.(true, KEEP_ALIVE_MS);
 }
 
 export const systemNetwork: Network = { dial, createServer };
