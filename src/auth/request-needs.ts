@@ -2,7 +2,7 @@
 // annotations of its headers. A request code without a rule doesn't compile. An unknown code needs Update on the
 // cluster; unlike us, RocketMQ lets every user send a request for which it has no rule.
 
-import { isRetryTopic, replyTopic, retryTopic, withoutRetryPrefix } from '../protocol/index.ts';
+import { BROADCAST_SUFFIX, isRetryTopic, replyTopic, retryTopic, withoutRetryPrefix } from '../protocol/index.ts';
 import { type RequestName, requestName } from '../remoting/index.ts';
 import { type Fields, objectsIn, textIn, textsIn } from './fields.ts';
 import type { Action, Need } from './model.ts';
@@ -67,6 +67,13 @@ function group(actions: Actions, name = 'consumerGroup'): Rule {
 function groupAndTopic(actions: Actions, name = 'consumerGroup'): Rule {
   return ({ field }) => consumingNeeds(field(name), field('topic') === '' ? [] : [field('topic')], actions);
 }
+
+/** The offsets of broadcasting members are stored under the name `GROUP@broadcast`, and belong to the group itself. */
+const offsetQuery: Rule = ({ field }) => {
+  const owner = field('consumerGroup');
+  const group = owner.endsWith(BROADCAST_SUFFIX) ? owner.slice(0, -BROADCAST_SUFFIX.length) : owner;
+  return consumingNeeds(group, field('topic') === '' ? [] : [field('topic')], SUB_OR_GET);
+};
 
 function ifGiven(name: string, rule: Rule): Rule {
   return (request) => (request.field(name) === '' ? [] : rule(request));
@@ -136,7 +143,7 @@ const RULES: Readonly<Record<RequestName, Rule>> = {
   CHANGE_MESSAGE_INVISIBLETIME: groupAndTopic(SUB),
   NOTIFICATION: groupAndTopic(SUB),
   CONSUME_MESSAGE_DIRECTLY: groupAndTopic(SUB),
-  QUERY_CONSUMER_OFFSET: groupAndTopic(SUB_OR_GET),
+  QUERY_CONSUMER_OFFSET: offsetQuery,
   UPDATE_CONSUMER_OFFSET: groupAndTopic(['Sub', 'Update']),
   CONSUMER_SEND_MSG_BACK: group(SUB, 'group'),
   GET_CONSUMER_LIST_BY_GROUP: group(SUB_OR_GET),
