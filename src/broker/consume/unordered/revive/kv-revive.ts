@@ -154,25 +154,26 @@ export class KvRevive {
   async #revive(row: PopRow, knownMs: number): Promise<number> {
     const { counts, deps } = this.#state;
     const ck = checkPointOf(row, deps.config.brokerName);
-    const giveUp = (count: 'dropped' | 'gone', reason: string): number => {
+    const giveUp = (count: 'dropped' | 'gone'): number => {
       counts[count]++;
       this.#state.endInFlight(ck, row.offset);
-      this.#state.logLostMessages(ck, [row.offset], reason);
       return GONE;
     };
     const dropped = this.#reviver.whyDropped(ck);
     if (dropped !== undefined) {
-      counts.dropped++;
-      this.#state.endInFlight(ck, row.offset);
       this.#state.logDropped(ck, [row.offset], dropped);
-      return GONE;
+      return giveUp('dropped');
     }
     if (this.#awaitsDispatch(row)) return LATER;
     if (ck.isLease && deps.leases.protectedAt(ck.popTime, knownMs)) return LATER;
     const end = await this.#reviver.revive(ck, row.offset);
-    if (end === GONE) return giveUp('gone', 'they are gone');
+    if (end === GONE) {
+      this.#state.logGone(ck, [row.offset]);
+      return giveUp('gone');
+    }
     if (end === NEVER && row.attemptTimes >= deps.config.popReviveMaxAttemptTimes) {
-      return giveUp('dropped', 'no try has succeeded');
+      this.#state.logLostMessages(ck, [row.offset], 'no try has succeeded');
+      return giveUp('dropped');
     }
     // A retry topic that can't be created must not hold up the rows that go to other retry topics.
     const lacksTopic = end === LATER && !this.#retries.isReady(this.#retries.retryTopicOf(ck), ck.group);

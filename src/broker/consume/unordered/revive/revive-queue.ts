@@ -304,7 +304,7 @@ export class ReviveQueue {
     if (gone.length > 0) {
       this.#state.counts.gone += gone.length;
       this.#endInFlight(ck, gone);
-      this.#state.logLostMessages(ck, gone, 'they are gone');
+      this.#state.logGone(ck, gone);
     }
     if (failed.length > 0 && taken) taken = this.#putLater(point, failed, true, puts);
     return taken;

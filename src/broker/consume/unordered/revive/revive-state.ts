@@ -3,7 +3,7 @@
 
 import { type NewEvent, RateLimitedWarning, recordDiscarded } from '../../../../common/index.ts';
 import type { PopCheckPoint, StoredMessage } from '../../../../message/index.ts';
-import { nameOf } from '../dropped-pops.ts';
+import { isForeign, nameOf } from '../dropped-pops.ts';
 import { EarlierRetries } from './earlier-retries.ts';
 import { ReviveCounts, type ReviveDependencies } from './revive-dependencies.ts';
 
@@ -56,6 +56,20 @@ export class ReviveState {
   logLoss(text: string, which: Partial<NewEvent> = { count: undefined }): void {
     recordDiscarded(this.deps.recordEvent, `revive: ${text}`, which);
     this.#log(text);
+  }
+
+  /**
+   * Logs that popped messages no longer exist. That is a loss, unless they were deleted with their topic, which has been
+   * created again since. A message below the start of its queue may have expired instead, so it always counts as lost.
+   */
+  logGone(ck: PopCheckPoint, offsets: readonly number[]): void {
+    const { offsets: table, store } = this.deps;
+    const isOfDeletedTopic =
+      !isForeign(this.deps, ck) &&
+      table.starts.isBeforeFirstPop(ck, store.deletedBelow(ck.topic)) &&
+      offsets.every((offset) => offset >= store.minOffsetInQueue(ck.topic, ck.queueId));
+    if (isOfDeletedTopic) this.logDropped(ck, offsets, 'they are gone with their deleted topic');
+    else this.logLostMessages(ck, offsets, 'they are gone');
   }
 
   #log(text: string): void {

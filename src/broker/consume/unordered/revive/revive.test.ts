@@ -129,6 +129,7 @@ test('offsets that never were, below and beyond the queue, in queues that are no
   assert.deepEqual(await w.revivedBodies(), ['m8', 'm9']);
   assert.equal(w.counts.gone, 5);
   assert.equal(w.lines('come back no more: they are gone').length, 4);
+  assert.equal(w.lines('with their deleted topic').length, 0, 'the topic was never deleted, so these are losses');
   assert.deepEqual(w.position(), [3, 4]);
 });
 
