@@ -139,3 +139,44 @@ test('a timed message that waits for a deleted topic holds a drain up, and can b
     [['timed', 'scheduled']],
   );
 });
+
+async function kindsLeft(group: Group, broker: Broker): Promise<string> {
+  return (await stateOf(group, broker)).remains.map(({ kind }) => kind).join();
+}
+
+for (const enableSlaveActingMaster of [false, true]) {
+  test(`the notes of finished pops hold a drain up only with acting masters: ${enableSlaveActingMaster}`, async (t) => {
+    const group = new Group(t);
+    const readers = new Readers(group);
+    const broker = await group.start({ enableSlaveActingMaster });
+    await readers.send(broker, TOPIC, ['m']);
+    const [job] = await readers.pop(broker, GROUP, TOPIC);
+    await group.until(async () => (await kindsLeft(group, broker)) === 'group,pops');
+    await readers.ok(broker, RequestCode.ACK_MESSAGE, job!.ack);
+    await group.until(() => broker.internals.timer.position?.queueOffset === 2);
+    await group.until(async () => !(await kindsLeft(group, broker)).includes('group'));
+    assert.equal(await kindsLeft(group, broker), enableSlaveActingMaster ? 'pops' : '');
+  });
+}
+
+for (const [kind, delay] of [
+  ['delayed', { DELAY: '2' }],
+  ['timers', { TIMER_DELAY_SEC: '86400' }],
+] as const) {
+  test(`the retries of a deleted group hold no drain up as ${kind}, but those of its successor do`, async (t) => {
+    const group = new Group(t);
+    const readers = new Readers(group);
+    const broker = await group.start();
+    const retryTopic = `%RETRY%${GROUP}`;
+    const addRetry = async (count: number): Promise<void> => {
+      await readers.makeTopic(broker, retryTopic);
+      await readers.send(broker, retryTopic, ['m'], 0, delay);
+      await group.until(() => kind === 'delayed' || broker.internals.timer.position?.queueOffset === count);
+      assert.equal(await kindsLeft(group, broker), kind);
+    };
+    await addRetry(1);
+    await readers.ok(broker, RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: GROUP, cleanOffset: true });
+    assert.equal(await kindsLeft(group, broker), '');
+    await addRetry(2);
+  });
+}

@@ -1,14 +1,17 @@
 // Lists what would be lost if this broker went away now: unread messages, and those that wait in its system topics.
 
-import { countOf, listText, timeText } from '../../../common/index.ts';
-import { PropertyName } from '../../../message/index.ts';
+import { countOf, GantryError, listText, sumBy, timeText } from '../../../common/index.ts';
+import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import {
+  isRetryTopic,
   REVIVE_TOPIC_PREFIX,
   type Remainder,
   SCHEDULE_TOPIC,
   TIMER_TOPIC,
   TRANS_CHECK_MAX_TIME_TOPIC,
 } from '../../../protocol/index.ts';
+import { isDeletedRetry } from '../../base/deleted-retries.ts';
+import { batchesFrom } from '../../base/queue-batches.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { type GroupSource, groupSnapshots } from '../diagnosis/group-snapshots.ts';
@@ -21,6 +24,8 @@ export type RemainsSource = GroupSource & WaitingSource & Pick<BrokerContext, 'r
 /** The search for the latest delivery time reads only the newest timed messages, up to this count and size. */
 const MAX_TIMED_READ = 256;
 const MAX_TIMED_BYTES = 4 * 1024 * 1024;
+/** A queue with more deleted retries than this is awaited, because reading them all would delay the answer. */
+const MAX_DELETED_READ = 100_000;
 const MAX_POP_ROWS = 1000;
 const MAX_NAMED_TOPICS = 3;
 
@@ -77,17 +82,20 @@ async function ofUnreadTopics(source: RemainsSource, groups: readonly GroupSnaps
 }
 
 /**
- * The lag of the groups has this broker's unfinished jobs. The records of pops are awaited too, because another broker's
- * slave may have stored some here.
+ * The check points and acknowledgements of pops wait in the timer until their invisible time ends, even if every job has
+ * succeeded. They are awaited only while a job is unfinished, or if another broker's acting master may have stored some
+ * here, whose jobs this broker does not track.
  */
-async function ofPops({ pop, revive, timer }: RemainsSource, groups: readonly GroupSnapshot[]): Promise<Remainder> {
+async function ofPops(source: RemainsSource, groups: readonly GroupSnapshot[]): Promise<Remainder> {
+  const { config, pop, revive, timer } = source;
   if (groups.some(({ hasUncountedJobs }) => hasUncountedJobs)) {
     const text = 'an unknown number of jobs, which the broker has not counted yet';
     return { kind: 'pops', name: 'pops', count: 1, text, isStuck: false };
   }
   let count = await pop.openInRows(MAX_POP_ROWS);
   for (const { behind } of revive.progress()) count += behind;
-  for (const topic of timer.metrics.topics) {
+  const mayBeOpen = config.enableSlaveActingMaster || [...pop.queues.all()].some(({ jobs }) => jobs.size > 0);
+  for (const topic of mayBeOpen ? timer.metrics.topics : []) {
     if (topic.startsWith(REVIVE_TOPIC_PREFIX)) count += Math.max(0, timer.metrics.count(topic));
   }
   const text = 'notes of pops and acknowledgements, which end with their invisible time';
@@ -100,20 +108,48 @@ async function ofDelayLevels(source: RemainsSource): Promise<Remainder> {
   let untilMs = 0;
   for (const { delayMs = 0, level, waiting } of await delayLevels(source)) {
     if (waiting === 0) continue;
-    count += waiting;
     const last = store.maxOffsetInQueue(SCHEDULE_TOPIC, level - 1) - 1;
+    const from = source.schedule.offsets.of(level);
+    if (await hasOnlyDeletedRetries(source, batchesFrom(store, SCHEDULE_TOPIC, level - 1, from, last + 1))) continue;
+    count += waiting;
     untilMs = Math.max(untilMs, ((await watch.storeTime(SCHEDULE_TOPIC, level - 1, last)) ?? 0) + delayMs);
   }
   const text = `delayed messages and retries; the last is due at ${timeText(untilMs)}`;
   return { kind: 'delayed', name: 'delayed', count, text, isStuck: false, untilMs };
 }
 
+/** Returns whether all these messages will be dropped when they fall due, as the retries of a deleted group are. */
+async function hasOnlyDeletedRetries(
+  { store }: RemainsSource,
+  batches: AsyncIterable<StoredMessage[]>,
+): Promise<boolean> {
+  const isDeleted = ({ physicalOffset, properties }: StoredMessage): boolean =>
+    isDeletedRetry(store, properties.get(PropertyName.REAL_TOPIC) ?? '', physicalOffset);
+  let count = 0;
+  try {
+    for await (const batch of batches) {
+      count += batch.length;
+      if (count > MAX_DELETED_READ || !batch.every(isDeleted)) return false;
+    }
+  } catch (error) {
+    // A message that cannot be read now may be needed, so the drain waits for it.
+    if (error instanceof GantryError) return false;
+    throw error;
+  }
+  return count > 0;
+}
+
 async function ofTimers(source: RemainsSource): Promise<Remainder> {
-  const { clock, timer } = source;
-  const { unread = 0, waiting = 0 } = (await timerState(source)) ?? {};
-  const topics = [...timer.metrics.topics].filter(
-    (topic) => !topic.startsWith(REVIVE_TOPIC_PREFIX) && timer.metrics.count(topic) > 0,
-  );
+  const { clock, store, timer } = source;
+  const { unread = 0 } = (await timerState(source)) ?? {};
+  const topics: string[] = [];
+  for (const topic of [...timer.metrics.topics]) {
+    if (topic.startsWith(REVIVE_TOPIC_PREFIX) || timer.metrics.count(topic) <= 0) continue;
+    const wasDeleted = isRetryTopic(topic) && store.deletedBelow(topic) > 0;
+    if (wasDeleted && (await hasOnlyDeletedRetries(source, timer.pending(new Set([topic]))))) continue;
+    topics.push(topic);
+  }
+  const waiting = sumBy(topics, (topic) => Math.max(0, timer.metrics.count(topic)));
   const untilMs = waiting === 0 ? 0 : await latestTimer(source, new Set(topics));
   const named = topics.length === 0 ? '' : ` for ${topics.slice(0, MAX_NAMED_TOPICS).join(', ')}`;
   const more = topics.length > MAX_NAMED_TOPICS ? ` and ${countOf(topics.length - MAX_NAMED_TOPICS, 'other')}` : '';

@@ -3,10 +3,11 @@
 
 import { type Logger, RateLimitedWarning, type RecordEvent, recordDiscarded } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
-import { isDeliverableTopicName, isHalfTopic, isRetryTopic } from '../../../protocol/index.ts';
+import { isDeliverableTopicName, isHalfTopic } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../store/index.ts';
 import type { BrokerStats } from '../../base/broker-stats.ts';
 import type { ConfigDependencies } from '../../base/config-manager.ts';
+import { isDeletedRetry } from '../../base/deleted-retries.ts';
 import { copyOf, parseJavaInt, toPutRequest } from '../../base/internal-put.ts';
 import type { OwnLog } from '../../base/own-log.ts';
 import type { TrafficStats } from '../../base/traffic-stats.ts';
@@ -56,7 +57,7 @@ export class DelayDelivery {
       const place = `topic "${topic}", queue ${message.properties.get(PropertyName.REAL_QID)}`;
       return this.#discard(message, topic, `${name} is set aside: it belongs into ${place}`);
     }
-    if (isRetryTopic(topic) && message.physicalOffset < this.#deps.store.deletedBelow(topic)) {
+    if (isDeletedRetry(this.#deps.store, topic, message.physicalOffset)) {
       this.#warnings.warn('deleted', `${name} is dropped: it is a retry for ${topic}, which was deleted since`);
       return DROPPED;
     }

@@ -5,6 +5,7 @@ import { copyBytes } from '../../../common/index.ts';
 import { type NameBytes, nameBytes, PropertyBytes, PropertyName } from '../../../message/index.ts';
 import { isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName, trustedRequest } from '../../../store/index.ts';
+import { isDeletedRetry } from '../../base/deleted-retries.ts';
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
@@ -81,15 +82,14 @@ export class TimerDelivery {
         state.setAside(message, `its real topic is ${realTopic.name}, queue ${queue}`);
         return DROPPED;
       }
-      const isRetry = isRetryTopic(realTopic.name);
-      if (isRetry && record.physicalOffset < state.store.deletedBelow(realTopic.name)) {
+      if (isDeletedRetry(state.store, realTopic.name, record.physicalOffset)) {
         state.warnings.warn(
           'deleted',
           `a retry for ${realTopic.name} is dropped, because that topic was deleted since`,
         );
         return DROPPED;
       }
-      if (isRetry) restoreId(message);
+      if (isRetryTopic(realTopic.name)) restoreId(message);
       request.topic = realTopic.name;
       request.topicBytes = realTopic.bytes;
       request.queueId = message.number(REAL_QID);
