@@ -42,8 +42,8 @@ export class RowRolling {
    * rows stay, so the messages would be delivered twice.
    */
   get #mayRoll(): boolean {
-    const { running, follows, catchingUp, config, store, sink, timeline } = this.#state;
-    const isMaster = running && !follows && sink.sink === store;
+    const { running, isOnSlave, catchingUp, config, timeline } = this.#state;
+    const isMaster = running && !isOnSlave;
     return isMaster && !catchingUp && !config.timerStopDequeue && timeline?.isChosen === true;
   }
 

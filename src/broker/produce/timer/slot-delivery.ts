@@ -17,7 +17,9 @@ import type { TimerState } from './timer-state.ts';
 
 /** A stop waits this long for the slot in progress. */
 const STOP_MS = 1500;
-const { UNIQ_KEY, REAL_QID, TIMER_ROLL_TIMES } = PropertyBytes;
+/** An acting master postpones a message in steps of this length, so that it soon rolls the message after a promotion. */
+const ACTING_POSTPONE_MS = 300_000;
+const { UNIQ_KEY, REAL_QID, TIMER_OUT_MS, TIMER_ROLL_TIMES } = PropertyBytes;
 const MAY_BE_RECALLED: Missing = { isLater: true, reason: 'an order to recall it may be unreadable' };
 
 export interface SlotDependencies {
@@ -180,6 +182,7 @@ export class SlotDelivery {
     const message = this.#record;
     const topic = message.realTopic.name;
     const roll = rollsOn(state, due.magics[i]!, message);
+    if (roll && state.isOnSlave) return this.#keepUntilDue(due, i);
     if (!roll && message.isCancellation) return DROPPED;
     if (!roll && (deletes !== undefined || cancelled !== undefined)) {
       const key = deleteKey(state.config, topic, message.properties.get(UNIQ_KEY) ?? '');
@@ -198,6 +201,19 @@ export class SlotDelivery {
     if (roll) queue.noted();
     else figures.lateness.add(Math.max(0, state.clock.now() - lateFrom));
     return end;
+  }
+
+  /**
+   * A slave that acts as master cannot store a message for another round in its own log. It must not hand the message to
+   * another broker group either, because a later recall comes to this group. So it postpones the message, and likewise
+   * its cancellation, until the due time. Meanwhile the progress that it reports stays at the original slot, so that a
+   * returning master stores the message for the next round itself.
+   */
+  #keepUntilDue(due: DueUnits, i: number): number {
+    const { state } = this.#deps;
+    const slotMs = state.tick(Math.min(this.#record.number(TIMER_OUT_MS), state.writeMs + ACTING_POSTPONE_MS));
+    state.slots.postpone(due, i, slotMs, this.#record.isCancellation ? -1 : 1);
+    return DROPPED;
   }
 
   /**

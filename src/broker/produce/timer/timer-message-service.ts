@@ -122,7 +122,9 @@ export class TimerMessageService implements RetentionFloor {
   get position(): TimerPosition | undefined {
     if (this.#work === undefined) return undefined;
     const { state } = this.#work;
-    const readMs = state.appendedMs();
+    const appendedMs = state.appendedMs();
+    // The messages that an acting master has postponed are not due yet, so they don't make its timer late.
+    const readMs = state.isOnSlave ? state.readMs : appendedMs;
     const { queueOffset, slotMs } = state;
     return { queueOffset, readMs, slotMs, precisionMs: this.precisionMs };
   }

@@ -110,6 +110,11 @@ export class TimerState {
     this.timeline = Timeline.open(this, recovered, isCut);
   }
 
+  /** Returns whether this broker is a slave, which either follows its master or acts as master. */
+  get isOnSlave(): boolean {
+    return this.follows || this.sink.sink !== this.store;
+  }
+
   get precisionMs(): number {
     return this.wheel.precisionMs;
   }
