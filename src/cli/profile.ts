@@ -1,13 +1,13 @@
 // Runs `gantry profile`: asks the watchdog threads of the servers on this machine for a stack and a CPU profile.
 
 import { once } from 'node:events';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import type { Profiler } from 'node:inspector';
 import { connect } from 'node:net';
 import { basename, join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { durationText, errorText, percentText } from '../common/index.ts';
-import { isAlive } from '../io/index.ts';
+import { isAlive, makeDirectorySync } from '../io/index.ts';
 import {
   type Examination,
   MAX_PROFILE_SECONDS,
@@ -63,7 +63,7 @@ async function examine(pid: number, { out, seconds }: ProfileOptions): Promise<R
   const { profile, ...found } = (await json(socket)) as Examination;
   if (profile === undefined) return { pid, ...found };
   const file = join(out, `gantry-${pid}-${Date.now()}.cpuprofile`);
-  mkdirSync(out, { recursive: true });
+  makeDirectorySync(out);
   writeFileSync(file, JSON.stringify(profile), { flag: 'wx' });
   return { pid, ...found, busiest: busiestIn(profile), file };
 }

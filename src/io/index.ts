@@ -19,6 +19,7 @@ export { SimulatedEngine } from './memory-database/simulated-engine.ts';
 export type { FaultRule, Hold, InjectedFault, Operation } from './memory-faults.ts';
 export { MemoryFileSystem } from './memory-file-system.ts';
 export { ANY_NAME, foldName, holdsAnyName, type NameRules, nameFault, whyForbidden } from './name-rules.ts';
+export { makeDirectory, makeDirectorySync } from './node-directory.ts';
 export { nodeFileSystem } from './node-file-system.ts';
 export { removeFileSync, removeTreeSync } from './node-remove.ts';
 export { renameFile } from './node-rename.ts';

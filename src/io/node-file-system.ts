@@ -11,6 +11,7 @@ import { ioError } from './io-error.ts';
 import { lockStore } from './lock/store-lock.ts';
 import { loadFileMapper } from './mmap.ts';
 import { NodeCopyLane } from './node-copy-lane.ts';
+import { makeDirectorySync } from './node-directory.ts';
 import { probeNameRules } from './node-name-rules.ts';
 import { openOrCreate, permissionsOf, setPermissions } from './node-permissions.ts';
 import { NodeReadThread } from './node-read-thread.ts';
@@ -174,7 +175,7 @@ export const nodeFileSystem: FileSystem = {
   },
 
   makeDirectory(path) {
-    withIoError('create the directory', path, () => fs.mkdirSync(path, { recursive: true }));
+    withIoError('create the directory', path, () => makeDirectorySync(path));
   },
 
   remove(path) {

@@ -1,8 +1,9 @@
 // Under RocketMQ's command names, a server that is ready also says so in the words for which scripts wait.
 
-import { appendFileSync, mkdirSync } from 'node:fs';
+import { appendFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { attempt } from '../common/index.ts';
+import { makeDirectorySync } from '../io/index.ts';
 import type { ServerFacts } from './banner.ts';
 
 const SUCCESS = 'boot success. serializeType=JSON';
@@ -28,7 +29,7 @@ export function noteBootInLogFiles(facts: ServerFacts): void {
   const folder = `${homedir()}/logs/rocketmqlogs`;
   const text = `${new Date().toISOString()} This is Gantry ${facts.version}, which logs to stderr.\n${bootLines(facts)}`;
   const { broker, controller, grpc: proxy, namesrv } = facts;
-  attempt(() => mkdirSync(folder, { recursive: true }));
+  attempt(() => makeDirectorySync(folder));
   for (const [name, server] of Object.entries({ broker, controller, namesrv, proxy })) {
     if (server !== undefined) attempt(() => appendFileSync(`${folder}/${name}.log`, text));
   }

@@ -2,9 +2,10 @@
 // on NFS even a `stat` waits for as long as the server is away. FileSystem offers most of these operations only as
 // blocking calls.
 
-import { link, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
+import { link, open, readdir, rm, stat } from 'node:fs/promises';
 import {
   type FileSystem,
+  makeDirectory,
   nodeFileSystem,
   renameFile,
   syncDescriptor,
@@ -126,7 +127,7 @@ const MACHINE_FILES: DirectoryFiles = {
     return true;
   },
   remove: (path) => rm(path, { force: true }),
-  makeDirectory: async (path) => void (await mkdir(path, { recursive: true })),
+  makeDirectory,
   syncDirectory: (path) => syncFolder(nodeFileSystem, path),
 };
 

@@ -4,6 +4,7 @@
 
 import * as fs from 'node:fs';
 import { attempt, errorText, GantryError, systemClock } from '../../common/index.ts';
+import { makeDirectorySync } from '../node-directory.ts';
 import { removeFileSync } from '../node-remove.ts';
 import { isAlive, startMark } from '../process-identity.ts';
 import { secondsRunning } from '../processes.ts';
@@ -169,7 +170,7 @@ function isOpenAs(path: string, fd: number): boolean {
 
 /** Returns the file's descriptor. */
 function writePidFile(root: string, path: string, kind: StoreLock['kind']): number {
-  fs.mkdirSync(`${root}/gantry`, { recursive: true });
+  makeDirectorySync(`${root}/gantry`);
   // Check again: two processes may have found the same stale file, and only one of them creates the new one.
   refuseIfHeld(root, path, kind);
   removeFileSync(path);
