@@ -127,3 +127,6 @@ export function stdoutClosed(): Promise<void> {
     });
   });
 }
+
+/** No broker has the topic or group that a command names. */
+export class NotFound extends CommandFailure {}

@@ -40,6 +40,7 @@ import {
   type ClientSideOptions,
   clientAddress,
   connectionOptions,
+  NotFound,
   quietLogger,
   warn,
   withHints,
@@ -223,14 +224,14 @@ export class Cluster extends AdminRequests implements MoveAccess {
     const masters = await this.fromMasters(async (address) =>
       (await this.groups(address)).has(group) ? [address] : [],
     );
-    if (masters.length === 0) throw new CommandFailure(`there is no group ${group}; see "gantry groups"`);
+    if (masters.length === 0) throw new NotFound(`there is no group ${group}; see "gantry groups"`);
     return masters;
   }
 
   /** @throws CommandFailure if there is no such topic. */
   async queues(topic: string): Promise<QueueRange[]> {
     const queues = await this.fromMasters((address) => this.queuesAt(address, topic));
-    if (queues.length === 0) throw new CommandFailure(`there is no topic ${topic}; see "gantry topics"`);
+    if (queues.length === 0) throw new NotFound(`there is no topic ${topic}; see "gantry topics"`);
     return queues;
   }
 

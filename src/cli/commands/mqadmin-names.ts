@@ -1,6 +1,7 @@
 // Accepts the most used sub-commands of mqadmin, with their options. Each runs the gantry command that does the same.
 
 import type { Command } from 'commander';
+import { NotFound, warn } from '../client-side.ts';
 import { sayHowRead } from './store/options.ts';
 
 /**
@@ -11,7 +12,7 @@ import { sayHowRead } from './store/options.ts';
  *   <>       it is the command's next argument, and is required
  *   []       it is the command's next argument, and is optional
  *
- * An option without a target is a switch that is ignored.
+ * An option without a target is a switch that is ignored, with a warning.
  */
 type Alias = readonly [command: string, ...options: string[]];
 
@@ -96,18 +97,24 @@ export function addMqadminNames(program: Command): void {
     for (const [letter, long, target] of options) {
       const flags = `-${letter}, --${long}${target === undefined ? '' : ' <value>'}`;
       if (target === '<>') alias.requiredOption(flags, 'required');
-      else alias.option(flags);
+      else alias.option(flags, target === undefined ? 'ignored' : undefined);
     }
     alias.option('--json', 'print JSON').action(async (given: Record<string, string | undefined>) => {
       const words = [...ours.split(' '), ...(given['json'] ? ['--json'] : [])];
       const args: string[] = [];
-      for (const [, long = '', target] of options) {
+      for (const [letter, long = '', target] of options) {
         const value = given[long];
-        if (value === undefined || target === undefined) continue;
-        if (target.startsWith('--')) words.push(`${target}=${TIME_OPTIONS.includes(target) ? ownTime(value) : value}`);
+        if (value === undefined) continue;
+        if (target === undefined)
+          warn(`-${letter} (--${long}) is ignored: ${name} prints what "gantry ${ours}" prints`);
+        else if (target.startsWith('--'))
+          words.push(`${target}=${TIME_OPTIONS.includes(target) ? ownTime(value) : value}`);
         else args.push(value);
       }
-      await program.parseAsync([...words, '--', ...args], { from: 'user' });
+      await program.parseAsync([...words, '--', ...args], { from: 'user' }).catch((error: unknown) => {
+        if (!(error instanceof NotFound && given['mayBeAbsent'])) throw error;
+        warn(`nothing was deleted: ${error.message}`);
+      });
     });
   }
 }
@@ -115,8 +122,11 @@ export function addMqadminNames(program: Command): void {
 /** Translates mqadmin's own forms of a time: the local 2026-01-31#08:15:00:000, and the largest long for "no end". */
 export function ownTime(text: string): string {
   if (text === LARGEST_LONG) return MAX_TIME;
-  return text.replace(/^([\d-]{10})#([\d:]{8}):(\d{3})$/, (_, day, time, ms) => {
-    const atMs = Date.parse(`${day}T${time}.${ms}`);
+  // As in Java, a field needs no leading zeros, and the last field counts milliseconds.
+  return text.replace(/^\d{4}(-\d\d?){2}#(\d\d?:){3}\d{1,3}$/, () => {
+    const [year, month, day, hour, minute, second, ms] = text.split(/\D/).map((field) => field.padStart(2, '0'));
+    const atMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}`) + Number(ms);
+    if (Number.isNaN(atMs)) return text;
     sayHowRead(text, 'local time', atMs);
     return String(atMs);
   });

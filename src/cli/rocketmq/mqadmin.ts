@@ -55,6 +55,9 @@ export const COUNTERPARTS: Readonly<Record<string, string>> = {
 /** RocketMQ's tool exits with 0 even after a failure, so scripts look for a line about the creation of these. */
 const CREATED: Readonly<Record<string, string>> = { updateTopic: 'topic', updateSubGroup: 'subscription group' };
 
+/** With RocketMQ's tool these succeed even if there is nothing to delete, and set-up scripts rely on that. */
+const DELETIONS = ['deleteTopic', 'deleteSubGroup'];
+
 /** Returns the arguments to run. `toolsFile` is RocketMQ's tools.yml. */
 export function prepareMqadmin(program: Command, args: readonly string[], toolsFile?: string): string[] {
   const wantsHelp = ['help', '-h', '--help'].includes(args[0] ?? 'help');
@@ -75,6 +78,9 @@ export function prepareMqadmin(program: Command, args: readonly string[], toolsF
   if (exact.includes(name)) {
     program.command('mqadmin').action(() => runExact(name, words));
     return ['mqadmin'];
+  }
+  if (exact.length > 0 && DELETIONS.includes(name)) {
+    program.hook('preAction', (_program, command) => void command.setOptionValue('mayBeAbsent', true));
   }
   program.hook('postAction', (_program, command) => {
     const { brokerAddr, clusterName, json } = command.opts();

@@ -204,6 +204,29 @@ test('with -f false, a broker that resets at its clients skips nothing', async (
   assert.match(await output('resetOffsetByTime -g billing -t orders -s now'), /^broker-a +0 +2 +$/m);
 });
 
+test('deleting an absent topic or group succeeds, but not in an unknown cluster, and not outside the image', async (t) => {
+  const { broker, run } = await withBroker(t);
+  for (const line of ['deleteTopic -t absent -c DefaultCluster', 'deleteSubGroup -g absent -c DefaultCluster']) {
+    const { code, stderr } = await run(line);
+    assert.equal(code, 0, stderr);
+    assert.match(stderr, /nothing was deleted/);
+    assert.equal((await run(`${line}2`)).code, 1);
+    assert.equal((await toolAt(broker.namesrvAddress, {}).run(line)).code, 1);
+  }
+});
+
+test('getBrokerConfig prints a line "name = value" for each setting', async (t) => {
+  const { broker, output } = await withBroker(t);
+  const { address } = broker.broker;
+  for (const [choice, heading] of [
+    [`-b ${address}`, address],
+    ['-c DefaultCluster', `Master: ${address}`],
+  ]) {
+    const lines = new RegExp(`^={12}${heading}={12}\\n.*^brokerName {40}= {2}broker-a$`, 'ms');
+    assert.match(await output(`getBrokerConfig ${choice}`), lines);
+  }
+});
+
 test("the image's script asks for RocketMQ's layout", { skip: process.platform === 'win32' }, () => {
   mkdirSync(`${base}/path`);
   writeFileSync(`${base}/path/gantry`, '#!/bin/sh\necho "$GANTRY_MQADMIN" "$@"', { mode: 0o755 });

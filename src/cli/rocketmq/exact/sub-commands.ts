@@ -10,8 +10,9 @@ import type { SubCommand } from './sub-command.ts';
 export const EXACT_SUB_COMMANDS: Readonly<Record<string, () => Promise<SubCommand>>> = {
   clusterList: async () => (await import('./cluster-list.ts')).clusterList,
   consumerProgress: async () => (await import('./consumer-progress.ts')).consumerProgress,
+  getBrokerConfig: async () => (await import('./get-config.ts')).getBrokerConfig,
   getConsumerConfig: async () => (await import('./groups.ts')).getConsumerConfig,
-  getNamesrvConfig: async () => (await import('./get-namesrv-config.ts')).getNamesrvConfig,
+  getNamesrvConfig: async () => (await import('./get-config.ts')).getNamesrvConfig,
   resetOffsetByTime: async () => (await import('./reset-offset-by-time.ts')).resetOffsetByTime,
   topicList: async () => (await import('./topic-list.ts')).topicList,
   topicRoute: async () => (await import('./topic-route.ts')).topicRoute,
