@@ -15,7 +15,11 @@ describe('start, produce, consume', { concurrency: 2 }, () => {
     const { run, namesrv } = await startServer(store);
     assert.match(run.stdout, /^Gantry \d+\.\d+\.\d+ is ready after/);
     assert.match(run.stdout, new RegExp(`store +${store} \\(ASYNC_FLUSH\\)`));
-    assert.match(run.stdout, /clients +connect to 127\.0\.0\.1:\d+, because this broker listens on this machine only/);
+    assert.match(run.stdout, /name server +(\S+)\n.*clients +remoting clients .* name server's address, \1\n/s);
+    assert.match(
+      run.stdout,
+      /advertised +routes lead clients to 127\.0\.0\.1:\d+, because this broker listens on this machine only/,
+    );
     assert.match(run.stdout, new RegExp(`Try:  node ${program} produce greetings "hello" -n ${namesrv}`));
     assert.ok(fs.existsSync(`${store}/abort`));
     assert.throws(() => lockStore(store), /in use by process/);

@@ -36,6 +36,22 @@ export async function consume(topic: string, options: ConsumeOptions): Promise<n
   return withHints(clientAddress(options.namesrvAddr), () => read(topic, options, interrupted));
 }
 
+/** Returns a function that prints the client's warnings, and adds once for each obstacle that the command keeps waiting. */
+function warningPrinter(topic: string, options: ConsumeOptions): (text: string) => void {
+  const awaited = new Map([
+    [/^the route of .* could not be asked for/, `a name server answers at ${clientAddress(options.namesrvAddr)}`],
+    [/no route/, `a broker has the topic ${topic}`],
+  ]);
+  return (text) => {
+    quietLogger.warn(text);
+    for (const [warning, condition] of awaited) {
+      if (!warning.test(text)) continue;
+      awaited.delete(warning);
+      quietLogger.warn(`this command keeps waiting until ${condition}; Ctrl-C stops it`);
+    }
+  };
+}
+
 /** Consumes the queues that this member of the group is given. */
 async function consumeByPulls(topic: string, options: ConsumeOptions, interrupted: Promise<unknown>): Promise<number> {
   const count = options.count ?? Number.POSITIVE_INFINITY;
@@ -46,13 +62,14 @@ async function consumeByPulls(topic: string, options: ConsumeOptions, interrupte
   const finished = new Promise<string | undefined>((resolve) => {
     finish = resolve;
   });
+  const printWarning = warningPrinter(topic, options);
   // Messages in progress at exit are redelivered. That is expected, so don't warn about it.
   const warn = (text: string): void => {
     if (ending) return;
     // A refusal before the first message ends the command, which would otherwise wait for ever. After the first message
     // it is only a warning, because just one of several brokers may be refusing.
     if (isRefusal(text) && !hasPrinted) finish(text);
-    else quietLogger.warn(text);
+    else printWarning(text);
   };
   const consumer = new PushConsumer({
     namesrvAddr: clientAddress(options.namesrvAddr),
@@ -89,12 +106,13 @@ async function consumeByPulls(topic: string, options: ConsumeOptions, interrupte
 /** Consumes by pops from any queue, and acknowledges each printed line. */
 async function consumeByPops(topic: string, options: ConsumeOptions, interrupted: Promise<unknown>): Promise<number> {
   let ending = false;
+  const warn = warningPrinter(topic, options);
   const consumer = new SimpleConsumer({
     namesrvAddr: clientAddress(options.namesrvAddr),
     ...connectionOptions(options),
     group: options.group,
     consumeFromWhere: options.fromStart === true ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
-    logger: quietLogger,
+    logger: { ...quietLogger, warn },
   });
   void interrupted.then(async () => {
     ending = true;
@@ -116,7 +134,7 @@ async function consumeByPops(topic: string, options: ConsumeOptions, interrupted
       } catch (error) {
         if (ending) break;
         if (printed === 0 && isRefusal(errorText(error))) throw error;
-        quietLogger.warn(errorText(error));
+        warn(errorText(error));
         await delay(RETRY_MS);
       }
     }

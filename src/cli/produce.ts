@@ -17,6 +17,8 @@ export interface ProduceOptions extends ClientSideOptions {
   tags?: string;
   keys?: string;
   property: string[];
+  /** In ms. */
+  delay?: number;
   delayLevel?: number;
   shardingKey?: string;
   group: string;
@@ -28,11 +30,18 @@ export interface ProduceOptions extends ClientSideOptions {
 const WINDOW = 64;
 /** The producer's default maxMessageSize. */
 const MAX_LINE_BYTES = 4_194_304;
+/** The default of messageDelayLevel has this many levels. A producer cannot ask a broker for its own number. */
+const DEFAULT_DELAY_LEVELS = 18;
 /** After these failures nobody knows whether the broker has stored the message. */
 const UNANSWERED: ReadonlySet<string> = new Set(['REMOTING_TIMEOUT', 'REMOTING_CLOSED']);
 
 /** @throws CommandFailure if a message was not stored as asked. All that were stored are printed. */
 export async function produce(topic: string, body: string | undefined, options: ProduceOptions): Promise<number> {
+  if ((options.delayLevel ?? 0) > DEFAULT_DELAY_LEVELS) {
+    quietLogger.warn(
+      `unless messageDelayLevel defines a level ${options.delayLevel}, the broker uses its highest level, which by default is ${DEFAULT_DELAY_LEVELS} (2 h); --delay takes any time`,
+    );
+  }
   const namesrvAddr = clientAddress(options.namesrvAddr);
   const limits = { ...connectionOptions(options), ...(options.answerMs && { sendTimeoutMs: options.answerMs }) };
   const producer = new Producer({ namesrvAddr, group: options.group, logger: quietLogger, ...limits });
@@ -140,6 +149,7 @@ function message(topic: string, body: Uint8Array | string, options: ProduceOptio
   const result: Message = { topic, body };
   if (options.tags !== undefined) result.tags = options.tags;
   if (options.keys !== undefined) result.keys = options.keys.split(/\s+/).filter((key) => key !== '');
+  if (options.delay) result.delayMs = options.delay;
   if (options.delayLevel !== undefined) result.delayLevel = options.delayLevel;
   if (options.shardingKey !== undefined) result.shardingKey = options.shardingKey;
   if (options.property.length > 0) {

@@ -25,7 +25,7 @@ export const RUNBOOKS: Readonly<Record<string, string>> = {
     keys-blocked too-many-open-keys too-many-jobs groups-abandoned successors-expire
     body-not-decoded consumer-stuck messages-failing message-keeps-failing dead-letters-waiting dead-letters-growing`,
   'misconfigured-consumers': `subscriptions-differ messages-skipped client-id-shared group-missing group-name-refused
-    topic-missing consumers-may-skip
+    broadcast-refused topic-missing consumers-may-skip
     fifo-topic-read-without-order retry-topic-shared namespace-ignored order-not-in-force key-order-pulled`,
   'lost-messages': 'messages-lost stop-cause-unknown',
   'delayed-messages-late': 'delay-level-stuck timer-behind',

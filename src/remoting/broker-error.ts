@@ -1,11 +1,31 @@
 import { checkArgument, GantryError, is } from '../common/index.ts';
-import { ResponseCode } from './codes.ts';
+import { RequestCode, ResponseCode } from './codes.ts';
 import type { RemotingResponse } from './types.ts';
 
 /** Returns RocketMQ's name for a response code, or the number if it has none. */
 function responseName(code: number): string {
   for (const [name, value] of Object.entries(ResponseCode)) if (value === code) return name;
   return String(code);
+}
+
+/** Name servers of every version answer these, and a client or tool begins with one of them. */
+const NAME_SERVER_REQUESTS: readonly number[] = [
+  RequestCode.GET_ROUTEINFO_BY_TOPIC,
+  RequestCode.GET_BROKER_CLUSTER_INFO,
+  RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER,
+  RequestCode.GET_NAMESRV_CONFIG,
+  RequestCode.GET_KV_CONFIG,
+  RequestCode.GET_KVLIST_BY_NAMESPACE,
+  RequestCode.PUT_KV_CONFIG,
+  RequestCode.DELETE_KV_CONFIG,
+];
+const NO_NAME_SERVER =
+  " (this address is no name server, but perhaps a broker or a proxy; a name server's default port is 9876)";
+
+/** Returns the code of the request if the server has answered that it does not know that code. */
+export function unsupportedRequest({ code, remark }: Pick<RemotingResponse, 'code' | 'remark'>): number | undefined {
+  const found = code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED && / request type (\d+) not/.exec(remark ?? '');
+  return found ? Number(found[1]) : undefined;
 }
 
 /**
@@ -30,9 +50,10 @@ export class BrokerError extends GantryError {
     checkArgument('response.code', response?.code, is.finite);
     const remark = checkArgument('response.remark', response.remark ?? '', is.text);
     const name = responseName(response.code);
+    const ending = NAME_SERVER_REQUESTS.includes(unsupportedRequest(response) ?? -1) ? NO_NAME_SERVER : note;
     super(
       'RESPONSE',
-      `${what}: ${address} answered ${response.code} ${name}${remark === '' ? '' : `: ${remark}`}${note}`,
+      `${what}: ${address} answered ${response.code} ${name}${remark === '' ? '' : `: ${remark}`}${ending}`,
       {
         responseCode: response.code,
       },

@@ -2,7 +2,7 @@
 // this. The typed requests of the commands are in AdminRequests, so that a broker need not load the client.
 
 import { GantryError, isJsonObject, type JsonObject, parseJson, toJson } from '../common/index.ts';
-import { BrokerError } from './broker-error.ts';
+import { BrokerError, unsupportedRequest } from './broker-error.ts';
 import { RequestCode, ResponseCode } from './codes.ts';
 import type { RequestName } from './request-table.ts';
 import type { ExtFields, Invoke, RemotingResponse } from './types.ts';
@@ -53,8 +53,7 @@ export class ServerRequests {
     const body = more.body === undefined ? null : Buffer.from(more.body);
     const answer = await this.invoke(address, RequestCode[request], fields ?? {}, body, this.timeoutMs);
     if (answer.code === ResponseCode.SUCCESS || more.allowed?.includes(answer.code)) return answer;
-    const isUnknown =
-      answer.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED && / request type \d+ not/.test(answer.remark ?? '');
+    const isUnknown = unsupportedRequest(answer) !== undefined;
     const needed = request.startsWith('GANTRY_') ? 'a current Gantry' : 'Gantry or a current RocketMQ 5';
     throw new BrokerError(more.what ?? request, address, answer, isUnknown ? ` (this needs ${needed})` : '');
   }

@@ -64,12 +64,15 @@ export function banner(facts: ServerFacts, gantry: string): string {
     if (isAlone) add('broker', `${broker.name} in ${broker.cluster}, listening on ${broker.listening}`);
     if (isAlone && broker.role !== undefined) add('role', broker.role);
     if (broker.zone !== undefined) add('zone', broker.zone);
-    add('clients', `connect to ${isAlone ? broker.advertised : broker.address.host}, ${broker.address.why}`);
+    const advertised = isAlone ? broker.advertised : broker.address.host;
+    add('advertised', `routes lead clients to ${advertised}, ${broker.address.why}`);
     add('store', `${broker.store} (${broker.flush})`);
     if (broker.namesrvAddrs.length > 0) add('registers', `with ${broker.namesrvAddrs.join(', ')}`);
     if (broker.whyUnregistered !== undefined) add('unregistered', broker.whyUnregistered);
   }
   if (facts.masterPid !== undefined) add('failover', `to see one, end the master: kill -9 ${facts.masterPid}`);
+  const nameServers = namesrv ?? broker?.namesrvAddrs.join(';');
+  if (nameServers) add('clients', `remoting clients and "gantry -n" need the name server's address, ${nameServers}`);
   if (grpc !== undefined) {
     const target = grpc.replace(/^(0\.0\.0\.0|\[::\]):(\d+)$/, 'port $2 of this machine');
     add('gRPC', `RocketMQ 5 clients connect to ${target}`);

@@ -174,7 +174,18 @@ test("only sends of clients count as refused, and not the puts of the broker's o
   assert.equal(store.refusals.get('slave'), 1);
   await patient.doctor('', 0);
   await asSlave(() => patient.send(1));
-  await patient.has('sends-refused', /^1 write to the log failed/);
+  await patient.has('sends-refused', /^1 send did not get SEND_OK .*: the broker was a slave\.$/);
+});
+
+test('a flush that times out is named, and not called a failed write', async (t) => {
+  const patient = await new Patient(t).start({ flushDiskType: 'SYNC_FLUSH' });
+  await patient.send(1);
+  const hold = patient.disk.hold('sync', 'commitlog');
+  const sent = patient.ask(RequestCode.SEND_MESSAGE_V2, sendFields('T', { i: '' }) as ExtFields, new Uint8Array(10));
+  while (!patient.broker.internals.store.refusals.has('timedOut')) await patient.pass(1);
+  await sent;
+  hold.end();
+  assert.match(await patient.doctor('', 1), /started: the flush to disk timed out \(FLUSH_DISK_TIMEOUT\)\./);
 });
 
 test('top names the busiest topics and clients', async (t) => {

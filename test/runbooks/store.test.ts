@@ -38,7 +38,7 @@ follow('Disk full', 'a disk that fills up with unread messages', async (book, t)
   await book.gantry('produce orders taken');
   const left = new Map((await book.findings()).map(({ id, text }) => [id, text]));
   assert.deepEqual([...left.keys()].sort(), ['consumers-behind', 'messages-lost', 'sends-refused']);
-  assert.match(left.get('sends-refused')!, /failed in the last minute/);
+  assert.match(left.get('sends-refused')!, /did not get SEND_OK in the last minute.*the disk was full/);
 });
 
 /** Stores 600 messages in two files of the log, and returns a function that corrupts the body of one in the first. */

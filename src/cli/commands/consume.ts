@@ -4,7 +4,9 @@ import { clientCommand, type Ends, wholeNumber } from './frame.ts';
 
 export function addConsume(program: Command, ends: Ends): void {
   clientCommand(program, 'consume', 'Print the messages of a topic, one a line.', {
-    failsIf: 'a server refused or did not answer',
+    notes: `It runs until it has printed --count messages, or until you stop it.
+If a server does not answer or the topic does not exist yet, it says so and keeps waiting, without a time limit.`,
+    failsIf: 'a server refused it before the first message, for lack of permission',
     examples: [
       'gantry consume greetings --group readers --from-start',
       'gantry consume jobs --group workers --from-start --pop',

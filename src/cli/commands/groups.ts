@@ -27,6 +27,9 @@ const FIELDS = {
   retryQueues: 'retryQueueNums',
 };
 
+const RETRIES_SCOPE =
+  "--retries holds for gRPC consumers, and for a Worker with retryPolicy: 'group'. Push consumers of the remoting protocol, such as Java's DefaultMQPushConsumer, and other Workers apply their own limit: set maxReconsumeTimes in them";
+
 interface Member extends Record<'clientId' | 'clientAddr' | 'language', string> {
   /** Its own expressions by topic. Java brokers keep only those of the whole group. */
   gantrySubscriptions?: Record<string, string>;
@@ -46,6 +49,7 @@ export function addGroups(program: Command): void {
     examples: ['gantry groups show billing'],
   }).action(onCluster(show));
   clusterCommand(groups, 'set <group>', 'Create a group, or change the named settings of one.', {
+    notes: `${RETRIES_SCOPE}.`,
     examples: ['gantry groups create billing --retries 3', 'gantry groups set billing --consume false'],
   })
     .alias('create')
@@ -84,6 +88,7 @@ export function addGroups(program: Command): void {
     examples: ['gantry groups delete billing'],
   })
     .option('--offsets <boolean>', 'whether its offsets are deleted, too', trueOrFalse, true)
+    .option('--yes', 'changes nothing: this command has no preview, and deletes at once')
     .action(onCluster(remove));
 }
 
@@ -185,6 +190,7 @@ async function set(cluster: Cluster, group: string, options: Record<string, unkn
     handlerMs: 'handlerMinutes' in options ? Number(options['handlerMinutes']) * 60_000 : undefined,
   });
   await applyPlan(cluster, `group ${group}`, plan, applyGroup);
+  if ('retries' in options) warn(RETRIES_SCOPE);
   if (plan.changes.some(({ before }) => before) || called.parent?.args[0] === 'create') return;
   const names = await cluster.fromMasters(async (address) => [...(await cluster.groups(address)).keys()]);
   // Scripts create groups with `set`, so a name that may be misspelt can't be refused.

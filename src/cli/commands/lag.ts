@@ -28,9 +28,9 @@ export interface LagRow {
 const LATE_MS = 60_000;
 
 export function addLag(program: Command): void {
-  clusterCommand(program, 'lag', 'Print how far consumer groups are behind, the worst first.', {
+  clusterCommand(program, 'lag', 'Print how far consumer groups are behind.', {
     notes:
-      'Lag includes messages in flight, and leaves out those that a filter rejects. RETRYING counts failed messages that wait for their next attempt. A popped message counts under its own topic, also in a retry queue; those queues come last. Java brokers count rejected messages too, and tell neither age nor retries.',
+      'Rows are sorted by lag, the largest first. With a group, the retry queues of pops follow all other rows, even if their lag is larger. Lag includes messages in flight, and leaves out those that a filter rejects. RETRYING counts failed messages that wait for their next attempt. A popped message counts under its own topic, also in a retry queue. Java brokers count rejected messages too, and tell neither age nor retries.',
     examples: ['gantry lag', 'gantry lag billing --topic orders'],
   })
     .argument('[group]', 'print each queue of this group')

@@ -91,7 +91,9 @@ If the command is interrupted, run it again. Do not run two of them for one topi
   clusterCommand(topics, 'delete <topic>', 'Delete a topic with its messages.', {
     notes: 'Delayed messages and open transactions outlast it, and reach a new topic of the same name.',
     examples: ['gantry topics delete orders'],
-  }).action(onCluster(remove));
+  })
+    .option('--yes', 'changes nothing: this command has no preview, and deletes at once')
+    .action(onCluster(remove));
 }
 
 export async function topicsAt(cluster: Cluster, address: string): Promise<string[]> {

@@ -239,10 +239,13 @@ export class PullLoop {
       // A move empties the buffer, and the broker does not know how far a broadcasting member has consumed.
       const unconsumed = result.isAfterLoss && taken.count > 0 ? taken.firstOffset : Number.POSITIVE_INFINITY;
       const offset = Math.min(result.nextBeginOffset, unconsumed);
-      this.#client.logger.warn(
-        `${queueText(taken.queue)} has the offsets ${result.minOffset} to ${result.maxOffset}; ` +
-          `${this.#owner.group} asked for ${taken.nextOffset} and continues at ${offset}`,
-      );
+      // The broker also reports a reset to a consumer that has already started at the new offset.
+      if (offset !== taken.nextOffset) {
+        this.#client.logger.warn(
+          `${queueText(taken.queue)} has the offsets ${result.minOffset} to ${result.maxOffset}; ` +
+            `${this.#owner.group} asked for ${taken.nextOffset} and continues at ${offset}`,
+        );
+      }
       return this.#owner.moved(taken, offset);
     }
     taken.nextOffset = result.nextBeginOffset;

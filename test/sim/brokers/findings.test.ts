@@ -50,6 +50,29 @@ scenario('consumers of a missing topic, a missing group and an impossible group 
   assert.match(await s.sees('group-name-refused'), /their group's name/);
 });
 
+scenario('a group that may not broadcast is named only while a consumer broadcasts in vain', SINGLE, async (s) => {
+  const master = addressOf(await s.master());
+  const allow = (groupName: string, consumeBroadcastEnable: boolean) =>
+    s.operator.requests.ask(master, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, {
+      body: toJsonBytes({ groupName, consumeBroadcastEnable }),
+    });
+  const pullAs = async (messageModel: string): Promise<void> => {
+    const consumerDataSet = [{ groupName: 'caches', consumeType: 'CONSUME_PASSIVELY', messageModel }];
+    await s.operator.requests.ask(master, 'HEART_BEAT', null, {
+      body: toJsonBytes({ clientID: 'c', consumerDataSet }),
+    });
+    const pull = { consumerGroup: 'caches', topic: TOPIC, queueId: 0, queueOffset: 0, maxMsgNums: 1, sysFlag: 0 };
+    await attempt(s.operator.requests.ask(master, 'PULL_MESSAGE', pull));
+  };
+  await allow('caches', false);
+  await pullAs('CLUSTERING');
+  await lacks(s, 'broadcast-refused');
+  await pullAs('BROADCASTING');
+  assert.match(await s.sees('broadcast-refused'), /the group caches get no messages/);
+  await allow('caches', true);
+  await lacks(s, 'broadcast-refused');
+});
+
 scenario('two consumers with one client id are named', SINGLE, async (s) => {
   await createGroup(s, 'billing');
   for (let i = 0; i < 2; i++) await consume(s, 'billing', TOPIC, { clientIp: '10.9.9.9', instanceName: 'one' });

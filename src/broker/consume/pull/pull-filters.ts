@@ -82,6 +82,7 @@ export class PullFilters {
       };
     }
     if (!broadcastEnabled && info.isBroadcasting) {
+      groups.reportRefusedBroadcast(group);
       return {
         code: ResponseCode.NO_PERMISSION,
         remark: `the consumer group[${group}] can not consume by broadcast way (consumeBroadcastEnable of the group is false)`,

@@ -18,6 +18,25 @@ const COLD_BYTES_A_MINUTE = 1024 * 1024;
 const MIN_OTHER_KEYS = 20;
 const LONG_START_MS = 10_000;
 
+/** Explains the keys of `BrokerSnapshot.refusals`. */
+const SEND_FAILURES: Readonly<Record<string, string>> = {
+  timedOut: 'the flush to disk timed out (FLUSH_DISK_TIMEOUT)',
+  unreplicated: 'too few replicas confirmed the message in time',
+  unsynced: 'an fsync failed',
+  syncFailed: 'an earlier fsync had failed',
+  abandoned: 'a write to the CommitLog failed',
+  writeFailed: 'an earlier write to the CommitLog had failed',
+  waitedTooLong: 'the request waited too long in the broker',
+  closing: 'the broker was shutting down',
+  slave: 'the broker was a slave',
+  tooFewReplicas: 'too few replicas were in sync',
+  diskFull: 'the disk was full',
+  diskStalls: 'the disk was stalled',
+  dispatchBehind: 'dispatch was too far behind the CommitLog',
+  topicDeleted: 'the topic was being deleted',
+  poolExhausted: 'the transient store pool was exhausted',
+};
+
 export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
   if (isSlaveRole(broker.replication.role)) return;
   const isReadOnly = !isWriteable(broker.permission);
@@ -35,12 +54,13 @@ export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
         : 'Sends resume when the cause is gone. After a failed sync, check the disk and restart the broker.',
     };
   } else if (refused > 0) {
-    const causes = Object.keys(broker.refusals).join(', ');
+    const causes = Object.keys(broker.refusals);
+    const explained = causes.map((cause) => SEND_FAILURES[cause] ?? cause).join('; ');
     yield {
       id: 'sends-refused',
       severity: 'warning',
-      figures: { reason: causes, refused },
-      text: `${countOf(refused, 'write')} to the log failed in the last minute. Causes since the start: ${causes}.`,
+      figures: { reason: causes.join(', '), refused },
+      text: `${countOf(refused, 'send')} did not get SEND_OK in the last minute. The causes since the broker started: ${explained}.`,
       advice:
         'A send that timed out is stored, but not acknowledged. Look for a stall in the log, and watch "gantry top" to see which watermark falls behind under load.',
     };

@@ -158,6 +158,19 @@ export class SubscriptionGroupManager extends KeyedManager {
     this.deps.findings.raise({ ...finding, subject, severity: 'warning', forMs: REFUSED_MS });
   }
 
+  /** Call this for each pull that is refused because the group may not broadcast. Clients only log that. @internal */
+  reportRefusedBroadcast(group: string): void {
+    this.deps.findings.raise({
+      id: 'broadcast-refused',
+      subject: group,
+      group,
+      severity: 'warning',
+      forMs: REFUSED_MS,
+      text: `Consumers of the group ${group} get no messages: they broadcast, and the group's consumeBroadcastEnable is false.`,
+      advice: `Run "gantry groups set ${group} --broadcast true". If a script creates the group with "mqadmin updateSubGroup", add "-d true" there.`,
+    });
+  }
+
   /**
    * Creates or replaces groups for an administrator. They are on disk once `saved` resolves. Attributes are changes
    * (`+name`, `-name`).
@@ -302,6 +315,7 @@ export class SubscriptionGroupManager extends KeyedManager {
   #set(name: string, group: SubscriptionGroupConfig): void {
     this.#table.set(name, group);
     this.deps.findings.clear('group-missing', name);
+    if (group.consumeBroadcastEnable) this.deps.findings.clear('broadcast-refused', name);
   }
 
   #put(group: SubscriptionGroupConfig): void {

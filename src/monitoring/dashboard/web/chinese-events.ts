@@ -154,6 +154,7 @@ export const CHINESE_FINDINGS: Readonly<Record<string, string>> = {
   'subscriptions-differ': '消费组成员的订阅不一致',
   'messages-skipped': '因订阅不一致而跳过了消息',
   'client-id-shared': '两个成员的客户端 ID 相同',
+  'broadcast-refused': '消费组不允许广播消费',
   'group-missing': '消费组不存在',
   'group-name-refused': '消费组名称不可用',
   'topic-missing': '主题不存在',
