@@ -150,7 +150,7 @@ function refusalOf({ guard }: Setting): string {
 }
 
 if (import.meta.filename === process.argv[1]) {
-  const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/scripts$/, '');
+  const root = import.meta.dirname.replaceAll('\\', '/').replace(/\/(dist|\.build\/[^/]+)\/scripts$/, '');
   for (const [path, text] of Object.entries({ ...renderConfFiles(), ...renderReference() })) {
     writeFileSync(`${root}/${path}`, text);
   }

@@ -33,7 +33,7 @@ async function untilBackedUp(): Promise<void> {
 }
 
 test('the commands of docs/operate/backup.md bring a lost store back', {
-  skip: process.platform === 'win32',
+  skip: process.platform === 'win32' && 'needs a POSIX shell',
 }, async () => {
   writeFileSync(`${base}/broker.conf`, `${blocksOf('properties')[0]}gantryBucketMaxLagMillis=1000\n`);
   let server: Run | undefined;

@@ -31,7 +31,8 @@ test('--version, the start and doctor show version, commit and store format', as
   const doctor = new Run(['doctor', '-n', namesrv]);
   await doctor.end();
   assert.match(doctor.stdout, new RegExp(`^broker-a at .*\n  Gantry ${version} \\(${build}\\)$`, 'm'));
-  assert.equal(await run.stop(), 0);
+  // On Windows, a signal ends a process at once, without an exit code.
+  assert.equal(await run.stop(), process.platform === 'win32' ? null : 0);
 });
 
 test('a release takes over the unreleased changes, and refuses a changelog that is not ready', () => {

@@ -12,7 +12,9 @@ import { codeLinesOf, matches, read } from './pages.test.support.ts';
 const FREE_PORTS = ['--port', '0', '--namesrv-port', '0', '--proxy-port', '0', '--no-dashboard'];
 
 for (const page of ['docs/start/first-message.md', 'docs/start/cluster.md']) {
-  test(`the commands of ${page} print what the page says`, { skip: process.platform === 'win32' }, async () => {
+  test(`the commands of ${page} print what the page says`, {
+    skip: process.platform === 'win32' && 'needs a POSIX shell',
+  }, async () => {
     const [start, ...lines] = codeLinesOf(page, 'sh');
     const server = new Run([...start!.split(' ').slice(1), ...FREE_PORTS]);
     const [banner, namesrv] = await server.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/);
@@ -29,7 +31,7 @@ for (const page of ['docs/start/first-message.md', 'docs/start/cluster.md']) {
 }
 
 test('the commands of docs/start/engine.md print what the page says', {
-  skip: process.platform === 'win32',
+  skip: process.platform === 'win32' && 'needs a POSIX shell',
 }, async () => {
   const env = { PATH: process.env['PATH'], HOME: base, NAMESRV_ADDR: '' };
   let server!: Run;

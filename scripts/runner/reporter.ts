@@ -19,7 +19,7 @@ export default async function* reporter(events: AsyncIterable<TestEvent>): Async
       const { error } = data.details;
       const isRepeated = 'failureType' in error && error.failureType === 'subtestsFailed';
       if (!isRepeated) report({ ...ended, verdict: 'failed', error: inspect(error.cause ?? error) });
-    } else if (data.skip) report({ ...ended, verdict: 'skipped', error: '' });
+    } else if (data.skip) report({ ...ended, verdict: 'skipped', error: data.skip === true ? '' : data.skip });
     else if (data.details.type !== 'suite') report({ ...ended, verdict: 'passed', error: '' });
     if (data.nesting === 0) {
       progress.isComplete = true;

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { CHECKOUT } from '../common/checkout.test.support.ts';
 import { FakeClock, onlyLogging, silentLogger } from '../common/index.ts';
 import { MemoryFileSystem, writeWhole } from '../io/index.ts';
 import { parseJson } from '../remoting/index.ts';
@@ -14,8 +15,6 @@ import { ConsumerOffsetManager } from './state/offset/consumer-offset-manager.ts
 import { SubscriptionGroupManager } from './state/subscription/subscription-group-manager.ts';
 import { TopicConfigManager } from './state/topic/topic-config-manager.ts';
 
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');
-
 const config: BrokerConfig = {
   ...defaultBrokerConfig(),
   brokerClusterName: 'GoldenCluster',
@@ -24,7 +23,7 @@ const config: BrokerConfig = {
 };
 
 function javaFile(store: string, name: string): string {
-  return readFileSync(`${root}/test/fixtures/broker-config/${store}/${name}`, 'utf8');
+  return readFileSync(`${CHECKOUT}/test/fixtures/broker-config/${store}/${name}`, 'utf8');
 }
 
 function depsWith(name: string, text: string): ConfigDependencies {

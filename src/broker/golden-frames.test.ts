@@ -5,14 +5,14 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { CHECKOUT } from '../common/checkout.test.support.ts';
 import { FakeClock, viewOf } from '../common/index.ts';
 import { BatchMember, decodeMessages, parseProperties, parsePropertyBytes, readBatchMember } from '../message/index.ts';
 import { type JsonValue, parseJson, RequestCode } from '../remoting/index.ts';
 import { applyDelayLevel } from './base/internal-put.ts';
 import { type Answer, BrokerFixture, FakeChannel, messageWith } from './broker-fixture.test.support.ts';
 
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');
-const FIXTURE = `${root}/test/fixtures/broker-frames/java-5.5.0-exchanges.jsonl`;
+const FIXTURE = `${CHECKOUT}/test/fixtures/broker-frames/java-5.5.0-exchanges.jsonl`;
 
 interface Body {
   text?: string;

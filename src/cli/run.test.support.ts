@@ -38,7 +38,7 @@ export class Run {
     const [command, ...rest] = [...launcher, process.execPath, script, ...args];
     this.child = spawn(command!, rest, {
       cwd: base,
-      env: { PATH: process.env['PATH'], HOME: base, ...environment },
+      env: { PATH: process.env['PATH'], HOME: base, USERPROFILE: base, ...environment },
       timeout: limitMs,
     });
     this.child.stdout.setEncoding('utf8').on('data', (text) => {
@@ -78,7 +78,7 @@ export class Run {
 
 /** Runs a command that needs no input and no signal, which is much quicker than a `Run`. */
 export function complete(args: readonly string[], environment: Record<string, string> = {}): Promise<Outcome> {
-  return runCommand(args, { PATH: process.env['PATH'], HOME: base, ...environment }, base);
+  return runCommand(args, { PATH: process.env['PATH'], HOME: base, USERPROFILE: base, ...environment }, base);
 }
 
 export async function succeed(args: readonly string[], input?: string): Promise<string> {

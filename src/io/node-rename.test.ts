@@ -14,7 +14,10 @@ function refuse(t: TestContext, code: string, failures: number): () => number {
   t.mock.method(fs, 'renameSync', rename);
   t.mock.method(fs.promises, 'rename', async () => rename());
   syncBuiltinESMExports();
+  // The pauses between the attempts don't keep a process alive.
+  const stayAlive = setInterval(() => {}, 60_000);
   t.after(() => {
+    clearInterval(stayAlive);
     t.mock.restoreAll();
     syncBuiltinESMExports();
   });

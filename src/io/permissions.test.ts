@@ -7,7 +7,7 @@ import { copyPermissions, isOpenToOthers, makePrivateDirectory } from './permiss
 import { StateFile } from './state-file.ts';
 import { saveDurably } from './whole-file.ts';
 
-const skip = process.platform === 'win32';
+const skip = process.platform === 'win32' && 'files have no modes on Windows';
 const needsRoot = { skip: process.getuid?.() !== 0 };
 const base = fs.mkdtempSync(`${tmpdir()}/gantry-permissions-`);
 fs.chmodSync(base, 0o755);

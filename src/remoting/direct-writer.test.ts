@@ -13,7 +13,9 @@ import { FrameWriter } from './frame-writer.ts';
 import { RawPeer, requestFrame, stop } from './raw-peer.test.support.ts';
 import { RemotingServer } from './server.ts';
 
-const withDescriptors = { skip: IMITATES_NODE || process.platform === 'win32' };
+const withDescriptors = {
+  skip: (IMITATES_NODE || process.platform === 'win32') && 'sockets have no file descriptors here',
+};
 const HELLO = Buffer.from('hello, and more');
 
 /** Returns an accepted socket and its peer. */

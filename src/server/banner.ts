@@ -70,7 +70,8 @@ export function banner(facts: ServerFacts, gantry: string): string {
     if (broker.namesrvAddrs.length > 0) add('registers', `with ${broker.namesrvAddrs.join(', ')}`);
     if (broker.whyUnregistered !== undefined) add('unregistered', broker.whyUnregistered);
   }
-  if (facts.masterPid !== undefined) add('failover', `to see one, end the master: kill -9 ${facts.masterPid}`);
+  const kill = process.platform === 'win32' ? 'taskkill /F /PID' : 'kill -9';
+  if (facts.masterPid !== undefined) add('failover', `to see one, end the master: ${kill} ${facts.masterPid}`);
   const nameServers = namesrv ?? broker?.namesrvAddrs.join(';');
   if (nameServers) add('clients', `remoting clients and "gantry -n" need the name server's address, ${nameServers}`);
   if (grpc !== undefined) {

@@ -4,14 +4,13 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { CHECKOUT } from '../common/checkout.test.support.ts';
 import { BROKER_TABLES, NAMESRV_TABLES, PROXY_TABLES } from '../common/config/index.ts';
 
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/server$/, '');
-
 test('every honoured setting is used in the code', () => {
-  const source = readdirSync(`${root}/src`, { recursive: true, encoding: 'utf8' })
+  const source = readdirSync(`${CHECKOUT}/src`, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts') && !/^common\/config\/.*-settings\.ts$|\.test(\.support)?\.ts$/.test(name))
-    .map((name) => readFileSync(`${root}/src/${name}`, 'utf8').replace(/\/\*.*?\*\/|(?<=^\s*)\/\/.*?$/gms, ''))
+    .map((name) => readFileSync(`${CHECKOUT}/src/${name}`, 'utf8').replace(/\/\*.*?\*\/|(?<=^\s*)\/\/.*?$/gms, ''))
     .join('\n');
   const words = new Set(source.match(/\w+/g));
   assert.ok(words.size > 1000);

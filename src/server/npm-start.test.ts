@@ -6,8 +6,8 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { after, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { CHECKOUT } from '../common/checkout.test.support.ts';
 
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/server$/, '');
 const program = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 const base = mkdtempSync(`${tmpdir()}/gantry-npm-`);
 after(() => rmSync(base, { recursive: true, force: true }));
@@ -32,7 +32,7 @@ describe('a broker that npm has started ends with npm', { concurrency: 2 }, () =
       const store = `${base}/${name.replaceAll(/\W+/g, '-')}`;
       const args = words[0] === 'start' ? [...words, '--store', store, '--port', '0', '--namesrv-port', '0'] : words;
       const npm = spawn('npm', args, {
-        cwd: root,
+        cwd: CHECKOUT,
         detached: true,
         env: { ...process.env, STORE: store },
         timeout: 60_000,

@@ -6,6 +6,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { until } from '../common/until.test.support.ts';
 
 const program = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 
@@ -24,8 +25,10 @@ test('gantry start goes on where the second port of the proxy is taken', async (
   child.stderr.on('data', (data) => (log += data));
   const [ready] = await once(child.stdout, 'data');
   assert.match(JSON.parse(String(ready)).grpcAddr, /^127\.0\.0\.1:\d+$/);
+  await until(() => log.includes('is in use'));
   child.kill();
   const [code] = await once(child, 'close');
-  assert.equal(code, 0);
+  // On Windows, a signal ends a process at once, without an exit code.
+  assert.equal(code, process.platform === 'win32' ? null : 0);
   assert.match(log, new RegExp(`port ${port} on \\S+ \\(remotingListenPort\\) is in use: clients can use port \\d+`));
 });

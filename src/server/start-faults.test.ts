@@ -9,11 +9,11 @@ import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { CHECKOUT } from '../common/checkout.test.support.ts';
 import { lockStore } from '../io/lock/store-lock.ts';
 
 const program = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/server$/, '');
-const golden = `${root}/test/fixtures/stores/550-plain-clean.tar.gz`;
+const golden = `${CHECKOUT}/test/fixtures/stores/550-plain-clean.tar.gz`;
 
 const base = fs.mkdtempSync(`${tmpdir()}/gantry-faults-`);
 after(() => fs.rmSync(base, { recursive: true, force: true }));

@@ -56,7 +56,9 @@ test('320 queues with 10 messages each: a block and a folder each, and no handle
   assert.ok(descriptors() <= before + 2, 'all is closed');
 });
 
-test('300 queues are written and closed by a process that may open 256 files', async (t) => {
+test('300 queues are written and closed by a process that may open 256 files', {
+  skip: process.platform === 'win32' && 'Windows has no ulimit',
+}, async (t) => {
   if (!existsSync('/proc/self/limits')) return t.skip('this system does not tell the limit');
   const dir = mkdtempSync(join(tmpdir(), 'gantry-limit-'));
   t.after(() => rmSync(dir, { recursive: true, force: true }));

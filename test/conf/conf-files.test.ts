@@ -10,13 +10,12 @@ import {
   renderConfFiles,
   withMissingSettings,
 } from '../../scripts/make-conf.ts';
+import { CHECKOUT } from '../../src/common/checkout.test.support.ts';
 import { readBrokerSettings, readContainerSettings, readNamesrvSettings } from '../../src/common/config/index.ts';
-
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/test\/conf$/, '');
 
 for (const [path, text] of Object.entries(renderConfFiles())) {
   test(`${path} is what the tables say (npm run conf makes it anew)`, () => {
-    assert.equal(readFileSync(`${root}/${path}`, 'utf8'), text);
+    assert.equal(readFileSync(`${CHECKOUT}/${path}`, 'utf8'), text);
   });
 
   test(`${path} is read without a warning, as it is and with every default uncommented`, () => {
@@ -33,11 +32,11 @@ for (const [path, text] of Object.entries(renderConfFiles())) {
 }
 
 test(`${COMPATIBILITY_PAGE} lists the missing settings (npm run conf makes the list anew)`, () => {
-  const page = readFileSync(`${root}/${COMPATIBILITY_PAGE}`, 'utf8');
+  const page = readFileSync(`${CHECKOUT}/${COMPATIBILITY_PAGE}`, 'utf8');
   assert.equal(page, withMissingSettings(page));
   assert.match(page, /^\| `duplicationEnable` \|.*stops the start/m);
 });
 
 test(`${CHART_SETTINGS} is what the tables say (npm run conf makes it anew)`, () => {
-  assert.equal(readFileSync(`${root}/${CHART_SETTINGS}`, 'utf8'), renderChartSettings());
+  assert.equal(readFileSync(`${CHECKOUT}/${CHART_SETTINGS}`, 'utf8'), renderChartSettings());
 });

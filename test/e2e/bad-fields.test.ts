@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { CHECKOUT } from '../../src/common/checkout.test.support.ts';
 import { CollectingLogger } from '../../src/common/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { askAll, badRequests, prepare, type RecordedAnswer, SOUND, UNKNOWN_TO_JAVA } from './bad-fields.ts';
 import { WirePeer } from './wire-peer.ts';
 
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/test\/e2e$/, '');
 const NOT_SUPPORTED = 3;
 
 test('no request is served that the table of broken requests does not know', async () => {
@@ -36,7 +36,7 @@ test('no request is served that the table of broken requests does not know', asy
 });
 
 test('each field missing, mistyped or too long, and each body that is none, is answered as Java answers it, and harms nobody', async () => {
-  const java = JSON.parse(readFileSync(`${root}/test/fixtures/bad-fields.json`, 'utf8')) as Record<
+  const java = JSON.parse(readFileSync(`${CHECKOUT}/test/fixtures/bad-fields.json`, 'utf8')) as Record<
     string,
     RecordedAnswer
   >;

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, it, test } from 'node:test';
+import { CHECKOUT } from '../../src/common/checkout.test.support.ts';
 import { CollectingLogger } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { encodeBatch } from '../../src/message/index.ts';
@@ -20,8 +21,6 @@ import {
   sendFields,
   WirePeer,
 } from './wire-peer.ts';
-
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/test\/e2e$/, '');
 
 interface Fixture {
   server: TestBroker;
@@ -191,7 +190,7 @@ describe('illegal messages are refused with the code and the words of Java', () 
 test('what Java 5.5.0 answered to wrong requests on the wire, code and words', () =>
   withBroker(
     async ({ ask, peer }) => {
-      const lines = readFileSync(`${root}/test/fixtures/frames/json/errors.jsonl`, 'utf8').trim().split('\n');
+      const lines = readFileSync(`${CHECKOUT}/test/fixtures/frames/json/errors.jsonl`, 'utf8').trim().split('\n');
       const frames = lines.map((line) => JSON.parse(line) as Recorded).filter((each) => each.link === 'client-broker');
       await ask(SEND, send({ b: 'FrameA', d: '2' }), 'x');
       await ask(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, '{"groupName":"GID_frames"}');

@@ -3,11 +3,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { CHECKOUT } from '../../src/common/checkout.test.support.ts';
 import { CollectingLogger } from '../../src/common/index.ts';
 import { FakeClock, startBroker } from '../../src/testing/index.ts';
 import { converse, DELAY_LEVELS, type Said } from './conversation.ts';
-
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/test\/e2e$/, '');
 
 /** As test/interop/system.ts sets a Java broker up. */
 const config = {
@@ -26,7 +25,7 @@ const OTHERWISE: Readonly<Record<string, string>> = {
 };
 
 test('requests that carry messages are answered as Java answers them', async () => {
-  const java = JSON.parse(readFileSync(`${root}/test/fixtures/conversation.json`, 'utf8')) as Record<string, Said>;
+  const java = JSON.parse(readFileSync(`${CHECKOUT}/test/fixtures/conversation.json`, 'utf8')) as Record<string, Said>;
   const logger = new CollectingLogger();
   // The clock stands still, so no timer, invisible time or background round changes an answer on a slow machine.
   const server = await startBroker({ clock: new FakeClock(Date.now()), logger, config });

@@ -2,6 +2,7 @@
 // them. Valid names come from short lists, so the broker's state stays small.
 
 import { readdirSync, readFileSync } from 'node:fs';
+import { CHECKOUT } from '../../src/common/checkout.test.support.ts';
 import type { Random } from '../../src/common/index.ts';
 import { encodeBatch } from '../../src/message/index.ts';
 import { RequestCode } from '../../src/remoting/index.ts';
@@ -44,14 +45,14 @@ interface Golden {
   body: Buffer;
 }
 
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/test\/e2e$/, '');
-
 /** All requests of the recorded scenarios. */
 function loadGolden(): Golden[] {
   const golden: Golden[] = [];
   for (const folder of ['json', 'binary']) {
-    for (const name of readdirSync(`${root}/test/fixtures/frames/${folder}`)) {
-      for (const line of readFileSync(`${root}/test/fixtures/frames/${folder}/${name}`, 'utf8').trim().split('\n')) {
+    for (const name of readdirSync(`${CHECKOUT}/test/fixtures/frames/${folder}`)) {
+      for (const line of readFileSync(`${CHECKOUT}/test/fixtures/frames/${folder}/${name}`, 'utf8')
+        .trim()
+        .split('\n')) {
         const record = JSON.parse(line) as {
           kind: string;
           code: number;

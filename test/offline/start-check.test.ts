@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { after, test } from 'node:test';
 import { checkMigration } from '../../src/cli/migration/migration-check.ts';
 import { diagnoseStore } from '../../src/cli/store/diagnosis.ts';
+import { escapeValue } from '../../src/common/config/index.ts';
 import { nodeFileSystem } from '../../src/io/index.ts';
 import { StoreDirectory } from '../../src/offline/index.ts';
 import { MessageStore, PutResult, RESTORE_STATE } from '../../src/store/index.ts';
@@ -50,7 +51,7 @@ test('migrate --check loads the users as a start does, and stores none', async (
   writeFileSync(
     configFile,
     Object.entries(settings)
-      .map(([key, value]) => `${key}=${value}\n`)
+      .map(([key, value]) => `${key}=${escapeValue(String(value))}\n`)
       .join(''),
   );
   const said = async (): Promise<string> => {

@@ -55,7 +55,8 @@ export async function checkContract(bucket: Bucket, failures = 0): Promise<void>
   await bucket.put('log/2', Buffer.alloc(0));
   assert.equal(text(await bucket.get('log/2')), '');
 
-  const odd = 'topics/%RETRY%a|b+c=d/0';
+  // Windows allows no `|` in the name of a folder. The keys that Gantry writes have none.
+  const odd = `topics/%RETRY%a${process.platform === 'win32' ? '_' : '|'}b+c=d/0`;
   const large = alignedBytes(1_200_000).fill('large');
   await bucket.put(odd, large);
   assert.ok(large.equals(await bucket.get(odd)));

@@ -35,5 +35,7 @@ export function openBucket(url: string, access: BucketAccess, deps: BucketDepend
 function directoryOf(url: string): string | undefined {
   // A URL's path would end at `?` or `#`, and the wrong directory would silently be used.
   if (!/^file:\/\/\/[^?#\0]+$/.test(url)) return undefined;
-  return attempt(() => fileURLToPath(url).replaceAll(sep, '/'));
+  // On Windows, a path without a drive letter lies on the current drive, as it does in storePathRootDir.
+  const path = attempt(() => fileURLToPath(url)) ?? attempt(() => fileURLToPath(url, { windows: false }));
+  return path?.replaceAll(sep, '/');
 }

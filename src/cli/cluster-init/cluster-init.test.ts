@@ -86,7 +86,8 @@ test('the files hold one private password, and a second run keeps them', async (
   const path = join(base, 'made/a3/broker.conf');
   const settings = readBrokerSettings({ file: readSettingsFile(path), strict: true });
   assert.equal(JSON.parse(settings.text('initAuthenticationUser')!).password, password);
-  assert.equal(statSync(path).mode & 0o077, 0);
+  // Files have no modes on Windows.
+  if (process.platform !== 'win32') assert.equal(statSync(path).mode & 0o077, 0);
 });
 
 test('a value that a server would refuse leaves no file', async () => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { CHECKOUT } from '../../common/checkout.test.support.ts';
 import { parseProperties } from '../../message/index.ts';
 import { decompressBody } from './compression.ts';
 import {
@@ -21,11 +22,10 @@ interface GoldenSend {
 }
 
 // dist/src/client and .build/NAME/src/client alike: the fixtures lie in the sources.
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');
 
 /** What a Java 5.5.0 producer sent, in order: sync, sync, async, one-way, delay level, timer, batch, compressed. */
 function goldenSends(): GoldenSend[] {
-  const lines = readFileSync(`${root}/test/fixtures/client/producer-sends.jsonl`, 'utf8').trim().split('\n');
+  const lines = readFileSync(`${CHECKOUT}/test/fixtures/client/producer-sends.jsonl`, 'utf8').trim().split('\n');
   return lines.map((line) => {
     const { frame, requestCode } = JSON.parse(line) as { frame: string; requestCode: number };
     const bytes = Buffer.from(frame, 'base64');

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { CHECKOUT } from '../checkout.test.support.ts';
 import { GantryError } from '../errors.ts';
 import { PROXY_SETTINGS } from './proxy-settings.ts';
 import { readProxySettings } from './roles.ts';
 
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');
-
 test("the table knows every key of RocketMQ 5.5.0's proxy with its type and default", () => {
-  const text = readFileSync(`${root}/test/fixtures/config/rocketmq-5.5.0-proxy-settings.tsv`, 'utf8');
+  const text = readFileSync(`${CHECKOUT}/test/fixtures/config/rocketmq-5.5.0-proxy-settings.tsv`, 'utf8');
   const rows = text.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
   const ours = PROXY_SETTINGS.settings.filter(({ key }) => key.startsWith('gantry'));
   assert.equal(rows.length, PROXY_SETTINGS.settings.length - ours.length);

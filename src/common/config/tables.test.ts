@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { CHECKOUT } from '../checkout.test.support.ts';
 import { BROKER_TABLES, NAMESRV_TABLES, PROXY_TABLES, readBrokerSettings } from './roles.ts';
 import type { Setting } from './setting.ts';
 import { parseValue } from './value.ts';
 
 // dist/src/common/config and .build/NAME/src/common/config alike: the fixtures lie in the sources.
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');
-const fixtures = `${root}/test/fixtures/config`;
+const fixtures = `${CHECKOUT}/test/fixtures/config`;
 
 function known(key: string, role: 'broker' | 'namesrv'): Setting[] {
   const tables = role === 'broker' ? BROKER_TABLES : NAMESRV_TABLES;

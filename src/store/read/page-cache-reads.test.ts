@@ -1,7 +1,8 @@
 // Records are read straight from the system's page cache, which only a real disk has.
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
@@ -35,7 +36,8 @@ async function open(t: TestContext, limit: (length: number) => number) {
   const store = await MessageStore.open({ ...config, ...caches }, { fs });
   t.after(async () => {
     await store.close();
-    rmSync(folder, { recursive: true, force: true });
+    // A read that is under way keeps its file open for a moment, and until then Windows keeps the folder.
+    await rm(folder, { recursive: true, force: true, maxRetries: 10 });
   });
   const put = new PutResult();
   const places = BODIES.map((body, i) => {

@@ -10,7 +10,7 @@ import { silentLogger } from '../../../src/common/index.ts';
 import { Child } from '../child.ts';
 import type { Env, Suite } from '../runner.ts';
 import { prepareNode, ROOT } from '../toolchain.ts';
-import { within } from '../wait.ts';
+import { until, within } from '../wait.ts';
 
 const PROGRAM = join(ROOT, 'dist/lib/gantry.js');
 const LIMIT_MS = 120_000;
@@ -28,13 +28,13 @@ maxIndexNum=1000
 /** Runs Gantry's commands with one Node. Their output goes to files, because Node can't use Linux's pipes under wine. */
 class Machine {
   readonly #dir: string;
-  readonly #node: readonly string[];
+  readonly #gantry: readonly string[];
   readonly #environment: NodeJS.ProcessEnv;
   readonly #children: Child[] = [];
 
-  constructor(dir: string, node: readonly string[], environment: NodeJS.ProcessEnv = {}) {
+  constructor(dir: string, gantry: readonly string[], environment: NodeJS.ProcessEnv = {}) {
     this.#dir = dir;
-    this.#node = node;
+    this.#gantry = gantry;
     this.#environment = { PATH: process.env['PATH'], HOME: dir, ...environment };
     writeFileSync(join(dir, 'broker.conf'), CONF);
   }
@@ -46,10 +46,10 @@ class Machine {
     return output();
   }
 
-  async start(store: string): Promise<{ server: Child; namesrvAddr: string }> {
-    const { child, output } = this.#spawn(startWords(store));
+  async start(store: string, ...more: string[]): Promise<{ server: Child; namesrvAddr: string; ready: string }> {
+    const { child, output } = this.#spawn([...startWords(store), ...more]);
     const ready = await child.until('the ready line', () => /^\{.*\}$/m.exec(output())?.[0], LIMIT_MS);
-    return { server: child, namesrvAddr: JSON.parse(ready).namesrvAddr };
+    return { server: child, namesrvAddr: JSON.parse(ready).namesrvAddr, ready };
   }
 
   async close(): Promise<void> {
@@ -57,7 +57,7 @@ class Machine {
   }
 
   #spawn(words: readonly string[]): { child: Child; output(): string } {
-    const [command, ...args] = [...this.#node, PROGRAM, ...words];
+    const [command, ...args] = [...this.#gantry, ...words];
     const logFile = join(this.#dir, `${this.#children.length}-${words[0]}.log`);
     const child = Child.server(words[0]!, command!, args, { cwd: this.#dir, env: this.#environment, logFile });
     this.#children.push(child);
@@ -96,18 +96,47 @@ async function killAndRecover(machine: Machine, store: string, ignoresCase: bool
 }
 
 async function onNode24(env: Env): Promise<void> {
-  const machine = new Machine(env.dir, [prepareNode(24)]);
+  const machine = new Machine(env.dir, [prepareNode(24), PROGRAM]);
   await killAndRecover(machine, 'store', false).finally(() => machine.close());
 }
 
-async function underWine(env: Env): Promise<void> {
+async function killOnWindows(machine: Machine): Promise<void> {
+  await killAndRecover(machine, 'store', true);
+  const { namesrvAddr } = await machine.start('store');
+  assert.match(await machine.run(['doctor', '-n', namesrvAddr]), /cannot tell a kill from a power failure/);
+}
+
+async function failOverOnWindows(machine: Machine, kill: (pid: number) => void): Promise<void> {
+  const { namesrvAddr, ready } = await machine.start('store', '--replicas', '3');
+  const gantry = (line: string): Promise<string> => machine.run([...line.split(' '), '-n', namesrvAddr]);
+  const masterAddress = async () => /(\S+) +master/.exec(await gantry('replicas'))?.[1];
+  await gantry('produce orders before');
+  const first = await masterAddress();
+  const members: Array<{ address: string; pid: number }> = JSON.parse(ready).members;
+  kill(members.find(({ address }) => address === first)!.pid);
+  await until('a new master', async () => ((await masterAddress().catch(() => first)) ?? first) !== first);
+  await until('a send', () =>
+    gantry('produce orders after').then(
+      () => true,
+      () => false,
+    ),
+  );
+  const read = await gantry('consume orders --group readers --from-start --count 2');
+  assert.deepEqual(read.match(/^(before|after)$/gm)?.sort(), ['after', 'before']);
+}
+
+async function underWine(env: Env, steps: typeof failOverOnWindows): Promise<void> {
   const wine = { WINEPREFIX: join(env.dir, 'wine'), WINEDEBUG: '-all', NODE_SKIP_PLATFORM_CHECK: '1' };
-  const machine = new Machine(env.dir, ['wine', prepareNode(20, 'win-64')], wine);
+  // The commands run on drive C:, because on drive Z: they would find Linux's /proc.
+  const drive = join(wine.WINEPREFIX, 'drive_c');
+  mkdirSync(drive, { recursive: true });
+  const machine = new Machine(drive, ['wine', prepareNode(20, 'win-64'), `Z:${PROGRAM}`], wine);
+  const options = { env: { ...process.env, ...wine }, stdio: 'ignore' } as const;
   try {
-    await killAndRecover(machine, 'store', true);
+    await steps(machine, (pid) => execFileSync('wine', ['taskkill', '/F', '/PID', String(pid)], options));
   } finally {
     await machine.close();
-    spawnSync('wineserver', ['--kill'], { env: { ...process.env, ...wine } });
+    spawnSync('wineserver', ['--kill'], options);
   }
 }
 
@@ -119,7 +148,7 @@ async function onExfat(env: Env): Promise<void> {
   mkdirSync(folder);
   execFileSync('mkfs.exfat', [image]);
   execFileSync('mount', ['-o', 'loop', '-t', 'exfat-fuse', image, folder], { stdio: 'pipe' });
-  const machine = new Machine(env.dir, [process.execPath]);
+  const machine = new Machine(env.dir, [process.execPath, PROGRAM]);
   try {
     await killAndRecover(machine, 'disk/store', true);
   } finally {
@@ -145,7 +174,10 @@ export const windows: Suite = {
   prepare: () => prepareNode(20, 'win-64'),
   shared: 'none',
   long: true,
-  scenarios: [{ name: `${name} under wine`, run: underWine }],
+  scenarios: [
+    { name: `${name} under wine`, run: (env) => underWine(env, killOnWindows) },
+    { name: 'three replicas fail over under wine', run: (env) => underWine(env, failOverOnWindows) },
+  ],
 };
 
 export const exfat: Suite = {

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { CHECKOUT } from '../../../common/checkout.test.support.ts';
 import { CollectingLogger, FakeClock, onlyLogging } from '../../../common/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import { QUEUE, QueueRig } from '../by-queue/queue-rig.test.support.ts';
 import { QueueLevelConsumerManager } from './queue-level-consumer-manager.ts';
 
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');
-const JAVA_FILE = `${root}/test/fixtures/broker-config/550-plain-clean/consumerOrderInfo.json`;
+const JAVA_FILE = `${CHECKOUT}/test/fixtures/broker-config/550-plain-clean/consumerOrderInfo.json`;
 
 function world(fs?: MemoryFileSystem, startMs?: number) {
   const clock = new FakeClock(startMs);

@@ -4,13 +4,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { CHECKOUT } from '../../../common/checkout.test.support.ts';
 import { decodeMessages, parseProperties } from '../../../message/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import { messageWith } from '../../broker-fixture.test.support.ts';
 import { PopWorld } from './pop-world.test.support.ts';
 
-const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');
-const FIXTURE = `${root}/test/fixtures/broker-frames/java-5.5.0-pop.jsonl`;
+const FIXTURE = `${CHECKOUT}/test/fixtures/broker-frames/java-5.5.0-pop.jsonl`;
 
 interface Exchange {
   t: number;

@@ -167,7 +167,7 @@ export class SubscriptionGroupManager extends KeyedManager {
       severity: 'warning',
       forMs: REFUSED_MS,
       text: `Consumers of the group ${group} get no messages: they broadcast, and the group's consumeBroadcastEnable is false.`,
-      advice: `Run "gantry groups set ${group} --broadcast true". If a script creates the group with "mqadmin updateSubGroup", add "-d true" there.`,
+      advice: `Run "gantry groups set ${group} --broadcast true". Correct the script that creates the group too, so that it allows broadcasting.`,
     });
   }
 

@@ -227,7 +227,9 @@ test('getBrokerConfig prints a line "name = value" for each setting', async (t) 
   }
 });
 
-test("the image's script asks for RocketMQ's layout", { skip: process.platform === 'win32' }, () => {
+test("the image's script asks for RocketMQ's layout", {
+  skip: process.platform === 'win32' && 'needs a POSIX shell',
+}, () => {
   mkdirSync(`${base}/path`);
   writeFileSync(`${base}/path/gantry`, '#!/bin/sh\necho "$GANTRY_MQADMIN" "$@"', { mode: 0o755 });
   const env = { PATH: `${base}/path` };
