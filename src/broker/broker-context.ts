@@ -283,7 +283,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     consumers,
     replayed,
     subscriptions,
-    keysOf: (queue) => pop.pending.scannedKeys(queue),
+    keysOf: (queue) => pop.pending.queries.scannedKeys(queue),
   });
   const members = new ReturningMembers({ ...shared, consumers, subscriptions });
   const moves = new MovedQueues({ ...shared, consumers, members, subscriptions });

@@ -96,12 +96,12 @@ async function withJob(t: TestContext, config: Parameters<typeof openProxyWorld>
   const [message] = (await client.receive(topic, { autoRenew: true })).messages;
   const names = { topic: { name: topic }, group: { name: GROUP } };
   const request = { ...message!.systemProperties, ...names, invisibleDuration: { seconds: 600 } };
-  const { interventions } = world.broker.internals.pop.pending;
+  const { queries } = world.broker.internals.pop.pending;
   return {
     world,
     fail: () => client.ask<ChangeInvisibleDurationResponse>('ChangeInvisibleDuration', request),
     jobs: () =>
-      interventions.jobsAt({ group: GROUP, topic, queueId: 0 }, 0).map(({ isOut }) => (isOut ? 'running' : 'waiting')),
+      queries.jobsAt({ group: GROUP, topic, queueId: 0 }, 0).map(({ isOut }) => (isOut ? 'running' : 'waiting')),
   };
 }
 

@@ -33,7 +33,7 @@ export function whyNotReady(group: readonly Member[], routed: string | undefined
   if (master === undefined) return `${brokerName} has no master that runs (${statesOf(group)})`;
   if (routed !== master.address) return `the name server does not name ${master.name} as the master of ${brokerName}`;
   const { internals: context, ha } = master.broker;
-  if (context.pop.pending.isRebuilding) return `${master.name} is still counting its unfinished jobs`;
+  if (context.pop.pending.queries.isRebuilding) return `${master.name} is still counting its unfinished jobs`;
   if (ha === undefined || !('syncStateSet' in ha)) return undefined;
   const inSync = ha.syncStateSet?.members ?? [];
   const { minInSyncReplicas } = context.store.config;

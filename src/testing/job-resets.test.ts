@@ -58,7 +58,7 @@ test('a reset drops a retry that falls due while it runs', async (t) => {
   await worker.close();
   const { pending } = mq.broker.internals.pop;
   // The plan and the preview make the first two calls. The drop makes the third, when the offsets have been moved.
-  t.mock.method(pending, 'rebuilt').mock.mockImplementationOnce(() => mq.advance('2m'), 2);
+  t.mock.method(pending.queries, 'rebuilt').mock.mockImplementationOnce(() => mq.advance('2m'), 2);
   await admin.resetOffset('G', topic, -1, true, false, true);
   const runs = await work('G', 0);
   await send('new');
@@ -73,7 +73,7 @@ for (const order of ['key', 'queue'] as const) {
     await send('a bad 1', 'a 2', 'a 3');
     await waiting('G', 1);
     // If the head were dropped first, the Worker would get its successors while the broker syncs.
-    const finish = t.mock.method(mq.broker.internals.pop.pending, 'finish');
+    const finish = t.mock.method(mq.broker.internals.pop.pending.interventions, 'finish');
     await resetAndDrop(admin, END);
     await send('a 4');
     await mq.advance('3h');
@@ -88,7 +88,7 @@ for (const order of ['key', 'queue'] as const) {
     await waiting('G', 1);
     const failedAgain = () => until(() => runs.length === 2).then(() => waiting('G', 1));
     const { pending } = mq.broker.internals.pop;
-    const rebuilt = t.mock.method(pending, 'rebuilt');
+    const rebuilt = t.mock.method(pending.queries, 'rebuilt');
     rebuilt.mock.mockImplementationOnce(async () => void (await failedAgain()), 2);
     await resetAndDrop(admin, START);
     await mq.advance('3h');
@@ -107,7 +107,7 @@ for (const delayMs of [AS_CHECK_POINT, AS_DELAYED_RETRY]) {
     const [old] = (await admin.listJobs('G')).jobs;
     const hasFailedAgain = async () =>
       runs.length === 2 && (await admin.listJobs('G', { state: 'running' })).running === 0;
-    const rebuilt = t.mock.method(mq.broker.internals.pop.pending, 'rebuilt');
+    const rebuilt = t.mock.method(mq.broker.internals.pop.pending.queries, 'rebuilt');
     rebuilt.mock.mockImplementationOnce(async () => void (await until(hasFailedAgain)), 2);
     await resetAndDrop(admin, START);
     const { jobs } = await admin.listJobs('G');
@@ -152,7 +152,7 @@ test('a reset does not skip the due retry of a message that has failed again sin
     await stopWork();
     await mq.advance('2m');
   };
-  t.mock.method(mq.broker.internals.pop.pending, 'rebuilt').mock.mockImplementationOnce(failAgain, 2);
+  t.mock.method(mq.broker.internals.pop.pending.queries, 'rebuilt').mock.mockImplementationOnce(failAgain, 2);
   await resetAndDrop(admin, START);
   const runs = await work('G', 60_000);
   await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });

@@ -163,10 +163,10 @@ test('a delayed retry is retried after retention has removed the record of its f
   await send('a bad');
   await waiting('G', 1);
   await mq.advance('50h');
-  const { interventions } = mq.broker.internals.pop.pending;
-  const [queue] = interventions.queuesWithJobs('G');
+  const { queries } = mq.broker.internals.pop.pending;
+  const [queue] = queries.queuesWithJobs('G');
   // Like an expired offset, this one does not yield the copy. It is that of the check point of the first pop.
-  for (const [, retry] of interventions.delayedRetriesIn(queue!)) Object.assign(retry, { queueOffset: 0 });
+  for (const [, retry] of queries.delayedRetriesIn(queue!)) Object.assign(retry, { queueOffset: 0 });
   assert.equal((await mq.retryJobs('G', { key: 'a' })).changed, 1);
   await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
   assert.deepEqual(runs, ['a bad', 'a bad#1']);

@@ -117,9 +117,15 @@ test('an ordered head that was given back unseen is no job, and one of a killed 
   const receipt = orderedReceipt(
     queue,
     offset,
-    pending.of(queue)!.unfinished.find((one) => one.offset === offset)!.popTime,
+    pending.queries.of(queue)!.unfinished.find((one) => one.offset === offset)!.popTime,
   );
-  pending.changeInOrder({ ...receipt, offset, reason: { kind: 'unseen' }, invisibleTimeMs: 0, isLease: false });
+  pending.receipts.changeInOrder({
+    ...receipt,
+    offset,
+    reason: { kind: 'unseen' },
+    invisibleTimeMs: 0,
+    isLease: false,
+  });
   await simple.close();
   await mq.advance('2m');
   const { changed, left, waiting } = await mq.dropJobs('G');
@@ -135,8 +141,8 @@ test('one command drops only the head of a key, however soon its successors fail
   await send('a bad 1', 'a bad 2', 'a bad 3');
   await waiting('G', 1);
   const { pending } = mq.broker.internals.pop;
-  const finish = pending.finish.bind(pending);
-  t.mock.method(pending, 'finish', async (...args: Parameters<typeof finish>) => {
+  const finish = pending.interventions.finish.bind(pending.interventions);
+  t.mock.method(pending.interventions, 'finish', async (...args: Parameters<typeof finish>) => {
     await delay(5);
     const isDone = await finish(...args);
     await waiting('G', 1);
@@ -172,7 +178,7 @@ test('a long failure becomes no delayed retry while the broker could not recogni
   t.mock.getter(pop.rebuild, 'isKnown', () => false);
   await work('G', AS_DELAYED_RETRY);
   await send('a bad');
-  const queues = () => pop.pending.interventions.queuesOf('G').map((queue) => pop.pending.outstanding(queue, 1));
+  const queues = () => pop.pending.queries.queuesOf('G').map((queue) => pop.pending.queries.outstanding(queue, 1));
   await until(() => queues().some(({ retrying }) => retrying > 0));
   assert.deepEqual(
     queues().flatMap(({ delayedRetries }) => delayedRetries),

@@ -15,7 +15,7 @@ export async function idleMsOf({ internals }: Broker, maxMs: number): Promise<nu
   for (const { committed, group, topic } of offsets.entries()) {
     if (consumers.find(group) !== undefined && awaitsConsumer(internals, group, topic)) return 0;
     for (const queueId of committed.keys()) {
-      const { order, unfinished = [] } = pop.pending.of({ group, queueId, topic }) ?? {};
+      const { order, unfinished = [] } = pop.pending.queries.of({ group, queueId, topic }) ?? {};
       // An ordered message that is overdue waits only for a consumer.
       for (const { dueMs } of unfinished) if (dueMs > now || order === 'none') nextMs = Math.min(nextMs, dueMs);
     }

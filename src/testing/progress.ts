@@ -93,7 +93,7 @@ function restOf(broker: Broker, group: string, topic: string): Rest {
   const queues = Array.from(queueIds, (queueId) => {
     const end = store.maxOffsetInQueue(topic, queueId);
     const consumed = Math.max(pop.nextOffset(topic, group, queueId), store.minOffsetInQueue(topic, queueId));
-    const passed = pop.pending.outstanding({ topic, group, queueId }, consumed);
+    const passed = pop.pending.queries.outstanding({ topic, group, queueId }, consumed);
     outstanding += passed.count;
     retrying += passed.retrying;
     lag += Math.max(0, end - consumed);
@@ -108,7 +108,7 @@ export function unconsumedOf({ broker, lag, outstanding, queues, topic }: Rest, 
   if (!subscriptions.isSubscribed(group, topic)) return lag;
   const count = sumBy(queues, ({ consumed, end, queueId }) => {
     const queue = { group, topic, queueId };
-    const { order, readTo = 0, unfinished = [] } = pop.pending.of(queue) ?? {};
+    const { order, readTo = 0, unfinished = [] } = pop.pending.queries.of(queue) ?? {};
     // The messages of an ordered pop may be acknowledged in any order.
     if (order === 'queue') return unfinished.length + unconsumed.between(queue, Math.max(consumed, readTo), end).count;
     return unconsumed.between(queue, consumed, end).count;
@@ -150,5 +150,5 @@ async function retriesOn(broker: Broker, group: string): Promise<number> {
 
 /** Resolves when a broker that has begun to lead knows its unfinished jobs, so that a test may ask for the lag at once. */
 export function jobsCounted({ internals }: Broker): Promise<void> {
-  return internals.pop.pending.rebuilt(systemClock, MAX_COUNTING_MS);
+  return internals.pop.pending.queries.rebuilt(systemClock, MAX_COUNTING_MS);
 }

@@ -40,7 +40,7 @@ export class RunningHandlers {
     for (const { clock, offsets, pop } of this.#brokers.map(({ internals }) => internals)) {
       for (const { committed, group, topic } of offsets.entries()) {
         const unfinished = [...committed.keys()].flatMap(
-          (queueId) => pop.pending.of({ group, queueId, topic })?.unfinished ?? [],
+          (queueId) => pop.pending.queries.of({ group, queueId, topic })?.unfinished ?? [],
         );
         for (const one of unfinished) {
           if (one.isLeased && one.isHeld(clock.now()) && one.dueMs <= targetMs && one.holder?.isOpen) {

@@ -178,8 +178,14 @@ export const CHANGED_TESTS: ReadonlyArray<{ release: string; source: string; ins
     reason: 'It demands that an action fails without the index. A copy with an id of its own needs no index.',
   },
   ...Object.entries({
-    'const { account } = mq.broker.internals.pop': 'const { pending: account } = mq.broker.internals.pop',
-    'pop.account.': 'pop.pending.',
+    'const { account } = mq.broker.internals.pop': 'const { pending } = mq.broker.internals.pop',
+    'account.of(': 'pending.queries.of(',
+    'account.outstanding(': 'pending.queries.outstanding(',
+    'account.interventions.queuesOf(': 'pending.queries.queuesOf(',
+    "account, 'rebuilt'": "pending.queries, 'rebuilt'",
+    'account.changeInOrder(': 'pending.receipts.changeInOrder(',
+    'account.finish.bind(account)': 'pending.interventions.finish.bind(pending.interventions)',
+    "account, 'finish'": "pending.interventions, 'finish'",
     '({ copies }) => copies': '({ delayedRetries }) => delayedRetries',
   }).map(([source, instead]) => ({
     release: 'a51c6e2c',

@@ -171,7 +171,7 @@ test('the answer says why there is no list: the group pulls, or the broker still
   await mq.publish(topic, 'pulled');
   await mq.waitUntilConsumed(group, { timeoutMs: 60_000 });
   assert.equal((await api.get('jobs', { name })).unlisted, 'pulls');
-  t.mock.getter(mq.broker.internals.pop.pending, 'isKnown', () => false);
+  t.mock.getter(mq.broker.internals.pop.pending.queries, 'isKnown', () => false);
   assert.equal((await api.get('jobs', { name })).unlisted, 'uncounted');
   t.mock.restoreAll();
 });

@@ -228,7 +228,7 @@ class World {
         const handle = parseReceiptHandle(popped!.handle);
         assert.ok(typeof handle !== 'string');
         const { queueId, queueOffset } = popped!.message;
-        pop.pending.acknowledge({ group: GROUP, topic: popped!.topic, queueId, handle }, [queueOffset]);
+        pop.pending.receipts.acknowledge({ group: GROUP, topic: popped!.topic, queueId, handle }, [queueOffset]);
       }
       store.endTurn();
     });

@@ -41,5 +41,5 @@ export async function truncateMaster(s: Scenario, random: Random, write: (master
 async function recover(s: Scenario): Promise<void> {
   await s.send();
   await s.time.sleep(REVIVED_MS);
-  await s.until(async () => internalsOf(await s.master()).pop.pending.isKnown);
+  await s.until(async () => internalsOf(await s.master()).pop.pending.queries.isKnown);
 }

@@ -31,7 +31,7 @@ async function popAll(s: Scenario, count: number): Promise<{ pops: RawPops; popp
 async function killMaster(s: Scenario): Promise<void> {
   (await s.master()).end('kill');
   await s.send();
-  await s.until(async () => (await internalsOfMaster(s)).pop.pending.isKnown);
+  await s.until(async () => (await internalsOfMaster(s)).pop.pending.queries.isKnown);
 }
 
 async function countCopies(s: Scenario): Promise<number> {

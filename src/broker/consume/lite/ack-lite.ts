@@ -38,7 +38,8 @@ export function ackLite(context: Context, request: Request): void {
   }
   const receipt = { group, topic: queue, queueId, handle };
   const isOfEarlierRun = offset === committed && handle.popTime < lite.order.sinceMs;
-  const isKnown = lite.order.lastPop(receipt) || (isOfEarlierRun && offset < pop.pending.inheritedEnd(receipt));
+  const isKnown =
+    lite.order.lastPop(receipt) || (isOfEarlierRun && offset < pop.pending.receipts.inheritedEnd(receipt));
   if (!isKnown || lite.order.acknowledge(receipt, [offset]) !== undefined) {
     refuse(ResponseCode.MESSAGE_ILLEGAL, 'ack offset illegal.');
   }

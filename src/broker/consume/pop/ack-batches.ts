@@ -101,7 +101,7 @@ export class AckBatches {
   #store(batch: AckBatch): void {
     const { pending, revive } = this.#context.pop;
     const { channels, offsets, opaques } = batch;
-    if (pending.acknowledge(batch, offsets) !== undefined) {
+    if (pending.receipts.acknowledge(batch, offsets) !== undefined) {
       this.#refuse(batch);
       return;
     }

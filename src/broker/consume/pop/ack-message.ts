@@ -121,7 +121,7 @@ export class AckMessageProcessor {
       return;
     }
     const receipt = { group, topic, queueId, handle };
-    if (pop.pending.acknowledgeInMemory(receipt, offset)) {
+    if (pop.pending.receipts.acknowledgeInMemory(receipt, offset)) {
       request.respond(ResponseCode.SUCCESS);
       return;
     }
@@ -141,10 +141,12 @@ export class AckMessageProcessor {
   /** Acknowledges ordered messages, at once or when no pop is reading their queue. Returns why one is invalid. */
   #settle(receipt: Receipt, offsets: readonly number[]): Fault | Promise<Fault> {
     const { pending } = this.#context.pop;
-    if (pending.isReady(receipt)) return pending.acknowledge(receipt, offsets);
+    if (pending.receipts.isReady(receipt)) return pending.receipts.acknowledge(receipt, offsets);
     const settleOne = (offset: number): Promise<Fault> =>
       new Promise((resolve) =>
-        pending.whenReady(receipt, offset, false, () => resolve(pending.acknowledge(receipt, [offset]))),
+        pending.receipts.whenReady(receipt, offset, false, () =>
+          resolve(pending.receipts.acknowledge(receipt, [offset])),
+        ),
       );
     return firstFault(offsets.map(settleOne));
   }
@@ -177,7 +179,7 @@ export class AckMessageProcessor {
         const fault = this.#settle(receipt, found.offsets);
         if (fault !== undefined) unsettled.push(fault);
       } else if (pop.isReviveQueue(ack.reviveQueueId)) {
-        const fault = pop.pending.acknowledge(receipt, found.offsets, true);
+        const fault = pop.pending.receipts.acknowledge(receipt, found.offsets, true);
         // The acknowledgements that were already stored stay valid.
         if (fault !== undefined) {
           refuse(ackCode(pop.revive.result.status), `an acknowledgement cannot be stored: ${fault}`);

@@ -133,7 +133,7 @@ export class ChangeInvisibleTimeProcessor {
     const reusedFrom = mayBeOfDeletedTopic ? 0 : offsets.losses.reusedSince(popTime);
     if (Number.isFinite(reusedFrom)) {
       answerLater(request, (responder) => this.#changeIfSameMessage(responder, change, reusedFrom));
-    } else if (isLease && pop.pending.overdueLease(change) !== undefined) {
+    } else if (isLease && pop.pending.receipts.overdueLease(change) !== undefined) {
       answerLater(request, (responder) => this.#changeLease(responder, change));
     } else {
       this.#change(request, change);
@@ -159,11 +159,11 @@ export class ChangeInvisibleTimeProcessor {
   /** In the grace period, an overdue lease holds unless the former master has already made its retry. */
   async #changeLease(responder: Responder, change: AskedChange): Promise<void> {
     const { pop, revive } = this.#context;
-    const overdue = pop.pending.overdueLease(change);
+    const overdue = pop.pending.receipts.overdueLease(change);
     if (overdue !== undefined) {
       const holds = pop.leases.protects(overdue.popTime) && !(await revive.wasRevived(overdue));
       if (!holds || !pop.leases.protects(overdue.popTime)) {
-        if (change.reason.kind === 'unseen') pop.pending.reportUnseen(change);
+        if (change.reason.kind === 'unseen') pop.pending.receipts.reportUnseen(change);
         return responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, LEASE_LOST);
       }
     }
@@ -202,7 +202,7 @@ export class ChangeInvisibleTimeProcessor {
   }
 
   #store(change: AskedChange): Changed | string | Promise<Changed | string> {
-    const changed = this.#context.pop.pending.change(change);
+    const changed = this.#context.pop.pending.receipts.change(change);
     return changed instanceof Promise ? changed : this.#settled(change, changed);
   }
 
@@ -230,9 +230,9 @@ export class ChangeInvisibleTimeProcessor {
   #changeInOrder(responder: Responder, change: AskedChange): void {
     const { offsets, pop } = this.#context;
     const { group, isLease, offset, queueId, topic } = change;
-    pop.pending.whenReady(change, offset, isLease, () => {
+    pop.pending.receipts.whenReady(change, offset, isLease, () => {
       if (isLease || offset >= offsets.query(group, topic, queueId)) {
-        this.#answerWhenSafe(responder, change, this.#settled(change, pop.pending.changeInOrder(change)));
+        this.#answerWhenSafe(responder, change, this.#settled(change, pop.pending.receipts.changeInOrder(change)));
       } else {
         responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, NO_FIELDS);
       }

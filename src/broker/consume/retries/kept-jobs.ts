@@ -73,7 +73,7 @@ export class KeptJobs implements RetentionFloor {
 
   #isUnknown({ topic }: QueueMove): boolean {
     const { pending, offsets } = this.#deps;
-    return offsets.groupsOf(topic).some((group) => pending.isCounting(group));
+    return offsets.groupsOf(topic).some((group) => pending.queries.isCounting(group));
   }
 
   #queuesOf({ queueId, topic }: QueueMove): GroupQueue[] {
@@ -81,7 +81,7 @@ export class KeptJobs implements RetentionFloor {
   }
 
   #unorderedBefore(move: QueueMove): Unfinished[] {
-    return this.#queuesOf(move).flatMap((queue) => this.#deps.pending.outstanding(queue, move.to).popped);
+    return this.#queuesOf(move).flatMap((queue) => this.#deps.pending.queries.outstanding(queue, move.to).popped);
   }
 
   #orderedIn(move: QueueMove): Unfinished[] {
@@ -90,7 +90,7 @@ export class KeptJobs implements RetentionFloor {
 
   #orderedOf(queue: GroupQueue, { from, to }: QueueMove): Unfinished[] {
     const { pending, clock } = this.#deps;
-    const found = pending.of(queue);
+    const found = pending.queries.of(queue);
     if (found === undefined || found.order === 'none') return [];
     // In order by queue, the others are successors of the first.
     const heads = found.order === 'queue' ? found.unfinished.slice(0, 1) : found.unfinished;
@@ -134,7 +134,7 @@ export class KeptJobs implements RetentionFloor {
     await store.flushLog();
     // The successors may go on only when a pop can see the copy that holds them back.
     await store.whenDispatched(store.watermarks.wrote);
-    if (this.#isMaster) await pending.finish(queue, offset);
+    if (this.#isMaster) await pending.interventions.finish(queue, offset);
   }
 
   #warn({ group, topic }: GroupQueue, error: unknown): void {

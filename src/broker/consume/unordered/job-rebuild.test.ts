@@ -149,7 +149,7 @@ test('the check points of a deleted group take no room in a rebuild', async (t) 
   const added = t.mock.method(Matcher.prototype, 'add');
   leadAgain(t, w, async () => {});
   await w.pass(1000);
-  assert.ok(w.context.pop.pending.isKnown);
+  assert.ok(w.context.pop.pending.queries.isKnown);
   assert.equal(added.mock.callCount(), 0);
 });
 

@@ -76,7 +76,7 @@ for (const [where, invisibleTimeMs, options] of [
     pop.start();
     await w.settle(new Promise<void>((resolve) => pop.rebuild.whenDone(resolve)));
 
-    assert.equal(pop.pending.outstanding(QUEUE, Number.POSITIVE_INFINITY).count, UNFINISHED);
+    assert.equal(pop.pending.queries.outstanding(QUEUE, Number.POSITIVE_INFINITY).count, UNFINISHED);
     const bytesForEach = Math.round((most - before) / UNFINISHED);
     t.diagnostic(`${bytesForEach} bytes for each unfinished job`);
     assert.ok(bytesForEach < MAX_BYTES_FOR_EACH, `${bytesForEach} bytes for each unfinished job`);

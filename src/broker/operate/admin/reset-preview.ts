@@ -34,7 +34,7 @@ export function previewReset(context: PreviewContext, request: Request): void {
       if (offset < 0 && ms >= 0) to = await store.offsetInQueueByTime(topic, queueId, ms, 'LOWER');
       steps.push(await stepOf(context, { group, topic, queueId }, to));
     }
-    await context.pop.pending.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
+    await context.pop.pending.queries.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
     const retries = await stayingRetries(context, { group, topic }, steps);
     answerJson(
       responder,

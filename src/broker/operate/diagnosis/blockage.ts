@@ -26,7 +26,7 @@ export function blockageOf(
   let blockedQueues = 0;
   for (let queueId = 0; queueId < queueCount; queueId++) {
     const queue = { group, queueId, topic };
-    const inQueue = pending.of(queue);
+    const inQueue = pending.queries.of(queue);
     if (inQueue === undefined || inQueue.order === 'none') continue;
     // In order by queue, a consumer gives back the rest of its pop when the first message fails.
     const ownHeads =

@@ -21,7 +21,7 @@ import {
 import { forEachInTurns } from '../../base/in-turns.ts';
 import type { BrokerContext } from '../../broker-context.ts';
 import { bindTopicOf } from '../../consume/lite/lite-metadata.ts';
-import type { Outstanding } from '../../consume/pending/pending-messages.ts';
+import type { Outstanding } from '../../consume/pending/queries.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
 import type { Unfinished } from '../../consume/popped/tracker.ts';
 import type { SubscriptionGroupConfig } from '../../state/subscription/subscription-group-config.ts';
@@ -84,7 +84,7 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
 /** Works like `groupSnapshots`, without the lists of a named group's jobs, which take reads of their messages. */
 export async function snapshotsWithoutJobs(context: GroupSource, only?: string): Promise<GroupSnapshot[]> {
   const { clock, groups } = context;
-  await context.pop.pending.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
+  await context.pop.pending.queries.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
   const configs = [...groups.all()].filter(({ groupName }) => only === undefined || groupName === only);
   const topics = await topicsByGroup(context, configs);
   const retries = await context.watch.retries.count(context.schedule.offsets, context.timer.metrics);
@@ -128,7 +128,7 @@ async function topicsByGroup(
     for (const retry of popRetriesOf({ groups, topics }, group, topic)) found.add(retry);
   });
   // After a crash, a new group may have check points, but no saved offset.
-  await forEachInTurns(clock, pop.pending.interventions.queuesWithJobs(only), ({ group, topic }) => {
+  await forEachInTurns(clock, pop.pending.queries.queuesWithJobs(only), ({ group, topic }) => {
     if (topics.has(topic) && subscriptions.isSubscribed(group, topic)) byGroup.get(group)?.add(topic);
   });
   await forEachInTurns(clock, configs, (config) => {
@@ -186,7 +186,7 @@ async function groupSnapshot(
   const online = context.consumers.find(group);
   const type = online?.behaviour.consumeType;
   const pops = topics.some(({ topic, queues }) =>
-    queues.some(({ queueId }) => context.pop.pending.of({ topic, group, queueId })),
+    queues.some(({ queueId }) => context.pop.pending.queries.of({ topic, group, queueId })),
   );
   const handlerMs = context.subscriptions.find(group, ALL_TOPICS)?.handlerMs;
   const silences = Array.from(online?.channels.values() ?? [], (client) => silenceOf(context, client) ?? 0);
@@ -235,8 +235,10 @@ function popRetriesOf(
 
 /** Any group may have popped earlier. A slave never knows, and says so only of those that pop now. */
 function isUncounted({ pop, subscriptions }: GroupSource, group: string, topics: ReadonlySet<string>): boolean {
-  if (pop.pending.knows(group)) return false;
-  return [...topics].some((topic) => pop.pending.isCounting(group) || subscriptions.find(group, topic)?.mode === 'pop');
+  if (pop.pending.queries.knows(group)) return false;
+  return [...topics].some(
+    (topic) => pop.pending.queries.isCounting(group) || subscriptions.find(group, topic)?.mode === 'pop',
+  );
 }
 
 /** With a short retention, a service that is down over a weekend must still be reported as such. */
@@ -293,7 +295,7 @@ async function topicLag(
   };
   const limit = popLimitOf(context, group, lag);
   if (limit !== undefined && limit.by !== 'nobody') lag.queues = queues.map(({ isNeglected, ...queue }) => queue);
-  const sampledKeys = isRetry ? undefined : context.pop.pending.sampledKeys(topic, group);
+  const sampledKeys = isRetry ? undefined : context.pop.pending.queries.sampledKeys(topic, group);
   return Object.assign(
     lag,
     limit && { limit },
@@ -347,7 +349,7 @@ function* unreadableQueues({ offsets, store, topics }: GroupSource, group: strin
  */
 async function wakePops({ clock, pop }: GroupSource, group: string, topic: string, queues: number): Promise<void> {
   const popped = Array.from({ length: queues }, (_, id) => id).filter((id) =>
-    pop.pending.orderOf({ topic, group, queueId: id }),
+    pop.pending.queries.orderOf({ topic, group, queueId: id }),
   );
   for (const queueId of popped) pop.wakeIfAny(topic, group, queueId);
   if (popped.length > 0) await nextTurn(clock);
@@ -402,10 +404,10 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const first = Math.min(maxOffset, Math.max(position, store.minOffsetInQueue(topic, queueId)));
   const isFiltered = first < maxOffset && unconsumed.isFiltered(place);
   if (isFiltered) await watch.learn(() => unconsumed.examine(place, first), { topic, queueId, offset: first });
-  const popped = context.pop.pending.of(place);
+  const popped = context.pop.pending.queries.of(place);
   if (popped?.order === 'key') {
     // These were popped before the group had an order.
-    const earlier = context.pop.pending.outstanding(place, first);
+    const earlier = context.pop.pending.queries.outstanding(place, first);
     const lag = await keyLag(context, place, popped, (offset) => ageOf(context, topic, queueId, offset));
     const retrying = (lag.retrying ?? 0) + earlier.retrying;
     const counts = { lag: lag.lag + earlier.count, inFlight: lag.inFlight + earlier.count };
@@ -418,7 +420,7 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   const waiting = unconsumed.between(place, next, maxOffset);
   const flow = offsets.find(group, topic)?.flows?.get(queueId);
   if (isFiltered && popped === undefined && flow?.isWaiting) flow.skipTo(held.first);
-  const outstanding = context.pop.pending.outstanding(
+  const outstanding = context.pop.pending.queries.outstanding(
     place,
     popped?.order === 'none' ? Math.max(next, context.pop.nextOffset(topic, group, queueId)) : first,
   );

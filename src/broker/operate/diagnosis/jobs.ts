@@ -29,8 +29,8 @@ export async function addJobs(context: Context, { group, topics }: GroupSnapshot
 async function jobsOf(context: Context, queue: GroupQueue): Promise<Pick<QueueLag, 'jobs' | 'runningRetries'>> {
   const { clock, pop } = context;
   const { group, queueId, topic } = queue;
-  const { order = 'none', unfinished = [] } = pop.pending.of(queue) ?? {};
-  const { delayedRetries, popped } = pop.pending.outstanding(queue, pop.nextOffset(topic, group, queueId));
+  const { order = 'none', unfinished = [] } = pop.pending.queries.of(queue) ?? {};
+  const { delayedRetries, popped } = pop.pending.queries.outstanding(queue, pop.nextOffset(topic, group, queueId));
   const now = clock.now();
   const isInFlight = ({ dueMs, state }: Unfinished): boolean =>
     order === 'queue' || (state !== MessageState.WAITING && dueMs > now);

@@ -2,8 +2,8 @@
 // these cases an old message need not mean that the consumers are too slow.
 
 import type { BrokerContext } from '../../broker-context.ts';
-import type { PendingInQueue } from '../../consume/pending/pending-messages.ts';
-import { hasRenewedLease } from '../../consume/pending/pending-messages.ts';
+import type { PendingInQueue } from '../../consume/pending/queries.ts';
+import { hasRenewedLease } from '../../consume/pending/queries.ts';
 import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
 import type { Unfinished } from '../../consume/popped/tracker.ts';
@@ -103,7 +103,7 @@ export function isLeasedOrBackedOff(
   offset: number,
   minLeaseMs = 0,
 ): boolean {
-  const inQueue = pop.pending.of(place);
+  const inQueue = pop.pending.queries.of(place);
   const head = inQueue?.order === 'queue' ? inQueue.unfinished.find((one) => one.offset === offset) : undefined;
   if (head === undefined || head.dueMs <= clock.now()) return false;
   return !head.isOut || (head.state === MessageState.LEASED && clock.now() - head.popTime >= minLeaseMs);
@@ -111,7 +111,7 @@ export function isLeasedOrBackedOff(
 
 /** Whether a queue's old messages are leased, or wait for one that is leased or backed off. */
 export function isAwaited(context: Context, place: GroupQueue, first: number, readyMs: number | undefined): boolean {
-  const inQueue = context.pop.pending.of(place);
+  const inQueue = context.pop.pending.queries.of(place);
   if (inQueue !== undefined && hasRenewedLease(inQueue, context.clock.now())) return (readyMs ?? BEHIND_MS) < BEHIND_MS;
   return isLeasedOrBackedOff(context, place, first, LONG_JOB_MS);
 }

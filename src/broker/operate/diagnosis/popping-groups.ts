@@ -4,8 +4,8 @@ import { NOT_READ_MS, sumBy } from '../../../common/index.ts';
 import { normalTopicOf } from '../../../message/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { PendingInQueue } from '../../consume/pending/pending-messages.ts';
-import { holdsBack } from '../../consume/pending/pending-messages.ts';
+import type { PendingInQueue } from '../../consume/pending/queries.ts';
+import { holdsBack } from '../../consume/pending/queries.ts';
 import { MessageState } from '../../consume/popped/open-message.ts';
 import type { Unfinished } from '../../consume/popped/tracker.ts';
 import { retentionMs } from '../../state/topic/topic-keeping.ts';
@@ -26,7 +26,7 @@ export function popLimitOf(context: Context, group: string, lag: TopicLag): PopL
   const { clock, pop } = context;
   const now = clock.now();
   const inQueues = pendingInQueues(context, group, lag.topic);
-  const isBusy = now - pop.pending.busyMs(lag.retryOf ?? lag.topic, group) < NOT_READ_MS;
+  const isBusy = now - pop.pending.queries.busyMs(lag.retryOf ?? lag.topic, group) < NOT_READ_MS;
   if (inQueues.length === 0 && !isBusy) return undefined;
   if (lag.quota !== undefined) return { by: 'quota' };
 
@@ -78,7 +78,7 @@ function hasRunningHandler(context: Context, group: string, now: number): boolea
 function hasNoFurtherHead({ pop }: Context, group: string, { queues, topic }: TopicLag): boolean {
   return queues.every(({ lag, maxOffset, queueId }) => {
     if (lag === 0) return true;
-    const inQueue = pop.pending.of({ group, queueId, topic });
+    const inQueue = pop.pending.queries.of({ group, queueId, topic });
     if (inQueue?.order === 'queue') return inQueue.unfinished.length > 0;
     return (inQueue?.readTo ?? 0) >= maxOffset;
   });
@@ -86,7 +86,7 @@ function hasNoFurtherHead({ pop }: Context, group: string, { queues, topic }: To
 
 function pendingInQueues({ pop, topics }: Context, group: string, topic: string): PendingInQueue[] {
   const length = topics.select(topic)?.readQueueNums ?? 0;
-  return Array.from({ length }, (_, queueId) => pop.pending.of({ group, queueId, topic }) ?? []).flat();
+  return Array.from({ length }, (_, queueId) => pop.pending.queries.of({ group, queueId, topic }) ?? []).flat();
 }
 
 /** A waiting message is kept, but its successors are not. They are no older than it is. */
@@ -96,7 +96,7 @@ export async function expiryOfSuccessors(
   lag: number,
 ): Promise<number | undefined> {
   const now = context.clock.now();
-  const { order = 'none', unfinished = [] } = context.pop.pending.of(queue) ?? {};
+  const { order = 'none', unfinished = [] } = context.pop.pending.queries.of(queue) ?? {};
   if (order === 'none') return undefined;
   if (isRetryTopic(queue.topic)) return await expiryBehindCopies(context, queue, unfinished);
   const hasSuccessors = ({ total = lag }: Unfinished): boolean => total > 1;

@@ -4,7 +4,7 @@
 import { forEachInTurns } from '../../base/in-turns.ts';
 import { messagesOf, selectLater } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { hasRenewedLease, oldestHeld } from '../../consume/pending/pending-messages.ts';
+import { hasRenewedLease, oldestHeld } from '../../consume/pending/queries.ts';
 import type { ClientChannelInfo } from '../../state/client/consumer-group-info.ts';
 import { MIN_REPEATS } from '../../state/progress/failing-groups.ts';
 import type { QueueFlow } from '../../state/progress/queue-flow.ts';
@@ -87,7 +87,7 @@ function memberAt({ consumers }: Context, group: string, address: string | undef
 function heldByPop(context: Context, place: Place): Found | undefined {
   const { group, topic } = place;
   const { clock, pop } = context;
-  const open = pop.pending.of(place);
+  const open = pop.pending.queries.of(place);
   const now = clock.now();
   const oldest = open?.order === 'none' ? oldestHeld(open, now) : undefined;
   if (open === undefined || oldest === undefined || now - oldest.sinceMs < handlerMsOf(context, place)) {
@@ -99,7 +99,7 @@ function heldByPop(context: Context, place: Place): Found | undefined {
     return undefined;
   }
   const isOvertaken = open.newestDoneSinceMs - oldest.sinceMs >= GONE_ON_MS;
-  if (!isOvertaken && pop.pending.hasAcknowledged(topic, group, now - MIN_HANDLER_MS)) return undefined;
+  if (!isOvertaken && pop.pending.queries.hasAcknowledged(topic, group, now - MIN_HANDLER_MS)) return undefined;
   const client = memberAt(context, group, oldest.holder?.remoteAddress);
   return {
     offset: oldest.offset,

@@ -37,7 +37,7 @@ export function retriesAhead(
 /** Counts the retries that wait for the next consumer. It returns 0 for a queue of the topic itself. */
 export function readyRetries(context: RetryContext, queue: GroupQueue): number {
   if (normalTopicOf(queue.topic, queue.group) === queue.topic) return 0;
-  const inQueue = context.pop.pending.of(queue);
+  const inQueue = context.pop.pending.queries.of(queue);
   // In order, the offset stays before the jobs that have been delivered.
   const delivered = inQueue?.order === 'key' ? inQueue.unfinished.filter(hasRun).length : 0;
   return Math.max(0, retriesAhead(context, queue) - delivered);
@@ -75,7 +75,7 @@ export async function skipDueRetries(
   for (const queue of retryQueuesOf(context, { group, topic })) {
     const { queueId, topic: retryTopic } = queue;
     const firstSinceReset = await store.offsetInQueueByTime(retryTopic, queueId, resetMs, 'LOWER');
-    const mayHaveNewFailures = pop.pending.interventions.hasPoppedSince(group, topic, resetMs);
+    const mayHaveNewFailures = pop.pending.queries.hasPoppedSince(group, topic, resetMs);
     const to = mayHaveNewFailures ? firstSinceReset : store.maxOffsetInQueue(retryTopic, queueId);
     const count = retriesAhead(context, queue, to);
     if (count === 0) continue;

@@ -138,13 +138,13 @@ export class JobActionRun {
 
   async #changePopped(found: PoppedJob): Promise<void> {
     const { clock, pop } = this.#context;
-    const { interventions } = pop.pending;
+    const { interventions, queries } = pop.pending;
     const { job, offset, queue } = found;
     const message = await messageOf(this.#context, found);
     const successors = await this.#successorsOf(queue, message, job.attempts, job.lastError);
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, message?.messageId);
     // Nothing waits from here on, so neither a consumer nor the revive service comes between.
-    const meant = interventions.jobsAt(queue, offset).filter((one) => {
+    const meant = queries.jobsAt(queue, offset).filter((one) => {
       const now = this.#scan.describe(queue, 'popped', offset, one);
       return this.#isMeant(now) && this.#scan.selector.matchesStatus(now) && one.dueMs > clock.now();
     });
@@ -174,7 +174,7 @@ export class JobActionRun {
     // Nothing waits from here on, so the timer can't begin to deliver the copy in between.
     const { key, slotMs } = recallOf(context, job);
     this.#expectKnownJobs();
-    if (!timer.mayRecall(slotMs) || !pop.pending.interventions.hasDelayedRetry(queue, id)) {
+    if (!timer.mayRecall(slotMs) || !pop.pending.queries.hasDelayedRetry(queue, id)) {
       return this.#tally.leave(Left.DUE, retry.msgId);
     }
     if (!this.#appendSuccessors(successors)) return this.#tally.leave(Left.TOO_LARGE, retry.msgId);
@@ -192,9 +192,9 @@ export class JobActionRun {
    */
   #countIfRepeated(queue: GroupQueue, offset: number): void {
     const { clock, offsets, pop } = this.#context;
-    const { interventions } = pop.pending;
+    const { queries } = pop.pending;
     const { group, queueId, topic } = queue;
-    const runsAgain = interventions.jobsAt(queue, offset).some((job) => interventions.isRunning(job, clock.now()));
+    const runsAgain = queries.jobsAt(queue, offset).some((job) => queries.isRunning(job, clock.now()));
     if (runsAgain || offset >= offsets.query(group, topic, queueId)) this.#tally.repeated++;
   }
 
@@ -220,8 +220,8 @@ export class JobActionRun {
       const isUnchanged = (now: PoppedJob['job']): boolean => this.#isUnchanged(head, now);
       const { offset, queue } = head;
       const isDone = await (action === 'retry'
-        ? pending.retryNow(queue, offset, isUnchanged)
-        : pending.finish(queue, offset, isUnchanged));
+        ? pending.interventions.retryNow(queue, offset, isUnchanged)
+        : pending.interventions.finish(queue, offset, isUnchanged));
       if (isDone) this.#count(queue, msgId);
       else
         this.#tally.leave(
@@ -268,7 +268,7 @@ export class JobActionRun {
 
   /** A change of role or a failed write may have come during a wait. */
   #expectKnownJobs(): void {
-    if (this.#context.pop.pending.knows(this.#scan.group)) return;
+    if (this.#context.pop.pending.queries.knows(this.#scan.group)) return;
     refuse(ResponseCode.SYSTEM_BUSY, 'this broker has to count its jobs again; try again');
   }
 

@@ -145,9 +145,9 @@ function answer(
   const resume = request.header.get('resume');
   if (!groups.has(group)) refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `there is no group ${group}`);
   const expectKnown = (): void => {
-    if (!pop.pending.isKnown)
+    if (!pop.pending.queries.isKnown)
       refuse(ResponseCode.SYSTEM_BUSY, 'this broker is still counting its unfinished jobs; try again');
-    if (pop.pending.knows(group)) return;
+    if (pop.pending.queries.knows(group)) return;
     const limit = countText(MAX_TRACKED);
     refuse(
       ResponseCode.SYSTEM_BUSY,
@@ -155,7 +155,7 @@ function answer(
     );
   };
   answerLater(request, async (responder) => {
-    await pop.pending.rebuilt(peerClock, MAX_REBUILD_WAIT_MS);
+    await pop.pending.queries.rebuilt(peerClock, MAX_REBUILD_WAIT_MS);
     expectKnown();
     await selector.resolveIds();
     const scan = new JobScan(context, selector, resume);

@@ -73,7 +73,7 @@ export class JobScan {
 
   /** Returns the group's queues in the selected topics and their retry topics, in the order of the scan. */
   queues(): GroupQueue[] {
-    const all = this.#context.pop.pending.interventions.queuesOf(this.group);
+    const all = this.#context.pop.pending.queries.queuesOf(this.group);
     const byName = new Map(all.map((queue) => [`${queue.topic} ${queue.queueId}`, queue]));
     const selected = [...byName.values()].filter((queue) => this.selector.includesQueue(queue));
     return selected.sort(compareQueues);
@@ -123,7 +123,7 @@ export class JobScan {
   /** Returns the next jobs of a queue, by ascending offset. */
   async #window(queue: GroupQueue, kind: FoundJob['kind']): Promise<FoundJob[]> {
     const { clock, pop, store } = this.#context;
-    const { interventions } = pop.pending;
+    const { queries } = pop.pending;
     const { logEnd, offset: from, startMs } = this.#position;
     const endOf = (topic: string, queueId: number): number => store.offsetAtPosition(topic, queueId, logEnd);
     if (kind === 'delayed') {
@@ -131,26 +131,26 @@ export class JobScan {
       const timerEnd = endOf(TIMER_TOPIC, 0);
       const offsetOf = ([, { level, queueOffset }]: [string, DelayedRetry]): number =>
         level > 0 || queueOffset < timerEnd ? queueOffset : -1;
-      const entries = await this.#lowest(() => interventions.delayedRetriesIn(queue), offsetOf, from);
+      const entries = await this.#lowest(() => queries.delayedRetriesIn(queue), offsetOf, from);
       return entries.map(([id, retry]) => delayedJobOf(queue, id, retry));
     }
     if (kind === 'head') {
-      const inQueue = pop.pending.of(queue);
+      const inQueue = pop.pending.queries.of(queue);
       const heads = inQueue === undefined || inQueue.order === 'none' ? [] : inQueue.unfinished;
       // A pop time in the future is from before the clock was set back.
       const isNew = (popTime: number): boolean => popTime > startMs && popTime < clock.now() + MAX_AHEAD_MS;
       const delivered = heads.filter((head) => hasRun(head) && !isNew(head.popTime) && head.offset >= from);
       return delivered.map((job) => this.describe(queue, 'head', job.offset, job)).sort((a, b) => a.offset - b.offset);
     }
-    const end = pop.pending.hasPopped(queue) ? endOf(queue.topic, queue.queueId) : 0;
+    const end = pop.pending.queries.hasPopped(queue) ? endOf(queue.topic, queue.queueId) : 0;
     const offsets = await this.#lowest(
-      () => interventions.offsetsIn(queue),
+      () => queries.offsetsIn(queue),
       (one) => (one < end ? one : -1),
       from,
     );
     return offsets.flatMap((offset) => {
       // A message that was popped again runs, while its earlier retry still waits.
-      const all = interventions
+      const all = queries
         .jobsAt(queue, offset)
         .map((job) => this.describe(queue, 'popped', offset, job))
         .filter((job) => this.selector.matchesStatus(job));
@@ -177,7 +177,7 @@ export class JobScan {
     const { clock, consumers, pop } = this.#context;
     const { dueMs, isLeased, lastError, popTime, sinceMs } = job;
     const reportsFailures = isLeased || consumers.find(this.group)?.behaviour.consumeType === 'CONSUME_PASSIVELY';
-    const isRunning = pop.pending.interventions.isRunning(job, clock.now());
+    const isRunning = pop.pending.queries.isRunning(job, clock.now());
     const state = !isRunning ? 'waiting' : reportsFailures ? 'running' : 'held';
     return { kind, queue, offset, state, dueMs, sinceMs, lastError, job, popTime };
   }

@@ -13,12 +13,12 @@ export async function stayingRetries(
   steps: readonly QueueReset[],
 ): Promise<StayingRetries> {
   const { clock, pop, store, subscriptions } = context;
-  const { interventions } = pop.pending;
+  const { queries } = pop.pending;
   const isPulled = subscriptions.find(group, topic)?.mode === 'pull';
   const pulled = isPulled ? (await groupSnapshots(context, group))[0] : undefined;
   const waitingIn = (queue: GroupQueue): number[] =>
-    [...interventions.offsetsIn(queue)].filter((offset) =>
-      interventions.jobsAt(queue, offset).some((job) => !interventions.isRunning(job, clock.now())),
+    [...queries.offsetsIn(queue)].filter((offset) =>
+      queries.jobsAt(queue, offset).some((job) => !queries.isRunning(job, clock.now())),
     );
 
   const own = queuesOf(context, { group, topic }).map((queue) => ({ queue, offsets: waitingIn(queue) }));
@@ -29,7 +29,7 @@ export async function stayingRetries(
   const retryQueues = retryQueuesOf(context, { group, topic });
   const unread = retryQueues.filter((queue) => retriesAhead(context, queue) > 0);
   const ofPops = sumBy(retryQueues, (queue) => {
-    const delayedRetries = pop.pending.outstanding(queue, 0).delayedRetries.length;
+    const delayedRetries = pop.pending.queries.outstanding(queue, 0).delayedRetries.length;
     return waitingIn(queue).length + delayedRetries + retriesAhead(context, queue);
   });
   const elsewhere = ofPops + (pulled?.topics.find((one) => one.topic === retryTopic(group))?.lag ?? 0);
@@ -42,7 +42,7 @@ export async function stayingRetries(
     count: sumBy(own, ({ offsets }) => offsets.length) + elsewhere,
     twice: twice + (repeatsAll && !isPulled ? elsewhere : 0),
     perhapsTwice: repeatsAny && !(repeatsAll && !isPulled) ? elsewhere : 0,
-    isKnown: isPulled ? pulled?.hasUncountedRetries !== true : pop.pending.knows(group),
+    isKnown: isPulled ? pulled?.hasUncountedRetries !== true : pop.pending.queries.knows(group),
     isPulled,
     retryTopics: [...new Set(unread.map((queue) => queue.topic))],
   };

@@ -17,7 +17,7 @@ export async function findBlocking(context: Context, group: string, id: string):
   const { offsets, peerClock, pop, store } = context;
   const heads = offsets.topicsOf(group).flatMap((topic) =>
     [...offsets.find(group, topic)!.committed.keys()].flatMap((queueId) => {
-      const inQueue = pop.pending.of({ group, topic, queueId });
+      const inQueue = pop.pending.queries.of({ group, topic, queueId });
       return (inQueue?.order === 'key' ? inQueue.unfinished : [])
         .filter(({ popTime }) => popTime > 0)
         .sort((a, b) => a.offset - b.offset)
@@ -40,5 +40,5 @@ export function unblock(
   group: string,
   { queueId, queueOffset, topic }: StoredMessage,
 ): Promise<boolean> {
-  return pop.pending.finish({ group, queueId, topic }, queueOffset);
+  return pop.pending.interventions.finish({ group, queueId, topic }, queueOffset);
 }

@@ -83,7 +83,7 @@ export function deadLetterHead(context: MoveContext, request: Request): void {
 
 /** Returns the offset of a queue's first unfinished message. An unordered pop has none that blocks. */
 function headOf({ offsets, pop, store }: MoveContext, group: string, topic: string, queueId: number): number {
-  const order = pop.pending.orderOf({ group, topic, queueId });
+  const order = pop.pending.queries.orderOf({ group, topic, queueId });
   if (order === 'key' || order === 'none') return -1;
   const flow = offsets.find(group, topic)?.flows?.get(queueId);
   const committed = offsets.query(group, topic, queueId);

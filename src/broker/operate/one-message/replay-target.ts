@@ -29,7 +29,7 @@ function retryWay(context: TargetContext, group: string, topic: string, isOnlyRe
   const members = consumers.find(group);
   const retry = retryTopic(group);
   const queueIds = [...(offsets.find(group, topic)?.committed.keys() ?? [])];
-  const orders = queueIds.map((queueId) => pop.pending.orderOf({ group, topic, queueId }));
+  const orders = queueIds.map((queueId) => pop.pending.queries.orderOf({ group, topic, queueId }));
   if (locks.hasLiveLock(group)) return { refusal: 'it consumes in order' };
   const readsRetry =
     members === undefined ? offsets.find(group, retry)?.committed.size : members.subscriptions.has(retry);

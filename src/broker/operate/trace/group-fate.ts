@@ -105,12 +105,14 @@ function verdictOfCopy(context: GroupContext, copy: Copy, group: string): Verdic
     return skip ?? { state: 'in-flight', client: clientAt(pulled.address) };
   }
 
-  const job = pop.pending.jobAt({ group, topic, queueId }, queueOffset);
+  const job = pop.pending.queries.jobAt({ group, topic, queueId }, queueOffset);
   if (job !== undefined) return verdictOfJob(context, copy, job, clientAt(job.holder?.remoteAddress));
   // Any group may have popped earlier. A slave never knows, and says so only of those that may pop now.
-  const mayHaveJobs = pop.pending.isCounting(group) || (mode ?? 'pop') === 'pop';
-  if (!pop.pending.knows(group) && pulled === undefined && mayHaveJobs) {
-    const why = pop.pending.isCounting(group) ? 'This master is still counting them.' : 'Only a master knows them.';
+  const mayHaveJobs = pop.pending.queries.isCounting(group) || (mode ?? 'pop') === 'pop';
+  if (!pop.pending.queries.knows(group) && pulled === undefined && mayHaveJobs) {
+    const why = pop.pending.queries.isCounting(group)
+      ? 'This master is still counting them.'
+      : 'Only a master knows them.';
     return unknown(`The message may be among the unfinished jobs of the group. ${why}`);
   }
   return skip ?? doubtOf(context, copy, group) ?? { state: 'passed' };

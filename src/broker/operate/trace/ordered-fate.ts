@@ -23,13 +23,13 @@ export function orderedVerdict(
     }
     return attempts === 0 ? { state: 'waiting', ahead: 0 } : { state: 'retrying', atMs, retry: attempts, ...error };
   };
-  const inQueue = pop.pending.of({ group, queueId, topic });
+  const inQueue = pop.pending.queries.of({ group, queueId, topic });
   if (inQueue?.order === 'queue') {
     if (queueOffset < offsets.query(group, topic, queueId) || queueOffset >= inQueue.readTo) return undefined;
     const own = inQueue.unfinished.find(({ offset }) => offset === queueOffset);
     return own === undefined ? { state: 'passed' } : verdictOf(own);
   }
-  const found = pop.pending.keyHeadOf(group, message);
+  const found = pop.pending.queries.keyHeadOf(group, message);
   if (typeof found !== 'object') return found && { state: 'passed' };
   const { ahead, head } = found;
   if (ahead === 0) return verdictOf(head);

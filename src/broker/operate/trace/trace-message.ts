@@ -75,7 +75,7 @@ export async function traceOnBroker(
   if (topic !== undefined && !allows(topicNeed(topic, READ))) {
     return { brokerName, messages: [], notes: [`The user needs the permission Sub or Get on Topic:${topic}.`] };
   }
-  await context.pop.pending.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
+  await context.pop.pending.queries.rebuilt(context.peerClock, MAX_REBUILD_WAIT_MS);
   const search = new Search(context);
   if (context.role.isSlave) search.notes.add('A slave has answered, which may lack the latest changes.');
   const find = async (): Promise<MessageFinding[]> => {

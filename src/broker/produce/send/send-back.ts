@@ -166,7 +166,8 @@ function count(
 function noteFailure({ failing, pop }: Context, group: string, message: StoredMessage, isDead: boolean): void {
   const { messageId, properties, queueId, reconsumeTimes } = message;
   const topic = normalTopicOf(properties.get(PropertyName.RETRY_TOPIC) ?? message.topic, group);
-  if (pop.pending.hasPopped({ topic: message.topic, group, queueId })) failing.gaveUp(topic, group, reconsumeTimes);
+  if (pop.pending.queries.hasPopped({ topic: message.topic, group, queueId }))
+    failing.gaveUp(topic, group, reconsumeTimes);
   else failing.sentBack(topic, group, reconsumeTimes, message.topic);
   failing.repeats(topic, group, messageId, isDead ? 0 : reconsumeTimes + 1);
 }

@@ -121,7 +121,7 @@ test('a change that is stored twice with one handle needs one acknowledgement', 
   assert.equal(first, second);
   const handle = ['0', first, '10000', ...popped[0]!.handle.split(' ').slice(3)].join(' ');
   await w.settle(w.ackTogether([{ ...popped[0]!, handle }, ...popped.slice(1)]));
-  assert.equal(w.context.pop.pending.outstanding({ group: 'G', topic: 'T', queueId: 0 }, 3).count, 0);
+  assert.equal(w.context.pop.pending.queries.outstanding({ group: 'G', topic: 'T', queueId: 0 }, 3).count, 0);
   await w.settle(w.context.store.flushLog());
   assert.deepEqual((await outcome(w)).revived, []);
 });
