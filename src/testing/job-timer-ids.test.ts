@@ -41,7 +41,8 @@ async function storeAsRelease({ admin, mq }: JobWorld, group: string, dueMs: num
   await admin.createSubscriptionGroup(group);
   const context = mq.broker.internals;
   const message = await messageInQueue(context.store, { topic, queueId: 0 }, 0);
-  const retry = await popRetryOf(context, group, message!, attempts, 'later');
+  const delivery = { group, popTime: mq.now(), attempts, lastError: 'later', countsUnseen: false };
+  const retry = await popRetryOf(context, message!, delivery);
   delayRetry(context, retry, dueMs - mq.now(), true);
   await new Promise((resolve) => putInternal(context.store, retry, context.storeHost, resolve));
   context.timer.noted();

@@ -161,6 +161,16 @@ test('a job whose retry the store refuses is named, and holds up no other', asyn
   assert.deepEqual({ changed, left: left.map(({ msgIds }) => msgIds) }, { changed: 1, left: [[msgId]] });
 });
 
+test('a job whose properties have no room for those of a retry can still be retried now', async (t) => {
+  const { mq, waiting, work } = await start(t);
+  const runs = await work('G', AS_CHECK_POINT);
+  await mq.publish(topic, { body: 'a bad', properties: { p: 'x'.repeat(32_650) } });
+  await waiting('G', 1);
+  assert.equal((await mq.retryJobs('G')).changed, 1);
+  await mq.waitUntilConsumed('G', { timeoutMs: 30_000 });
+  assert.deepEqual(runs, ['a bad', 'a bad#1']);
+});
+
 test('a job in the merge buffer stays, since its end would not outlast a kill', async (t) => {
   const { base, mq, send, started } = await start(t, { config: { enablePopBufferMerge: true } });
   const simple = await started(new SimpleConsumer({ ...base, group: 'S' }));

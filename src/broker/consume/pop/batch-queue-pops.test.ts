@@ -239,7 +239,8 @@ test('each offset of a batch yields its own member, and one retry', async () => 
   for (const [offset, body] of ['a', 'b'].entries()) {
     const message = await w.settle(messageInQueue(w.context.store, { topic: 'B', queueId: 0 }, offset));
     assert.deepEqual([...message!.properties.keys()].sort(), ['KEYS', 'UNIQ_KEY', '__SHARDINGKEY']);
-    const retry = await w.settle(popRetryOf(w.context, 'G', message!, 1, undefined));
+    const delivery = { group: 'G', popTime: 1, attempts: 1, lastError: undefined, countsUnseen: false };
+    const retry = await w.settle(popRetryOf(w.context, message!, delivery));
     assert.equal(`${Buffer.from(retry.body)} ${retry.properties.get('KEYS')}`, `${body} key-${body}`);
   }
   assert.equal(await w.settle(messageInQueue(w.context.store, { topic: 'B', queueId: 0 }, 2)), undefined);

@@ -125,7 +125,8 @@ export class KeptJobs implements RetentionFloor {
     const { pending, store } = this.#deps;
     const { attempts, dueMs, lastError, name, offset, popTime } = waiting;
     const message = await messageInQueue(store, queue, offset);
-    const retry = message && (await popRetryOf(this.#deps, queue.group, message, attempts, lastError));
+    const delivery = { group: queue.group, popTime, attempts, lastError, countsUnseen: false };
+    const retry = message && (await popRetryOf(this.#deps, message, delivery));
     if (retry === undefined || waiting.offset !== offset || waiting.popTime !== popTime) return;
     retry.properties.set(DUE_PROPERTY, String(dueMs));
     if (!name && !isRetryTopic(queue.topic)) retry.properties.set(HELD_QUEUE_PROPERTY, String(queue.queueId));

@@ -23,7 +23,7 @@ import type { ReturningMembers } from '../../state/unconsumed/returning-members.
 import type { Subscriptions } from '../../state/unconsumed/subscriptions.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { bindTopicOf } from '../lite/lite-metadata.ts';
-import { retryOf, storeRetry } from '../popped/retry-message.ts';
+import { movedRetryOf, storeRetry } from '../popped/retry-message.ts';
 import { retryTopicsToRead } from '../popped/retry-topics.ts';
 
 interface Dependencies extends BaseDependencies, ConsumptionTables {
@@ -145,7 +145,7 @@ export class StrandedRetries {
       const way = this.#wayOf(group, origin, isPulled);
       if (way === 'drop') continue;
       if (way !== 'stay') {
-        failure = await retryOf(this.#deps, message, group, origin, way)
+        failure = await movedRetryOf(this.#deps, message, group, origin, way)
           .then(async (retry) => void (await storeRetry(this.#deps, retry)))
           .catch((error: unknown) => error);
         if (failure === undefined) continue;

@@ -2,7 +2,7 @@
 // receipt handle stays valid and which needs no read of the body, but which holds the message's log file.
 
 import { type Clock, isSlaveRole, type Random } from '../../../common/index.ts';
-import { setTimerId, type UniqueIds } from '../../../message/index.ts';
+import { PropertyName, setTimerId, type UniqueIds } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { PutMessageStatus } from '../../../store/index.ts';
 import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
@@ -18,9 +18,11 @@ import {
   type FailedPop,
   setFailedPop,
 } from './delayed-retries.ts';
+import type { LateResults } from './late-results.ts';
 
 export interface FailureDependencies extends RetryDependencies, DelayServices {
   readonly clock: Clock;
+  readonly late: LateResults;
   readonly random: Random;
   readonly timerIds: UniqueIds;
 }
@@ -35,13 +37,19 @@ export function mayBeDelayed({ config, store }: FailureDependencies, { invisible
 
 /** Returns undefined if the job can wait as a check point. @throws if its message can't be read */
 export async function retryOfFailure(deps: FailureDependencies, change: Change): Promise<InternalMessage | undefined> {
-  const { clock, config, store } = deps;
-  const { group, invisibleTimeMs, offset, reason, topic } = change;
+  const { clock, config, late, store } = deps;
+  const { group, handle, invisibleTimeMs, offset, reason, topic } = change;
   const message = await messageInQueue(store, change, offset);
   if (message?.topic !== topic) return undefined;
   const leftMs = message.storeTimestamp + retentionMs(deps, topic) - clock.now();
   if (invisibleTimeMs < Math.min(LONG_WAIT_MS, leftMs - LONG_WAIT_MS, config.timerMaxDelaySec * 1000)) return undefined;
-  return await popRetryOf(deps, group, message, 1, reason.lastError);
+  const countsUnseen = late.ofRetry(message.physicalOffset) === 'unseen';
+  const delivery = { group, popTime: handle.popTime, attempts: 1, lastError: reason.lastError, countsUnseen };
+  const retry = await popRetryOf(deps, message, delivery);
+  // A delayed retry is assigned to its group by this property, so it can't be tracked without it.
+  if (retry.properties.get(PropertyName.ORIGIN_GROUP) !== group)
+    throw new Error('the properties of the message are too long');
+  return retry;
 }
 
 /** Appends a copy to the log. Returns undefined if it can't wait for that long. @throws if the store refuses it */

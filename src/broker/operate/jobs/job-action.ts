@@ -141,7 +141,7 @@ export class JobActionRun {
     const { interventions, queries } = pop.pending;
     const { job, offset, queue } = found;
     const message = await messageOf(this.#context, found);
-    const successors = await this.#successorsOf(queue, message, job.attempts, job.lastError);
+    const successors = await this.#successorsOf(found, message, job.attempts, job.lastError);
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, message?.messageId);
     // Nothing waits from here on, so neither a consumer nor the revive service comes between.
     const meant = queries.jobsAt(queue, offset).filter((one) => {
@@ -169,7 +169,7 @@ export class JobActionRun {
     const obstacle = await whyNotAlone(context, job);
     if (obstacle !== undefined) return this.#tally.leave(obstacle, retry.msgId);
     const message = await messageOf(context, job);
-    const successors = await this.#successorsOf(queue, message, 0, undefined);
+    const successors = await this.#successorsOf(job, message, 0, undefined);
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, retry.msgId);
     // Nothing waits from here on, so the timer can't begin to deliver the copy in between.
     const { key, slotMs } = recallOf(context, job);
@@ -209,7 +209,7 @@ export class JobActionRun {
       if (this.#slice.step()) await this.#slice.next();
       const { attempts, lastError } = head.job;
       const message = await messageOf(this.#context, head);
-      const letters = action === 'retry' ? [] : await this.#successorsOf(head.queue, message, attempts, lastError);
+      const letters = action === 'retry' ? [] : await this.#successorsOf(head, message, attempts, lastError);
       if (letters === undefined) this.#tally.leave(Left.UNREADABLE, message?.messageId);
       else if (!this.#isUnchanged(head, head.job)) this.#tally.leave(Left.TAKEN, message?.messageId);
       else if (!this.#appendSuccessors(letters)) this.#tally.leave(Left.TOO_LARGE, message?.messageId);
@@ -244,7 +244,7 @@ export class JobActionRun {
    * message says. The result is undefined if the message is needed and can't be read.
    */
   async #successorsOf(
-    queue: GroupQueue,
+    { queue, sinceMs }: FoundJob,
     message: StoredMessage | undefined,
     attempts: number,
     lastError: string | undefined,
@@ -253,7 +253,9 @@ export class JobActionRun {
     if (action === 'drop') return [];
     if (message?.topic !== queue.topic) return undefined;
     if (action === 'retry') {
-      return [withoutEarlierWait(await popRetryOf(this.#context, queue.group, message, attempts, lastError))];
+      const countsUnseen = this.#context.pop.pending.handouts.lateResultOf(message.physicalOffset) === 'unseen';
+      const delivery = { group: queue.group, popTime: sinceMs, attempts, lastError, countsUnseen };
+      return [withoutEarlierWait(await popRetryOf(this.#context, message, delivery))];
     }
     const letter = withoutEarlierWait(deadLetterOf(queue.group, message, attempts, lastError));
     letter.properties.set(PropertyName.RETRY_TOPIC, originOf(queue)).set(PropertyName.DELAY, '0');

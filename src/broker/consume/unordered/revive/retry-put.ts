@@ -4,8 +4,6 @@
 
 import { errorText } from '../../../../common/index.ts';
 import {
-  CRC_PROPERTY_BYTES,
-  MAX_PROPERTIES_BYTES,
   type PopCheckPoint,
   PropertyName,
   parseProperties,
@@ -14,11 +12,11 @@ import {
   rePutTimesOf,
   reviveTimeOf,
   type StoredMessage,
-  setLastError,
 } from '../../../../message/index.ts';
 import { isRetryTopic } from '../../../../protocol/index.ts';
 import { PutMessageStatus, PutResult, putStatusName } from '../../../../store/index.ts';
-import { copyOf, type InternalMessage, toPutRequest } from '../../../base/internal-put.ts';
+import { type InternalMessage, toPutRequest } from '../../../base/internal-put.ts';
+import { buildPopRetry, type EndedDelivery, FIRST_POP_TIME, popRetryTopicOf } from '../../popped/retry-message.ts';
 import { makeRetryTopic, missingRetryQueues, retryQueueOf } from '../../popped/retry-topics.ts';
 import { Job, Place } from '../job.ts';
 import type { ReviveState } from './revive-state.ts';
@@ -31,9 +29,6 @@ export const NEVER = -2;
 const INTERVALS_S = [10, 20, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
 /** The capacity of the Java map in which RocketMQ puts the properties. It determines their order. */
 const MAP_CAPACITY = 16;
-/** The properties of a record of up to this size have room for more, even if each byte becomes three in UTF-8. */
-const MAX_SHORT_BYTES = 8192;
-const FIRST_POP_TIME = '1ST_POP_TIME';
 
 export class RetryPut {
   readonly #state: ReviveState;
@@ -50,7 +45,7 @@ export class RetryPut {
     for (const message of messages) {
       const topic = this.retryTopicOf(ck, message);
       if (!this.isReady(topic, ck.group)) return LATER;
-      end = this.#putRetry(ck, message, topic, retryQueueOf(this.#state.deps, topic, ck.group, message.queueId));
+      end = this.#put(buildPopRetry(this.#state.deps, topic, message, this.#deliveryOf(ck, message)));
       if (end < 0) return end;
       const isOwnRecord = checkPoints.log.sink === store && message.topic === ck.topic && messages.length === 1;
       if (ck.isLease && isOwnRecord) late.revived(ck, message.queueOffset, this.#result.wroteOffset);
@@ -58,43 +53,9 @@ export class RetryPut {
     return end;
   }
 
-  #putRetry(ck: PopCheckPoint, message: StoredMessage, topic: string, queueId: number): number {
-    const { late, storeHost } = this.#state.deps;
-    const retry = copyOf(message);
-    retry.topic = topic;
-    retry.queueId = queueId;
-    retry.bornHost = storeHost;
-    retry.preparedTransactionOffset = 0;
-    if (!ck.suspend) retry.reconsumeTimes++;
-    if (retry.reconsumeTimes > 0 && late.ofRetry(message.physicalOffset) === 'unseen') retry.reconsumeTimes--;
-    // If 1ST_POP_TIME and ORIGIN_GROUP would make the properties too long, the copy is stored without them. RocketMQ
-    // fails to store such a message.
-    const text =
-      this.#markedProperties(ck, message) ?? propertiesTextInJavaOrder(inJavaOrder(retry.properties), MAP_CAPACITY);
-    return this.#put(retry, text);
-  }
-
-  /**
-   * Returns the properties of the copy, with the time of the first pop and the group. Returns undefined if they don't
-   * fit into a record.
-   */
-  #markedProperties(ck: PopCheckPoint, message: StoredMessage): string | undefined {
-    const properties = new Map(message.properties);
-    properties.delete(PropertyName.CRC32);
-    if (message.reconsumeTimes === 0 || !properties.has(FIRST_POP_TIME)) {
-      properties.set(FIRST_POP_TIME, String(ck.popTime));
-    }
-    if (ck.lastError !== undefined) setLastError(properties, ck.lastError);
-    properties.set(PropertyName.ORIGIN_GROUP, ck.group);
-    const text = propertiesTextInJavaOrder(inJavaOrder(properties), MAP_CAPACITY);
-    return this.#fits(text) ? text : undefined;
-  }
-
-  /** Returns whether the properties fit into a record. */
-  #fits(text: string): boolean {
-    const { enabledAppendPropCRC } = this.#state.deps.store.config;
-    const maxBytes = MAX_PROPERTIES_BYTES - (enabledAppendPropCRC ? CRC_PROPERTY_BYTES : 0);
-    return 3 * text.length <= maxBytes || Buffer.byteLength(text) <= maxBytes;
+  #deliveryOf({ group, lastError, popTime, suspend }: PopCheckPoint, message: StoredMessage): EndedDelivery {
+    const countsUnseen = this.#state.deps.late.ofRetry(message.physicalOffset) === 'unseen';
+    return { group, popTime, attempts: suspend ? 0 : 1, lastError, countsUnseen };
   }
 
   /** Returns whether this copy was already stored before the last restart. @throws GantryError IO. */
@@ -113,17 +74,12 @@ export class RetryPut {
     );
   }
 
-  /**
-   * As in RocketMQ, a message from a retry topic stays in that topic. Several groups may share a V1 retry topic, where
-   * only the property ORIGIN_GROUP tells their messages apart. So a copy that has no room for this property goes to the
-   * V2 topic.
-   */
+  /** Returns the topic for the retry of a message. As in RocketMQ, a message from a retry topic stays in that topic. */
   retryTopicOf(ck: PopCheckPoint, message?: StoredMessage): string {
     if (isRetryTopic(ck.topic)) return ck.topic;
-    const isShort = message === undefined || message.storeSize <= MAX_SHORT_BYTES;
-    const hasRoom = isShort || this.#markedProperties(ck, message) !== undefined;
-    const isV2 = this.#state.deps.config.enableRetryTopicV2 || !hasRoom;
-    return popRetryTopic(ck.topic, ck.group, isV2);
+    const { deps } = this.#state;
+    if (message === undefined) return popRetryTopic(ck.topic, ck.group, deps.config.enableRetryTopicV2);
+    return popRetryTopicOf(deps, ck.topic, message, this.#deliveryOf(ck, message));
   }
 
   /**
@@ -168,10 +124,10 @@ export class RetryPut {
     return this.#state.deps.config.skipWhenCKRePutReachMaxTimes && rePutTimesOf(ck) >= INTERVALS_S.length;
   }
 
-  #put(message: InternalMessage, properties: string): number {
+  #put(message: InternalMessage): number {
     const { warnings, deps } = this.#state;
     const request = toPutRequest(message, deps.storeHost);
-    request.properties = Buffer.from(properties, 'utf8');
+    request.properties = Buffer.from(propertiesTextInJavaOrder(inJavaOrder(message.properties), MAP_CAPACITY), 'utf8');
     request.propertiesEnd = request.properties.length;
     const result = this.#result;
     deps.checkPoints.log.put(request, result);
