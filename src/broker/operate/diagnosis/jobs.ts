@@ -1,93 +1,82 @@
-// Lists the popped messages of one group that run or wait for a retry, for the dashboard. A row is one message.
+// Adds a sample of each queue's jobs to the snapshot of a single group, for the dashboard.
 
 import type { TimeSlice } from '../../../common/index.ts';
 import { isRetryTopic } from '../../../protocol/index.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import { shownKeyOf } from '../../consume/popped/key-names.ts';
+import {
+  delayedJobOf,
+  detailsOf,
+  type FoundJob,
+  orderedJobsIn,
+  unorderedJobAt,
+} from '../../consume/pending/job-list.ts';
 import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
-import { MessageState } from '../../consume/popped/open-message.ts';
-import type { Unfinished } from '../../consume/popped/tracker.ts';
-import type { DelayedRetry } from '../../consume/unordered/job.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import type { GroupSnapshot, Job, QueueLag } from './types.ts';
 
-type Context = Pick<BrokerContext, 'clock' | 'pop' | 'store' | 'watch'>;
+type Context = Pick<BrokerContext, 'clock' | 'consumers' | 'pop' | 'store' | 'watch'>;
 
-/** A queue lists this many that run, and as many that wait. */
+/** The sample of a queue has at most this many running jobs, and as many waiting jobs. */
 const MAX_JOBS = 10;
 
 export async function addJobs(context: Context, { group, topics }: GroupSnapshot, slice: TimeSlice): Promise<void> {
   for (const { queues, topic } of topics) {
-    for (const queue of queues.filter(({ inFlight }) => inFlight > 0)) {
-      Object.assign(queue, await jobsOf(context, { group, topic, queueId: queue.queueId }));
-      if (slice.step(queue.inFlight)) await slice.next();
+    for (const queue of queues) {
+      Object.assign(queue, await sampleOf(context, { group, topic, queueId: queue.queueId }, slice));
+      if (slice.step()) await slice.next();
     }
   }
 }
 
-/** It lists the messages that the queue's lag counts as in flight. */
-async function jobsOf(context: Context, queue: GroupQueue): Promise<Pick<QueueLag, 'jobs' | 'runningRetries'>> {
-  const { clock, pop } = context;
-  const { group, queueId, topic } = queue;
-  const { order = 'none', unfinished = [] } = pop.pending.queries.of(queue) ?? {};
-  const { delayedRetries, popped } = pop.pending.queries.outstanding(queue, pop.nextOffset(topic, group, queueId));
-  const now = clock.now();
-  const isInFlight = ({ dueMs, state }: Unfinished): boolean =>
-    order === 'queue' || (state !== MessageState.WAITING && dueMs > now);
-  const all = order === 'none' ? popped : [...popped, ...unfinished.filter(isInFlight)];
-  if (all.length + delayedRetries.length === 0) return {};
-  const running = all.filter(({ state }) => state !== MessageState.FAILED);
-  const failed = all.filter(({ state }) => state === MessageState.FAILED);
-  const runningRetries = running.filter(({ attempts }) => attempts > 1 || isRetryTopic(topic)).length;
-  const listed = [
-    ...earliest(running, ({ sinceMs }) => sinceMs),
-    ...earliest([...failed, ...delayedRetries], ({ dueMs }) => dueMs),
-  ];
-  const jobs = await Promise.all(
-    listed.map((one) => ('state' in one ? ofMessage(context, queue, one) : ofDelayedRetry(one))),
-  );
-  return { jobs, runningRetries };
-}
-
-/** A queue may have a million, which are not worth sorting. */
-function earliest<T>(items: readonly T[], timeOf: (item: T) => number): T[] {
-  const first: T[] = [];
-  for (const item of items) {
-    if (first.length === MAX_JOBS && timeOf(item) >= timeOf(first.at(-1)!)) continue;
-    first.splice(first.findLastIndex((other) => timeOf(other) <= timeOf(item)) + 1, 0, item);
-    first.splice(MAX_JOBS);
+/** Returns the jobs that have been running longest and the jobs that are due first, and counts the running retries. */
+async function sampleOf(
+  context: Context,
+  queue: GroupQueue,
+  slice: TimeSlice,
+): Promise<Pick<QueueLag, 'jobs' | 'runningRetries'>> {
+  const running: FoundJob[] = [];
+  const waiting: FoundJob[] = [];
+  let runningRetries = 0;
+  for (const job of jobsIn(context, queue)) {
+    const isRunning = job.kind !== 'delayed' && job.state !== 'waiting';
+    keepEarliest(isRunning ? running : waiting, job);
+    if (isRunning && (job.attempts > 1 || isRetryTopic(queue.topic))) runningRetries++;
+    if (slice.step()) await slice.next();
   }
-  return first;
+  if (running.length + waiting.length === 0) return {};
+  return { jobs: await Promise.all([...running, ...waiting].map((job) => rowOf(context, job))), runningRetries };
 }
 
-async function ofMessage({ store, watch }: Context, queue: GroupQueue, open: Unfinished): Promise<Job> {
-  // A key may have moved on after the read.
-  const { attempts, dueMs, holder, isOut, lastError, name, offset, sinceMs, state } = open;
-  const isRunning = state !== MessageState.FAILED;
-  const message = await watch.learn(() => messageInQueue(store, queue, offset), { ...queue, offset });
-  return {
-    offset,
-    messages: 1,
-    msgId: message?.messageId,
-    attempt: message && message.reconsumeTimes + attempts + (isOut ? 0 : 1),
-    isRunning,
-    atMs: isRunning ? sinceMs : dueMs,
-    key: message === undefined ? name : shownKeyOf(message.properties),
-    consumer: isRunning ? holder?.remoteAddress : undefined,
-    lastError,
-  };
+function* jobsIn(context: Context, queue: GroupQueue): Generator<FoundJob> {
+  const { queries } = context.pop.pending;
+  // The caller pauses between jobs. The offsets are copied first, so that new pops can't keep the loop going.
+  for (const offset of [...queries.offsetsIn(queue)]) {
+    const job = unorderedJobAt(context, queue, offset);
+    if (job !== undefined) yield job;
+  }
+  yield* orderedJobsIn(context, queue);
+  for (const [id, retry] of queries.delayedRetriesIn(queue)) yield delayedJobOf(queue, id, retry);
 }
 
-function ofDelayedRetry({ dueMs: atMs, failures, key, lastError, msgId }: DelayedRetry): Job {
+/** Inserts a job into a sorted sample of at most MAX_JOBS. A queue may have a million jobs, which are not worth sorting. */
+function keepEarliest(sample: FoundJob[], job: FoundJob): void {
+  if (sample.length === MAX_JOBS && timeOf(job) >= timeOf(sample.at(-1)!)) return;
+  sample.splice(sample.findLastIndex((other) => timeOf(other) <= timeOf(job)) + 1, 0, job);
+  sample.splice(MAX_JOBS);
+}
+
+function timeOf({ dueMs, sinceMs, state }: FoundJob): number {
+  return state === 'waiting' ? dueMs : sinceMs;
+}
+
+async function rowOf({ store, watch }: Context, job: FoundJob): Promise<Job> {
+  const { kind, offset, queue, state } = job;
+  const readMessage = async () => await watch.learn(() => messageInQueue(store, queue, offset), { ...queue, offset });
   return {
-    offset: undefined,
+    offset: kind === 'delayed' ? undefined : offset,
     messages: 1,
-    msgId,
-    attempt: failures + 1,
-    isRunning: false,
-    atMs,
-    key,
-    consumer: undefined,
-    lastError,
+    isRunning: state !== 'waiting',
+    atMs: timeOf(job),
+    ...(await detailsOf(job, readMessage)),
   };
 }

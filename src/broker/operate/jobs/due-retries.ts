@@ -5,10 +5,10 @@ import { countOf } from '../../../common/index.ts';
 import { decodeMessages, normalTopicOf, PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { hasRun } from '../../consume/pending/job-list.ts';
 import { retryTopicsToRead } from '../../consume/popped/retry-topics.ts';
 import { noteReset } from '../../state/offset/group-positions.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
-import { hasRun } from './found-job.ts';
 
 export type RetryContext = Pick<BrokerContext, 'config' | 'unconsumed' | 'pop' | 'store' | 'topics'>;
 export type SkipContext = RetryContext & Parameters<typeof noteReset>[0] & Pick<BrokerContext, 'recordEvent'>;

@@ -1,43 +1,15 @@
-// Describes a job that a request has found, wherever it waits, and reads its message.
+// Reads the message of a job, whether the job waits in its own queue, in the timer or at a delay level.
 
 import { decodeMessages, normalTopicOf, type StoredMessage, withRealId } from '../../../message/index.ts';
 import { SCHEDULE_TOPIC, TIMER_TOPIC } from '../../../protocol/index.ts';
 import { recordsWithId } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { DelayedJob, FoundJob } from '../../consume/pending/job-list.ts';
 import { messageInQueue } from '../../consume/popped/message-in-queue.ts';
-import type { Unfinished } from '../../consume/popped/tracker.ts';
 import { delayedEntryOf, recordIdOf } from '../../consume/unordered/delayed-retries.ts';
-import type { DelayedRetry } from '../../consume/unordered/job.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 
 export type ReadContext = Pick<BrokerContext, 'schedule' | 'store' | 'timer'>;
-
-interface Found {
-  readonly queue: GroupQueue;
-  /** For a copy, this is its offset in the queue of the timer or of its delay level. */
-  readonly offset: number;
-  /** `held` is a running job of a consumer that can't report a failure. */
-  readonly state: 'running' | 'held' | 'waiting';
-  readonly dueMs: number;
-  /** When its consumer received it. */
-  readonly sinceMs: number;
-  readonly lastError: string | undefined;
-}
-
-/** `head` is the first unfinished message of an ordered key or queue. */
-export type PoppedJob = Found & {
-  readonly kind: 'popped' | 'head';
-  readonly job: Unfinished;
-  readonly popTime: number;
-};
-/** `id` is the key of the copy in its table. */
-export type DelayedJob = Found & { readonly kind: 'delayed'; readonly id: string; readonly retry: DelayedRetry };
-export type FoundJob = PoppedJob | DelayedJob;
-
-/** An ordered message that was given back unseen keeps the time of that pop, but has had no attempt. */
-export function hasRun({ attempts, popTime }: Unfinished): boolean {
-  return popTime > 0 && attempts > 0;
-}
 
 /** Returns the topic to which the messages of a queue were sent, which differs from its own for a retry topic. */
 export function originOf({ group, topic }: GroupQueue): string {

@@ -15,13 +15,14 @@ import { PutMessageStatus, type PutResult } from '../../../store/index.ts';
 import { type InternalMessage, putInternal } from '../../base/internal-put.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import { type DelayedJob, type FoundJob, type PoppedJob, poppedJobOf } from '../../consume/pending/job-list.ts';
 import { popRetryOf, type RetryDependencies } from '../../consume/popped/retry-message.ts';
 import { failedPopOf } from '../../consume/unordered/delayed-retries.ts';
 import { withoutEarlierWait } from '../../produce/send/retry-delay.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { deadLetterOf, makeDeadLetterTopic } from '../one-message/dead-letter-copy.ts';
 import { dropNotes } from '../trace/drop-notes.ts';
-import { type DelayedJob, type FoundJob, messageOf, originOf, type PoppedJob, type ReadContext } from './found-job.ts';
+import { messageOf, originOf, type ReadContext } from './found-job.ts';
 import type { JobScan, ScanContext } from './job-scan.ts';
 import { type JobTally, Left, obstacleOf } from './job-tally.ts';
 import { cancellationOfRetry, recallOf, type TimerContext, whyNotAlone } from './retry-cancellation.ts';
@@ -145,7 +146,7 @@ export class JobActionRun {
     if (successors === undefined) return this.#tally.leave(Left.UNREADABLE, message?.messageId);
     // Nothing waits from here on, so neither a consumer nor the revive service comes between.
     const meant = queries.jobsAt(queue, offset).filter((one) => {
-      const now = this.#scan.describe(queue, 'popped', offset, one);
+      const now = poppedJobOf(this.#context, queue, 'popped', offset, one);
       return this.#isMeant(now) && this.#scan.selector.matchesStatus(now) && one.dueMs > clock.now();
     });
     if (meant.length === 0)
@@ -234,7 +235,7 @@ export class JobActionRun {
   /** The object of a key goes on to describe its next message. */
   #isUnchanged({ offset, popTime, queue }: PoppedJob, now: PoppedJob['job']): boolean {
     const isSame = now.offset === offset && now.popTime === popTime;
-    return isSame && this.#isMeant(this.#scan.describe(queue, 'head', offset, now));
+    return isSame && this.#isMeant(poppedJobOf(this.#context, queue, 'head', offset, now));
   }
 
   // --- Records

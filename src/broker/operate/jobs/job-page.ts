@@ -1,10 +1,9 @@
 // Chooses the jobs of one page, and describes them. A page follows the rank of the last job of the one before, so that
 // jobs which end meanwhile shift nothing.
 
-import { PropertyName } from '../../../message/index.ts';
 import type { BrokerJobs } from '../../../protocol/index.ts';
-import { shownKeyOf } from '../../consume/popped/key-names.ts';
-import { type FoundJob, messageOf, originOf, type ReadContext } from './found-job.ts';
+import { detailsOf, type FoundJob } from '../../consume/pending/job-list.ts';
+import { messageOf, originOf, type ReadContext } from './found-job.ts';
 
 const TIME_DIGITS = 16;
 
@@ -33,6 +32,7 @@ export class JobPage {
     const dueMs = Math.max(0, job.dueMs);
     if (this.#size === 0 || dueMs < this.#afterMs || dueMs > this.#lastMs) return;
     const { offset, queue } = job;
+    // Clients send a rank back, possibly to a broker of another release, so its spelling must not change.
     const place = job.kind === 'delayed' ? `copy${job.retry.level}` : job.kind;
     const time = String(dueMs).padStart(TIME_DIGITS, '0');
     const rank = `${time},${this.#brokerName},${queue.topic},${queue.queueId},${place},${offset}`;
@@ -47,24 +47,10 @@ export class JobPage {
     this.#shorten();
     const jobs: BrokerJobs['jobs'] = [];
     for (const { job, rank } of this.#first) {
-      const { dueMs, lastError, queue } = job;
+      const { dueMs, queue } = job;
       const state = job.state === 'waiting' ? 'waiting' : 'running';
-      const common = { rank, topic: originOf(queue), brokerName: this.#brokerName, state, dueMs, lastError } as const;
-      if (job.kind === 'delayed') {
-        const { failures, key, msgId } = job.retry;
-        jobs.push({ ...common, msgId, key, attempt: failures + 1 });
-        continue;
-      }
-      const { attempts, holder } = job.job;
-      const message = await messageOf(context, job).catch(() => undefined);
-      jobs.push({
-        ...common,
-        msgId: message?.messageId,
-        key: message && shownKeyOf(message.properties),
-        attempt: message && message.reconsumeTimes + attempts + (state === 'running' ? 0 : 1),
-        lastError: lastError ?? message?.properties.get(PropertyName.LAST_ERROR),
-        consumer: state === 'running' ? holder?.remoteAddress : undefined,
-      });
+      const details = await detailsOf(job, () => messageOf(context, job).catch(() => undefined));
+      jobs.push({ rank, topic: originOf(queue), brokerName: this.#brokerName, state, dueMs, ...details });
     }
     return jobs;
   }

@@ -10,11 +10,10 @@ import { compareText, isRetryTopic, TIMER_TOPIC } from '../../../protocol/index.
 import { ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
-import type { Unfinished } from '../../consume/popped/tracker.ts';
+import { delayedJobOf, type FoundJob, orderedJobsIn, unorderedJobAt } from '../../consume/pending/job-list.ts';
 import type { DelayedRetry } from '../../consume/unordered/job.ts';
 import { MAX_AHEAD_MS } from '../../consume/unordered/revive-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
-import { type DelayedJob, type FoundJob, hasRun, type PoppedJob } from './found-job.ts';
 import type { JobSelector } from './job-selector.ts';
 
 export type ScanContext = Pick<BrokerContext, 'clock' | 'consumers' | 'peerClock' | 'pop' | 'store'>;
@@ -135,12 +134,11 @@ export class JobScan {
       return entries.map(([id, retry]) => delayedJobOf(queue, id, retry));
     }
     if (kind === 'head') {
-      const inQueue = pop.pending.queries.of(queue);
-      const heads = inQueue === undefined || inQueue.order === 'none' ? [] : inQueue.unfinished;
       // A pop time in the future is from before the clock was set back.
       const isNew = (popTime: number): boolean => popTime > startMs && popTime < clock.now() + MAX_AHEAD_MS;
-      const delivered = heads.filter((head) => hasRun(head) && !isNew(head.popTime) && head.offset >= from);
-      return delivered.map((job) => this.describe(queue, 'head', job.offset, job)).sort((a, b) => a.offset - b.offset);
+      return orderedJobsIn(this.#context, queue)
+        .filter(({ offset, popTime }) => !isNew(popTime) && offset >= from)
+        .sort((a, b) => a.offset - b.offset);
     }
     const end = pop.pending.queries.hasPopped(queue) ? endOf(queue.topic, queue.queueId) : 0;
     const offsets = await this.#lowest(
@@ -148,14 +146,8 @@ export class JobScan {
       (one) => (one < end ? one : -1),
       from,
     );
-    return offsets.flatMap((offset) => {
-      // A message that was popped again runs, while its earlier retry still waits.
-      const all = queries
-        .jobsAt(queue, offset)
-        .map((job) => this.describe(queue, 'popped', offset, job))
-        .filter((job) => this.selector.matchesStatus(job));
-      return all.find(({ state }) => state === 'waiting') ?? all[0] ?? [];
-    });
+    const isSelected = (job: FoundJob): boolean => this.selector.matchesStatus(job);
+    return offsets.flatMap((offset) => unorderedJobAt(this.#context, queue, offset, isSelected) ?? []);
   }
 
   /** Returns the items with the lowest offsets from `from` on. It makes two passes, in order not to hold all the others. */
@@ -172,20 +164,6 @@ export class JobScan {
     for (const item of last < 0 ? [] : items()) if (offsetOf(item) >= from && offsetOf(item) <= last) lowest.push(item);
     return lowest.sort((a, b) => offsetOf(a) - offsetOf(b));
   }
-
-  describe(queue: GroupQueue, kind: PoppedJob['kind'], offset: number, job: Unfinished): PoppedJob {
-    const { clock, consumers, pop } = this.#context;
-    const { dueMs, isLeased, lastError, popTime, sinceMs } = job;
-    const reportsFailures = isLeased || consumers.find(this.group)?.behaviour.consumeType === 'CONSUME_PASSIVELY';
-    const isRunning = pop.pending.queries.isRunning(job, clock.now());
-    const state = !isRunning ? 'waiting' : reportsFailures ? 'running' : 'held';
-    return { kind, queue, offset, state, dueMs, sinceMs, lastError, job, popTime };
-  }
-}
-
-function delayedJobOf(queue: GroupQueue, id: string, retry: DelayedRetry): DelayedJob {
-  const { dueMs, lastError, queueOffset: offset, sinceMs } = retry;
-  return { kind: 'delayed', queue, offset, state: 'waiting', dueMs, sinceMs, lastError, id, retry };
 }
 
 function compareQueues(a: Omit<GroupQueue, 'group'>, b: Omit<GroupQueue, 'group'>): number {

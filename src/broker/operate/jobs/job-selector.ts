@@ -9,12 +9,13 @@ import { errorKindOf, isRetryTopic, type JobNames, MAX_SELECTED_NAMES } from '..
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
 import { refuse } from '../../base/requests/handler-registry.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { FoundJob } from '../../consume/pending/job-list.ts';
 import { keyBitsOf, selectableKeysOf } from '../../consume/popped/key-names.ts';
 import type { DelayedRetry } from '../../consume/unordered/job.ts';
 import { MAX_AHEAD_MS } from '../../consume/unordered/revive-put.ts';
 import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
 import { copyIn, messagesWithOffsetId } from '../trace/copies.ts';
-import { type FoundJob, messageOf, originOf, type ReadContext } from './found-job.ts';
+import { messageOf, originOf, type ReadContext } from './found-job.ts';
 
 export type SelectorContext = ReadContext & Pick<BrokerContext, 'clock' | 'rights'>;
 

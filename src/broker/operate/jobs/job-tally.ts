@@ -2,8 +2,8 @@
 
 import { getOrCreate } from '../../../common/index.ts';
 import { type BrokerJobs, ErrorCounts, type JobsLeft, MAX_NAMED_JOBS } from '../../../protocol/index.ts';
+import type { FoundJob } from '../../consume/pending/job-list.ts';
 import { Job, Place } from '../../consume/unordered/job.ts';
-import type { FoundJob } from './found-job.ts';
 import type { JobSelector } from './job-selector.ts';
 
 /** Each text continues a sentence such as "3 jobs stay as they are, because". */

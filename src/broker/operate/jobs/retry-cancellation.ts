@@ -9,10 +9,11 @@ import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { InternalMessage } from '../../base/internal-put.ts';
 import { messageAt } from '../../base/store-reads.ts';
 import type { BrokerContext } from '../../broker-context.ts';
+import type { DelayedJob } from '../../consume/pending/job-list.ts';
 import { recordIdOf } from '../../consume/unordered/delayed-retries.ts';
 import { cancellationOf } from '../../produce/send/recall-message.ts';
 import { deleteKey, slotOf } from '../../produce/timer/timer-put.ts';
-import { type DelayedJob, originOf } from './found-job.ts';
+import { originOf } from './found-job.ts';
 import { Left } from './job-tally.ts';
 
 export type TimerContext = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 'timer'>;

@@ -1,0 +1,119 @@
+// Decides which pending messages are listed as jobs, whether each job is running or waiting, and what a list shows about
+// it. `gantry jobs` and the snapshot of a group both build their lists with these functions.
+
+import { PropertyName, type StoredMessage } from '../../../message/index.ts';
+import type { BrokerContext } from '../../broker-context.ts';
+import type { GroupQueue } from '../../state/unconsumed/unconsumed-messages.ts';
+import { shownKeyOf } from '../popped/key-names.ts';
+import { keylessName, type Unfinished } from '../popped/tracker.ts';
+import type { DelayedRetry } from '../unordered/job.ts';
+
+type Context = Pick<BrokerContext, 'clock' | 'consumers' | 'pop'>;
+
+interface Found {
+  readonly queue: GroupQueue;
+  /** For a copy, this is its offset in the queue of the timer or of its delay level. */
+  readonly offset: number;
+  /** `held` is a running job of a consumer that can't report a failure. */
+  readonly state: 'running' | 'held' | 'waiting';
+  readonly dueMs: number;
+  /** When its consumer received it. */
+  readonly sinceMs: number;
+  readonly lastError: string | undefined;
+}
+
+/** `head` is the first unfinished message of an ordered key or queue. */
+export type PoppedJob = Found & {
+  readonly kind: 'popped' | 'head';
+  readonly job: Unfinished;
+  /** `job` may go on to describe the next message of its key, so these three keep the values that it had when found. */
+  readonly popTime: number;
+  readonly attempts: number;
+  readonly holder: Unfinished['holder'];
+};
+/** `id` is the key of the copy in its table. */
+export type DelayedJob = Found & { readonly kind: 'delayed'; readonly id: string; readonly retry: DelayedRetry };
+export type FoundJob = PoppedJob | DelayedJob;
+
+/** An ordered message that was given back unseen keeps the time of that pop, but has had no attempt. */
+export function hasRun({ attempts, popTime }: Unfinished): boolean {
+  return popTime > 0 && attempts > 0;
+}
+
+export function poppedJobOf(
+  { clock, consumers, pop }: Context,
+  queue: GroupQueue,
+  kind: PoppedJob['kind'],
+  offset: number,
+  job: Unfinished,
+): PoppedJob {
+  const { attempts, dueMs, holder, isLeased, lastError, popTime, sinceMs } = job;
+  const reportsFailures = isLeased || consumers.find(queue.group)?.behaviour.consumeType === 'CONSUME_PASSIVELY';
+  const isRunning = pop.pending.queries.isRunning(job, clock.now());
+  const state = !isRunning ? 'waiting' : reportsFailures ? 'running' : 'held';
+  return { kind, queue, offset, state, dueMs, sinceMs, lastError, job, popTime, attempts, holder };
+}
+
+export function delayedJobOf(queue: GroupQueue, id: string, retry: DelayedRetry): DelayedJob {
+  const { dueMs, lastError, queueOffset: offset, sinceMs } = retry;
+  return { kind: 'delayed', queue, offset, state: 'waiting', dueMs, sinceMs, lastError, id, retry };
+}
+
+/** Returns the unfinished messages of an ordered queue that have had at least one attempt. */
+export function orderedJobsIn(context: Context, queue: GroupQueue): PoppedJob[] {
+  const inQueue = context.pop.pending.queries.of(queue);
+  if (inQueue === undefined || inQueue.order === 'none') return [];
+  return inQueue.unfinished.filter(hasRun).map((head) => poppedJobOf(context, queue, 'head', head.offset, head));
+}
+
+/**
+ * Returns the job of a message from an unordered pop. After a reset or a crash, a message can be running while an earlier
+ * delivery still waits for its retry. The message is then listed once, as waiting, because an operator can act on that.
+ */
+export function unorderedJobAt(
+  context: Context,
+  queue: GroupQueue,
+  offset: number,
+  isSelected: (job: PoppedJob) => boolean = () => true,
+): PoppedJob | undefined {
+  const deliveries = context.pop.pending.queries
+    .jobsAt(queue, offset)
+    .map((job) => poppedJobOf(context, queue, 'popped', offset, job))
+    .filter(isSelected);
+  return deliveries.find(({ state }) => state === 'waiting') ?? deliveries[0];
+}
+
+export interface JobDetails {
+  readonly msgId: string | undefined;
+  readonly key: string | undefined;
+  /** The number of the attempt that is running, or else of the next attempt. The first attempt is 1. */
+  readonly attempt: number | undefined;
+  readonly lastError: string | undefined;
+  /** The address of the consumer, while the job is running. */
+  readonly consumer: string | undefined;
+}
+
+/** Returns what a list shows about a job. If `readMessage` finds no message, the fields that need it are undefined. */
+export async function detailsOf(
+  found: FoundJob,
+  readMessage: () => Promise<StoredMessage | undefined>,
+): Promise<JobDetails> {
+  if (found.kind === 'delayed') {
+    const { failures, key, lastError, msgId } = found.retry;
+    return { msgId, key, attempt: failures + 1, lastError, consumer: undefined };
+  }
+  const isWaiting = found.state === 'waiting';
+  const message = await readMessage();
+  return {
+    msgId: message?.messageId,
+    key: message === undefined ? trackedKeyOf(found.job) : shownKeyOf(message.properties),
+    attempt: message && message.reconsumeTimes + found.attempts + (isWaiting ? 1 : 0),
+    lastError: found.lastError ?? message?.properties.get(PropertyName.LAST_ERROR),
+    consumer: isWaiting ? undefined : found.holder?.remoteAddress,
+  };
+}
+
+/** Returns the sharding key under which an ordered message is tracked, unless that is the placeholder for "no key". */
+function trackedKeyOf({ name }: Unfinished): string | undefined {
+  return name && !name.startsWith(keylessName('')) ? name : undefined;
+}
